@@ -61,6 +61,7 @@ fn status(s: &ConnectorStatus) -> Value {
         "framesReceived": s.frames_received.to_string(),
         "framesDeduplicated": s.frames_deduplicated.to_string(),
         "unackedRecords": s.unacked_records.to_string(),
+        "spilledBytes": s.spilled_bytes.to_string(),
         "retainedFrames": s.retained_frames.to_string(),
         "latencyP50Ms": s.latency_p50_ms,
         "latencyP99Ms": s.latency_p99_ms,

@@ -6,8 +6,8 @@
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
-use crate::Fingerprint;
 use crate::fingerprint::Folding;
+use crate::{Distinct, Fingerprint};
 
 /// Unique fingerprints that must agree on an offset.
 pub(crate) const VOTES_MIN: u32 = 3;
@@ -73,6 +73,27 @@ pub(crate) fn find_cut(
         }
     }
     best.map(|(_, cut)| cut)
+}
+
+/// The same where messages may come only once. Their repeats are left out on both sides: a ring mostly has none, and each one in the
+/// newcomer would shift the offset.
+pub(crate) fn find_cut_of_firsts(
+    newcomer: &[Fingerprint],
+    ring: &[Fingerprint],
+    distinct: Distinct,
+    is_enough: impl Fn(Range<usize>) -> bool,
+) -> Option<Cut> {
+    if distinct == Distinct::None {
+        return find_cut(newcomer, ring, is_enough);
+    }
+    let [(in_newcomer, newcomer), (in_ring, ring)] = [newcomer, ring].map(|frames| -> (Vec<usize>, Vec<Fingerprint>) {
+        let mut seen: HashSet<Fingerprint, Folding> = HashSet::default();
+        frames.iter().copied().enumerate().filter(|(_, one)| !distinct.holds_for(*one) || seen.insert(*one)).unzip()
+    });
+    let behind = |positions: &[usize], firsts: usize| positions[..firsts].last().map_or(0, |last| last + 1);
+    let cut =
+        find_cut(&newcomer, &ring, |firsts| is_enough(in_newcomer[firsts.start]..behind(&in_newcomer, firsts.end)))?;
+    Some(Cut { ring: behind(&in_ring, cut.ring), newcomer: behind(&in_newcomer, cut.newcomer) })
 }
 
 /// What two lists have in common where one of them leaves messages out.

@@ -12,17 +12,35 @@ use crate::{Ack, Fingerprint, RecordId, Resolved, SubscriptionId, ToStandby, roo
 pub(crate) struct Ledger {
     /// Frames by the sequence that has to be committed before they are resolved.
     waiting: BinaryHeap<Reverse<Waiting>>,
+    /// The run that was begun last, while it may grow.
+    latest: Option<Waiting>,
+    waiting_frames: usize,
     resolved: Vec<Resolved>,
     messages: Vec<ToStandby>,
     told: Option<Standing>,
 }
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// So many frames in a row whose records follow each other: a backlog of any length is mostly one of these.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Waiting {
     sequence: u64,
     subscription: SubscriptionId,
     index: u64,
     record: RecordId,
+    frames: u64,
+}
+
+impl Waiting {
+    /// What is left without the first so many.
+    fn after(self, frames: u64) -> Self {
+        Self {
+            sequence: self.sequence + frames,
+            index: self.index + frames,
+            record: RecordId { sequence: self.record.sequence + frames, ..self.record },
+            frames: self.frames - frames,
+            ..self
+        }
+    }
 }
 
 /// What an ack says about the standby's subscription as a whole.
@@ -38,7 +56,12 @@ impl Ledger {
     /// The frame is resolved as soon as `sequence` is committed.
     pub(crate) fn resolve_after(&mut self, sequence: u64, frame: Resolved) {
         let Resolved { subscription, index, record } = frame;
-        self.waiting.push(Reverse(Waiting { sequence, subscription, index, record }));
+        let next = Waiting { sequence, subscription, index, record, frames: 0 };
+        self.waiting_frames += 1;
+        match &mut self.latest {
+            Some(run) if run.after(run.frames) == next => run.frames += 1,
+            latest => self.waiting.extend(latest.replace(Waiting { frames: 1, ..next }).map(Reverse)),
+        }
     }
 
     /// The frame is resolved now; index 0 takes the record out of the surplus.
@@ -52,11 +75,16 @@ impl Ledger {
 
     /// Queues an ack; one without news is left out unless `unseen` comes from a commit.
     pub(crate) fn ack(&mut self, standing: Standing, committed: u64, unseen: Option<Vec<(RecordId, Fingerprint)>>) {
-        while let Some(Reverse(waiting)) = self.waiting.peek()
-            && waiting.sequence <= committed
+        self.waiting.extend(self.latest.take_if(|run| run.sequence <= committed).map(Reverse));
+        while let Some(&Reverse(run)) = self.waiting.peek()
+            && run.sequence <= committed
         {
-            let Some(Reverse(Waiting { subscription, index, record, .. })) = self.waiting.pop() else { break };
-            self.resolved.push(Resolved { subscription, index, record });
+            self.waiting.pop();
+            let done = run.frames.min(committed - run.sequence + 1);
+            let resolved = |Waiting { subscription, index, record, .. }| Resolved { subscription, index, record };
+            self.resolved.extend((0..done).map(|frames| resolved(run.after(frames))));
+            self.waiting.extend((done < run.frames).then(|| Reverse(run.after(done))));
+            self.waiting_frames -= done as usize;
         }
         if let Some(capacity) = room::to_cut(self.waiting.len(), self.waiting.capacity()) {
             self.waiting.shrink_to(capacity);
@@ -76,11 +104,15 @@ impl Ledger {
         self.told.is_some_and(|told| told != standing)
     }
 
+    pub(crate) fn has_resolved(&self) -> bool {
+        !self.resolved.is_empty()
+    }
+
     pub(crate) fn take_messages(&mut self) -> Vec<ToStandby> {
         std::mem::take(&mut self.messages)
     }
 
     pub(crate) fn unacked_frames(&self) -> usize {
-        self.waiting.len() + self.resolved.len()
+        self.waiting_frames + self.resolved.len()
     }
 }

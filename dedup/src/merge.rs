@@ -2,12 +2,13 @@
 //!
 //! The pipeline's writer feeds frames and connection changes, drains batches and reports their commits; the relay carries
 //! the messages. `joins` decides when a newcomer counts, `comparison` which line lacks what the other has, `takeover` builds a
-//! merge from what a standby retained, `outside` writes what no line has brought.
+//! merge from what a standby retained, `outside` writes what no line has brought, `spill` lets a backlog leave memory.
 //! Nothing here waits, sends or looks at a clock.
 
 mod comparison;
 mod joins;
 mod outside;
+mod spill;
 mod takeover;
 
 use std::collections::VecDeque;
@@ -225,7 +226,7 @@ impl<P> Merge<P> {
         self.ready_records() > 0
     }
 
-    /// Records that wait to be cut: a part of [`Merge::status`] that costs nothing.
+    /// Records that can be cut.
     pub fn ready_records(&self) -> usize {
         self.queue.ready_records()
     }

@@ -2,9 +2,15 @@
 //!
 //! Owned by the merge. Because batches commit in order, one number says what is in the topic; it outlives any entry.
 
+mod spilled;
+
 use std::collections::VecDeque;
 
+use self::spilled::Run;
 use crate::{Frame, Record, RecordId, room};
+
+/// No entry of the window has this number, or a larger one.
+pub(crate) const NO_ENTRY: u64 = 1 << 63;
 
 #[derive(Debug)]
 pub(crate) struct Queue<P> {
@@ -12,6 +18,9 @@ pub(crate) struct Queue<P> {
     /// Last sequence given out; last sequence known to be in the topic.
     assigned: u64,
     committed: u64,
+    /// What waits, oldest first: read back from the spill, in the spill alone, in memory.
+    restored: VecDeque<Waiting<P>>,
+    spilled: VecDeque<Run>,
     ready: VecDeque<Waiting<P>>,
     ready_bytes: usize,
     in_flight: Option<InFlight>,
@@ -50,7 +59,16 @@ pub(crate) struct BatchLimits {
 
 impl<P> Queue<P> {
     pub(crate) fn new(epoch: u64) -> Self {
-        Self { epoch, assigned: 0, committed: 0, ready: VecDeque::new(), ready_bytes: 0, in_flight: None }
+        Self {
+            epoch,
+            assigned: 0,
+            committed: 0,
+            restored: VecDeque::new(),
+            spilled: VecDeque::new(),
+            ready: VecDeque::new(),
+            ready_bytes: 0,
+            in_flight: None,
+        }
     }
 
     /// The name of the next fresh message.
@@ -82,21 +100,23 @@ impl<P> Queue<P> {
         if self.in_flight.is_some() {
             return None;
         }
+        let is_restored = self.has_spilled();
+        let next = if is_restored { &mut self.restored } else { &mut self.ready };
         let mut bytes = 0_usize;
         let mut count = 0_usize;
-        for waiting in self.ready.iter().take(limits.records_max.max(1)) {
+        for waiting in next.iter().take(limits.records_max.max(1)) {
             if count > 0 && bytes.saturating_add(waiting.frame.bytes) > limits.bytes_max {
                 break;
             }
             bytes += waiting.frame.bytes;
             count += 1;
         }
-        let through = self.ready.get(count.checked_sub(1)?)?.sequence;
+        let through = next.get(count.checked_sub(1)?)?.sequence;
         let epoch = self.epoch;
-        let batch = self.ready.drain(..count).map(|waiting| (waiting.ordinal, waiting.into_record(epoch)));
+        let batch = next.drain(..count).map(|waiting| (waiting.ordinal, waiting.into_record(epoch)));
         let (ordinals, records) = batch.unzip();
-        room::give_back(&mut self.ready);
-        self.ready_bytes -= bytes;
+        room::give_back(next);
+        self.ready_bytes -= if is_restored { 0 } else { bytes };
         self.in_flight = Some(InFlight { through, ordinals, bytes });
         Some(records)
     }
@@ -110,7 +130,7 @@ impl<P> Queue<P> {
 
     /// Nothing is on its way: what was dropped at the end of the queue counts as done, too.
     pub(crate) fn commit_idle(&mut self) {
-        if self.in_flight.is_none() && self.ready.is_empty() {
+        if self.in_flight.is_none() && self.ready.is_empty() && !self.has_spilled() {
             self.committed = self.assigned;
         }
     }
@@ -135,8 +155,9 @@ impl<P> Queue<P> {
         self.in_flight.as_ref().map_or(0, |batch| batch.bytes)
     }
 
+    /// Those that can be cut now.
     pub(crate) fn ready_records(&self) -> usize {
-        self.ready.len()
+        if self.has_spilled() { self.restored.len() } else { self.ready.len() }
     }
 
     pub(crate) fn in_flight_records(&self) -> usize {

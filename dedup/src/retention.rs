@@ -4,13 +4,16 @@
 //! owner. It decides nothing about what is written.
 
 mod place;
+mod sieve;
+mod spill;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use self::place::{Place, Settled};
+pub use self::sieve::{Sieve, Sifted};
 use crate::bug::Bug;
 use crate::snapshot::{self, SnapshotError};
-use crate::{Ack, Distinct, Fingerprint, Frame, Options, RecordId, Resolved, SubscriptionId, ToStandby};
+use crate::{Ack, Distinct, Fingerprint, Frame, Options, Ranges, RecordId, Resolved, SubscriptionId, ToStandby};
 
 /// Earlier subscriptions of this node whose records are recognised in the topic's tail.
 const EARLIER_SUBSCRIPTIONS_MAX: usize = 64;
@@ -38,6 +41,8 @@ pub struct Retention<P> {
     /// Found without an owner's help, by a standby in reserve.
     place: Option<Place>,
     settled: Settled<P>,
+    /// So many frames outside of memory are missing in the topic, as a [`Sieve`] has found.
+    sifted: u64,
 }
 
 /// The unresolved frames of one subscription.
@@ -47,6 +52,10 @@ pub(crate) struct Held<P> {
     /// The owner has aligned it at some time: it counts on these frames.
     pub(crate) was_aligned: bool,
     pub(crate) frames: BTreeMap<u64, Frame<P>>,
+    /// The caller has copies of those up to this index.
+    copied_through: u64,
+    /// Indices of those that it alone has; they are older than `frames`.
+    evicted: Ranges,
 }
 
 /// A frame that a full retention has let go.
@@ -82,6 +91,7 @@ pub(crate) struct Remains<P> {
     pub(crate) held: VecDeque<Held<P>>,
     pub(crate) earlier: BTreeSet<SubscriptionId>,
     pub(crate) surplus: BTreeMap<RecordId, Fingerprint>,
+    pub(crate) sifted: u64,
 }
 
 /// The subscription that becomes the new owner's own.
@@ -95,7 +105,11 @@ pub(crate) struct RemainingSubscription {
 
 impl<P> Held<P> {
     fn new(id: SubscriptionId) -> Self {
-        Self { id, was_aligned: false, frames: BTreeMap::new() }
+        Self { id, was_aligned: false, frames: BTreeMap::new(), copied_through: 0, evicted: Ranges::default() }
+    }
+
+    fn len(&self) -> usize {
+        self.frames.len() + self.evicted.len() as usize
     }
 }
 
@@ -115,6 +129,7 @@ impl<P> Retention<P> {
             broken: BTreeMap::new(),
             place: None,
             settled: Settled::default(),
+            sifted: 0,
         }
     }
 
@@ -240,7 +255,7 @@ impl<P> Retention<P> {
             }
             self.release(&resolved);
         }
-        self.held.retain(|held| !held.frames.is_empty());
+        self.held.retain(|held| held.len() > 0);
     }
 
     fn release(&mut self, resolved: &Resolved) {
@@ -255,7 +270,7 @@ impl<P> Retention<P> {
                 let released = std::mem::replace(&mut held.frames, rest);
                 self.bytes -= released.into_values().map(|frame| frame.bytes).sum::<usize>();
             }
-            if frame.is_some() {
+            if frame.is_some() || held.evicted.remove(resolved.index..resolved.index.saturating_add(1)) {
                 return;
             }
         }
@@ -336,7 +351,7 @@ impl<P> Retention<P> {
     /// Whether it holds frames of a subscription that the owner has never aligned: what it acknowledged was said of other lines, and
     /// every recent record of the topic may be among them.
     pub fn has_unplaced(&self) -> bool {
-        self.held.iter().any(|held| !held.was_aligned && !held.frames.is_empty())
+        self.held.iter().any(|held| !held.was_aligned && held.len() > 0)
     }
 
     /// Bytes retained, as the frames weigh.
@@ -344,9 +359,9 @@ impl<P> Retention<P> {
         self.bytes
     }
 
-    /// Frames retained.
+    /// Frames retained, evicted ones included.
     pub fn retained_frames(&self) -> usize {
-        self.held.iter().map(|held| held.frames.len()).sum()
+        self.held.iter().map(Held::len).sum()
     }
 
     /// The frame that has been retained longest.
@@ -399,6 +414,6 @@ impl<P> Retention<P> {
             history,
         });
         let earlier = self.earlier.into_iter().collect();
-        Remains { has_place, current, held: self.held, earlier, surplus: self.surplus }
+        Remains { has_place, current, held: self.held, earlier, surplus: self.surplus, sifted: self.sifted }
     }
 }

@@ -63,6 +63,22 @@ fn a_line_lacks_nothing_of_what_came_before_it() {
     assert!(redundant_at_ms.is_some_and(|at_ms| at_ms < 2_000), "{redundant_at_ms:?}");
 }
 
+#[test]
+fn lines_that_repeat_themselves_all_the_time_are_aligned() {
+    let mut merge = Merge::new(options(), 1);
+    merge.own_subscription(Some(OWN), 0);
+    merge.standby_joined();
+    merge.standby_subscription(Some(STANDBY), 0);
+    for n in 1..=400 {
+        let number = if n % 5 == 0 { n - 2 } else { n };
+        merge.frame(frame(OWN, n, number), n);
+        if n > 100 {
+            merge.frame(frame(STANDBY, n - 100, number), n);
+        }
+    }
+    assert_eq!((merge.status().standby_aligned, written(&mut merge, 400).len()), (true, 320));
+}
+
 /// A stream cannot become one in its life, nor cease to be.
 #[test]
 fn new_options_do_not_change_it() {

@@ -3,7 +3,7 @@
 //! | level | rooms |
 //! |---|---|
 //! | 0 | `model` words · `telemetry` metrics and logs · `supervise` the only spawner · `clock` · `queue` bounded in bytes · `faults` for tests |
-//! | 1 | `control` decides · `feed` sockets to frames · `kafka` fenced producer · `events` what happened · `relay_session` channels · `access` who may do what · `taps` listeners |
+//! | 1 | `control` decides · `feed` sockets to frames · `kafka` fenced producer · `events` what happened · `relay_session` channels · `access` who may do what · `taps` listeners · `spill` backlogs on disk |
 //! | 2 | `raft` remembers · `pipeline` one writer actor · `relay` standby to owner |
 //! | 3 | `worker` every node: roles · `coordinator` leader only: assignments · `api` admin and HTTP |
 //! | 4 | `config` one file, one environment |
@@ -27,6 +27,7 @@ pub mod queue;
 pub mod raft;
 pub mod relay;
 pub mod relay_session;
+pub mod spill;
 pub mod supervise;
 pub mod taps;
 pub mod telemetry;

@@ -47,6 +47,7 @@ use crate::{
     },
     raft::{self, RaftHandle, Seal},
     relay::{self, RelayServer},
+    spill::Spills,
     supervise::{self, Spawner, Supervisor, TaskError, TaskKind},
     taps::Taps,
     telemetry::{self, Facts, Metrics, RaftFacts, RelayFacts, levels::Levels},
@@ -211,7 +212,7 @@ async fn start(
     spawner: &Spawner,
 ) -> Result<Running, TaskError> {
     let raft::Started { handle: raft, routes, driver } = RaftHandle::start(raft_options(config, credentials)).await?;
-    let (events, journal) = open_events(config, &raft).await?;
+    let (events, journal, spills) = open_data(config, &raft).await?;
     let emit: coordinator::Emit = {
         let events = events.clone();
         Arc::new(move |event: Event| emit(&events, event))
@@ -220,7 +221,7 @@ async fn start(
     let (leaving, is_leaving) = watch::channel(false);
     let registry = relay::Registry::default();
     let (coordination, coordinator) = coordinator::coordinator(
-        raft.clone(),
+        (raft.clone(), view.subscribe()),
         config.name.clone(),
         config.cluster.dead_after,
         spawner.clone(),
@@ -228,7 +229,7 @@ async fn start(
     );
     let (suspect, suspects) = mpsc::channel(SUSPECTS_MAX);
     let keys = keep_credentials((config, credentials), &emit, spawner);
-    let settings = settings(config, emit);
+    let settings = settings(config, emit, spills);
     let ask_cluster_id = ask_cluster_id(&settings);
     let taps = settings.taps.clone();
     let worker = Worker::new(raft.clone(), settings, spawner.clone(), registry.clone(), suspect);
@@ -370,7 +371,7 @@ fn dial_options(config: &NodeConfig) -> feed::DialOptions {
     }
 }
 
-fn settings(config: &NodeConfig, emit: coordinator::Emit) -> Settings {
+fn settings(config: &NodeConfig, emit: coordinator::Emit, spills: Spills) -> Settings {
     Settings {
         node: config.name.clone(),
         bootstrap: config.kafka.bootstrap.clone(),
@@ -381,6 +382,7 @@ fn settings(config: &NodeConfig, emit: coordinator::Emit) -> Settings {
         dial: dial_options(config),
         emit,
         taps: Taps::default(),
+        spills,
     }
 }
 
@@ -429,9 +431,11 @@ fn raft_options(config: &NodeConfig, credentials: Option<&Credentials>) -> raft:
 }
 
 /// The data directory is this node's alone once Raft has opened it.
-async fn open_events(config: &NodeConfig, raft: &RaftHandle) -> Result<(EventLog, Journal), TaskError> {
+async fn open_data(config: &NodeConfig, raft: &RaftHandle) -> Result<(EventLog, Journal, Spills), TaskError> {
     let (data_dir, me) = (config.data_dir.clone(), raft.node_id());
-    Ok(tokio::task::spawn_blocking(move || events::open(&data_dir, me, wall_ms())).await?)
+    let open = move || (events::open(&data_dir, me, wall_ms()), Spills::open(&data_dir));
+    let ((events, journal), spills) = tokio::task::spawn_blocking(open).await?;
+    Ok((events, journal, spills?))
 }
 
 fn emit(events: &EventLog, event: Event) {
@@ -578,7 +582,8 @@ mod tests {
         let mut config = loaded(FILE);
         let sources = dial_options(&config).secrets;
         settle::settle(&mut config, &sources).await.expect("what is referred to exists");
-        let settings = settings(&config, Arc::new(|_| {}));
+        let spills = Spills::open(tempfile::tempdir().expect("a directory").path()).expect("empty");
+        let settings = settings(&config, Arc::new(|_| {}), spills);
         assert_eq!(settings.bootstrap, "k1:9092,k2:9092");
         assert_eq!(settings.kafka_properties["client.id"], "a-twinfeed-node");
         assert_eq!(settings.kafka_properties["security.protocol"], "ssl");

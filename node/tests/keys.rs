@@ -51,6 +51,7 @@ const OF_A_CONNECTOR: &[Shown] = &[
     ("twinfeed.redundancy", WRITER, "twinfeed.redundancy"),
     ("twinfeed.commit.interval.ms", WRITER, "twinfeed.commit.interval.ms"),
     ("twinfeed.buffer.bytes.max", WRITER, "twinfeed.buffer.bytes.max"),
+    ("twinfeed.spill.bytes.max", WRITER, "twinfeed.spill.bytes.max"),
     ("twinfeed.buffer.full", WRITER, "twinfeed.buffer.full"),
     ("twinfeed.dedup.span.ms", WRITER, "twinfeed.dedup.span.ms"),
     ("twinfeed.dedup.mode", WRITER, "twinfeed.dedup.mode"),

@@ -10,7 +10,7 @@ use std::{
 };
 
 /// Rooms of the node with their level; an import points to a strictly lower one. The table of node/src/lib.rs.
-const LEVELS: [(&str, u8); 25] = [
+const LEVELS: [(&str, u8); 26] = [
     ("model", 0),
     ("telemetry", 0),
     ("supervise", 0),
@@ -24,6 +24,7 @@ const LEVELS: [(&str, u8); 25] = [
     ("relay_session", 1),
     ("access", 1),
     ("taps", 1),
+    ("spill", 1),
     ("raft", 2),
     ("pipeline", 2),
     ("relay", 2),

@@ -265,13 +265,14 @@ pub struct EventLine {
     pub connector: String,
     pub epoch: u64,
     pub message: String,
+    pub attributes: std::collections::HashMap<String, String>,
 }
 
 impl From<Event> for EventLine {
     fn from(event: Event) -> Self {
         let at_ms = event.time.map_or(0, |t| t.seconds as u64 * 1_000 + t.nanos as u64 / 1_000_000);
-        let Event { kind, node, connector, epoch, message, .. } = event;
-        Self { at_ms, kind, node, connector, epoch, message }
+        let Event { kind, node, connector, epoch, message, attributes, .. } = event;
+        Self { at_ms, kind, node, connector, epoch, message, attributes }
     }
 }
 

@@ -43,6 +43,7 @@ mod tests {
     #[test]
     fn an_epoch_has_one_owner() {
         let event = |kind: &str, node: &str, epoch| EventLine {
+            attributes: Default::default(),
             at_ms: 0,
             kind: kind.to_owned(),
             node: node.to_owned(),

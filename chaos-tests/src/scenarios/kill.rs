@@ -22,6 +22,8 @@ pub(super) enum Kill {
     OwnerAndLeader,
     /// The owner of a connector with transforms: the next one makes the same records of the same messages.
     OwnerConverting,
+    /// The owner of a connector whose topics follow the time.
+    OwnerDated,
     /// The owner, where all listeners speak TLS and ask who calls.
     OwnerProtected,
     /// The owner, where Kafka asks who writes and lets nobody do more than it must.
@@ -47,6 +49,13 @@ const TRANSFORMS: &[(&str, &str)] = &[
     ("transforms.header.header", "venue"),
     ("transforms.header.value.literal", "test"),
     ("topic.creation.default.partitions", "4"),
+];
+
+/// By the era, so that the verifier knows the topic whenever the story is played.
+const DATED: &[(&str, &str)] = &[
+    ("transforms", "dated"),
+    ("transforms.dated.type", "org.apache.kafka.connect.transforms.TimestampRouter"),
+    ("transforms.dated.timestamp.format", "G"),
 ];
 
 impl Story for Kill {
@@ -75,6 +84,10 @@ impl Story for Kill {
                     "kill -9 of the owner of a connector with transforms and dead letters",
                 )
             },
+            Self::OwnerDated => Facts {
+                silence_ms_max: Some(500),
+                ..Facts::new("kill-owner-dated", &[1], "kill -9 of the owner of a connector with a TimestampRouter")
+            },
             Self::OwnerProtected => Facts {
                 silence_ms_max: Some(500),
                 ..Facts::new("kill-owner-protected", &[1], "kill -9 of the owner; nodes and callers speak TLS")
@@ -87,15 +100,19 @@ impl Story for Kill {
     }
 
     fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        let transforms = || TRANSFORMS.iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
-        let connector = if *self == Self::OwnerConverting { transforms() } else { Vec::new() };
+        let (transforms, further_topics) = match self {
+            Self::OwnerConverting => (TRANSFORMS, Vec::new()),
+            Self::OwnerDated => (DATED, vec!["-AD".to_owned()]),
+            _ => Default::default(),
+        };
+        let connector = transforms.iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
         let kafka = if *self == Self::OwnerWithRights {
             KafkaOptions::Guarded { long_lived: false }
         } else {
             KafkaOptions::Shared
         };
         let (dead_letters, protected) = (*self == Self::OwnerConverting, *self == Self::OwnerProtected);
-        Ok(StageOptions { connector, dead_letters, kafka, protected, ..StageOptions::default() })
+        Ok(StageOptions { connector, further_topics, dead_letters, kafka, protected, ..StageOptions::default() })
     }
 
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {

@@ -39,6 +39,7 @@ mod rolling_restart;
 mod shared_topic;
 mod sick_disk;
 mod silent_line;
+mod spill;
 mod tls_turned_on;
 mod topic_deleted;
 mod unaligned;
@@ -53,6 +54,7 @@ pub const ALL: &[&dyn Story] = &[
     &kill::Kill::Leader,
     &kill::Kill::OwnerAndLeader,
     &kill::Kill::OwnerConverting,
+    &kill::Kill::OwnerDated,
     &kill::Kill::OwnerProtected,
     &kill::Kill::OwnerWithRights,
     &rights::Rights,
@@ -87,6 +89,9 @@ pub const ALL: &[&dyn Story] = &[
     &late_requests::LateRequests::InitProducerId,
     &kafka_down::KafkaDown::Killed,
     &kafka_down::KafkaDown::Frozen,
+    &spill::Spill::Outage,
+    &spill::Spill::KillOwner,
+    &spill::Spill::KillAll,
     &brokers::Brokers::TooFew,
     &topic_deleted::TopicDeleted::Apart,
     &topic_deleted::TopicDeleted::SharingAWriter,

@@ -8,7 +8,7 @@ use crate::member::{Member, Side, Stage};
 use crate::slots::Slot;
 use crate::watch::{Behind, Change, Delivered, Seen, Watch};
 use crate::window::Entry;
-use crate::{Alone, MergeStatus, Notice, Shape};
+use crate::{Alone, Distinct, MergeStatus, Notice, Shape};
 
 /// How long a cut of the span is shown.
 const SPAN_CUT_SHOWN_MS: u64 = 60_000;
@@ -52,7 +52,7 @@ impl<P> Merge<P> {
         let redundant = self.standing().is_some_and(|standing| standing.redundant);
         let [own_frames, standby_frames] =
             Side::BOTH.map(|side| self.frames_of(side).saturating_sub(self.met_at_frames[side.index()]));
-        let (ready_records, in_flight_records) = (self.queue.ready_records(), self.queue.in_flight_records());
+        let (ready_records, in_flight_records) = (self.queue.waiting_records(), self.queue.in_flight_records());
         let both_are_up = Side::BOTH.iter().all(|side| live(*side).is_some());
         let is_quiet = own_frames + standby_frames == 0 && ready_records + in_flight_records == 0;
         MergeStatus {
@@ -127,7 +127,9 @@ impl<P> Merge<P> {
             self.tell(change);
         }
         // A batch that is long under way is no reason for the standby to believe what is no more.
-        if let Some(standing) = self.standing().filter(|standing| self.ledger.is_news(*standing)) {
+        // Nor to keep a repeat of what is written: behind a long backlog it would not remember that any more.
+        let has_repeats = self.options.distinct != Distinct::None && self.ledger.has_resolved();
+        if let Some(standing) = self.standing().filter(|standing| has_repeats || self.ledger.is_news(*standing)) {
             self.ledger.ack(standing, self.queue.committed(), None);
         }
     }

@@ -9,7 +9,7 @@ use std::ops::Range;
 use smallvec::SmallVec;
 
 use super::Merge;
-use crate::alignment::{Cut, LackingCut, find_cut, find_cut_of_lacking};
+use crate::alignment::{Cut, LackingCut, find_cut_of_firsts, find_cut_of_lacking};
 use crate::bug::Bug;
 use crate::fingerprint::Folding;
 use crate::joining::Joining;
@@ -214,7 +214,9 @@ impl<P> Merge<P> {
     ) -> Option<(Cut, Overlap)> {
         let (joining, aligned) = (self.joining(side)?, self.aligned_at(side, source)?);
         let (skipped, ring) = compared(joining, aligned);
-        let cut = find_cut(&joining.fingerprints(), &ring, |overlap| is_enough(joining, overlap))?;
+        let cut = find_cut_of_firsts(&joining.fingerprints(), &ring, self.options.distinct, |overlap| {
+            is_enough(joining, overlap)
+        })?;
         let cut = Cut { ring: skipped + cut.ring, ..cut };
         Some((cut, self.overlap(aligned, cut, cut)?))
     }

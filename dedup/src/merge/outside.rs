@@ -1,12 +1,10 @@
 //! What is written though no line has brought it: messages from elsewhere, and words of the owner's own.
 
 use super::Merge;
+use crate::queue::NO_ENTRY;
 use crate::slots::SlotSet;
 use crate::window::Entry;
 use crate::{Fingerprint, Frame, Shape, SubscriptionId};
-
-/// No entry of the window has this number.
-const NO_ENTRY: u64 = u64::MAX;
 
 impl<P> Merge<P> {
     /// Writes a message that was found elsewhere, unless it is known; returns whether it does. A line that brings it later brings a copy. Only

@@ -6,19 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 
 use super::Merge;
-use crate::alignment::{CLEAN_CUTS_MIN, LackingCut, find_cut, find_cut_of_rest, skipped};
+use crate::alignment::skipped;
 use crate::bug::Bug;
 use crate::fingerprint::Folding;
-use crate::joining::Joining;
 use crate::member::{Aligned, Ended, Member, Side, Stage};
+use crate::overlap::overlap;
 use crate::retention::{Held, RemainingSubscription, Remains};
 use crate::ring::Ring;
 use crate::slots::{Slot, SlotSet};
 use crate::window::{Entry, Window};
 use crate::{Fingerprint, Frame, Options, RecordId, Retention, Shape, SubscriptionId, TailRecord};
-
-/// An overlap of more frames than this is found by its clean cuts.
-const NEAR_MAX: usize = CLEAN_CUTS_MIN as usize;
 
 impl<P> Merge<P> {
     /// Becomes the owner with everything the standby retained. `tail` holds the records of the topic from the last acknowledged
@@ -35,7 +32,8 @@ impl<P> Merge<P> {
         merge.advance(now_ms);
         // Something may be in the topic: a first subscription that comes only now is a newcomer.
         merge.is_first = false;
-        let Remains { has_place, current, mut held, earlier, mut surplus } = retention.into_remains();
+        let Remains { has_place, current, mut held, earlier, mut surplus, sifted } = retention.into_remains();
+        merge.queue.begin_with_spilled(sifted);
         let mut mine: BTreeSet<SubscriptionId> = held.iter().map(|held| held.id).chain(earlier).collect();
         mine.extend(current.as_ref().map(|current| current.id));
         let known: BTreeSet<RecordId> = surplus.keys().copied().collect();
@@ -49,7 +47,7 @@ impl<P> Merge<P> {
         let mut places = Places::default();
         for held in held.iter_mut().filter(|held| !held.was_aligned) {
             let overlap = overlap(&tail, &mut held.frames, merge.options.interleave_frames_max);
-            places.overlaps.insert(held.id, overlap);
+            places.overlaps.insert(held.id, overlap.unwrap_or_default());
         }
         for (record, fingerprint) in surplus {
             merge.insert_known(record, fingerprint, SlotSet::EMPTY);
@@ -211,34 +209,6 @@ impl Places {
     }
 }
 
-/// What of the tail the frames of a subscription without a place may be matched with. Where it stands is not known, so the tail is
-/// what a newcomer is compared with: everything before the cut is settled, in the topic and among the frames.
-///
-/// Without a cut the frames begin after the tail, or so shortly before its end that nothing can be told: see `settle_near`.
-fn overlap<P>(tail: &[TailRecord], frames: &mut BTreeMap<u64, Frame<P>>, interleave: usize) -> BTreeSet<RecordId> {
-    let newcomer: Vec<Fingerprint> = frames.values().map(|frame| frame.fingerprint).collect();
-    let topic: Vec<Fingerprint> = tail.iter().map(|record| record.fingerprint).collect();
-    if let Some(cut) = find_cut(&newcomer, &topic, |overlap| Joining::<P>::is_last_resort(&overlap)) {
-        for _ in 0..cut.newcomer {
-            frames.pop_first();
-        }
-        return tail[cut.ring..].iter().map(|record| record.id).collect();
-    }
-    if let Some(LackingCut { cut, first, .. }) = find_cut_of_rest(&newcomer, &topic, interleave) {
-        let mut settled = times(&topic[first.ring.saturating_sub(interleave)..cut.ring]);
-        let before: Vec<u64> = frames.keys().take(cut.newcomer).copied().collect();
-        for (index, fingerprint) in before.into_iter().zip(newcomer) {
-            if let Some(times) = settled.get_mut(&fingerprint).filter(|times| **times > 0) {
-                *times -= 1;
-                frames.remove(&index);
-            }
-        }
-        return tail[cut.ring..].iter().map(|record| record.id).collect();
-    }
-    settle_near(&topic, frames);
-    BTreeSet::new()
-}
-
 /// What was written since the line's place was found and is older than it: see [`skipped`].
 fn leave_out_skipped(
     line: Vec<Fingerprint>,
@@ -257,26 +227,4 @@ fn leave_out_skipped(
         skipped(&line, &written, interleave).into_iter().map(|position| topic[position].0).collect();
     surplus.retain(|id, _| !skipped.contains(id));
     tail.retain(|record| !skipped.contains(&record.id));
-}
-
-/// An overlap that is too short to be found: of the first frames those go whose payload the end of the tail holds once. No further
-/// ones, as a repeat would be taken for an older message, and be lost untold; what is doubled instead is told.
-fn settle_near<P>(topic: &[Fingerprint], frames: &mut BTreeMap<u64, Frame<P>>) {
-    let mut times = times(&topic[topic.len().saturating_sub(NEAR_MAX)..]);
-    let first: Vec<(u64, Fingerprint)> =
-        frames.iter().take(NEAR_MAX).map(|(index, frame)| (*index, frame.fingerprint)).collect();
-    for (index, fingerprint) in first {
-        if times.get(&fingerprint) == Some(&1) {
-            times.remove(&fingerprint);
-            frames.remove(&index);
-        }
-    }
-}
-
-fn times(fingerprints: &[Fingerprint]) -> BTreeMap<Fingerprint, u32> {
-    let mut times = BTreeMap::new();
-    for fingerprint in fingerprints {
-        *times.entry(*fingerprint).or_default() += 1;
-    }
-    times
 }

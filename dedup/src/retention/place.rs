@@ -78,6 +78,9 @@ impl<P> Retention<P> {
         if last < released_through || self.place.as_ref().is_some_and(|place| last + 1 < place.before) {
             return None;
         }
+        if held.is_some_and(|held| held.evicted.within(last + 1..u64::MAX).next().is_some()) {
+            return None;
+        }
         self.settle(id, last + 1);
         let surplus = surplus.into_iter().collect();
         self.place = Some(Place { before: last + 1, surplus, later: Vec::new() });
@@ -95,7 +98,7 @@ impl<P> Retention<P> {
     /// Everything before this frame of the current subscription is in the topic.
     fn settle(&mut self, id: SubscriptionId, before: u64) {
         for held in std::mem::take(&mut self.held) {
-            let Held { frames, was_aligned, .. } = held;
+            let Held { frames, was_aligned, copied_through, .. } = held;
             if held.id != id {
                 self.bytes -= frames.into_values().map(|frame| frame.bytes).sum::<usize>();
                 continue;
@@ -106,7 +109,7 @@ impl<P> Retention<P> {
                 self.bytes -= frame.bytes;
                 self.settled.push(frame);
             }
-            self.held.push_back(Held { id, was_aligned, frames: rest });
+            self.held.push_back(Held { was_aligned, copied_through, frames: rest, ..Held::new(id) });
         }
         self.broken.retain(|broken, (through, _)| *broken == id && *through >= before);
     }
@@ -175,7 +178,8 @@ impl<P> Retention<P> {
     /// Lets the oldest frames go until no more are held than an owner would keep of a newcomer.
     pub fn shorten(&mut self) {
         let (frames_max, bytes_max) = (self.options.joining_frames_max, self.options.joining_bytes_max);
-        while (self.bytes > bytes_max || self.retained_frames() > frames_max) && self.drop_oldest().is_some() {}
+        let frames = |retention: &Self| retention.held.iter().map(|held| held.frames.len()).sum::<usize>();
+        while (self.bytes > bytes_max || frames(self) > frames_max) && self.drop_oldest().is_some() {}
     }
 
     /// For a takeover: the frames and records that count from the place on, instead of what any owner has said; whether there is a place.

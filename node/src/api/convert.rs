@@ -72,6 +72,7 @@ fn status(scene: &Scene, connector: &Connector) -> admin::ConnectorStatus {
         frames_received: owner.frames_received,
         frames_deduplicated: owner.frames_deduplicated,
         unacked_records: owner.unacked_records,
+        spilled_bytes: condition.owner.map_or(0, |owner| owner.spilled_bytes),
         retained_frames: condition.standby.map_or(0, |standby| standby.retained_frames),
         latency_p50_ms: owner.latency_p50_ms,
         latency_p99_ms: owner.latency_p99_ms,

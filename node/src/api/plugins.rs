@@ -6,13 +6,9 @@ use twinfeed_transform::PluginKind;
 
 use crate::model::spec_keys::{self, CONNECTOR_CLASSES, KeyDefinition};
 
-/// Accepted by no connector: a takeover has to know all topics in advance.
-const REFUSED: &str = "org.apache.kafka.connect.transforms.TimestampRouter";
-
 /// What works beside the connector itself: full name and kind.
 pub(super) fn beside_connector() -> impl Iterator<Item = (String, &'static str)> {
-    let works = twinfeed_transform::plugins().filter(|(class, _)| class != REFUSED);
-    works.map(|(class, kind)| (class, kind_name(kind)))
+    twinfeed_transform::plugins().map(|(class, kind)| (class, kind_name(kind)))
 }
 
 fn kind_name(kind: PluginKind) -> &'static str {

@@ -99,6 +99,7 @@ fn without_counters(connector: Connector) -> Connector {
         frames_deduplicated: 0,
         unacked_records: 0,
         retained_frames: 0,
+        spilled_bytes: 0,
         latency_p50_ms: 0.0,
         latency_p99_ms: 0.0,
         ..status

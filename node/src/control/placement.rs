@@ -19,7 +19,8 @@ use crate::model::{
 /// # Invariants
 /// - Owner and standby are never the same node; a dual writer has both whenever two nodes can take work.
 /// - A silent node keeps what it may hold alone: its place as standby, and, while its standby would lose messages by
-///   taking over, as owner, unless an operator wants it elsewhere. A dead one keeps nothing that another can take.
+///   taking over, as owner, unless an operator wants it elsewhere. A dead one keeps nothing that another can take, except
+///   for a while a writer whose backlog is on its disk alone.
 /// - With unchanged facts the answer, once in effect, stays the answer.
 /// - A draining node is given nothing new. A healthy owner is moved for an operator only once its target is redundant.
 pub fn solve(nodes: &[NodeFacts], writers: &[WriterFacts]) -> Vec<Placement> {
@@ -67,7 +68,7 @@ impl Cluster<'_> {
     }
 
     fn owner_is_away(&self, writer: &WriterFacts, now: &Assignment) -> Choice {
-        let owner_is_dead = self.liveness(now.owner) == Liveness::Dead;
+        let owner_is_dead = self.liveness(now.owner) == Liveness::Dead && !writer.owner_has_backlog;
         let standby = now.standby.filter(|standby| self.liveness(*standby) != Liveness::Dead);
         let next = match standby {
             _ if self.awaits_word(writer, now) => return (Some(now.owner), now.standby),
@@ -124,6 +125,7 @@ impl Cluster<'_> {
             && writer.owner_delivers == Some(false)
             && writer.standby_ready
             && !writer.hold
+            && !writer.owner_has_backlog
         {
             return (Some(owner), self.next_standby(writer, owner, Some(now.owner)));
         }

@@ -56,6 +56,8 @@ pub struct WriterFacts {
     pub waited_enough: bool,
     /// The owner's memory is gone: whoever holds what it had is a better one.
     pub owner_forgot: bool,
+    /// The owner is gone or has forgotten, and its disk has what nobody else holds: it keeps the writer.
+    pub owner_has_backlog: bool,
     /// Whether records of the owner reach Kafka; None while nobody knows yet.
     pub owner_delivers: Option<bool>,
     /// The standby's subscription is connected and it could deliver.

@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::{
     Emit,
+    backlog::{self, Backlogs},
     balance::{self, Balance},
     changeover::{Changeovers, Due},
     changes::{ToldView, ViewChange},
@@ -89,6 +90,9 @@ pub struct Coordinator {
     changeovers: Changeovers,
     balance: Balance,
     patience: Patience,
+    backlogs: Backlogs,
+    /// What this node hears from whoever leads.
+    followed: watch::Receiver<ClusterView>,
     reports: Reports,
     was_up: BTreeMap<NodeId, bool>,
     born: Instant,
@@ -96,7 +100,7 @@ pub struct Coordinator {
 
 /// Makes a coordinator and its handle.
 pub fn coordinator(
-    raft: RaftHandle,
+    (raft, followed): (RaftHandle, watch::Receiver<ClusterView>),
     name: String,
     dead_after: Duration,
     spawner: Spawner,
@@ -120,6 +124,8 @@ pub fn coordinator(
         changeovers: Changeovers::default(),
         balance: Balance::default(),
         patience: Patience::default(),
+        backlogs: Backlogs::default(),
+        followed,
         reports: Reports::new(),
         was_up: BTreeMap::new(),
         born: Instant::now(),
@@ -190,6 +196,7 @@ impl Coordinator {
             self.changeovers.clear();
             self.balance.clear();
             self.patience.clear();
+            self.backlogs = Backlogs::inherit(self.followed.borrow().clone());
             for node in self.health.lead(members, self.now_ms()) {
                 self.probe(node);
             }
@@ -238,6 +245,7 @@ impl Coordinator {
         let nodes = facts::nodes(&state, &self.reports, self.raft.node_id(), |id| self.health.liveness(id, now_ms));
         let mut writers = facts::writers(&state, &self.reports, |writer| self.damping.holds(writer, now_ms));
         self.patience.judge(&mut writers, now_ms);
+        self.await_backlogs(&state, &mut writers, now_ms);
         let is_calm = self.balance.is_calm(&nodes, &writers, now_ms) && self.damping.is_calm(now_ms);
         let mut is_settled = true;
         for (placement, facts) in owners_first(control::solve(&nodes, &writers), &writers) {
@@ -277,6 +285,17 @@ impl Coordinator {
         }
         if is_settled && is_calm {
             self.even_out(&state, &nodes, &writers).await;
+        }
+    }
+
+    fn await_backlogs(&mut self, state: &State, writers: &mut [WriterFacts], now_ms: u64) {
+        let begun = self.backlogs.judge((state, &self.reports), writers, |id| self.health.is_up(id, now_ms), now_ms);
+        for connector in begun.iter().filter_map(|writer| state.writers().get(writer)?.connectors.first()) {
+            let text = format!(
+                "its owner is away, and may have messages on disk that no other node has: it is waited for, {} s at most; start it again",
+                backlog::WAIT_MS_MAX / 1_000
+            );
+            self.event_of(connector, "owner.awaited", text);
         }
     }
 

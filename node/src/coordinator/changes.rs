@@ -170,6 +170,7 @@ fn decisive(report: &WriterReport) -> impl PartialEq + '_ {
         records_per_second: _,
         unacked_records,
         retained_frames,
+        spilled_bytes,
         latency_p50_ms: _,
         latency_p99_ms: _,
         tally: _,
@@ -181,7 +182,7 @@ fn decisive(report: &WriterReport) -> impl PartialEq + '_ {
     let holds = !subscription.connected && unacked_records + retained_frames > 0;
     (
         (role, epoch, revision, standby, needs_epoch, failed, trouble),
-        (connection(subscription), holds),
+        (connection(subscription), holds, *spilled_bytes > 0),
         stand_in.as_ref().map(|stand_in| (connection(&stand_in.subscription), stand_in.aligned, stand_in.covers)),
         (delivering, aligned, redundant, covered, kafka_connected, lasting(*stalled_ms), reached),
         (lines.idle, lasting(lines.own_behind_ms), lasting(lines.standby_behind_ms)),

@@ -59,7 +59,7 @@ pub(super) struct Pair<'a> {
     pub(super) assignment: &'a Assignment,
     pub(super) owner: Option<&'a WriterReport>,
     pub(super) standby: Option<&'a WriterReport>,
-    reserve: Option<&'a WriterReport>,
+    pub(super) reserve: Option<&'a WriterReport>,
 }
 
 impl<'a> Pair<'a> {
@@ -127,7 +127,11 @@ pub(super) fn pairs<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator
     state.writers().values().flat_map(|writer| pairs_of(state, reports, writer))
 }
 
-fn pairs_of<'a>(state: &'a State, reports: &'a Reports, writer: &'a Writer) -> impl Iterator<Item = Pair<'a>> {
+pub(super) fn pairs_of<'a>(
+    state: &'a State,
+    reports: &'a Reports,
+    writer: &'a Writer,
+) -> impl Iterator<Item = Pair<'a>> {
     let connectors = writer.connectors.iter().filter_map(|name| state.connectors().get(name));
     let running = connectors.filter(|connector| connector.target == TargetState::Running);
     let assigned = running.zip(std::iter::repeat(writer.assignment.as_ref()));
@@ -168,6 +172,7 @@ fn writer_facts(state: &State, reports: &Reports, (id, writer): (&WriterId, &Wri
             .any(|pair| pair.reserve.is_some())
             .then(|| twice().all(|pair| pair.is_quiet() || pair.reserve.is_some_and(|reserve| reserve.redundant))),
         waited_enough: false,
+        owner_has_backlog: false,
         owner_forgot: needs_epoch,
         owner_delivers: owners().next().map(|_| !needs_epoch && !owners().any(stalls)),
         standby_ready: if needs_epoch {

@@ -10,6 +10,7 @@
 //! there this room prefers to be quick, and elsewhere it waits. It never stops a writer: it only proposes assignments.
 
 mod actor;
+mod backlog;
 mod balance;
 mod changeover;
 mod changes;

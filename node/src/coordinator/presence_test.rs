@@ -71,6 +71,7 @@ fn stream() -> WriterReport {
         records_per_second: 13.5,
         unacked_records: 14,
         retained_frames: 15,
+        spilled_bytes: 0,
         latency_p50_ms: 1.5,
         latency_p99_ms: 2.5,
         tally: Default::default(),

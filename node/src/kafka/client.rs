@@ -68,6 +68,10 @@ const LOOK_PAUSE_FIRST_MAX: Duration = Duration::from_millis(100);
 const OTHERS_MS_MAX: u64 = 100;
 /// How long a topic is taken to have as many partitions as it was said.
 const PARTITIONS_HOLD: Duration = Duration::from_secs(30);
+/// librdkafka forgets no topic, and acks name all that a producer has written to. Where topics follow the time, a producer is replaced
+/// once it has left so many behind for so long.
+const TOPICS_LEFT_MAX: usize = 64;
+const TOPIC_LEFT_AFTER: Duration = Duration::from_secs(1_800);
 /// A topic that is not known for so long after its records were committed has been deleted, and they with it.
 const GONE: Duration = Duration::from_millis(500);
 
@@ -259,6 +263,12 @@ impl Client {
         let count = i32::try_from(count).unwrap_or(i32::MAX);
         self.partitions.insert(topic.to_owned(), (count, Instant::now()));
         Ok(count)
+    }
+
+    /// Whether it knows many topics that it writes to no more.
+    pub(super) fn is_cluttered(&self) -> bool {
+        let now = Instant::now();
+        self.partitions.values().filter(|(_, at)| now - *at > TOPIC_LEFT_AFTER).count() > TOPICS_LEFT_MAX
     }
 
     /// Begins a transaction and has its records delivered.

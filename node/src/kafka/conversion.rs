@@ -83,6 +83,9 @@ struct Accounted {
 /// By partition, as acks call it, the last sequence that its records account for.
 type Through = BTreeMap<i32, u64>;
 
+/// Of topics that follow the time, so many partitions are remembered, those written last.
+const DATED_PARTITIONS_MAX: usize = 4_096;
+
 impl Accounted {
     /// Up to where the writes before this one account.
     fn before(&self, first: &OutRecord) -> Through {
@@ -179,6 +182,11 @@ impl Conversion {
             let (_, records) = made.entry(number).or_insert_with(|| (own.at(&topic, partition), Vec::new()));
             let timestamp_ms = recipe.timestamp_ms(record);
             records.push(OutRecord { payload, converted, timestamp_ms, ..record.clone() });
+        }
+        while after.range(..0).nth(DATED_PARTITIONS_MAX).is_some()
+            && let Some((&oldest, _)) = after.range(..0).min_by_key(|(_, through)| **through)
+        {
+            after.remove(&oldest);
         }
         *accounted = Accounted { epoch: first.epoch, first: first.sequence, before, after };
         Ok((made, unwritten))

@@ -36,5 +36,5 @@ pub use overrides::{Overrides, overrides};
 pub use producer::{Committed, FencedProducer, Warm};
 pub use record::OutRecord;
 pub use tail::{Tail, TailReader, TailRecord};
-pub use topic::{TopicCreation, TopicInfo, ensure_topics};
+pub use topic::{TopicCreation, TopicInfo, ensure_topics, existing_topics};
 pub use topics::Topics;

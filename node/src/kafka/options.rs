@@ -118,7 +118,9 @@ pub struct Target {
     pub by_key: bool,
     /// Further topics that its records may go to.
     pub others: Arc<[String]>,
-    /// This is a place in one of these.
+    /// Where topics follow the time: those that are looked at. Any topic that is not named above is of this kind.
+    pub dated: Option<Arc<BTreeSet<String>>>,
+    /// This is a place in another topic than its own.
     pub is_elsewhere: bool,
 }
 
@@ -130,7 +132,7 @@ impl Target {
     /// Returns partition 0 of `topic`.
     pub fn new(topic: impl Into<String>, stream: u64) -> Self {
         let (topic, others) = (topic.into(), Arc::default());
-        Self { topic, partition: 0, stream, by_key: false, others, is_elsewhere: false }
+        Self { topic, partition: 0, stream, by_key: false, others, dated: None, is_elsewhere: false }
     }
 
     pub(super) fn place(&self) -> Partition {
@@ -139,12 +141,17 @@ impl Target {
 
     /// What acks and tails call its partition.
     pub(super) fn number(&self) -> i32 {
-        if self.is_elsewhere { number_elsewhere(&self.topic, self.partition) } else { self.partition }
+        if self.is_elsewhere { self.number_elsewhere(&self.topic, self.partition) } else { self.partition }
     }
 
     /// What they call a partition of any topic that the stream writes to.
     pub(super) fn number_of(&self, topic: &str, partition: i32) -> i32 {
-        if topic == self.topic { partition } else { number_elsewhere(topic, partition) }
+        if topic == self.topic { partition } else { self.number_elsewhere(topic, partition) }
+    }
+
+    fn number_elsewhere(&self, topic: &str, partition: i32) -> i32 {
+        let is_dated = self.dated.is_some() && !self.others.iter().any(|other| other == topic);
+        if is_dated { first_dated(topic) + partition } else { tag(topic) << PARTITION_BITS | partition }
     }
 
     /// The same stream in a partition of this topic.
@@ -158,13 +165,33 @@ impl Target {
         let (of, partition) = (number >> PARTITION_BITS, number & ((1 << PARTITION_BITS) - 1));
         match of {
             0 => Some(self.at(&self.topic, partition)),
+            ..0 => {
+                let places = self.dated_topics().map(|topic| (number - first_dated(topic), topic));
+                let (partition, topic) = places.filter(|(partition, _)| partition >> PARTITION_BITS == 0).min()?;
+                Some(self.at(topic, partition))
+            }
             _ => self.others.iter().find(|topic| tag(topic) == of).map(|topic| self.at(topic, partition)),
         }
     }
 
     /// All topics that its records may go to.
     pub(super) fn topics(&self) -> impl Iterator<Item = &str> {
-        std::iter::once(&self.topic).chain(self.others.iter()).map(String::as_str)
+        std::iter::once(&self.topic).chain(self.others.iter()).chain(self.dated_topics()).map(String::as_str)
+    }
+
+    fn dated_topics(&self) -> impl Iterator<Item = &String> {
+        let dated = self.dated.iter().flat_map(|dated| dated.iter());
+        dated.filter(|topic| **topic != self.topic && !self.others.contains(topic))
+    }
+
+    /// Whether its records may be in more than one partition.
+    pub(super) fn is_spread(&self) -> bool {
+        self.by_key || !self.others.is_empty() || self.dated.is_some()
+    }
+
+    /// The topic of what acks and tails call by this number, if that follows the time.
+    pub fn dated_topic(&self, number: i32) -> Option<String> {
+        self.named(number).filter(|_| number < 0).map(|place| place.topic)
     }
 
     /// Refuses topics that acks could not tell apart.
@@ -192,8 +219,10 @@ impl fmt::Display for Partition {
     }
 }
 
-fn number_elsewhere(topic: &str, partition: i32) -> i32 {
-    tag(topic) << PARTITION_BITS | partition
+/// Topics that follow the time cannot be checked for equal tags in advance, so theirs are spread over all negative numbers: two topics
+/// of ten partitions meet once in a hundred million.
+fn first_dated(topic: &str) -> i32 {
+    i32::MIN + (xxh3_64(topic.as_bytes()) % ((1 << 31) - (1 << PARTITION_BITS))) as i32
 }
 
 /// Persisted nowhere, but nodes of one cluster must agree on it.

@@ -96,7 +96,7 @@ pub struct Committed {
     pub took: Duration,
     /// From the answered commit until readers saw the records; see `markers`.
     pub settled: Duration,
-    /// The transaction is committed, but the commit was slow enough to hide a second attempt, so this producer is
+    /// The transaction is committed, but the commit was slow enough to hide a second attempt, or many topics are of the past, so this producer is
     /// finished: open a new one before the next write.
     pub recycle: bool,
     /// Of streams whose transforms and converters made no record of some messages.
@@ -483,6 +483,7 @@ fn serve(options: &Options, mut client: Client, inbox: &Receiver<Command>) {
         };
         thread::sleep(may_begin_at.saturating_duration_since(Instant::now()));
         let result = client.write(&ready.batches, commit_within).map(|written| Committed::of(ready, written));
+        let result = result.map(|done| Committed { recycle: done.recycle || client.is_cluttered(), ..done });
         may_begin_at = Instant::now() + result.as_ref().map_or(BREATHER, Committed::breather);
         let finished = !matches!(&result, Ok(committed) if !committed.recycle);
         let unknown = |failed: &WriteError| {

@@ -439,7 +439,7 @@ impl Tail {
 
     fn complete(&mut self, target: &Target) {
         // Partitions are read side by side.
-        if target.by_key || !target.others.is_empty() {
+        if target.is_spread() {
             self.records.sort_by_key(|record| (record.epoch, record.sequence));
         }
         if self.other_cluster > 0 {

@@ -2,7 +2,7 @@
 //! a producer is made; nothing here reads or writes records.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     thread,
     time::{Duration, Instant},
 };
@@ -10,6 +10,7 @@ use std::{
 use tokio::sync::oneshot;
 
 use super::{
+    client::spawn,
     error::{Error, rejected},
     options::Options,
     questions::LATELY,
@@ -83,6 +84,24 @@ pub async fn ensure_topics(
         Err(error) => rejected("to start a thread", error.to_string()),
     };
     names.into_iter().map(|name| (name, Err(failed.clone()))).collect()
+}
+
+/// Those of these topics that are there and may be seen.
+pub async fn existing_topics(options: &Options, topics: BTreeSet<String>) -> Result<BTreeSet<String>, Error> {
+    let (options, (reply, answer)) = (options.clone(), oneshot::channel());
+    let existing = move || {
+        let deadline = Instant::now() + Duration::from_millis(options.topic_ms_max);
+        let names: Vec<&str> = topics.iter().map(String::as_str).collect();
+        let partitions = options.topics.lookup(&options)?.partitions(&names, LATELY, deadline)?;
+        Ok(topics
+            .into_iter()
+            .zip(partitions)
+            .filter(|(_, found)| matches!(found, Ok(Some(_))))
+            .map(|(name, _)| name)
+            .collect())
+    };
+    spawn("kafka-topic", move || drop(reply.send(existing())));
+    answer.await.unwrap_or(Err(Error::Closed))
 }
 
 type Found<T> = BTreeMap<String, Result<T, Error>>;

@@ -242,14 +242,13 @@ impl Lookup {
 
     /// Where records of these streams may be: for one with keys or several topics, in any partition that these have now.
     pub(super) fn places(&self, of: &[Target], deadline: Instant) -> Vec<Result<Vec<Target>, Error>> {
-        let is_spread = |target: &Target| target.by_key || !target.others.is_empty();
-        let topics: BTreeSet<&str> = of.iter().filter(|target| is_spread(target)).flat_map(Target::topics).collect();
+        let topics: BTreeSet<&str> = of.iter().filter(|target| target.is_spread()).flat_map(Target::topics).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
         let counts =
             if topics.is_empty() { Ok(Vec::new()) } else { self.partitions(&topics, Duration::ZERO, deadline) };
         let counts = counts.map(|counts| topics.into_iter().zip(counts).collect::<BTreeMap<_, _>>());
         let places = |target: &Target| {
-            if !is_spread(target) {
+            if !target.is_spread() {
                 return Ok(vec![target.clone()]);
             }
             let counts = counts.as_ref().map_err(Clone::clone)?;

@@ -2,6 +2,7 @@
 //! Plain data with serde where it is stored or sent; no behaviour beyond checking itself. It imports no other room.
 
 pub mod access;
+pub mod calendar;
 pub mod command;
 pub mod connector;
 pub mod event;

@@ -3,6 +3,7 @@
 //! Pure: it reads no file, no environment and no clock; references to secrets stay references.
 
 mod backfill;
+mod buffer;
 mod compression;
 mod conversation;
 mod copies;
@@ -19,6 +20,7 @@ use serde_json::value::RawValue;
 use twinfeed_dedup::{Distinct, Identity};
 use twinfeed_writer::WhenFull;
 
+pub use self::buffer::spills;
 use super::{
     connector::{Config, Redundancy},
     feed_keys::{RECEIVED_PER_SECOND_MAX, SUBSCRIPTION_MESSAGES_MAX},
@@ -145,11 +147,7 @@ impl ConnectorSpec {
         let is_interval_given = reader.present(keys::COMMIT_INTERVAL_MS).is_some();
         let commit_interval_ms = is_interval_given.then(|| reader.unsigned(keys::COMMIT_INTERVAL_MS));
         let buffer_bytes_max = reader.unsigned(keys::BUFFER_BYTES_MAX);
-        let when_full = match reader.text(keys::BUFFER_FULL).as_deref() {
-            Some("drop_newest") => WhenFull::DropNewest,
-            Some("block") => WhenFull::Block,
-            _ => WhenFull::DropOldest,
-        };
+        let when_full = reader.when_full();
         let dedup_span_ms = reader.unsigned(keys::DEDUP_SPAN_MS);
         let (identity, distinct) = reader.copies();
         let [holdback_ms, lost_wait_ms] =
@@ -274,6 +272,10 @@ impl Reader<'_> {
     /// A value that is present and not blank.
     fn present(&mut self, name: &str) -> Option<String> {
         self.text(name).filter(|value| !value.is_empty())
+    }
+
+    fn is_given(&self, key: &str) -> bool {
+        self.config.get(key).is_some_and(|value| !value.trim().is_empty())
     }
 
     fn flag(&mut self, name: &str) -> bool {

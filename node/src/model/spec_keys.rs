@@ -92,6 +92,7 @@ pub const TLS_CA_FILE: &str = "twinfeed.tls.ca.file";
 pub const COMMIT_INTERVAL_MS: &str = "twinfeed.commit.interval.ms";
 pub const BUFFER_BYTES_MAX: &str = "twinfeed.buffer.bytes.max";
 pub const BUFFER_FULL: &str = "twinfeed.buffer.full";
+pub const SPILL_BYTES_MAX: &str = "twinfeed.spill.bytes.max";
 pub const DEDUP_SPAN_MS: &str = "twinfeed.dedup.span.ms";
 pub const DEDUP_MODE: &str = "twinfeed.dedup.mode";
 pub const DEDUP_FIELDS_INCLUDE: &str = "twinfeed.dedup.fields.include";
@@ -299,14 +300,22 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
         BUFFER_BYTES_MAX,
         Kind::Long { min: 1_048_576, max: 68_719_476_736 },
         Some("268435456"),
-        "Bytes of unwritten messages a node keeps for this connector while Kafka is away.",
+        "Bytes of unwritten messages a node keeps in memory for this connector while Kafka is away.",
     ),
     key(
         BUFFER_FULL,
-        Kind::Choice(&["drop_oldest", "drop_newest", "block"]),
+        Kind::Choice(&["drop_oldest", "drop_newest", "block", "spill"]),
         Some("drop_oldest"),
         "What happens once that limit is reached. Messages that are dropped are reported as a gap. With block the feed is not read until there \
-         is room again: its server may end the connection, and what it sends meanwhile is missing then.",
+         is room again: its server may end the connection, and what it sends meanwhile is missing then. With spill, what \
+         waits for more than a second or two is kept in the data directory, where it outlives a restart.",
+    ),
+    key(
+        SPILL_BYTES_MAX,
+        Kind::Long { min: 16_777_216, max: 68_719_476_736 },
+        Some("4294967296"),
+        "With spill: bytes a node keeps on disk for this connector; a message takes 45 more than it has. Beyond it the disk keeps the oldest \
+         messages and memory the newest; those in between are dropped and reported as a gap.",
     ),
     key(
         DEDUP_SPAN_MS,

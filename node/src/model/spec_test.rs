@@ -178,7 +178,11 @@ fn records_go_where_routers_send_them() {
     let (spec, _) = parsed(&[&routes[..], &some].concat());
     assert_eq!((spec.topic.name.as_str(), spec.records.other_topics), ("t", vec!["x".to_owned()]));
     let dated = [("transforms", "d"), ("transforms.d.type", "org.apache.kafka.connect.transforms.TimestampRouter")];
-    assert!(errors(&dated)[0].message.contains("TimestampRouter"));
+    assert_eq!(Vec::from_iter(parsed(&dated).0.records.calendar().expect("by days").at(0)), ["t-19700101"]);
+    for (format, why) in [("HHmmss", "more than once a minute"), ("yyyy/MM", "would go to topic")] {
+        let refused = errors(&[&dated[..], &[("transforms.d.timestamp.format", format)]].concat());
+        assert!(refused[0].message.contains(why), "{refused:?}");
+    }
 }
 
 #[test]
@@ -440,6 +444,16 @@ fn what_cannot_be_compared_is_refused_with_the_reason() {
     assert!(refused(&[mode, include, exclude("/b")]).contains("cannot both be given"));
     assert!(refused(&[mode, exclude("/a,b")]).contains("Invalid value /a,b for configuration"));
     assert!(refused(&[mode, exclude("/a~")]).contains("~0"));
+}
+
+#[test]
+fn a_limit_for_a_spill_that_there_is_not_is_refused() {
+    let limit = ("twinfeed.spill.bytes.max", "16777216");
+    assert!(errors(&[limit])[0].hint.contains("twinfeed.buffer.full=spill"));
+    assert_eq!(
+        parsed(&[limit, ("twinfeed.buffer.full", "spill")]).0.when_full,
+        WhenFull::Spill { bytes_max: 16 << 20 }
+    );
 }
 
 #[test]

@@ -24,6 +24,7 @@ use super::{
     options::{Options, StreamOptions},
     pending::{Alarm, Pending, poll},
     relayed::{Relay, Relayed, hear, speak},
+    spilled::Spilled,
     tails::{self, Tails},
 };
 use crate::{
@@ -65,6 +66,7 @@ pub(super) struct Actor {
     writer: Writer,
     members: Members,
     lines: Lines,
+    spilled: Spilled,
     commands: mpsc::Receiver<Command>,
     offers: mpsc::Receiver<Offer>,
     cancel: CancellationToken,
@@ -106,6 +108,7 @@ impl Actor {
             writer: Writer::new([], rand::random()),
             members: Members::default(),
             lines: Lines::new(options.spawner.clone()),
+            spilled: Spilled::new(options.spills.clone()),
             options,
             commands,
             offers,
@@ -149,6 +152,7 @@ impl Actor {
                 }
                 Some((stream, found)) = self.backfilling.next() => self.step(Input::Backfilled { stream, found }),
                 (producer, result) = poll(&mut self.writing) => self.written(producer, result),
+                Some(news) = self.spilled.next() => self.step(news),
                 reached = poll(&mut self.asking) => self.step(Input::KafkaAnswered(reached)),
                 () = cut.at(cut_at) => self.step(Input::Cut),
                 _ = look.tick() => self.look(),
@@ -220,6 +224,7 @@ impl Actor {
         self.lines.connect((id, Place::Own), &settings.connector, stream.feed.clone());
         self.members.joined(stream);
         self.step(Input::Join(Box::new(settings)));
+        self.spilled.joined(id).into_iter().for_each(|found| self.step(found));
         self.members.publish_one(id, &self.writer);
         self.aim();
     }
@@ -265,6 +270,7 @@ impl Actor {
             }
             Output::Left(stream) => {
                 self.lines.disconnect(stream);
+                self.spilled.left(stream);
                 if let Some(next) = self.members.left(stream) {
                     self.join(next);
                 }
@@ -305,6 +311,7 @@ impl Actor {
                     (stream, feed::backfill(&feed, &numbers).await)
                 }));
             }
+            Output::Spill { stream, order } => self.spilled.order(stream, order),
             Output::AskKafka => {
                 let tails = self.warm.as_ref().map(|warm| warm.tails.clone());
                 self.asking = Some(Box::pin(async move {

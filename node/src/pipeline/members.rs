@@ -1,7 +1,11 @@
 //! The streams of a writer as its actor knows them: where their records go, where their reports go, and which of them are on their
 //! way out or in.
 
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Instant,
+};
 
 use twinfeed_writer::{Assigned, StreamPlan, Writer, record::OutRecord};
 
@@ -103,7 +107,13 @@ impl Members {
             let mut target = options.target.clone();
             // Until a moment ago its records may have had keys, and be anywhere.
             target.by_key |= plan.tail_from.offsets().is_some_and(|known| known.len() > 1);
-            Some(Asked { plan, target, creation: options.creation.clone() })
+            Some(Asked {
+                plan,
+                target,
+                creation: options.creation.clone(),
+                calendar: options.calendar.clone(),
+                dated_to_read: BTreeSet::new(),
+            })
         };
         plans.into_iter().filter_map(asked).collect()
     }

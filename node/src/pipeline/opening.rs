@@ -121,8 +121,8 @@ async fn sequence(options: &Options, plan: &Plan, streams: Vec<Asked>, warm: Opt
     }
     let place =
         options.openings.acquire(if plan.ask_first { kafka::Cause::Reopening } else { kafka::Cause::Takeover }).await;
-    let targets: Vec<_> = streams.iter().map(|stream| stream.target.clone()).collect();
     let streams = tails::create(&options.kafka, streams).await;
+    let targets: Vec<_> = streams.0.iter().map(|stream| stream.target.clone()).collect();
     let Warm { producer, tails } = match warm {
         Some(warm) => warm,
         None => Warm::connect(options, targets.clone())?,

@@ -8,7 +8,8 @@ use twinfeed_writer::Settings;
 use super::opening::Confirm;
 use crate::{
     feed, kafka,
-    model::{event::Event, ids::WriterId, report::WriterReport},
+    model::{calendar::Calendar, event::Event, ids::WriterId, report::WriterReport},
+    spill::Spills,
     supervise::Spawner,
     taps::Taps,
 };
@@ -28,6 +29,7 @@ pub struct Options {
     pub spawner: Spawner,
     /// Who is shown what the lines bring.
     pub taps: Taps,
+    pub spills: Spills,
 }
 
 /// A stream of a writer.
@@ -36,6 +38,8 @@ pub struct StreamOptions {
     pub settings: Settings,
     pub feed: feed::Subscription,
     pub target: kafka::Target,
+    /// Where its topics follow the time.
+    pub calendar: Option<Arc<Calendar>>,
     pub creation: kafka::TopicCreation,
     /// How its messages become records; None: as they are.
     pub recipe: Option<Arc<kafka::Recipe>>,

@@ -1,16 +1,17 @@
 //! What the topics of a writer's streams hold of them: asked for all at once, answered for each on its own, so that a topic that is
 //! gone keeps no other stream waiting.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
 use twinfeed_writer::{Failure, InTopic, Offsets, Opened, Remedy, StreamPlan, TailFrom};
 
-use super::failure;
+use super::{dated::Dated, failure};
 use crate::{
+    clock::wall_ms,
     faults::{self, Bug},
     kafka,
-    model::ids::Epoch,
+    model::{calendar::Calendar, ids::Epoch},
 };
 
 /// Records read back when a takeover holds frames that the acked offsets say nothing of: a best effort, as such a standby was
@@ -22,6 +23,24 @@ pub(super) struct Asked {
     pub(super) plan: StreamPlan,
     pub(super) target: kafka::Target,
     pub(super) creation: kafka::TopicCreation,
+    pub(super) calendar: Option<Arc<Calendar>>,
+    /// [`Dated::read`], once [`create`] has seen to it.
+    pub(super) dated_to_read: BTreeSet<String>,
+}
+
+impl Asked {
+    async fn name_dated_topics(&mut self, kafka: &kafka::Options) -> Found<()> {
+        if let Some(calendar) = &self.calendar {
+            let Dated { read, known } = Dated::of(calendar, &self.plan, kafka, wall_ms()).await?;
+            (self.dated_to_read, self.target.dated) = (read, Some(Arc::new(known)));
+        }
+        Ok(())
+    }
+
+    /// Whether copies of what this node holds may be in this partition.
+    fn reads(&self, number: i32) -> bool {
+        self.target.dated_topic(number).is_none_or(|topic| self.dated_to_read.contains(&topic))
+    }
 }
 
 /// What a look at the topics has found.
@@ -135,8 +154,8 @@ impl Tails {
 }
 
 /// Creates the topics of streams that have never written, where they are missing and may be created. One that is gone later was
-/// deleted by somebody, who should hear of it.
-pub(super) async fn create(kafka: &kafka::Options, streams: Vec<Asked>) -> (Vec<Asked>, Vec<Found<()>>) {
+/// deleted by somebody, who should hear of it. Names those that follow the time.
+pub(super) async fn create(kafka: &kafka::Options, mut streams: Vec<Asked>) -> (Vec<Asked>, Vec<Found<()>>) {
     let new = streams.iter().filter(|asked| !has_written(&asked.plan));
     let wanted = new.map(|asked| (asked.target.topic.clone(), asked.creation.clone())).collect();
     let topics = kafka::ensure_topics(kafka, wanted).await;
@@ -144,7 +163,10 @@ pub(super) async fn create(kafka: &kafka::Options, streams: Vec<Asked>) -> (Vec<
         Some(topic) if !has_written(&asked.plan) => topic.clone().map(drop),
         _ => Ok(()),
     };
-    let created = streams.iter().map(created).collect();
+    let mut created: Vec<Found<()>> = streams.iter().map(created).collect();
+    for (asked, created) in streams.iter_mut().zip(&mut created).filter(|(_, created)| created.is_ok()) {
+        *created = asked.name_dated_topics(kafka).await;
+    }
     (streams, created)
 }
 
@@ -185,7 +207,9 @@ struct Read {
 
 impl Read {
     fn new(asked: &Asked, ends: Offsets) -> Self {
-        let unknown = Unknown::of(&asked.plan.tail_from, &ends);
+        let mut read = ends.clone();
+        read.retain(|number, _| asked.reads(*number));
+        let unknown = Unknown::of(&asked.plan.tail_from, &read);
         Self { offsets: ends, unknown, tail: kafka::Tail::default(), received_at_ns: 0, epoch_max: Epoch(0) }
     }
 
@@ -286,7 +310,7 @@ mod tests {
         read.has(kafka::Tail { epoch_max: 900, ..kafka::Tail::default() });
         let outruns = |epoch| {
             let (stream, tail_from, redundant) = (twinfeed_writer::StreamId(1), TailFrom::End, false);
-            read.outruns(&StreamPlan { stream, unwritten_from: Epoch(epoch), tail_from, redundant })
+            read.outruns(&StreamPlan { stream, unwritten_from: Epoch(epoch), tail_from, redundant, held_from_ms: None })
         };
         assert_eq!([899, 900, 901].map(outruns), [true, true, false]);
         let failure = outrun("trades", Epoch(900));

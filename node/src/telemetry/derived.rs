@@ -152,6 +152,9 @@ const FAMILIES: &[Family] = &[
     family("queue_bytes", "Bytes held for messages that are not committed", MetricType::Gauge, |report| {
         owner(report, || one(Value::Gauge(report.tally.held_bytes as f64)))
     }),
+    family("spill_bytes", "Bytes on this node's disk of messages that wait for Kafka", MetricType::Gauge, |report| {
+        spilling(report, || one(Value::Gauge(report.spilled_bytes as f64)))
+    }),
     family("dedup_window_entries", "Remembered records in the window", MetricType::Gauge, |report| {
         owner(report, || one(Value::Gauge(report.tally.merge.entries as f64)))
     }),
@@ -340,6 +343,10 @@ fn dual<'a>(report: &WriterReport, series: impl FnOnce() -> Series<'a>) -> Serie
     if report.tally.feeds > 1 { series() } else { Vec::new() }
 }
 
+fn spilling<'a>(report: &WriterReport, series: impl FnOnce() -> Series<'a>) -> Series<'a> {
+    if report.tally.spilled_bytes_max > 0 || report.spilled_bytes > 0 { series() } else { Vec::new() }
+}
+
 /// What a node says of its own connection, and an owner of its stand-in's: that is the secondary then.
 fn each_line<'a>(
     report: &WriterReport,
@@ -418,8 +425,11 @@ const fn ended(why: EndKind) -> &'static str {
 pub(super) fn capacity(report: &WriterReport) -> u64 {
     const USUAL_BYTES: u64 = 512;
     let tally = &report.tally;
-    let each = tally.held_bytes.checked_div(report.unacked_records).unwrap_or(USUAL_BYTES).max(1);
-    tally.held_bytes_max / each
+    // A spill has all that waits, also what is in memory.
+    let spills = report.spilled_bytes > 0 && tally.spilled_bytes_max > 0;
+    let (bytes, bytes_max) =
+        if spills { (report.spilled_bytes, tally.spilled_bytes_max) } else { (tally.held_bytes, tally.held_bytes_max) };
+    bytes_max / bytes.checked_div(report.unacked_records).unwrap_or(USUAL_BYTES).max(1)
 }
 
 #[cfg(test)]

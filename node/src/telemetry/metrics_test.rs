@@ -23,6 +23,7 @@ fn report(connector: &str, role: Role) -> WriterReport {
         last_received_at_ns: 1_700_000_000_500_000_000,
         last_gap_at_ms: 1_700_000_001_000,
         takeover: Some(Takeover { reason: FailoverReason::OwnerDead, seconds: 0.04 }),
+        spilled_bytes_max: 1 << 30,
         ..Tally::default()
     };
     let connected_since_ms = 1_700_000_000_000;

@@ -5,6 +5,7 @@
 
 mod rest;
 mod running;
+mod spills;
 mod start;
 
 use std::{
@@ -105,7 +106,13 @@ impl Worker {
                 changed = state.changed() => changed?,
                 changed = status.changed(), if self.epoch_at_start.is_none() => changed?,
                 writer = drained(&self.stopping) => drop(self.stopping.remove(&writer)),
-                _ = check.tick() => self.look_after_ended().await,
+                _ = check.tick() => {
+                    self.look_after_ended().await;
+                    // While the log is replayed, the state lacks connectors that there are.
+                    if self.epoch_at_start.is_some() {
+                        spills::sweep(&self.settings.spills, &state.borrow());
+                    }
+                }
             }
         }
         for writer in self.running.keys().cloned().collect::<Vec<_>>() {
@@ -114,6 +121,7 @@ impl Worker {
         for task in self.stopping.values() {
             task.ended().await;
         }
+        self.settings.spills.settled().await;
         Ok(())
     }
 
@@ -144,7 +152,7 @@ impl Worker {
         let state = self.raft.state().borrow().clone();
         let Some(spec) = control::role(&state, self.me, writer) else { return };
         let running = if self.has_forgotten(&spec) {
-            Running::waiting_for_epoch(spec)
+            Running::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, &state))
         } else if self.rests.rests(writer, self.now_ms()) {
             Running::resting(spec)
         } else {
@@ -168,11 +176,11 @@ impl Worker {
     async fn change(&mut self, writer: &WriterId, spec: RoleSpec) {
         let has_forgotten = self.has_forgotten(&spec);
         let Some(running) = self.running.get_mut(writer) else { return };
+        let state = self.raft.state().borrow().clone();
         if running.awaits_epoch(&spec) {
-            *running = Running::waiting_for_epoch(spec);
+            *running = Running::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, &state));
             return;
         }
-        let state = self.raft.state().borrow().clone();
         let session = |spec: &RoleSpec| (spec.role, spec.epoch, spec.peer, spec.reserve);
         let is_other_session = session(&running.spec) != session(&spec);
         let changes = !has_forgotten && {
@@ -242,7 +250,7 @@ impl Worker {
     /// Writers whose task ended unasked (a panic) are started again, after a pause that grows. An owner says at once that its
     /// memory is gone, so that its standby can take over meanwhile; it begins again under a new epoch only.
     async fn look_after_ended(&mut self) {
-        let now_ms = self.now_ms();
+        let (now_ms, state) = (self.now_ms(), self.raft.state().borrow().clone());
         let ended = self.running.iter().filter(|(_, running)| running.has_ended());
         for (writer, spec) in ended.map(|(id, running)| (id.clone(), running.spec.clone())).collect::<Vec<_>>() {
             let pause_ms = self.rests.ended(&writer, now_ms);
@@ -251,7 +259,7 @@ impl Worker {
             // There is nothing left to drain.
             self.stopping.remove(&writer);
             let idle = match spec.role {
-                Role::Owner => Running::waiting_for_epoch(spec),
+                Role::Owner => Running::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, &state)),
                 Role::Standby => Running::resting(spec),
             };
             self.running.insert(writer, idle);

@@ -84,27 +84,29 @@ impl Running {
         running
     }
 
-    pub(super) fn waiting_for_epoch(spec: RoleSpec) -> Self {
-        Self::idle(spec, Idle::AwaitsEpoch, |report| report.needs_epoch = true)
+    pub(super) fn waiting_for_epoch(spec: RoleSpec, spilled_bytes: impl Fn(&str) -> u64) -> Self {
+        Self::idle(spec, Idle::AwaitsEpoch, |name, report| {
+            (report.needs_epoch, report.spilled_bytes) = (true, spilled_bytes(name));
+        })
     }
 
     /// The writer cannot run here.
     pub(super) fn failed(writer: &WriterId, spec: RoleSpec, why: &str) -> Self {
         tracing::error!(%writer, epoch = %spec.epoch, %why, "worker.failed");
-        Self::idle(spec, Idle::Failed, |report| report.failed = Some(why.to_owned()))
+        Self::idle(spec, Idle::Failed, |_, report| report.failed = Some(why.to_owned()))
     }
 
     pub(super) fn resting(spec: RoleSpec) -> Self {
-        Self::idle(spec, Idle::Rests, |report| {
+        Self::idle(spec, Idle::Rests, |_, report| {
             report.trouble =
                 Some("its task ended unexpectedly, see the log; it is started again within a minute".to_owned());
         })
     }
 
-    fn idle(spec: RoleSpec, why: Idle, say: impl Fn(&mut WriterReport)) -> Self {
+    fn idle(spec: RoleSpec, why: Idle, say: impl Fn(&str, &mut WriterReport)) -> Self {
         let stream = |(name, stream): (&String, &StreamSpec)| {
             let mut report = blank(&spec, stream);
-            say(&mut report);
+            say(name, &mut report);
             (name.clone(), Stream::Idle(watch::Sender::new(Arc::new(report))))
         };
         let streams = spec.streams.iter().map(stream).collect();

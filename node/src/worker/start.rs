@@ -11,13 +11,14 @@ use crate::{
     feed, kafka,
     model::{
         connector::{Config, Connector, Line, Redundancy},
-        ids::WriterId,
+        ids::{StreamId, WriterId},
         spec::ConnectorSpec,
         spec_keys::MESSAGE_BYTES_LARGEST,
     },
     pipeline::{self, Confirm, ConfirmError, Emit, StreamOptions},
     raft::RaftHandle,
     relay,
+    spill::Spills,
     supervise::Spawner,
     taps::Taps,
 };
@@ -38,6 +39,7 @@ pub struct Settings {
     pub dial: feed::DialOptions,
     pub emit: Emit,
     pub taps: Taps,
+    pub spills: Spills,
 }
 
 /// Looking up what references name takes no longer: a file may lie on a network that does not answer.
@@ -62,6 +64,7 @@ pub(super) async fn writer(
         emit: settings.emit.clone(),
         spawner: spawner.clone(),
         taps: settings.taps.clone(),
+        spills: settings.spills.clone(),
     })
 }
 
@@ -78,11 +81,13 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, (name, spec): (&s
     let spec = parsed(connector)?;
     check_relay(settings, &spec)?;
     let message_bytes_max = spec.feed.message_bytes_max;
-    let stream = kafka::record::stream_id(state.cluster_id(), &connector.name, connector.created);
+    let stream = stream_id(state, connector);
     let recipe = recipe(&spec);
     let by_key = recipe.as_ref().is_some_and(|recipe| recipe.chain.makes_keys());
     let others = spec.records.other_topics.clone().into();
-    let target = kafka::Target { by_key, others, ..kafka::Target::new(&spec.topic.name, stream) };
+    let calendar = spec.records.calendar().map(Arc::new);
+    let dated = calendar.is_some().then(Arc::default);
+    let target = kafka::Target { by_key, others, dated, ..kafka::Target::new(&spec.topic.name, stream.0) };
     target.check()?;
     let feed = Arc::new(spec.feed);
     let url = match (role.line, &feed.secondary_url) {
@@ -94,7 +99,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, (name, spec): (&s
             connector: connector.name.clone(),
             topic: spec.topic.name.clone(),
             feeds: spec.redundancy.feeds(),
-            stream: twinfeed_writer::StreamId(stream),
+            stream,
             since,
             node: settings.node.clone(),
             revision,
@@ -118,10 +123,15 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, (name, spec): (&s
         },
         feed: feed::Subscription { url, spec: feed, dial: settings.dial.clone() },
         target,
+        calendar,
         creation: kafka::TopicCreation::of(&spec.topic, &spec.topic.name, message_bytes_max),
         recipe,
         report: watch::Sender::new(Arc::new(report)),
     })
+}
+
+pub(super) fn stream_id(state: &State, connector: &Connector) -> StreamId {
+    StreamId(kafka::record::stream_id(state.cluster_id(), &connector.name, connector.created))
 }
 
 fn parsed(connector: &Connector) -> Result<ConnectorSpec, String> {
@@ -239,6 +249,7 @@ mod tests {
             },
             emit: Arc::new(drop),
             taps: Taps::default(),
+            spills: Spills::open(tempfile::tempdir().expect("a directory").path()).expect("empty"),
         }
     }
 
@@ -274,7 +285,8 @@ mod tests {
             ("twinfeed.redundancy", "dual"),
             ("twinfeed.commit.interval.ms", "7"),
             ("twinfeed.buffer.bytes.max", "2097152"),
-            ("twinfeed.buffer.full", "block"),
+            ("twinfeed.buffer.full", "spill"),
+            ("twinfeed.spill.bytes.max", "33554432"),
             ("twinfeed.dedup.span.ms", "12345"),
             ("twinfeed.dedup.mode", "sequence"),
             ("twinfeed.dedup.sequence.field", "/n"),
@@ -303,7 +315,7 @@ mod tests {
         assert_eq!(first.settings.order, order);
         assert_eq!(
             (first.settings.age_ms_max, first.settings.when_full),
-            (82_800_000, twinfeed_writer::WhenFull::Block)
+            (82_800_000, twinfeed_writer::WhenFull::Spill { bytes_max: 32 << 20 })
         );
         assert_eq!((first.settings.since, first.report.borrow().epoch), (Epoch(3), Epoch(4)));
         let second = made(Line::Secondary).expect("valid");

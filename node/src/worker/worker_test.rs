@@ -75,6 +75,7 @@ async fn work(handle: RaftHandle, supervisor: &Supervisor) -> Worker {
         dial: feed::DialOptions::default(),
         emit: std::sync::Arc::new(|_| {}),
         taps: crate::taps::Taps::default(),
+        spills: crate::spill::Spills::open(tempfile::tempdir().expect("a directory").path()).expect("empty"),
     };
     let (suspects, _) = mpsc::channel(1);
     let mut worker = Worker::new(handle, settings, supervisor.spawner(), relay::Registry::default(), suspects);

@@ -119,6 +119,7 @@ impl Cluster {
                 standby_holds: aligned.then_some(true),
                 reserve_holds: None,
                 waited_enough: false,
+                owner_has_backlog: false,
                 owner_forgot: false,
                 owner_delivers: Some(true),
                 standby_ready: aligned,

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use twinfeed_node::{
-    kafka::{Accounts, Batch, Conversion, DeadLetters, FencedProducer, OutRecord, Recipe, TailReader, Target},
+    kafka::{
+        Accounts, Batch, Conversion, DeadLetters, FencedProducer, OutRecord, Recipe, TailReader, Target,
+        existing_topics,
+    },
     model::spec::{ConnectorSpec, TopicSpec},
 };
 use twinfeed_transform::Chain;
@@ -43,9 +46,13 @@ fn topics() -> TopicSpec {
 }
 
 fn batch(target: &Target, payloads: &[&'static str], first: u64) -> Batch {
+    batch_by(CHAIN, target, payloads, first)
+}
+
+fn batch_by(chain: &[(&str, &str)], target: &Target, payloads: &[&'static str], first: u64) -> Batch {
     let dead_letters =
         target.others.first().map(|topic| DeadLetters { topic: topic.as_str().into(), has_context: true });
-    let config = CHAIN.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    let config = chain.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let chain = Chain::compile(&config).expect("valid");
     let recipe = Recipe {
         chain,
@@ -114,4 +121,28 @@ async fn a_takeover_reads_dead_letters_with_the_rest() {
     assert_eq!(sequences(reader.read_last(vec![target.clone()], 2).await.remove(0)), [2, 3], "the last ones");
     let from = ends.iter().map(|(named, _)| (*named, 0)).collect();
     assert_eq!(sequences(reader.read(vec![(target, from)]).await.remove(0)), [1, 2, 3]);
+}
+
+#[tokio::test]
+async fn a_transaction_across_midnight_goes_to_two_topics_and_a_takeover_reads_both() {
+    const DAY_NS: u64 = 86_400_000_000_000;
+    let chain = [("transforms", "d"), ("transforms.d.type", "org.apache.kafka.connect.transforms.TimestampRouter")];
+    let target = Target { dated: Some(Arc::default()), ..topic_with("dated", &[]).await.expect("a topic") };
+    let warm = FencedProducer::warm(&options(), &unique("writer"), std::slice::from_ref(&target)).expect("warm");
+    let mut producer = warm.open(vec![target.clone()]).await.expect("open");
+    let mut batch = batch_by(&chain, &target, &["a", "b", "c"], 1);
+    for (record, at_ns) in Arc::make_mut(&mut batch.records).iter_mut().zip([DAY_NS - 1, DAY_NS, DAY_NS - 1]) {
+        record.received_at_ns = at_ns;
+    }
+    let acked = producer.write(vec![batch]).await.expect("written").next_offsets.remove(0).1;
+    let days = [1, 2, 3].map(|day| format!("{}-1970010{day}", target.topic));
+    assert_eq!([0, 1].map(|day| read_committed(&days[day]).len()), [2, 1]);
+    assert_eq!(Vec::from_iter(existing_topics(&options(), days.clone().into()).await.expect("told")), days[..2]);
+
+    let target = Target { dated: Some(Arc::new(days.into())), ..target };
+    let reader = TailReader::warm(&options(), std::slice::from_ref(&target)).expect("a reader");
+    let from = acked.iter().map(|(named, _)| (*named, 0)).collect();
+    for mut tails in [reader.read_last(vec![target.clone()], 10).await, reader.read(vec![(target, from)]).await] {
+        assert!(tails.remove(0).expect("a tail").records.iter().map(|record| record.sequence).eq(1..=3));
+    }
 }

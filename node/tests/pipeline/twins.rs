@@ -171,6 +171,7 @@ impl Twins {
             },
             target: Target::new(self.topic.clone(), 1),
             recipe: None,
+            calendar: None,
             creation: TopicCreation { create: true, partitions: 1, replication_factor: 1, properties: BTreeMap::new() },
             report: watch::Sender::default(),
         };
@@ -189,6 +190,7 @@ impl Twins {
             }),
             spawner: self.spawner.clone(),
             taps: self.taps.clone(),
+            spills: twinfeed_node::spill::Spills::open(tempfile::tempdir().unwrap().path()).unwrap(),
         };
         let (handle, life) = pipeline::start(options);
         let task = self.spawner.spawn(TaskKind::Tool, "writer", |_| async move {

@@ -221,8 +221,13 @@ impl Leader {
                 log.record(event);
             }
         });
-        let (handle, actor) =
-            coordinator(node.raft.clone(), "n1".into(), Duration::from_secs(5), spawner.clone(), emit);
+        let (handle, actor) = coordinator(
+            (node.raft.clone(), watch::Sender::default().subscribe()),
+            "n1".into(),
+            Duration::from_secs(5),
+            spawner.clone(),
+            emit,
+        );
         spawner.spawn(TaskKind::Coordinator, "coordinator", |_| async move {
             actor.run().await;
             Ok(())

@@ -105,23 +105,24 @@ impl Chain {
         self.stages.iter().any(|stage| stage.class.is_router)
     }
 
-    /// The topics that records may go to, whose connector writes to `own`. None: they follow the time, so that nobody can name them.
-    pub fn topics(&self, own: &str) -> Option<BTreeSet<Arc<str>>> {
+    /// Whether a record's topic may follow its time.
+    pub fn routes_by_time(&self) -> bool {
+        self.stages.iter().any(|stage| stage.class.name.ends_with(".TimestampRouter"))
+    }
+
+    /// The topics that records of this time may go to, whose connector writes to `own`.
+    pub fn topics(&self, own: &str, timestamp_ms: i64) -> BTreeSet<Arc<str>> {
         let mut topics: BTreeSet<Arc<str>> = [Arc::from(own)].into();
         for stage in self.stages.iter().filter(|stage| stage.class.is_router) {
-            if stage.class.name.ends_with(".TimestampRouter") {
-                return None;
-            }
-            let router = stage.transform.as_ref()?;
+            let Some(router) = &stage.transform else { continue };
             let mut next = BTreeSet::new();
             for topic in topics {
-                let (payload, partition, timestamp_ms) = (Bytes::new(), None, 0);
+                let (payload, partition) = (Bytes::new(), None);
                 let message = Message { topic: &topic, partition, timestamp_ms, is_text: true, payload: &payload };
                 let mut record = SourceRecord::new(&message, plain(&message));
                 // Only a topic's name is known before there is a record.
                 let applies = match &stage.predicate {
-                    Some((Predicate::TopicNameMatches(_), negate)) => {
-                        let (predicate, _) = stage.predicate.as_ref()?;
+                    Some((predicate @ Predicate::TopicNameMatches(_), negate)) => {
                         Some(predicate.test(&record) != *negate)
                     }
                     Some(_) => None,
@@ -130,14 +131,13 @@ impl Chain {
                 if applies != Some(true) {
                     next.insert(Arc::clone(&topic));
                 }
-                if applies != Some(false) {
-                    router.apply(&mut record).ok()?;
+                if applies != Some(false) && router.apply(&mut record).is_ok() {
                     next.insert(record.topic);
                 }
             }
             topics = next;
         }
-        Some(topics)
+        topics
     }
 
     /// Whether a record may have a key.

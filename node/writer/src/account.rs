@@ -2,23 +2,26 @@
 //!
 //! Events have stable kinds (docs/operations.md). Metrics, status and pages are derived from the report; nothing else is.
 
+mod counts;
 mod full;
 mod numbers;
+mod spill;
 mod stand_in;
 
 use std::collections::BTreeMap;
 
 use twinfeed_dedup::{MergeStatus, Notice, Retention};
 
+use self::spill::Spilling;
 use crate::{
     Epoch,
     differences::Differences,
     event::Event,
     frame::EndKind,
-    meter::{BATCH_RECORDS, LATENCY_SECONDS, Latency, Rate, Stall},
-    owner::{Counts, Owner},
+    meter::{Latency, Rate, Stall},
+    owner::Owner,
     payload::Payload,
-    port::{Committed, Failure, Now, Remedy, Unwritten},
+    port::{Failure, Now, Remedy, Unwritten},
     record::OutRecord,
     report::{DropReason, FailoverReason, Lines, Role, SubscriptionReport, Takeover, Tally, WriterReport},
     rivals::Verdict,
@@ -53,6 +56,7 @@ pub(crate) struct Account {
     /// read, milliseconds since 1970.
     let_go: Summed,
     let_go_ms: (u64, u64),
+    spilling: Spilling,
     oversize: Summed,
     /// Messages that transforms or converters failed with, and what was wrong with the first.
     failed: Summed,
@@ -98,6 +102,7 @@ impl Account {
             dropped: Summed::default(),
             let_go: Summed::default(),
             let_go_ms: (0, 0),
+            spilling: Spilling::default(),
             oversize: Summed::default(),
             failed: Summed::default(),
             takeover: None,
@@ -150,6 +155,7 @@ impl Account {
                 revision: self.report.revision,
                 subscription: self.report.subscription.clone(),
                 retained_frames: self.report.retained_frames,
+                spilled_bytes: self.report.spilled_bytes,
                 tally: self.lasting(),
                 ..WriterReport::default()
             };
@@ -429,54 +435,6 @@ impl Account {
             attributes.extend(bounds(from.min(to), from.max(to)));
         }
         self.event(kind, message, &attributes, now);
-    }
-
-    // --- counts ----------------------------------------------------------------------------------------------------
-
-    /// When a message was read off an own connection last, in milliseconds since 1970.
-    pub(crate) fn last_received_at_ms(&self) -> Option<u64> {
-        Some(self.report.tally.last_received_at_ns / 1_000_000).filter(|at_ms| *at_ms > 0)
-    }
-
-    pub(crate) fn received(&mut self, frames: usize, bytes: usize, now: Now) {
-        self.report.frames_received += frames as u64;
-        let tally = &mut self.report.tally;
-        tally.received += frames as u64;
-        tally.received_bytes += bytes as u64;
-        tally.last_received_at_ns = now.wall_ns;
-    }
-
-    pub(crate) fn merged(&mut self, counts: Counts) {
-        self.merged_on(0, counts);
-    }
-
-    pub(crate) fn merged_relayed(&mut self, counts: Counts) {
-        self.report.frames_received += counts.fresh + counts.duplicate;
-        self.merged_on(1, counts);
-    }
-
-    fn merged_on(&mut self, side: usize, counts: Counts) {
-        self.report.frames_deduplicated += counts.duplicate;
-        self.report.tally.accepted += counts.fresh;
-        self.report.tally.deduplicated[side] += counts.duplicate;
-    }
-
-    /// Latency ends with the answered commit; what is known from the tail alone has no such moment, and counts until now.
-    pub(crate) fn committed(&mut self, records: &[OutRecord], committed: Option<&Committed>, now: Now) {
-        let settled_ns = committed.map_or(0, |committed| committed.settled_us * 1_000);
-        let done_ns = now.wall_ns.saturating_sub(settled_ns);
-        // Frames of one read share their moment, so a run of records is one measurement.
-        for run in records.chunk_by(|a, b| a.received_at_ns == b.received_at_ns) {
-            let us = done_ns.saturating_sub(run[0].received_at_ns) / 1_000;
-            self.latency.record(us, run.len() as u32);
-            self.report.tally.latency.observe(us as f64 / 1e6, run.len() as u64, &LATENCY_SECONDS);
-        }
-        self.stall.committed();
-        self.report.records_committed += records.len() as u64;
-        self.report.tally.batch_records.observe(records.len() as f64, 1, &BATCH_RECORDS);
-        if let Some(committed) = committed {
-            self.report.tally.commit.observe(committed.took_us as f64 / 1e6, 1, &LATENCY_SECONDS);
-        }
     }
 
     // --- state -----------------------------------------------------------------------------------------------------

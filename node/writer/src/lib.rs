@@ -33,6 +33,7 @@ mod renewal;
 pub mod report;
 mod rivals;
 mod settings;
+mod spill;
 mod standby;
 mod stream;
 mod summed;
@@ -49,7 +50,7 @@ pub use meter::{BATCH_RECORDS, Histogram, LATENCY_SECONDS};
 pub use order::Numbers;
 pub use port::{
     Assigned, Committed, Failure, InTopic, Input, LineSight, Message, Now, Offsets, OpenError, Opened, Output, Plan,
-    Remedy, Sight, StreamPlan, TailFrom, Unwritten,
+    Remedy, Sight, SpillNews, SpillOrder, StreamPlan, TailFrom, Unwritten,
 };
 pub use settings::{OrderSettings, Settings, WhenFull};
 pub use writer::Writer;

@@ -13,6 +13,16 @@ pub(crate) enum Phase {
     Deposed,
 }
 
+impl Phase {
+    pub(crate) fn retention(&mut self) -> Option<&mut Retention<Payload>> {
+        match self {
+            Self::Standing(standby) => Some(&mut standby.retention),
+            Self::Opening(opening) => Some(&mut opening.retention),
+            Self::Owning(_) | Self::Deposed => None,
+        }
+    }
+}
+
 /// On the way to the producer: frames are retained until it is open.
 #[derive(Debug)]
 pub(crate) struct Opening {
@@ -27,12 +37,23 @@ pub(crate) struct Opening {
     pub(crate) heard_ms: Option<u64>,
     /// The own subscription that lacked what the former owner's delivered. Nobody delivers it now.
     pub(crate) lacking: Option<SubscriptionId>,
+    /// The retention has been through a sieve: the stream begins before what it holds.
+    pub(crate) is_sifted: bool,
 }
 
 impl Opening {
     pub(crate) fn new(epoch: Epoch, retention: Retention<Payload>, (tail_from, redundant): (TailFrom, bool)) -> Self {
         let retention = Box::new(retention);
-        Self { epoch, retention, tail_from, redundant, lost_at_ms: None, heard_ms: None, lacking: None }
+        Self {
+            epoch,
+            retention,
+            tail_from,
+            redundant,
+            lost_at_ms: None,
+            heard_ms: None,
+            lacking: None,
+            is_sifted: false,
+        }
     }
 
     /// The own connection is gone.

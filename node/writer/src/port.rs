@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use bytes::Bytes;
 use twinfeed_dedup::TailRecord;
 
 use crate::{
@@ -85,6 +86,11 @@ pub enum Input {
     Backfilled {
         stream: StreamId,
         found: Result<Vec<Frame>, String>,
+    },
+    /// Of the stream's files.
+    Spilled {
+        stream: StreamId,
+        news: SpillNews,
     },
     /// Of its stand-in, see [`Output::ConnectStandIn`].
     StandInFed {
@@ -187,9 +193,37 @@ pub enum Output {
         stream: StreamId,
         numbers: Numbers,
     },
+    /// Do this with the stream's files, after all that was asked before. It is done even if the stream leaves.
+    Spill {
+        stream: StreamId,
+        order: SpillOrder,
+    },
     /// Ask whether Kafka can be reached from here, over the clients that wait for a takeover.
     AskKafka,
     Event(Event),
+}
+
+/// What is done with a segment of a stream's spill: a file with a number.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SpillOrder {
+    /// What the disk refuses is kept and tried again, and is part of the segment all the same.
+    Append(u64, Bytes),
+    /// One at a time; answered by [`SpillNews::Read`].
+    Read(u64),
+    Remove(u64),
+}
+
+/// What is heard of a stream's spill.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SpillNews {
+    /// Number and bytes of the segments that were there before the stream came, oldest first; told right after [`Input::Join`].
+    Found(Vec<(u64, u64)>),
+    /// So many appended bytes take no memory any more.
+    Written(usize),
+    /// Why the disk refuses to write.
+    Refused(String),
+    /// Of a segment that is gone, nothing.
+    Read(Result<Bytes, String>),
 }
 
 /// A message for the other end of the relay.
@@ -220,6 +254,8 @@ pub struct StreamPlan {
     pub tail_from: TailFrom,
     /// Nothing can be missing, so nobody asks when the last record was read.
     pub redundant: bool,
+    /// When the oldest message was read that this role holds, in milliseconds since 1970.
+    pub held_from_ms: Option<u64>,
 }
 
 /// Where the tail begins.

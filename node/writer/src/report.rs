@@ -104,11 +104,18 @@ pub struct WriterReport {
     pub records_per_second: f64,
     pub unacked_records: u64,
     pub retained_frames: u64,
+    /// What the stream has on this node's disk.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub spilled_bytes: u64,
     pub latency_p50_ms: f64,
     pub latency_p99_ms: f64,
     /// What only this node's own metrics show; it does not travel.
     #[serde(skip)]
     pub tally: Tally,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl WriterReport {
@@ -232,6 +239,8 @@ pub struct Tally {
     /// What the writer holds, in bytes and messages.
     pub held_bytes: u64,
     pub held_bytes_max: u64,
+    /// 0: the stream does not spill.
+    pub spilled_bytes_max: u64,
     pub ready_records: u64,
     /// Of the owner's merge.
     pub merge: MergeStatus,

@@ -51,6 +51,10 @@ pub enum WhenFull {
     DropNewest,
     /// The feed is not read.
     Block,
+    /// What waits goes to disk, up to so many bytes. Beyond them the oldest go of what is in memory alone.
+    Spill {
+        bytes_max: u64,
+    },
 }
 
 /// What is done where numbers of a feed are missing; without effect where messages have none.

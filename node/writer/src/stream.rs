@@ -2,11 +2,14 @@
 //! the writer, which has them for all its streams, decides when.
 //!
 //! Here are what feed and relay bring, and the look; `roles` changes phases, `takeover` makes an owner of an opening, `stand_in` reads
-//! the feed twice where no standby does, `outside` writes what no line has brought, `limit` keeps a stream from holding too much.
+//! the feed twice where no standby does, `outside` writes what no line has brought, `limit` keeps a stream from holding too much,
+//! `spilling` keeps a backlog on disk, `sifting` takes one over.
 
 mod limit;
 mod outside;
 mod roles;
+mod sifting;
+mod spilling;
 mod stand_in;
 mod takeover;
 
@@ -14,7 +17,7 @@ use std::sync::Arc;
 
 use twinfeed_dedup::{MergeStatus, Side};
 
-use self::{limit::Limit, stand_in::StandIn};
+use self::{limit::Limit, sifting::Sifting, spilling::Copying, stand_in::StandIn};
 use crate::{
     NodeId, StreamId,
     account::Account,
@@ -30,6 +33,7 @@ use crate::{
     renewal::{Compared, Renewal},
     rivals::{Away, Rivals},
     settings::Settings,
+    spill::Spill,
     standby::Heard,
     trail::Trail,
 };
@@ -44,6 +48,9 @@ pub(crate) struct Stream {
     renewal: Renewal,
     stand_in: StandIn,
     limit: Limit,
+    spill: Spill,
+    copying: Copying,
+    sifting: Option<Box<Sifting>>,
     rivals: Rivals,
     away: Away,
     /// It is no part of its writer any more, as soon as nothing of it is under way.
@@ -74,6 +81,9 @@ impl Stream {
             renewal: Renewal::default(),
             stand_in: StandIn::default(),
             limit: Limit::default(),
+            spill: Spill::default(),
+            copying: Copying::default(),
+            sifting: None,
             rivals: Rivals::default(),
             away: Away::default(),
             is_leaving: false,
@@ -124,6 +134,7 @@ impl Stream {
             owner.forget_standby();
         }
         self.disconnected(now);
+        self.complete_spill();
     }
 
     /// It has left: nothing of it can be committed any more, or is under way.
@@ -200,6 +211,7 @@ impl Stream {
         self.account.committed(&records, Some(committed), now);
         unwritten.iter().for_each(|unwritten| self.account.unwritten(unwritten));
         self.account.delivers_again(now);
+        self.release_spilled();
     }
 
     /// A write failed in which this stream had records, by no fault of its own. `is_told`: it is more than a moment's delay.
@@ -280,6 +292,7 @@ impl Stream {
         if let Phase::Owning(owner) = &mut self.phase {
             self.account.merged(owner.end_waits(now.ms()));
         }
+        self.complete_spill();
     }
 
     fn disconnected(&mut self, now: Now) {

@@ -126,6 +126,7 @@ impl Writer {
             Input::Leave { stream, at_once } => self.leave(stream, at_once, now),
             Input::Fed { stream, event } => self.with(stream, now, |stream, _| stream.fed(event, now)),
             Input::Backfilled { stream, found } => self.with(stream, now, |stream, _| stream.backfilled(found, now)),
+            Input::Spilled { stream, news } => self.with(stream, now, |stream, _| stream.spilled(news, now)),
             Input::StandInFed { stream, event } => self.with(stream, now, |stream, _| stream.stand_in_fed(event, now)),
             Input::StandbyConnected { node } => {
                 self.standby = Some(node);
@@ -238,6 +239,7 @@ impl Writer {
         stream.take_notices(now);
         self.outputs.extend(stream.order_stand_in(now));
         self.outputs.extend(stream.order_reading());
+        self.outputs.extend(stream.order_spill(now).map(|order| Output::Spill { stream: id, order }));
         self.outputs.extend(stream.ask_for_missing(now));
         self.outputs.extend(stream.take_events(now).into_iter().map(Output::Event));
         if stream.has_left() {

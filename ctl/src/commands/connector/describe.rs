@@ -59,6 +59,9 @@ fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
     page.field("  Frames received", &count(status.frames_received));
     page.field("  Copies recognised", &format!("{} ({copies})", count(status.frames_deduplicated)));
     page.field("  Waiting for Kafka", &count(status.unacked_records));
+    if status.spilled_bytes > 0 {
+        page.field("  Spilled to disk", &format!("{} bytes", count(status.spilled_bytes)));
+    }
     page.field("  Retained at standby", &count(status.retained_frames));
     let (p50, p99) = (millis(status.latency_p50_ms), millis(status.latency_p99_ms));
     page.field("  Read to commit", &format!("p50 {p50}, p99 {p99}"));

@@ -369,5 +369,10 @@ fn target(target: TargetState) -> admin::TargetState {
 fn topics(scene: &Scene, connector: &Connector) -> Vec<String> {
     let has_written = Condition::of(scene, connector).owner.is_some_and(|owner| owner.records_committed > 0);
     let spec = ConnectorSpec::parse(&connector.name, &connector.config).ok().filter(|_| has_written);
-    spec.map(|(spec, _)| [vec![spec.topic.name], spec.records.other_topics].concat()).unwrap_or_default()
+    let Some((spec, _)) = spec else { return Vec::new() };
+    let own = spec
+        .records
+        .calendar()
+        .map_or_else(|| [spec.topic.name].into(), |calendar| calendar.at(crate::clock::wall_ms()));
+    own.into_iter().chain(spec.records.other_topics).collect()
 }

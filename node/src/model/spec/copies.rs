@@ -50,10 +50,6 @@ impl Reader<'_> {
         }
     }
 
-    fn is_given(&self, key: &str) -> bool {
-        self.config.get(key).is_some_and(|value| !value.trim().is_empty())
-    }
-
     fn refuse(&mut self, keys: &[&str], mode: &str, needed: &str) {
         for key in keys {
             if self.is_given(key) {

@@ -9,7 +9,7 @@ use std::{
 use twinfeed_transform::{Chain, KeyError, is_key};
 
 use super::{FieldError, Reader, TopicSpec, Warning, check_topic_name};
-use crate::model::{connector::Config, message_match::Pointer, spec_keys as keys};
+use crate::model::{calendar::Calendar, connector::Config, message_match::Pointer, spec_keys as keys};
 
 /// Values that choose a topic, at most.
 const TOPICS_MAX: usize = 1_000;
@@ -57,6 +57,16 @@ impl RecordSpec {
     pub fn chain(&self) -> Option<Chain> {
         let is_more = self.topics.is_some() || self.timestamp.is_some() || self.gap_topic.is_some();
         Chain::compile(&self.conversion).ok().filter(|chain| is_more || !chain.is_verbatim())
+    }
+
+    /// Where topics follow the time. These are not among `other_topics`.
+    pub fn calendar(&self) -> Option<Calendar> {
+        Calendar::new(self.chain().filter(Chain::routes_by_time)?, self.inputs())
+    }
+
+    fn inputs(&self) -> BTreeSet<String> {
+        let chosen = self.topics.iter().flat_map(|by| by.topics.values()).map(ToString::to_string);
+        chosen.chain([self.input_topic.clone()]).collect()
     }
 }
 
@@ -110,16 +120,18 @@ impl Reader<'_> {
         };
         let warning = |it: &twinfeed_transform::Warning| Warning { key: it.key.clone(), message: it.message.clone() };
         self.warnings.extend(chain.warnings().iter().map(warning));
-        let chosen = spec.topics.iter().flat_map(|by| by.topics.values()).map(|topic| &**topic);
-        let routed: Option<Vec<_>> = chosen.chain([topic.name.as_str()]).map(|topic| chain.topics(topic)).collect();
-        let Some(topics) = routed.map(|topics| topics.into_iter().flatten().collect::<BTreeSet<_>>()) else {
-            let message = "Configuration transforms cannot be accepted: TimestampRouter names topics that nobody can know in advance, \
-                           and a takeover has to read them all";
-            return self.error(keys::TRANSFORMS, message, "leave it out; retention.ms deletes what is old");
-        };
+        let topics: BTreeSet<_> = spec.inputs().iter().flat_map(|topic| chain.topics(topic, 0)).collect();
         let bad = topics.iter().find_map(|topic| Some((topic, check_topic_name(topic).err()?)));
         if let Some((routed, why)) = bad.filter(|_| check_topic_name(&topic.name).is_ok()) {
             return self.error(keys::TRANSFORMS, format!("Records would go to topic {routed:?}: {why}"), "");
+        }
+        // Its own topic stays, for a standby to be connected to while the next one is not there yet.
+        if chain.routes_by_time() {
+            if spec.calendar().is_none() {
+                let message = "Configuration transforms cannot be accepted: TimestampRouter would begin a new topic more than once a minute";
+                self.error(keys::TRANSFORMS, message, "take seconds and milliseconds out of timestamp.format");
+            }
+            return;
         }
         // A topic that nothing goes to is not made.
         if let Some(first) = topics.first().filter(|_| !topics.contains(topic.name.as_str())) {

@@ -16,7 +16,8 @@ pub(super) struct Limit {
 
 impl Stream {
     pub(super) fn limit(&mut self, now: Now) {
-        let bytes_max = self.settings.buffer_bytes_max;
+        self.look_at_spill(now);
+        let bytes_max = self.settings.buffer_bytes_max.saturating_add(self.grace_bytes());
         if self.settings.when_full == WhenFull::Block {
             // Read on at a half: at the brim it would change with every batch.
             let free_from = if self.limit.is_blocked { bytes_max / 2 } else { bytes_max };
@@ -26,7 +27,7 @@ impl Stream {
         while self.held_bytes() > bytes_max && self.drop_one() {}
     }
 
-    fn held_bytes(&self) -> usize {
+    pub(super) fn held_bytes(&self) -> usize {
         match &self.phase {
             Phase::Standing(standby) => standby.retention.bytes(),
             Phase::Opening(opening) => opening.retention.bytes(),

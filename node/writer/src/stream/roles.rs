@@ -19,6 +19,7 @@ impl Stream {
     pub(crate) fn assume(&mut self, by_writer: Assigned, entropy: &mut Entropy, now: Now) -> Option<String> {
         let (mut reconnect, mut missing) = (None, 0);
         let assigned = by_writer.since(self.settings.since);
+        self.settle_spill(assigned);
         let phase = std::mem::replace(&mut self.phase, Phase::Deposed);
         self.phase = match (phase, assigned) {
             (Phase::Standing(standby), Assigned::Owner { epoch }) => {
@@ -85,7 +86,15 @@ impl Stream {
         reconnect
     }
 
+    fn settle_spill(&mut self, next: Assigned) {
+        self.release_spilled();
+        if !matches!((&self.phase, next), (Phase::Opening(of), Assigned::Owner { epoch }) if of.epoch == epoch) {
+            self.end_sifting();
+        }
+    }
+
     fn fresh_retention(&mut self, entropy: &mut Entropy) -> Retention<Payload> {
+        self.spill.orphan();
         let mut retention = Retention::new(self.settings.merge.clone());
         if let Some(id) = self.numbering.renew(entropy) {
             retention.subscribed(id);
@@ -101,17 +110,38 @@ impl Stream {
     /// The assignment has moved: nothing of this role may be written any more. The frames are not needed either, as
     /// the new owner retained its own copies.
     pub(crate) fn depose(&mut self) {
+        self.end_sifting();
         self.phase = Phase::Deposed;
     }
 
     /// What an opening has to find out for this stream; `None` where there is nothing to open.
     pub(crate) fn plan(&self) -> Option<StreamPlan> {
         let (unwritten_from, tail_from, redundant) = match &self.phase {
+            // No ack has spoken of what a former life has left.
+            Phase::Opening(opening) if self.spill.has_left() => {
+                let acked = opening.tail_from.offsets().cloned().unwrap_or_default();
+                (opening.epoch, TailFrom::Recent(acked), opening.redundant)
+            }
             Phase::Opening(opening) => (opening.epoch, opening.tail_from.clone(), opening.redundant),
             // It holds everything itself.
             Phase::Owning(owner) => (Epoch(owner.epoch.0 + 1), TailFrom::Offsets(owner.offsets.as_ref().clone()), true),
             Phase::Standing(_) | Phase::Deposed => return None,
         };
-        Some(StreamPlan { stream: self.settings.stream, unwritten_from, tail_from, redundant })
+        Some(StreamPlan {
+            stream: self.settings.stream,
+            unwritten_from,
+            tail_from,
+            redundant,
+            held_from_ms: self.held_from_ms(),
+        })
+    }
+
+    fn held_from_ms(&self) -> Option<u64> {
+        let in_memory_ns = match &self.phase {
+            Phase::Opening(opening) => opening.retention.oldest_retained().map(|frame| frame.payload.received_at_ns),
+            Phase::Owning(owner) => owner.in_flight.iter().map(|record| record.received_at_ns).min(),
+            Phase::Standing(_) | Phase::Deposed => None,
+        };
+        in_memory_ns.map(|ns| ns / 1_000_000).into_iter().chain(self.spill.read_from_ms()).min()
     }
 }

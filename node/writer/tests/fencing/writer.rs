@@ -238,6 +238,8 @@ impl Writer {
             }
             // No feed of the simulation has numbers.
             Output::Backfill { .. } => {}
+            // No outage is long enough for a spill; `steps/spilling.rs` plays those.
+            Output::Spill { .. } => {}
             // A run is over before an owner has been alone for long enough; `steps/stand_in.rs` plays that.
             Output::ConnectStandIn(_) | Output::DisconnectStandIn(_) | Output::Block { .. } => {}
             // Its servers end lines at random, which may look like a quarrel for a while; to say that it is one would be wrong.

@@ -7,6 +7,11 @@ mod house;
 mod limits;
 mod membership;
 mod numbered_feeds;
+mod outage;
+#[path = "../../../../dedup/tests/simulation/prng.rs"]
+#[expect(dead_code, reason = "the larger simulations use the rest")]
+mod prng;
+mod spilling;
 mod stand_in;
 mod takeovers;
 mod usual;

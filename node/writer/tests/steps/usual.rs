@@ -58,7 +58,11 @@ pub(crate) fn opened(found: InTopic) -> Input {
 
 /// Kafka took the batch.
 pub(crate) fn written(timestamp_ms_max: i64) -> Input {
-    Input::Written(Ok(Committed {
+    Input::Written(Ok(committed(timestamp_ms_max)))
+}
+
+pub(crate) fn committed(timestamp_ms_max: i64) -> Committed {
+    Committed {
         next_offsets: vec![(STREAM, vec![(0, 1)])],
         timestamp_ms_max,
         took_us: 1,
@@ -66,5 +70,5 @@ pub(crate) fn written(timestamp_ms_max: i64) -> Input {
         breather_us: 0,
         recycle: false,
         unwritten: Vec::new(),
-    }))
+    }
 }

@@ -1,0 +1,90 @@
+//! Kafka is away for many times as long as the buffer lasts, and the connector spills. Nothing is lost or doubled, also where the
+//! owner dies meanwhile. Where all nodes die, only that is missing which the feed has sent while none was there, and it is told.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use rand::rngs::StdRng;
+
+use crate::{
+    harness::{KafkaOptions, let_pass, wait_for},
+    invariants::Invariant,
+    stage::{CONNECTOR, Stage, StageOptions},
+    story::{Facts, Story},
+};
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Spill {
+    Outage,
+    KillOwner,
+    KillAll,
+}
+
+/// The least there may be.
+const BUFFER_BYTES: u64 = 1 << 20;
+const OUTAGE_IN_FULL: Duration = Duration::from_secs(300);
+const WAIT_MAX: Duration = Duration::from_secs(120);
+
+impl Story for Spill {
+    fn facts(&self) -> Facts {
+        let facts = match self {
+            Self::Outage => {
+                Facts::new("spill", &[], "Kafka is away for longer than the buffer lasts; in full, for 5 minutes")
+            }
+            Self::KillOwner => {
+                Facts::new("spill-kill-owner", &[22], "Kafka is away, the backlog is on disk, kill -9 of the owner")
+            }
+            Self::KillAll => Facts {
+                invariants: Invariant::REPORTED,
+                ..Facts::new("spill-kill-all", &[22], "Kafka is away, the backlog is on disk, kill -9 of all nodes")
+            },
+        };
+        Facts { faults_per_stage: 3, ..facts }
+    }
+
+    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+        let connector =
+            vec![("twinfeed.buffer.full", "spill".to_owned()), ("twinfeed.buffer.bytes.max", BUFFER_BYTES.to_string())];
+        Ok(StageOptions { kafka: KafkaOptions::Own { proxied: false }, connector, ..StageOptions::default() })
+    }
+
+    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
+        let owner = stage.roles()?.owner;
+        let status = |stage: &Stage| stage.cluster.admin.connector(CONNECTOR).ok()?.status;
+        stage.fault(&format!("Kafka is killed, then {self:?}"));
+        stage.kafka.one()?.stop()?;
+        let_pass(stage.scale.pick(Duration::ZERO, OUTAGE_IN_FULL));
+        let backlog = wait_for("a backlog on disk", WAIT_MAX, || {
+            status(stage).filter(|now| now.spilled_bytes > 3 * BUFFER_BYTES)
+        })?;
+        let memory = stage.cluster.total("process_resident_memory_bytes")?;
+        let victims: Vec<String> = match self {
+            Self::Outage => Vec::new(),
+            Self::KillOwner => vec![owner],
+            Self::KillAll => stage.cluster.nodes.iter().map(|node| node.name.clone()).collect(),
+        };
+        victims.iter().try_for_each(|name| stage.cluster.kill(name))?;
+        victims.iter().try_for_each(|name| stage.cluster.start_node(name))?;
+        stage.kafka.one()?.restart()?;
+        let back_at = Instant::now();
+        wait_for("the backlog to be written", WAIT_MAX, || {
+            status(stage).filter(|now| now.spilled_bytes == 0 && now.records_committed > 0)
+        })?;
+        stage.fault_over();
+        let figures = [
+            ("spilled_mb", backlog.spilled_bytes as f64 / 1e6),
+            ("memory_mb", memory / 1e6),
+            ("drained_ms", back_at.elapsed().as_millis() as f64),
+        ];
+        stage.seen.figures.extend(figures.map(|(name, figure)| (name.to_owned(), figure.round())));
+        // A gap that is told would excuse the loss of all of it.
+        let epoch = status(stage).map(|now| now.epoch);
+        let events = stage.cluster.admin.events()?;
+        let recovered = events.iter().find(|event| event.kind == "spill.recovered" && Some(event.epoch) == epoch);
+        let recovered = recovered.and_then(|event| event.attributes.get("messages")?.parse().ok()).unwrap_or(0);
+        if !victims.is_empty() && recovered < backlog.unacked_records * 9 / 10 {
+            stage.found(format!("{recovered} of {} messages were taken from a disk", backlog.unacked_records));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,66 @@
+//! The oldest part of a queue, whose frames the caller keeps outside of memory. Here stay their numbers, as runs.
+
+use super::{NO_ENTRY, Queue, Waiting};
+use crate::Frame;
+
+/// Records whose sequences follow each other, and so do their entries in the window.
+#[derive(Debug)]
+pub(super) struct Run {
+    sequence: u64,
+    ordinal: u64,
+    records: u64,
+}
+
+impl<P> Queue<P> {
+    /// The first records of the epoch are in the spill already.
+    pub(crate) fn begin_with_spilled(&mut self, records: u64) {
+        self.assigned = records;
+        self.spilled.extend((records > 0).then_some(Run { sequence: 1, ordinal: NO_ENTRY, records }));
+    }
+
+    pub(super) fn has_spilled(&self) -> bool {
+        !self.restored.is_empty() || !self.spilled.is_empty()
+    }
+
+    /// All that are not cut, wherever they are.
+    pub(crate) fn waiting_records(&self) -> usize {
+        self.restored.len() + self.spilled.iter().map(|run| run.records as usize).sum::<usize>() + self.ready.len()
+    }
+
+    pub(crate) fn waiting_after(&self, sequence: u64) -> impl Iterator<Item = (u64, &Frame<P>)> {
+        let from = self.ready.partition_point(|waiting| waiting.sequence <= sequence);
+        self.ready.range(from..).map(|waiting| (waiting.sequence, &waiting.frame))
+    }
+
+    pub(crate) fn evict(&mut self, through: u64) -> bool {
+        let oldest = self.ready.pop_front_if(|waiting| waiting.sequence <= through);
+        let Some(Waiting { ordinal, sequence, frame }) = oldest else { return false };
+        self.ready_bytes -= frame.bytes;
+        match self.spilled.back_mut() {
+            Some(run) if (run.sequence + run.records, run.ordinal + run.records) == (sequence, ordinal) => {
+                run.records += 1;
+            }
+            _ => self.spilled.push_back(Run { sequence, ordinal, records: 1 }),
+        }
+        true
+    }
+
+    pub(crate) fn awaited(&self) -> Option<u64> {
+        self.spilled.front().filter(|_| self.restored.is_empty()).map(|run| run.sequence)
+    }
+
+    pub(crate) fn restore(&mut self, through: u64, frames: impl Iterator<Item = (u64, Frame<P>)>) -> u64 {
+        let (mut frames, mut missing) = (frames.peekable(), 0);
+        while let Some(run) = self.spilled.front_mut().filter(|run| run.sequence <= through) {
+            let Run { sequence, ordinal, records } = *run;
+            *run = Run { sequence: sequence + 1, ordinal: ordinal + 1, records: records - 1 };
+            self.spilled.pop_front_if(|run| run.records == 0);
+            while frames.next_if(|(found, _)| *found < sequence).is_some() {}
+            match frames.next_if(|(found, _)| *found == sequence) {
+                Some((_, frame)) => self.restored.push_back(Waiting { ordinal, sequence, frame }),
+                None => missing += 1,
+            }
+        }
+        missing
+    }
+}

@@ -1,0 +1,82 @@
+//! A set of numbers that mostly follow each other: millions of them cost as much as the holes between them.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+/// Numbers as ranges, ascending.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Ranges {
+    ranges: VecDeque<Range<u64>>,
+    len: u64,
+}
+
+impl Ranges {
+    /// Adds a number above all that are there.
+    pub(crate) fn push(&mut self, number: u64) {
+        self.len += 1;
+        match self.ranges.back_mut() {
+            Some(last) if last.end == number => last.end += 1,
+            _ => self.ranges.push_back(number..number + 1),
+        }
+    }
+
+    /// Takes these out; whether any was there.
+    pub(crate) fn remove(&mut self, numbers: Range<u64>) -> bool {
+        let (before, mut at) = (self.len, self.ranges.partition_point(|range| range.end <= numbers.start));
+        while !numbers.is_empty()
+            && let Some(range) = self.ranges.get(at).filter(|range| range.start < numbers.end).cloned()
+        {
+            self.ranges.remove(at);
+            self.len -= range.end.min(numbers.end) - range.start.max(numbers.start);
+            for rest in [range.start..numbers.start, numbers.end..range.end] {
+                if !rest.is_empty() {
+                    self.ranges.insert(at, rest);
+                    at += 1;
+                }
+            }
+        }
+        self.len < before
+    }
+
+    /// Those that lie within these bounds.
+    pub fn within(&self, bounds: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+        let from = self.ranges.partition_point(|range| range.end <= bounds.start);
+        let cut = move |range: &Range<u64>| range.start.max(bounds.start)..range.end.min(bounds.end);
+        self.ranges.range(from..).map(cut).take_while(|range| !range.is_empty())
+    }
+
+    pub(crate) fn contains(&self, number: u64) -> bool {
+        self.within(number..number.saturating_add(1)).next().is_some()
+    }
+
+    /// How many numbers there are.
+    pub fn len(&self) -> u64 {
+        self.len
+    }
+
+    /// Whether there is none.
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_range_taken_from_any_small_set_leaves_what_a_list_would() {
+        for bits in 0..256 {
+            for (from, to) in (0..9).flat_map(|from| (from..9).map(move |to| (from, to))) {
+                let all = (0..8).filter(|number| bits >> number & 1 == 1);
+                let mut ranges = Ranges::default();
+                all.clone().for_each(|number| ranges.push(number));
+                let (taken, left): (Vec<u64>, Vec<u64>) = all.partition(|number| (from..to).contains(number));
+                assert_eq!(ranges.within(from..to).flatten().collect::<Vec<_>>(), taken);
+                assert_eq!(ranges.remove(from..to), !taken.is_empty());
+                assert_eq!(ranges.within(0..9).flatten().collect::<Vec<_>>(), left);
+                assert_eq!(ranges.len(), left.len() as u64);
+            }
+        }
+    }
+}

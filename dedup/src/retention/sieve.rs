@@ -1,0 +1,265 @@
+//! The first half of a takeover whose backlog does not fit into memory: which of its frames the topic lacks (docs/adr/0031).
+//!
+//! The sieve is shown every frame once, oldest first, and names them by their positions in that order. For a subscription that the former
+//! owner had aligned it decides as [`Merge::take_over`](crate::Merge::take_over) does, by surplus and tail, and exactly. All other frames,
+//! and what a former life of the node has left, are one line in which the end of the topic has to be found; there the caller tells a gap.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+
+use super::Retention;
+use crate::fingerprint::Folding;
+use crate::overlap::overlap;
+use crate::{Fingerprint, Frame, Options, Ranges, RecordId, SubscriptionId, TailRecord};
+
+/// The end of the topic is looked for among frames that were read so much before or after its last record, at most.
+const NEAR_MS: u64 = 10_000;
+/// Where it is not found, frames that are older by more than this were somebody else's to write, or to tell missing.
+const SKEW_MS_MAX: u64 = 2_000;
+
+/// Finds out what of a backlog is to be written. It changes nothing before [`Sieve::finish`], so it may be dropped at any time.
+#[derive(Debug)]
+pub struct Sieve {
+    options: Options,
+    tail: Vec<TailRecord>,
+    /// When the last of these was read.
+    end_ms: u64,
+    /// Frames of this node that are records of the tail themselves.
+    written: BTreeSet<(SubscriptionId, u64)>,
+    /// Records of which an aligned subscription may have copies.
+    open: Unmatched,
+    /// What may come only once and has, as much of it as a window remembers.
+    once: HashSet<Fingerprint, Folding>,
+    once_in_order: VecDeque<Fingerprint>,
+    position: u64,
+    kept: Ranges,
+    unplaced: Ranges,
+    /// Those of them that may overlap with the tail, with the time of their read.
+    near: BTreeMap<u64, Frame<u64>>,
+    /// Behind the last that is older than these.
+    near_from: u64,
+    sequel: Option<Sequel>,
+}
+
+/// What a [`Sieve`] has found.
+#[derive(Debug)]
+pub struct Sifted {
+    /// Positions of the frames that the topic lacks. They are the first records of the new epoch.
+    pub kept: Ranges,
+    /// Where what a former life has left continues the topic exactly: when the last frame was read up to which nothing is missing.
+    pub whole_until_ms: Option<u64>,
+    /// Elsewhere: when the first frame was read of which it is not certain whether the topic has it.
+    pub doubt_from_ms: Option<u64>,
+}
+
+/// Frames that go on where the topic ends, by their numbers.
+#[derive(Debug)]
+struct Sequel {
+    from: u64,
+    last: Numbers,
+    until_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Numbers {
+    record: Option<RecordId>,
+    subscription: SubscriptionId,
+    index: u64,
+}
+
+impl Numbers {
+    fn follow(self, last: Self) -> bool {
+        match self.record.zip(last.record) {
+            Some((record, last)) => record.epoch == last.epoch && record.sequence.checked_sub(1) == Some(last.sequence),
+            None => self.subscription == last.subscription && self.index.checked_sub(1) == Some(last.index),
+        }
+    }
+}
+
+/// Records that wait for a copy each.
+#[derive(Debug, Default)]
+struct Unmatched(HashMap<Fingerprint, BTreeSet<RecordId>, Folding>);
+
+impl Unmatched {
+    fn of(records: impl Iterator<Item = (RecordId, Fingerprint)>) -> Self {
+        let mut unmatched = Self::default();
+        for (record, fingerprint) in records {
+            unmatched.0.entry(fingerprint).or_default().insert(record);
+        }
+        unmatched
+    }
+
+    fn take(&mut self, fingerprint: Fingerprint) -> bool {
+        self.0.get_mut(&fingerprint).and_then(BTreeSet::pop_first).is_some()
+    }
+
+    fn into_records(self) -> impl Iterator<Item = (RecordId, Fingerprint)> {
+        self.0.into_iter().flat_map(|(fingerprint, records)| records.into_iter().map(move |id| (id, fingerprint)))
+    }
+}
+
+impl Sieve {
+    /// `tail` as for a takeover; `end_ms`: when its last record was read, by the clock of the frames' times.
+    pub fn new<P>(retention: &Retention<P>, tail: Vec<TailRecord>, end_ms: u64) -> Self {
+        let mine: BTreeSet<SubscriptionId> = retention
+            .subscriptions()
+            .chain(retention.subscription())
+            .chain(retention.earlier.iter().copied())
+            .collect();
+        let (own, others): (Vec<&TailRecord>, Vec<_>) =
+            tail.iter().partition(|record| mine.contains(&record.subscription));
+        let news = others.iter().filter(|record| !record.acknowledged && record.subscription != SubscriptionId::NONE);
+        let surplus = retention.surplus.iter().map(|(record, fingerprint)| (*record, *fingerprint));
+        Self {
+            options: retention.options.clone(),
+            end_ms,
+            written: own.iter().map(|record| (record.subscription, record.index)).collect(),
+            open: Unmatched::of(surplus.chain(news.map(|record| (record.id, record.fingerprint)))),
+            once: distinct(retention, &tail).map(|(_, fingerprint)| fingerprint).chain(released(retention)).collect(),
+            once_in_order: VecDeque::new(),
+            tail,
+            position: 0,
+            kept: Ranges::default(),
+            unplaced: Ranges::default(),
+            near: BTreeMap::new(),
+            near_from: 0,
+            sequel: None,
+        }
+    }
+
+    /// The position of the next frame.
+    pub fn position(&self) -> u64 {
+        self.position
+    }
+
+    /// A frame that a former life or role has left; `record`: what it was to become.
+    pub fn see_left<P>(&mut self, frame: &Frame<P>, record: Option<RecordId>, read_ms: u64) {
+        let numbers = Numbers { record, subscription: frame.subscription, index: frame.index };
+        if let Some(&TailRecord { id, fingerprint, subscription, index, .. }) = self.tail.last() {
+            let from = match &self.sequel {
+                _ if (subscription, index, fingerprint) == (frame.subscription, frame.index, frame.fingerprint) => {
+                    Some(self.position + 1)
+                }
+                Some(sequel) => numbers.follow(sequel.last).then_some(sequel.from),
+                None => numbers.follow(Numbers { record: Some(id), subscription, index }).then_some(self.position),
+            };
+            if let Some(from) = from {
+                self.sequel = Some(Sequel { from, last: numbers, until_ms: read_ms });
+            }
+        }
+        self.see(frame, false, read_ms);
+    }
+
+    /// The copy of a frame of this retention. It counts if it was evicted and is not resolved; returns whether it does.
+    pub fn see_copy<P>(&mut self, retention: &Retention<P>, frame: &Frame<P>, read_ms: u64) -> bool {
+        let held =
+            retention.held.iter().find(|held| held.id == frame.subscription && held.evicted.contains(frame.index));
+        match held {
+            Some(held) => self.see(frame, held.was_aligned, read_ms),
+            None => self.position += 1,
+        }
+        held.is_some()
+    }
+
+    fn see<P>(&mut self, frame: &Frame<P>, is_placed: bool, read_ms: u64) {
+        let (position, &Frame { subscription, index, fingerprint, bytes, .. }) = (self.position, frame);
+        self.position += 1;
+        let is_known = self.comes_again(fingerprint)
+            || self.written.contains(&(subscription, index))
+            || is_placed && self.open.take(fingerprint);
+        if !is_known {
+            self.kept.push(position);
+        }
+        if is_placed || self.tail.is_empty() {
+            return;
+        }
+        self.unplaced.push(position);
+        if read_ms.abs_diff(self.end_ms) <= NEAR_MS {
+            self.near.insert(position, Frame { subscription, index, fingerprint, bytes, payload: read_ms });
+        } else if read_ms < self.end_ms && self.near.is_empty() {
+            self.near_from = position + 1;
+        }
+    }
+
+    fn comes_again(&mut self, fingerprint: Fingerprint) -> bool {
+        if !self.options.distinct.holds_for(fingerprint) {
+            return false;
+        }
+        if !self.once.insert(fingerprint) {
+            return true;
+        }
+        self.once_in_order.push_back(fingerprint);
+        if self.once_in_order.len() > self.options.entries_max
+            && let Some(oldest) = self.once_in_order.pop_front()
+        {
+            self.once.remove(&oldest);
+        }
+        false
+    }
+
+    /// Sifts what is in memory, too, and leaves the retention for a takeover without a tail: it holds only what is to be written, and
+    /// as surplus what its line has yet to deliver.
+    pub fn finish<P>(mut self, retention: &mut Retention<P>, read_ms: impl Fn(&P) -> u64) -> Sifted {
+        let outside = self.position;
+        for held in &retention.held {
+            held.frames.values().for_each(|frame| self.see(frame, held.was_aligned, read_ms(&frame.payload)));
+        }
+        let doubt_from_ms = self.near.values().next().map(|frame| frame.payload);
+        let overlap = self.place();
+        let mut positions = outside..;
+        for held in &mut retention.held {
+            held.frames.retain(|_, _| positions.next().is_some_and(|position| self.kept.contains(position)));
+            (held.was_aligned, held.evicted) = (true, Ranges::default());
+        }
+        self.kept.remove(outside..u64::MAX);
+        let owed = if retention.current.as_ref().is_some_and(|line| line.was_aligned) { self.open } else { overlap };
+        retention.surplus = owed.into_records().chain(distinct(retention, &self.tail)).collect();
+        retention.bytes = retention.retained().map(|frame| frame.bytes).sum();
+        retention.sifted = self.kept.len();
+        Sifted { kept: self.kept, whole_until_ms: self.sequel.map(|sequel| sequel.until_ms), doubt_from_ms }
+    }
+
+    /// Takes what the topic holds out of the frames without a place; returns the records that they have yet to bring.
+    fn place(&mut self) -> Unmatched {
+        let before = self.sequel.as_ref().map_or(self.near_from, |sequel| sequel.from);
+        for passed in self.unplaced.within(0..before) {
+            self.kept.remove(passed);
+        }
+        if self.sequel.is_some() {
+            return Unmatched::default();
+        }
+        let positions: Vec<u64> = self.near.keys().copied().collect();
+        let of_lines: Vec<TailRecord> =
+            self.tail.iter().filter(|record| record.subscription != SubscriptionId::NONE).copied().collect();
+        let open = overlap(&of_lines, &mut self.near, self.options.interleave_frames_max);
+        match positions.iter().find(|position| !self.near.contains_key(position)).filter(|_| open.is_some()) {
+            // The tail is short: it cannot vouch for what comes before the first frame in common, and need not.
+            Some(first) => self.near = self.near.split_off(first),
+            None => self.near.retain(|_, frame| frame.payload.saturating_add(SKEW_MS_MAX) >= self.end_ms),
+        }
+        let open = open.unwrap_or_default();
+        let open = of_lines.iter().filter(|record| open.contains(&record.id));
+        let mut open = Unmatched::of(open.map(|record| (record.id, record.fingerprint)));
+        for position in positions {
+            if self.near.get(&position).is_none_or(|frame| open.take(frame.fingerprint)) {
+                self.kept.remove(position..position + 1);
+            }
+        }
+        open
+    }
+}
+
+/// What may come only once, of what the line has delivered and the owner has resolved.
+fn released<P>(retention: &Retention<P>) -> impl Iterator<Item = Fingerprint> {
+    retention.current.iter().flat_map(move |line| {
+        let once = line.history.iter().filter(|(_, fingerprint)| retention.options.distinct.holds_for(*fingerprint));
+        let released = once.filter(move |(index, _)| !retention.needs(line.id, &(*index..index + 1)));
+        released.map(|(_, fingerprint)| *fingerprint)
+    })
+}
+
+/// The known records of messages that may come only once.
+fn distinct<P>(retention: &Retention<P>, tail: &[TailRecord]) -> impl Iterator<Item = (RecordId, Fingerprint)> {
+    let surplus = retention.surplus.iter().map(|(record, fingerprint)| (*record, *fingerprint));
+    let known = surplus.chain(tail.iter().map(|record| (record.id, record.fingerprint)));
+    known.filter(|(_, fingerprint)| retention.options.distinct.holds_for(*fingerprint))
+}

@@ -1,0 +1,226 @@
+//! The thread behind the spills. Everything here blocks.
+//!
+//! A chunk is with the kernel at once, which outlives the process, and on the disk within a second. What the disk refuses stays in
+//! memory as part of its segment and is tried again: its stream hears no `Written`, and sends no more than it may have under way.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    fs::{self, DirBuilder, File},
+    io::{self, ErrorKind},
+    os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _},
+    path::{Path, PathBuf},
+    sync::mpsc::{Receiver, RecvTimeoutError},
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use tokio::sync::{mpsc::UnboundedSender, oneshot};
+use twinfeed_writer::SpillNews;
+
+use crate::model::ids::StreamId;
+
+const SETTLE_EVERY: Duration = Duration::from_secs(1);
+
+type Segment = (StreamId, u64);
+
+pub(super) enum Job {
+    Append(Segment, Append),
+    Read(Segment, UnboundedSender<SpillNews>),
+    Remove(Segment),
+    Settle(oneshot::Sender<()>),
+}
+
+pub(super) struct Append {
+    /// Where in the file: an attempt that failed half-way is overwritten by the next.
+    pub(super) at: u64,
+    pub(super) chunk: Bytes,
+    pub(super) news: UnboundedSender<SpillNews>,
+}
+
+pub(super) struct Disk {
+    dir: PathBuf,
+    free_bytes_min: u64,
+    unwritten: BTreeMap<Segment, VecDeque<Append>>,
+    /// Files and directories.
+    unsynced: BTreeSet<PathBuf>,
+}
+
+impl Disk {
+    pub(super) fn new(dir: PathBuf, free_bytes_min: u64) -> Self {
+        Self { dir, free_bytes_min, unwritten: BTreeMap::new(), unsynced: BTreeSet::new() }
+    }
+
+    /// The bytes of each segment of each stream.
+    pub(super) fn list(&self) -> io::Result<BTreeMap<StreamId, BTreeMap<u64, u64>>> {
+        let mut streams: BTreeMap<StreamId, BTreeMap<u64, u64>> = BTreeMap::new();
+        for (stream, dir) in unless_gone(numbered(&self.dir))? {
+            for (segment, file) in numbered(&dir)? {
+                streams.entry(StreamId(stream)).or_default().insert(segment, fs::metadata(file)?.len());
+            }
+        }
+        Ok(streams)
+    }
+
+    /// Until nobody can ask any more.
+    pub(super) fn run(mut self, jobs: &Receiver<Job>) {
+        let mut settled = Instant::now();
+        loop {
+            let is_settled = self.unwritten.is_empty() && self.unsynced.is_empty();
+            let wait = if is_settled { Duration::MAX } else { SETTLE_EVERY.saturating_sub(settled.elapsed()) };
+            match jobs.recv_timeout(wait) {
+                Ok(job) => self.work(job),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return self.settle(),
+            }
+            if settled.elapsed() >= SETTLE_EVERY {
+                self.settle();
+                settled = Instant::now();
+            }
+        }
+    }
+
+    fn work(&mut self, job: Job) {
+        match job {
+            Job::Append(segment, append) => {
+                self.unwritten.entry(segment).or_default().push_back(append);
+                self.write(segment);
+            }
+            Job::Read(segment, news) => tell(&news, SpillNews::Read(self.read(segment))),
+            Job::Remove(segment) => self.remove(segment),
+            Job::Settle(done) => {
+                self.settle();
+                let _ = done.send(());
+            }
+        }
+    }
+
+    fn write(&mut self, segment: Segment) {
+        let (path, mut appends) = (self.path(segment), self.unwritten.remove(&segment).unwrap_or_default());
+        while let Some(append) = appends.pop_front() {
+            if let Err(error) = self.append(&path, append.at, &append.chunk) {
+                let why = format!(
+                    "cannot write {}: {error}; messages wait in memory, and are dropped when that is full: make room on the disk",
+                    path.display()
+                );
+                tell(&append.news, SpillNews::Refused(why));
+                appends.push_front(append);
+                self.unwritten.insert(segment, appends);
+                return;
+            }
+            tell(&append.news, SpillNews::Written(append.chunk.len()));
+        }
+    }
+
+    fn append(&mut self, path: &Path, at: u64, chunk: &[u8]) -> io::Result<()> {
+        let dir = path.parent().unwrap_or(path);
+        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+        let disk = rustix::fs::statvfs(dir)?;
+        if disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(chunk.len() as u64) < self.free_bytes_min {
+            let why = format!("the last {} MiB of the disk are left to the cluster's state", self.free_bytes_min >> 20);
+            return Err(io::Error::new(ErrorKind::StorageFull, why));
+        }
+        File::options().write(true).create(true).truncate(at == 0).mode(0o600).open(path)?.write_all_at(chunk, at)?;
+        // A new file is found after a loss of power only if the three directories above it know of it.
+        self.unsynced.extend(path.ancestors().take(if at == 0 { 4 } else { 1 }).map(Path::to_owned));
+        Ok(())
+    }
+
+    fn read(&self, segment: Segment) -> Result<Bytes, String> {
+        let (path, unwritten) = (self.path(segment), self.unwritten.get(&segment));
+        let is_in_memory = unwritten.and_then(VecDeque::front).is_some_and(|first| first.at == 0);
+        let read = if is_in_memory { Ok(Vec::new()) } else { unless_gone(fs::read(&path)) };
+        let mut bytes = read.map_err(|error| {
+            format!(
+                "cannot read {}: {error}; the stream waits for it: mend that, or remove the file to go on with a gap",
+                path.display()
+            )
+        })?;
+        for append in unwritten.into_iter().flatten() {
+            bytes.resize(append.at as usize, 0);
+            bytes.extend_from_slice(&append.chunk);
+        }
+        Ok(bytes.into())
+    }
+
+    fn remove(&mut self, segment: Segment) {
+        for append in self.unwritten.remove(&segment).into_iter().flatten() {
+            tell(&append.news, SpillNews::Written(append.chunk.len()));
+        }
+        let path = self.path(segment);
+        if let Err(error) = unless_gone(fs::remove_file(&path)) {
+            tracing::warn!(path = %path.display(), %error, "spill.not_removed");
+        }
+        // Refused while it has further segments.
+        let _ = path.parent().map(fs::remove_dir);
+    }
+
+    fn settle(&mut self) {
+        for segment in self.unwritten.keys().copied().collect::<Vec<_>>() {
+            self.write(segment);
+        }
+        for path in std::mem::take(&mut self.unsynced) {
+            // What is lost by it, the checksums find.
+            if let Err(error) = unless_gone(File::open(&path).and_then(|file| file.sync_data())) {
+                tracing::error!(path = %path.display(), %error, "spill.not_synced");
+            }
+        }
+    }
+
+    fn path(&self, (stream, segment): Segment) -> PathBuf {
+        self.dir.join(name(stream.0)).join(name(segment))
+    }
+}
+
+/// Persisted.
+pub(super) fn name(number: u64) -> String {
+    format!("{number:016x}")
+}
+
+/// What has such a name in a directory; anything else is somebody else's.
+fn numbered(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
+    let paths = fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    let number = |text: &str| u64::from_str_radix(text, 16).ok().filter(|number| name(*number) == text);
+    Ok(paths.into_iter().filter_map(|path| Some((number(path.file_name()?.to_str()?)?, path))).collect())
+}
+
+fn unless_gone<T: Default>(result: io::Result<T>) -> io::Result<T> {
+    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(T::default()) } else { Err(error) })
+}
+
+fn tell(stream: &UnboundedSender<SpillNews>, news: SpillNews) {
+    // One that has left needs none.
+    let _ = stream.send(news);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_full_disk_refuses_is_read_from_memory_and_written_when_there_is_room() {
+        let (dir, (tell, mut news)) = (tempfile::tempdir().unwrap(), tokio::sync::mpsc::unbounded_channel());
+        let (mut disk, segment) = (Disk::new(dir.path().to_owned(), 0), (StreamId(1), 0));
+        let append =
+            |at, chunk: &'static str| Job::Append(segment, Append { at, chunk: chunk.into(), news: tell.clone() });
+        disk.work(append(0, "one "));
+        assert_eq!(news.try_recv(), Ok(SpillNews::Written(4)));
+        disk.free_bytes_min = u64::MAX;
+        disk.work(append(4, "two"));
+        assert!(matches!(news.try_recv(), Ok(SpillNews::Refused(why)) if why.contains("make room")));
+        assert_eq!(fs::read(disk.path(segment)).unwrap(), b"one ");
+        assert_eq!(disk.read(segment), Ok("one two".into()));
+        disk.free_bytes_min = 0;
+        disk.settle();
+        assert_eq!(news.try_recv(), Ok(SpillNews::Written(3)));
+        assert_eq!(fs::read(disk.path(segment)).unwrap(), b"one two");
+    }
+
+    #[test]
+    fn a_file_that_is_gone_is_empty_and_one_that_cannot_be_read_is_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let (disk, segment) = (Disk::new(dir.path().to_owned(), 0), (StreamId(1), 0));
+        assert_eq!(disk.read(segment), Ok(Bytes::new()));
+        fs::create_dir_all(disk.path(segment)).unwrap();
+        assert!(disk.read(segment).is_err_and(|why| why.contains("remove the file")));
+    }
+}

@@ -1,0 +1,189 @@
+//! The files in which streams keep what waits for Kafka: `spill/STREAM/SEGMENT` in the data directory (docs/adr/0031). `pipeline`
+//! passes on what its writers ask for, `worker` has those removed that nobody will ask for. It knows nothing of what is in them.
+//!
+//! One thread does all of it in the order of asking, so a read finds what was appended before, and a disk that hangs stops no writer.
+
+mod disk;
+
+use std::{
+    collections::BTreeMap,
+    io,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    thread,
+    time::{Duration, Instant},
+};
+
+use tokio::sync::{mpsc::UnboundedSender, oneshot};
+use twinfeed_writer::{SpillNews, SpillOrder};
+
+use self::disk::{Disk, Job};
+use crate::model::ids::StreamId;
+
+/// Raft's log lies on the same disk, and a node that cannot write that ends.
+const FREE_BYTES_MIN: u64 = 256 * 1024 * 1024;
+
+/// Why a node cannot keep spills.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot read the spills in {}: mend the directory's rights, or move it away and lose what it holds", dir.display())]
+pub struct Error {
+    dir: PathBuf,
+    source: io::Error,
+}
+
+/// The spills of a node. Cheap to clone.
+#[derive(Clone)]
+pub struct Spills {
+    /// Bounded by who sends: a stream has one read and 16 MiB of appends under way at most.
+    jobs: mpsc::Sender<Job>,
+    known: Arc<Mutex<BTreeMap<StreamId, Known>>>,
+}
+
+/// The files of a stream, as they are once all that was asked for is done.
+struct Known {
+    /// Bytes by number.
+    segments: BTreeMap<u64, u64>,
+    /// Since when no writer has them.
+    unused_since: Option<Instant>,
+}
+
+/// One stream's way to its files, while it is with a writer.
+pub struct Spill {
+    stream: StreamId,
+    spills: Spills,
+    news: UnboundedSender<SpillNews>,
+}
+
+impl Spills {
+    /// Finds what a former process has left. Blocks.
+    ///
+    /// # Errors
+    /// When that cannot be listed.
+    pub fn open(data_dir: &Path) -> Result<Self, Error> {
+        let dir = data_dir.join("spill");
+        let failed = |source| Error { dir: dir.clone(), source };
+        let disk = Disk::new(dir.clone(), FREE_BYTES_MIN);
+        let unused = |(stream, segments)| (stream, Known { segments, unused_since: Some(Instant::now()) });
+        let known = disk.list().map_err(failed)?.into_iter().map(unused).collect();
+        let (jobs, inbox) = mpsc::channel();
+        thread::Builder::new().name("spill".to_owned()).spawn(move || disk.run(&inbox)).map_err(failed)?;
+        Ok(Self { jobs, known: Arc::new(Mutex::new(known)) })
+    }
+
+    /// Hands a stream its files, and says which there are. What becomes of its orders goes to `news`.
+    pub fn take(&self, stream: StreamId, news: UnboundedSender<SpillNews>) -> (Spill, SpillNews) {
+        let found = self.known().get_mut(&stream).map(|known| {
+            known.unused_since = None;
+            known.segments.clone().into_iter().collect()
+        });
+        (Spill { stream, spills: self.clone(), news }, SpillNews::Found(found.unwrap_or_default()))
+    }
+
+    pub fn bytes(&self, stream: StreamId) -> u64 {
+        self.known().get(&stream).map_or(0, |known| known.segments.values().sum())
+    }
+
+    /// Removes the files that no writer has had for as long as `kept_for` says of their stream. While it says nothing, no time counts.
+    pub fn sweep(&self, kept_for: impl Fn(StreamId) -> Option<Duration>) {
+        let is_over = |stream: &StreamId, known: &mut Known| {
+            let Some(since) = &mut known.unused_since else { return false };
+            let Some(kept_for) = kept_for(*stream) else {
+                *since = Instant::now();
+                return false;
+            };
+            since.elapsed() >= kept_for
+        };
+        for (stream, known) in self.known().extract_if(.., is_over) {
+            let bytes: u64 = known.segments.values().sum();
+            tracing::info!(stream = %disk::name(stream.0), bytes, "spill.swept");
+            known.segments.into_keys().for_each(|segment| self.send(Job::Remove((stream, segment))));
+        }
+    }
+
+    /// Returns when all that was asked for so far is durable, as far as the disk takes it.
+    pub async fn settled(&self) {
+        let (done, settled) = oneshot::channel();
+        self.send(Job::Settle(done));
+        // A thread that is gone has nothing left to do.
+        let _ = settled.await;
+    }
+
+    fn send(&self, job: Job) {
+        if self.jobs.send(job).is_err() {
+            tracing::error!("spill.thread_gone");
+        }
+    }
+
+    fn known(&self) -> MutexGuard<'_, BTreeMap<StreamId, Known>> {
+        // Nothing in here can panic half-way through a change.
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Spill {
+    pub fn order(&self, order: SpillOrder) {
+        let (stream, mut all) = (self.stream, self.spills.known());
+        let known = all.entry(stream).or_insert(Known { segments: BTreeMap::new(), unused_since: None });
+        self.spills.send(match order {
+            SpillOrder::Append(segment, chunk) => {
+                let bytes = known.segments.entry(segment).or_default();
+                let at = std::mem::replace(bytes, *bytes + chunk.len() as u64);
+                Job::Append((stream, segment), disk::Append { at, chunk, news: self.news.clone() })
+            }
+            SpillOrder::Read(segment) => Job::Read((stream, segment), self.news.clone()),
+            SpillOrder::Remove(segment) => {
+                known.segments.remove(&segment);
+                Job::Remove((stream, segment))
+            }
+        });
+        if known.segments.is_empty() {
+            all.remove(&stream);
+        }
+    }
+}
+
+impl Drop for Spill {
+    fn drop(&mut self) {
+        if let Some(known) = self.spills.known().get_mut(&self.stream) {
+            known.unused_since = Some(Instant::now());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, os::unix::fs::PermissionsExt as _};
+
+    use tokio::sync::mpsc::unbounded_channel;
+
+    use super::*;
+
+    const STREAM: StreamId = StreamId(0xab);
+
+    #[tokio::test]
+    async fn the_next_process_finds_what_was_left_until_it_is_swept() {
+        let (dir, (tell, mut news)) = (tempfile::tempdir().unwrap(), unbounded_channel());
+        let first = Spills::open(dir.path()).unwrap();
+        let (spill, _) = first.take(STREAM, unbounded_channel().0);
+        for (segment, chunk) in [(9, "gone"), (10, "one "), (10, "two")] {
+            spill.order(SpillOrder::Append(segment, chunk.into()));
+        }
+        spill.order(SpillOrder::Remove(9));
+        first.settled().await;
+        let file = dir.path().join("spill/00000000000000ab/000000000000000a");
+        assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+        fs::create_dir(dir.path().join("spill/lost+found")).unwrap();
+
+        let second = Spills::open(dir.path()).unwrap();
+        second.sweep(|_| None);
+        let (spill, found) = second.take(STREAM, tell);
+        assert_eq!(found, SpillNews::Found(vec![(10, 7)]));
+        second.sweep(|_| Some(Duration::ZERO));
+        spill.order(SpillOrder::Read(10));
+        assert_eq!(news.recv().await, Some(SpillNews::Read(Ok("one two".into()))), "what a writer has is never swept");
+        drop(spill);
+        second.sweep(|_| Some(Duration::ZERO));
+        second.settled().await;
+        assert_eq!((second.bytes(STREAM), file.parent().unwrap().exists()), (0, false));
+    }
+}

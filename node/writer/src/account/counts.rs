@@ -1,0 +1,57 @@
+//! What is counted of frames and records.
+
+use super::Account;
+use crate::{
+    meter::{BATCH_RECORDS, LATENCY_SECONDS},
+    owner::Counts,
+    port::{Committed, Now},
+    record::OutRecord,
+};
+
+impl Account {
+    /// When a message was read off an own connection last, in milliseconds since 1970.
+    pub(crate) fn last_received_at_ms(&self) -> Option<u64> {
+        Some(self.report.tally.last_received_at_ns / 1_000_000).filter(|at_ms| *at_ms > 0)
+    }
+
+    pub(crate) fn received(&mut self, frames: usize, bytes: usize, now: Now) {
+        self.report.frames_received += frames as u64;
+        let tally = &mut self.report.tally;
+        tally.received += frames as u64;
+        tally.received_bytes += bytes as u64;
+        tally.last_received_at_ns = now.wall_ns;
+    }
+
+    pub(crate) fn merged(&mut self, counts: Counts) {
+        self.merged_on(0, counts);
+    }
+
+    pub(crate) fn merged_relayed(&mut self, counts: Counts) {
+        self.report.frames_received += counts.fresh + counts.duplicate;
+        self.merged_on(1, counts);
+    }
+
+    fn merged_on(&mut self, side: usize, counts: Counts) {
+        self.report.frames_deduplicated += counts.duplicate;
+        self.report.tally.accepted += counts.fresh;
+        self.report.tally.deduplicated[side] += counts.duplicate;
+    }
+
+    /// Latency ends with the answered commit; what is known from the tail alone has no such moment, and counts until now.
+    pub(crate) fn committed(&mut self, records: &[OutRecord], committed: Option<&Committed>, now: Now) {
+        let settled_ns = committed.map_or(0, |committed| committed.settled_us * 1_000);
+        let done_ns = now.wall_ns.saturating_sub(settled_ns);
+        // Frames of one read share their moment, so a run of records is one measurement.
+        for run in records.chunk_by(|a, b| a.received_at_ns == b.received_at_ns) {
+            let us = done_ns.saturating_sub(run[0].received_at_ns) / 1_000;
+            self.latency.record(us, run.len() as u32);
+            self.report.tally.latency.observe(us as f64 / 1e6, run.len() as u64, &LATENCY_SECONDS);
+        }
+        self.stall.committed();
+        self.report.records_committed += records.len() as u64;
+        self.report.tally.batch_records.observe(records.len() as f64, 1, &BATCH_RECORDS);
+        if let Some(committed) = committed {
+            self.report.tally.commit.observe(committed.took_us as f64 / 1e6, 1, &LATENCY_SECONDS);
+        }
+    }
+}

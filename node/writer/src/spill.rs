@@ -1,0 +1,208 @@
+//! What a stream has on disk: which segments there are, what each holds, and what is under way (docs/adr/0031). `stream/spilling.rs`
+//! says what goes there and when it is needed again; the files themselves are with whoever runs the writer.
+
+mod chunk;
+
+use std::{iter::Peekable, ops::Range};
+
+use twinfeed_dedup::SubscriptionId;
+
+pub(crate) use self::chunk::{Spilled, decode};
+use crate::port::SpillOrder;
+
+/// A segment is read as a whole and makes about one transaction. Damage costs no more than one.
+const SEGMENT_BYTES: usize = 2 * 1024 * 1024;
+/// So much may be on its way to a disk that is slow for a moment.
+pub(crate) const UNWRITTEN_BYTES_MAX: usize = 16 * 1024 * 1024;
+const READ_AGAIN_MS: u64 = 1_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Spill {
+    /// Oldest first.
+    pub(crate) segments: Vec<Segment>,
+    next_number: u64,
+    bytes: u64,
+    unwritten_bytes: usize,
+    reading: Reading,
+    orders: Vec<SpillOrder>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Segment {
+    pub(crate) number: u64,
+    pub(crate) holds: Holds,
+    /// When its first and its last frame were read: the bounds of a gap, should it be damaged.
+    pub(crate) read_ms: (u64, u64),
+    bytes: u64,
+    /// Nothing is appended any more.
+    is_sealed: bool,
+}
+
+/// What the frames of a segment are to the stream's present role.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Holds {
+    /// Nothing: a former role or process has left them. The topic may lack them.
+    Left,
+    /// Of the retention: frames of this subscription, within these indices.
+    Frames(SubscriptionId, Range<u64>),
+    /// Of the merge: records within these sequences.
+    Records(Range<u64>),
+    /// The same after a takeover: the frames at these positions have these sequences.
+    Adopted { positions: Vec<Range<u64>>, sequences: Range<u64> },
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+enum Reading {
+    #[default]
+    Nothing,
+    Segment(u64),
+    /// Nobody waits for the answer any more.
+    InVain,
+    FailedAt(u64),
+}
+
+impl Holds {
+    fn of(frame: &Spilled) -> Self {
+        match frame.record {
+            Some(record) => Self::Records(record.sequence..record.sequence + 1),
+            None => Self::Frames(frame.subscription, frame.index..frame.index + 1),
+        }
+    }
+
+    /// The same with one more frame, if it is of the kind.
+    fn with(&self, frame: &Spilled) -> Option<Self> {
+        match (self, Self::of(frame)) {
+            (Self::Records(has), Self::Records(more)) => Some(Self::Records(has.start..more.end)),
+            (Self::Frames(id, has), Self::Frames(of, more)) if *id == of => Some(Self::Frames(of, has.start..more.end)),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn last_sequence(&self) -> Option<u64> {
+        match self {
+            Self::Records(sequences) | Self::Adopted { sequences, .. } => Some(sequences.end - 1),
+            Self::Left | Self::Frames(..) => None,
+        }
+    }
+}
+
+impl Spill {
+    pub(crate) fn found(&mut self, segments: Vec<(u64, u64)>) {
+        for (number, bytes) in segments {
+            self.segments.push(Segment { number, holds: Holds::Left, read_ms: (0, 0), bytes, is_sealed: true });
+            self.next_number = number.saturating_add(1);
+            self.bytes += bytes;
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(crate) fn has_left(&self) -> bool {
+        self.segments.first().is_some_and(|segment| segment.holds == Holds::Left)
+    }
+
+    /// Whether the present role has something here.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.segments.last().is_some_and(|segment| segment.holds != Holds::Left)
+    }
+
+    /// When the oldest frame of the present role was read.
+    pub(crate) fn read_from_ms(&self) -> Option<u64> {
+        self.segments.iter().find(|segment| segment.holds != Holds::Left).map(|segment| segment.read_ms.0)
+    }
+
+    /// The owner's records are here up to this sequence, as far as they are needed.
+    pub(crate) fn last_sequence(&self) -> u64 {
+        self.segments.last().and_then(|segment| segment.holds.last_sequence()).unwrap_or(0)
+    }
+
+    /// The retention or the merge that the segments belonged to is gone.
+    pub(crate) fn orphan(&mut self) {
+        self.segments.iter_mut().for_each(|segment| segment.holds = Holds::Left);
+        self.give_up_reading();
+    }
+
+    pub(crate) fn keep(&mut self, is_needed: impl Fn(&Holds) -> bool) {
+        for segment in self.segments.extract_if(.., |segment| !is_needed(&segment.holds)) {
+            self.bytes -= segment.bytes;
+            self.orders.push(SpillOrder::Remove(segment.number));
+        }
+    }
+
+    /// Appends one chunk of these frames and returns the last that is in it; `None` without frames or room. What is read back
+    /// is in memory beside the buffer, so a segment is no larger than that.
+    pub(crate) fn append(
+        &mut self,
+        frames: &mut Peekable<impl Iterator<Item = Spilled>>,
+        bytes_max: u64,
+        buffer_bytes_max: usize,
+    ) -> Option<Spilled> {
+        let first = frames.peek().filter(|_| self.unwritten_bytes < UNWRITTEN_BYTES_MAX)?;
+        let mut room = bytes_max.checked_sub(self.bytes + chunk::HEAD_BYTES as u64)?;
+        if first.bytes() as u64 > room {
+            return None;
+        }
+        if self.segments.last().is_none_or(|last| last.is_sealed || last.holds.with(first).is_none()) {
+            let (holds, read_ms) = (Holds::of(first), (first.read_ms(), first.read_ms()));
+            self.segments.push(Segment { number: self.next_number, holds, read_ms, bytes: 0, is_sealed: false });
+            self.next_number += 1;
+        }
+        let (segment, mut taken) = (self.segments.last_mut()?, Vec::new());
+        segment.bytes += chunk::HEAD_BYTES as u64;
+        while let Some(frame) = frames.peek().filter(|frame| !segment.is_sealed && frame.bytes() as u64 <= room)
+            && let Some(holds) = segment.holds.with(frame)
+        {
+            room -= frame.bytes() as u64;
+            segment.holds = holds;
+            segment.bytes += frame.bytes() as u64;
+            segment.read_ms = (segment.read_ms.0.min(frame.read_ms()), segment.read_ms.1.max(frame.read_ms()));
+            segment.is_sealed = segment.bytes >= SEGMENT_BYTES.min(buffer_bytes_max) as u64;
+            taken.extend(frames.next());
+        }
+        let chunk = chunk::encode(&taken);
+        self.bytes += chunk.len() as u64;
+        self.unwritten_bytes += chunk.len();
+        self.orders.push(SpillOrder::Append(segment.number, chunk));
+        taken.pop()
+    }
+
+    pub(crate) fn written(&mut self, bytes: usize) {
+        self.unwritten_bytes = self.unwritten_bytes.saturating_sub(bytes);
+    }
+
+    /// Asks for the segment at this position, unless one is being read. It is sealed by that: the answer has all of it.
+    pub(crate) fn read(&mut self, position: usize, now_ms: u64) {
+        let is_free = match self.reading {
+            Reading::Nothing => true,
+            Reading::FailedAt(at_ms) => now_ms >= at_ms + READ_AGAIN_MS,
+            Reading::Segment(_) | Reading::InVain => false,
+        };
+        if let Some(segment) = self.segments.get_mut(position).filter(|_| is_free) {
+            segment.is_sealed = true;
+            self.reading = Reading::Segment(segment.number);
+            self.orders.push(SpillOrder::Read(segment.number));
+        }
+    }
+
+    /// The answer is there; returns what was asked for, if that is still wanted.
+    pub(crate) fn was_read(&mut self) -> Option<&mut Segment> {
+        let Reading::Segment(number) = std::mem::take(&mut self.reading) else { return None };
+        self.segments.iter_mut().find(|segment| segment.number == number)
+    }
+
+    pub(crate) fn was_not_read(&mut self, now_ms: u64) {
+        self.reading = Reading::FailedAt(now_ms);
+    }
+
+    pub(crate) fn give_up_reading(&mut self) {
+        if let Reading::Segment(_) = self.reading {
+            self.reading = Reading::InVain;
+        }
+    }
+
+    pub(crate) fn take_orders(&mut self) -> impl Iterator<Item = SpillOrder> {
+        self.orders.drain(..)
+    }
+}

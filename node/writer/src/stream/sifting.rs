@@ -1,0 +1,142 @@
+//! A takeover with a backlog on disk: before the stream goes live, every segment is read once and held against the topic. The producer
+//! is open and has fenced all others, so the topic stands still meanwhile; the writer's other streams do not wait.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use twinfeed_dedup::{Sieve, Sifted, SubscriptionId};
+
+use super::Stream;
+use crate::{
+    phase::{Hole, Opening, Phase},
+    port::{InTopic, Now},
+    spill::{self, Holds, Spilled, UNWRITTEN_BYTES_MAX},
+};
+
+#[derive(Debug)]
+pub(super) struct Sifting {
+    sieve: Sieve,
+    /// Without its tail, which the sieve has.
+    found: InTopic,
+    tail_records: usize,
+    /// The sieve's positions of each segment that it has seen.
+    seen: Vec<Range<u64>>,
+    /// The subscription of the retention that it has seen last, and when the first frame of that was read.
+    began: Option<(SubscriptionId, u64)>,
+    /// When the first frame was read that a former life has left.
+    left_from_ms: Option<u64>,
+    /// How many frames damaged segments lack, and between when these were read.
+    damaged: Vec<(u64, (u64, u64))>,
+}
+
+impl Sifting {
+    pub(super) fn segments(&self) -> usize {
+        self.seen.len()
+    }
+}
+
+impl Stream {
+    pub(super) fn begin_sifting(&mut self, opening: &Opening, mut found: InTopic) {
+        self.end_sifting();
+        let (tail_records, tail) = (found.tail.len(), std::mem::take(&mut found.tail));
+        let sieve = Sieve::new(&opening.retention, tail, found.last_received_at_ms.unwrap_or(0));
+        let (seen, damaged) = (Vec::new(), Vec::new());
+        self.sifting =
+            Some(Box::new(Sifting { sieve, found, tail_records, seen, began: None, left_from_ms: None, damaged }));
+    }
+
+    /// What the topic held is of no use any more.
+    pub(super) fn end_sifting(&mut self) {
+        if self.sifting.take().is_some() {
+            self.spill.give_up_reading();
+        }
+    }
+
+    /// By how much the buffer may be exceeded now. While the last segment is read no further one is begun, or the sifting might never
+    /// catch up with a quick feed.
+    pub(super) fn grace_bytes(&self) -> usize {
+        let is_at_end =
+            self.sifting.as_ref().is_some_and(|sifting| sifting.segments() + 1 >= self.spill.segments.len());
+        let has_room = self.held_bytes() <= self.settings.buffer_bytes_max.saturating_add(UNWRITTEN_BYTES_MAX);
+        if is_at_end && has_room { UNWRITTEN_BYTES_MAX } else { 0 }
+    }
+
+    /// The next segment has been read.
+    pub(super) fn sift(&mut self, bytes: Bytes, now: Now) {
+        // What is on disk is written from there: else the owner would copy it again, and a restart would find it twice.
+        while self.evict() {}
+        let (Some(segment), Some(sifting), Phase::Opening(opening)) =
+            (self.spill.was_read(), &mut self.sifting, &self.phase)
+        else {
+            return;
+        };
+        let ((frames, is_whole), from, mut found) = (spill::decode(bytes), sifting.sieve.position(), 0);
+        if segment.holds == Holds::Left {
+            let times = || frames.iter().map(Spilled::read_ms);
+            segment.read_ms = times().min().zip(times().max()).unwrap_or_default();
+            sifting.left_from_ms = sifting.left_from_ms.or(times().min());
+        }
+        for spilled in frames {
+            let (record, read_ms) = (spilled.record, spilled.read_ms());
+            let frame = spilled.into_frame(&self.settings.identity);
+            if segment.holds == Holds::Left {
+                sifting.sieve.see_left(&frame, record, read_ms);
+            } else if sifting.sieve.see_copy(&opening.retention, &frame, read_ms) {
+                found += 1;
+                sifting.began.take_if(|(subscription, _)| *subscription != frame.subscription);
+                sifting.began.get_or_insert((frame.subscription, read_ms));
+            }
+        }
+        sifting.seen.push(from..sifting.sieve.position());
+        if let Holds::Frames(subscription, indices) = &segment.holds {
+            let missing = opening.retention.evicted(*subscription, indices).saturating_sub(found);
+            sifting.damaged.extend((missing > 0).then_some((missing, segment.read_ms)));
+        } else if !is_whole {
+            self.account.spill_torn(segment.number, now);
+        }
+        if sifting.segments() == self.spill.segments.len() {
+            self.adopt(now);
+        }
+    }
+
+    /// What the topic lacks of the segments becomes the first records of the epoch.
+    fn adopt(&mut self, now: Now) {
+        let (Some(sifting), Phase::Opening(mut opening)) =
+            (self.sifting.take(), std::mem::replace(&mut self.phase, Phase::Deposed))
+        else {
+            unreachable!("only a stream that opens sifts");
+        };
+        let Sifting { sieve, found, tail_records, seen, began, left_from_ms, damaged } = *sifting;
+        let (live, last_ms) = (self.numbering.live(), found.last_received_at_ms.or(left_from_ms));
+        let hole = opening.hole(live, last_ms, now.wall_ms());
+        let sifted = sieve.finish(&mut opening.retention, |payload| payload.received_at_ns / 1_000_000);
+        let began = began.filter(|(subscription, _)| live == Some(*subscription) && opening.lacking != live);
+        let until_ms = began.map(|(_, read_ms)| read_ms.max(last_ms.unwrap_or(0)));
+        let hole = hole.map(|hole| on_disk(hole, &sifted, until_ms));
+        let mut next = 1;
+        for (segment, seen) in self.spill.segments.iter_mut().zip(seen) {
+            let within = |kept: Range<u64>| kept.start - seen.start..kept.end - seen.start;
+            let positions: Vec<Range<u64>> = sifted.kept.within(seen.clone()).map(within).collect();
+            let sequences = next..next + positions.iter().map(|kept| kept.end - kept.start).sum::<u64>();
+            next = sequences.end;
+            segment.holds = if sequences.is_empty() { Holds::Left } else { Holds::Adopted { positions, sequences } };
+        }
+        self.spill.keep(|holds| *holds != Holds::Left);
+        damaged.into_iter().for_each(|(missing, read_ms)| self.account.spill_damaged(missing, read_ms, now));
+        self.account.sifted(sifted.kept.len(), now);
+        opening.is_sifted = true;
+        self.go_live(opening, (found, tail_records), hole, now);
+        // A standby may have greeted meanwhile.
+        self.ask_who();
+    }
+}
+
+/// A hole as it is with what the disk has. `until_ms`: when the live line began, if that is there.
+fn on_disk(hole: Hole, sifted: &Sifted, until_ms: Option<u64>) -> Hole {
+    let doubt_from_ms = sifted.doubt_from_ms.map_or(hole.from_ms, |from_ms| from_ms.min(hole.from_ms));
+    Hole {
+        from_ms: sifted.whole_until_ms.unwrap_or(doubt_from_ms),
+        until_ms: until_ms.unwrap_or(hole.until_ms),
+        goes_on: hole.goes_on && until_ms.is_none(),
+    }
+}

@@ -1,0 +1,163 @@
+//! When what a stream holds is copied to disk, leaves memory, and comes back (docs/adr/0031).
+//!
+//! Once it has begun, all that waits is copied, so that a restart finds it. Memory keeps the newest, which the relay may need.
+
+use bytes::Bytes;
+use twinfeed_dedup::{RecordId, SubscriptionId};
+
+use super::Stream;
+use crate::{
+    phase::Phase,
+    port::{Now, SpillNews, SpillOrder},
+    settings::WhenFull,
+    spill::{self, Holds, Segment, Spilled},
+};
+
+/// What has waited for so long is no usual commit away from the topic.
+const STALE_MS: u64 = 1_000;
+/// Between two copies: what a killed process loses of its spill.
+const COPY_EVERY_MS: u64 = 200;
+
+/// When something is copied next.
+#[derive(Debug, Default)]
+pub(super) struct Copying {
+    at_ms: u64,
+    /// The frame that had waited longest then.
+    oldest: Option<(SubscriptionId, u64)>,
+}
+
+impl Stream {
+    pub(crate) fn spilled(&mut self, news: SpillNews, now: Now) {
+        match news {
+            SpillNews::Found(segments) => self.spill.found(segments),
+            SpillNews::Written(bytes) => self.spill.written(bytes),
+            SpillNews::Refused(why) => self.account.spill_failed(&why, now),
+            SpillNews::Read(Ok(bytes)) if self.sifting.is_some() => self.sift(bytes, now),
+            SpillNews::Read(Ok(bytes)) => self.restore(bytes, now),
+            SpillNews::Read(Err(why)) => {
+                self.spill.was_not_read(now.ms());
+                self.account.spill_failed(&why, now);
+            }
+        }
+    }
+
+    /// What has to be done with the files.
+    pub(crate) fn order_spill(&mut self, now: Now) -> impl Iterator<Item = SpillOrder> {
+        let holder = |sequence| self.spill.segments.partition_point(|of| of.holds.last_sequence() < Some(sequence));
+        let next = match (&self.sifting, &self.phase) {
+            (Some(sifting), _) => Some(sifting.segments()),
+            (None, Phase::Owning(owner)) if !self.is_leaving => owner.merge.awaited().map(holder),
+            (None, _) => None,
+        };
+        next.into_iter().for_each(|position| self.spill.read(position, now.ms()));
+        self.spill.take_orders()
+    }
+
+    /// Brings the memory within its limit, as far as the disk has room.
+    pub(super) fn look_at_spill(&mut self, now: Now) {
+        self.release_spilled();
+        let bytes_max = self.spill_bytes_max();
+        if bytes_max > 0 && self.is_copy_due(now.ms()) {
+            self.copy();
+        }
+        while self.held_bytes() > self.settings.buffer_bytes_max && self.evict() {}
+        self.account.spilling((self.spill.bytes(), bytes_max), now);
+    }
+
+    /// Nothing more will come: a backlog is left behind whole.
+    pub(super) fn complete_spill(&mut self) {
+        self.release_spilled();
+        if self.spill.is_in_use() {
+            self.copy();
+        }
+    }
+
+    fn spill_bytes_max(&self) -> u64 {
+        if let WhenFull::Spill { bytes_max } = self.settings.when_full { bytes_max } else { 0 }
+    }
+
+    fn is_copy_due(&mut self, now_ms: u64) -> bool {
+        // From a half on, so that the disk has time to take what is there before more has come than fits.
+        let is_pressed = self.held_bytes() > self.settings.buffer_bytes_max / 2;
+        if self.sifting.is_some() {
+            return is_pressed && self.grace_bytes() == 0;
+        }
+        let is_in_use = self.spill.is_in_use();
+        if !is_pressed && now_ms < self.copying.at_ms + if is_in_use { COPY_EVERY_MS } else { STALE_MS } {
+            return false;
+        }
+        let oldest = uncopied(&self.phase, 0).next().map(|frame| (frame.subscription, frame.index));
+        let before = std::mem::replace(&mut self.copying, Copying { at_ms: now_ms, oldest });
+        is_pressed || is_in_use || before.oldest == oldest
+    }
+
+    fn copy(&mut self) {
+        let (bytes_max, buffer_bytes_max) = (self.spill_bytes_max(), self.settings.buffer_bytes_max);
+        let mut frames = uncopied(&self.phase, self.spill.last_sequence()).peekable();
+        let ends: Vec<Spilled> =
+            std::iter::from_fn(|| self.spill.append(&mut frames, bytes_max, buffer_bytes_max)).collect();
+        drop(frames);
+        if let Some(retention) = self.phase.retention() {
+            ends.iter().for_each(|last| retention.copied(last.subscription, last.index));
+        }
+    }
+
+    /// Whether there was something that need not be in memory.
+    pub(super) fn evict(&mut self) -> bool {
+        match &mut self.phase {
+            Phase::Owning(owner) => owner.merge.evict(self.spill.last_sequence()),
+            phase => phase.retention().is_some_and(|retention| retention.evict()),
+        }
+    }
+
+    /// Removes the segments of which everything is in the topic.
+    pub(super) fn release_spilled(&mut self) {
+        match &self.phase {
+            Phase::Owning(owner) => {
+                self.spill.keep(|holds| holds.last_sequence() > Some(owner.merge.committed_through()))
+            }
+            Phase::Standing(standby) => self.spill.keep(|holds| match holds {
+                Holds::Frames(subscription, indices) => standby.retention.needs(*subscription, indices),
+                // Once the topic has come as far as this node's line, it is past what was read before.
+                _ => !standby.retention.is_redundant() && !standby.retention.has_place(),
+            }),
+            Phase::Opening(_) | Phase::Deposed => {}
+        }
+    }
+
+    fn restore(&mut self, bytes: Bytes, now: Now) {
+        let (Some(Segment { holds, read_ms, .. }), Phase::Owning(owner)) = (self.spill.was_read(), &mut self.phase)
+        else {
+            return;
+        };
+        let (frames, _) = spill::decode(bytes);
+        let numbered: Vec<(u64, Spilled)> = match &*holds {
+            Holds::Adopted { positions, sequences } => {
+                let kept = positions.iter().cloned().flatten().map_while(|at| frames.get(at as usize).cloned());
+                sequences.clone().zip(kept).collect()
+            }
+            _ => frames.into_iter().filter_map(|frame| Some((frame.record?.sequence, frame))).collect(),
+        };
+        let frames =
+            numbered.into_iter().map(|(sequence, frame)| (sequence, frame.into_frame(&self.settings.identity)));
+        let missing = owner.merge.restore(holds.last_sequence().unwrap_or(0), frames);
+        self.account.spill_damaged(missing, *read_ms, now);
+    }
+}
+
+/// What waits and is not on disk, oldest first. The batch in flight belongs to it: nobody knows yet whether it will be in the topic.
+fn uncopied(phase: &Phase, last_sequence: u64) -> Box<dyn Iterator<Item = Spilled> + '_> {
+    let retention = match phase {
+        Phase::Standing(standby) => &standby.retention,
+        Phase::Opening(opening) => &opening.retention,
+        Phase::Owning(owner) => {
+            let in_flight = owner.in_flight.iter().filter(move |record| record.sequence > last_sequence);
+            let record = |sequence| Some(RecordId { epoch: owner.epoch.0, sequence });
+            let waiting = owner.merge.waiting_after(last_sequence);
+            let waiting = waiting.map(move |(sequence, frame)| Spilled::of_frame(frame, record(sequence)));
+            return Box::new(in_flight.map(Spilled::of_record).chain(waiting));
+        }
+        Phase::Deposed => return Box::new(std::iter::empty()),
+    };
+    Box::new(retention.uncopied().map(|frame| Spilled::of_frame(frame, None)))
+}

@@ -1,0 +1,252 @@
+//! Two nodes with disks, a feed with repeats, and a Kafka that can be away: everything moves on once in ten milliseconds.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
+use twinfeed_writer::{
+    Assigned, Committed, Epoch, InTopic, Input, Message, Now, Offsets, Output, Plan, Settings, SpillNews, SpillOrder,
+    TailFrom, WhenFull, Writer,
+    event::Event,
+    frame::{FeedEvent, Frame, FrameKind},
+    record::OutRecord,
+    report::WriterReport,
+};
+
+use crate::{
+    prng::Prng,
+    usual::{self, STREAM},
+};
+
+const TICK_MS: u64 = 10;
+const MESSAGES_PER_TICK: usize = 5;
+/// About a second of the feed.
+pub(crate) const BUFFER_BYTES: usize = 64 << 10;
+/// So far a takeover without acks reads back.
+const RECENT: usize = 1_000;
+
+pub(crate) fn settings(bytes_max: u64) -> Settings {
+    Settings { buffer_bytes_max: BUFFER_BYTES, when_full: WhenFull::Spill { bytes_max }, ..usual::settings() }
+}
+
+struct Process {
+    writer: Writer,
+    line: u64,
+    /// The next message of the feed that its line brings, and by how many that is late.
+    next: usize,
+    lag: usize,
+    opening: Option<Plan>,
+    writing: Option<Vec<OutRecord>>,
+    /// What is under way to it; its disk is never quicker than a tick.
+    inbox: VecDeque<Input>,
+}
+
+pub(crate) struct Outage {
+    pub(crate) prng: Prng,
+    settings: Settings,
+    now_ms: u64,
+    /// With the moment at which each was sent.
+    pub(crate) sent: Vec<(Bytes, u64)>,
+    is_over: bool,
+    pub(crate) topic: Vec<OutRecord>,
+    pub(crate) is_kafka_up: bool,
+    nodes: [Option<Process>; 2],
+    pub(crate) disks: [BTreeMap<u64, Vec<u8>>; 2],
+    pub(crate) owner: usize,
+    epoch: Epoch,
+    is_relayed: bool,
+    pub(crate) events: Vec<Event>,
+}
+
+impl Outage {
+    /// So many nodes that have written for a while, and then Kafka is away.
+    pub(crate) fn begin(seed: u64, nodes: usize, settings: Settings) -> Self {
+        let mut outage = Self {
+            prng: Prng::new(seed),
+            settings: Settings { feeds: nodes as u8, ..settings },
+            now_ms: 1_000_000,
+            sent: Vec::new(),
+            is_over: false,
+            topic: Vec::new(),
+            is_kafka_up: true,
+            nodes: [None, None],
+            disks: Default::default(),
+            owner: 0,
+            epoch: Epoch(0),
+            is_relayed: false,
+            events: Vec::new(),
+        };
+        (0..nodes).for_each(|node| outage.start(node));
+        outage.assign(0);
+        outage.pass(3_000..3_100);
+        assert_eq!((outage.report(0).covered, outage.told("spill.started")), (nodes == 2, 0));
+        outage.is_kafka_up = false;
+        outage
+    }
+
+    /// It needs a role next.
+    pub(crate) fn start(&mut self, node: usize) {
+        let (writer, line) = (Writer::new([self.settings.clone()], self.prng.next()), self.prng.next());
+        let inbox = [usual::fed(FeedEvent::Opened { subscription: line, connect_ms: 1 })].into();
+        let (next, lag) = (self.sent.len(), self.prng.below(40));
+        self.nodes[node] = Some(Process { writer, line, next, lag, opening: None, writing: None, inbox });
+        let found = self.disks[node].iter().map(|(number, bytes)| (*number, bytes.len() as u64)).collect();
+        self.give(node, Input::Spilled { stream: STREAM, news: SpillNews::Found(found) });
+    }
+
+    /// Its last batch may be in the topic or not.
+    pub(crate) fn kill(&mut self, node: usize) {
+        let writing = self.nodes[node].take().and_then(|process| process.writing);
+        self.topic.extend(writing.filter(|_| self.prng.chance(0.5)).unwrap_or_default());
+        self.end_relay();
+    }
+
+    pub(crate) fn assign(&mut self, owner: usize) {
+        self.end_relay();
+        (self.owner, self.epoch) = (owner, Epoch(self.epoch.0 + 1));
+        self.give(owner, Input::Assume(Assigned::Owner { epoch: self.epoch }));
+        self.stand_by();
+    }
+
+    pub(crate) fn stand_by(&mut self) {
+        self.give(1 - self.owner, Input::Assume(Assigned::Standby { epoch: self.epoch }));
+    }
+
+    /// The line of a node misses so many messages, and goes on.
+    pub(crate) fn skip(&mut self, node: usize, messages: usize) {
+        self.nodes[node].iter_mut().for_each(|process| process.next += messages);
+    }
+
+    pub(crate) fn pass(&mut self, ms: std::ops::Range<usize>) {
+        (0..(ms.start + self.prng.below(ms.len())) as u64 / TICK_MS).for_each(|_| self.tick());
+    }
+
+    /// Kafka is back, and after a while the feed ends.
+    pub(crate) fn end(&mut self) {
+        self.is_kafka_up = true;
+        self.pass(4_000..4_001);
+        self.is_over = true;
+        // Drops are told as a sum every ten seconds.
+        self.pass(7_000..7_001);
+    }
+
+    pub(crate) fn report(&self, node: usize) -> &WriterReport {
+        self.nodes[node].as_ref().and_then(|process| process.writer.report(STREAM)).expect("it runs")
+    }
+
+    pub(crate) fn told(&self, kind: &str) -> usize {
+        self.events.iter().filter(|event| event.kind == kind).count()
+    }
+
+    fn tick(&mut self) {
+        self.now_ms += TICK_MS;
+        for _ in (0..MESSAGES_PER_TICK).filter(|_| !self.is_over) {
+            let repeated = self.sent.iter().nth_back(self.prng.below(20)).filter(|_| self.prng.chance(0.3));
+            let message = repeated.map_or_else(|| self.sent.len().to_string().into(), |(message, _)| message.clone());
+            self.sent.push((message, self.now_ms));
+        }
+        let owner = self.nodes[self.owner].as_ref().filter(|owner| owner.writer.welcomes_standby(self.epoch));
+        if owner.is_some() && self.nodes[1 - self.owner].is_some() && !std::mem::replace(&mut self.is_relayed, true) {
+            self.give(self.owner, Input::StandbyConnected { node: 2 });
+            self.give(1 - self.owner, Input::OwnerConnected { in_reserve: false });
+        }
+        // The standby first, so that what the owner has said last is under way when it dies.
+        for node in [1 - self.owner, self.owner] {
+            self.inputs(node).into_iter().for_each(|input| self.give(node, input));
+            self.speak(node);
+        }
+    }
+
+    fn inputs(&mut self, node: usize) -> Vec<Input> {
+        let Some(process) = &mut self.nodes[node] else { return Vec::new() };
+        let mut inputs: Vec<Input> = process.inbox.drain(..).collect();
+        let until = self.sent.len().saturating_sub(if self.is_over { 0 } else { process.lag });
+        if process.next < until {
+            let received_at_ns = self.now_ms * 1_000_000;
+            let frame =
+                |(payload, _): &(Bytes, u64)| Frame { kind: FrameKind::Text, payload: payload.clone(), received_at_ns };
+            let frames = self.sent[std::mem::replace(&mut process.next, until)..until].iter().map(frame).collect();
+            inputs.push(usual::fed(FeedEvent::Frames { subscription: process.line, frames }));
+        }
+        if let Some(plan) = process.opening.take_if(|_| self.is_kafka_up) {
+            inputs.push(usual::opened(found(&self.topic, &plan.streams[0].tail_from)));
+        }
+        if let Some(records) = process.writing.take_if(|_| self.is_kafka_up && self.prng.chance(0.5)) {
+            self.topic.extend(records);
+            let next_offsets = vec![(STREAM, vec![(0, self.topic.len() as i64)])];
+            inputs.push(Input::Written(Ok(Committed { next_offsets, ..usual::committed(-1) })));
+        }
+        inputs.push(Input::Cut);
+        inputs.extend(self.now_ms.is_multiple_of(50).then(usual::look));
+        inputs
+    }
+
+    fn speak(&mut self, node: usize) {
+        let Ok([Some(from), Some(to)]) = self.nodes.get_disjoint_mut([node, 1 - node]) else { return };
+        while self.is_relayed
+            && let Some(message) = from.writer.next_message()
+        {
+            to.inbox.push_back(match message {
+                Message::ToOwner(_, said) => usual::from_standby(said),
+                Message::ToStandby(_, said) => usual::from_owner(said),
+            });
+        }
+    }
+
+    fn end_relay(&mut self) {
+        self.is_relayed = false;
+        for process in self.nodes.iter_mut().flatten() {
+            process.inbox.retain(|input| !matches!(input, Input::FromOwner { .. } | Input::FromStandby { .. }));
+        }
+        (0..2).for_each(|node| self.give(node, Input::RelayEnded));
+    }
+
+    pub(crate) fn give(&mut self, node: usize, input: Input) {
+        let (Some(process), disk) = (&mut self.nodes[node], &mut self.disks[node]) else { return };
+        for output in process.writer.step(input, Now { us: self.now_ms * 1_000, wall_ns: self.now_ms * 1_000_000 }) {
+            match output {
+                Output::Open(plan) => process.opening = Some(plan),
+                Output::Write(batch) => process.writing = Some(batch[0].to_vec()),
+                Output::Close => (process.opening, process.writing) = (None, None),
+                Output::Spill { stream, order } => {
+                    process.inbox.extend(obey(disk, order).map(|news| Input::Spilled { stream, news }));
+                }
+                Output::Event(event) => self.events.push(event),
+                _ => {}
+            }
+        }
+    }
+}
+
+fn obey(disk: &mut BTreeMap<u64, Vec<u8>>, order: SpillOrder) -> Option<SpillNews> {
+    match order {
+        SpillOrder::Append(segment, chunk) => {
+            disk.entry(segment).or_default().extend_from_slice(&chunk);
+            Some(SpillNews::Written(chunk.len()))
+        }
+        SpillOrder::Read(segment) => Some(SpillNews::Read(Ok(disk.get(&segment).cloned().unwrap_or_default().into()))),
+        SpillOrder::Remove(segment) => {
+            disk.remove(&segment);
+            None
+        }
+    }
+}
+
+fn found(topic: &[OutRecord], tail_from: &TailFrom) -> InTopic {
+    let offsets = Offsets::from([(0, topic.len() as i64)]);
+    let from = match tail_from {
+        TailFrom::End => topic.len(),
+        TailFrom::Offsets(acked) => acked[&0] as usize,
+        TailFrom::Recent(_) => topic.len().saturating_sub(RECENT),
+    };
+    let named = |(offset, record): (usize, &OutRecord)| TailRecord {
+        id: RecordId { epoch: record.epoch, sequence: record.sequence },
+        fingerprint: Fingerprint::from_u128(record.fingerprint),
+        subscription: SubscriptionId(record.subscription),
+        index: record.index,
+        acknowledged: tail_from.is_acknowledged((0, offset as i64), &offsets),
+    };
+    let tail = topic.iter().enumerate().skip(from).map(named).collect();
+    let last_received_at_ms = topic.last().map(|record| record.received_at_ns / 1_000_000);
+    InTopic { tail, offsets, last_received_at_ms, payload_bytes_max: usize::MAX }
+}

@@ -1,0 +1,208 @@
+//! A backlog of many times the buffer, seed by seed: written in order, whoever dies meanwhile. `TWINFEED_SEEDS` sets their number.
+
+use std::{collections::HashSet, ops::Range};
+
+use bytes::Bytes;
+use twinfeed_dedup::{Distinct, Options};
+use twinfeed_writer::{Input, Settings};
+
+use crate::outage::{BUFFER_BYTES, Outage, settings};
+
+const PLENTY: u64 = 1 << 30;
+/// A line is late by so much, and a node looks so seldom, in milliseconds.
+const SLACK_MS: u64 = 150;
+
+/// Each after Kafka has been away for a while.
+fn outages(nodes: usize, settings: Settings) -> impl Iterator<Item = Outage> {
+    let seeds = std::env::var("TWINFEED_SEEDS").map_or(20, |seeds| seeds.parse().expect("a number"));
+    (0..seeds).map(move |seed| {
+        println!("seed {seed}");
+        let mut outage = Outage::begin(seed, nodes, settings.clone());
+        outage.pass(8_000..25_000);
+        outage
+    })
+}
+
+/// In every other run Kafka comes back first, so that the next fault falls into the middle of the backlog.
+fn perhaps_drain(outage: &mut Outage) {
+    outage.is_kafka_up = outage.prng.chance(0.5);
+    outage.pass(0..150);
+}
+
+fn written(outage: &Outage) -> impl DoubleEndedIterator<Item = &Bytes> {
+    outage.topic.iter().map(|record| &record.payload)
+}
+
+/// The one run of the feed's messages that the topic lacks; all else must be there, once and in order.
+fn missing(outage: &Outage) -> Range<usize> {
+    let sent = || outage.sent.iter().map(|(message, _)| message);
+    let from = sent().zip(written(outage)).take_while(|(sent, written)| sent == written).count();
+    let lacks = outage.sent.len().checked_sub(outage.topic.len()).expect("no more than was sent");
+    assert!(
+        sent().skip(from + lacks).eq(written(outage).skip(from)),
+        "more differs than {lacks} messages from {from} on"
+    );
+    assert!(outage.disks[outage.owner].is_empty(), "files are left");
+    from..from + lacks
+}
+
+fn assert_whole(outage: &Outage) {
+    assert_eq!((missing(outage).len(), outage.told("gap")), (0, 0));
+    for epoch in outage.topic.chunk_by(|a, b| a.epoch == b.epoch) {
+        assert!(epoch.iter().map(|record| record.sequence).eq(1..=epoch.len() as u64));
+    }
+}
+
+/// Returns how long the gaps are, from the first to the last.
+fn assert_told(outage: &Outage, missing: Range<usize>) -> u64 {
+    let gaps = || outage.events.iter().filter(|event| event.kind == "gap");
+    let bounds = |name: &'static str| gaps().map(move |gap| gap.attributes[name].parse::<u64>().expect("a number"));
+    let (from_ms, to_ms) = bounds("from_ms").min().zip(bounds("to_ms").max()).expect("a gap");
+    assert!(outage.sent[missing].iter().all(|(_, at_ms)| (from_ms - SLACK_MS..to_ms + SLACK_MS).contains(at_ms)));
+    to_ms - from_ms
+}
+
+#[test]
+fn memory_stays_within_the_buffer_and_the_stream_redundant() {
+    for mut outage in outages(2, settings(PLENTY)) {
+        for node in 0..2 {
+            let report = outage.report(node);
+            assert!(report.redundant && report.unacked_records + report.retained_frames > 3_000);
+            assert!(report.tally.held_bytes < BUFFER_BYTES as u64 * 5 / 4 && report.spilled_bytes > 0);
+        }
+        outage.end();
+        assert_whole(&outage);
+        assert!(outage.disks[1].is_empty());
+    }
+}
+
+#[test]
+fn a_standby_takes_its_backlog_over_exactly_and_the_former_owner_lets_go_of_its_own() {
+    for mut outage in outages(2, settings(PLENTY)) {
+        perhaps_drain(&mut outage);
+        let is_killed = outage.prng.chance(0.7);
+        if is_killed {
+            outage.kill(0);
+        }
+        outage.assign(1);
+        outage.pass(0..3_000);
+        if is_killed {
+            outage.start(0);
+            outage.stand_by();
+        }
+        outage.pass(0..3_000);
+        outage.end();
+        assert_whole(&outage);
+        assert!(outage.report(1).covered && outage.disks[0].is_empty());
+    }
+}
+
+#[test]
+fn what_only_the_standby_has_read_is_part_of_the_owners_backlog() {
+    for mut outage in outages(2, settings(PLENTY)) {
+        outage.skip(0, 1_000_000);
+        outage.pass(3_000..4_000);
+        outage.end();
+        assert_whole(&outage);
+    }
+}
+
+#[test]
+fn what_may_come_once_does_so_through_a_takeover() {
+    let merge = Options { distinct: Distinct::All, ..Options::default() };
+    for mut outage in outages(2, Settings { merge, ..settings(PLENTY) }) {
+        perhaps_drain(&mut outage);
+        outage.kill(0);
+        outage.assign(1);
+        outage.end();
+        let mut seen = HashSet::new();
+        let once = outage.sent.iter().map(|(message, _)| message).filter(|message| seen.insert(*message));
+        assert!(written(&outage).eq(once));
+    }
+}
+
+#[test]
+fn a_restart_costs_only_what_was_sent_meanwhile() {
+    for mut outage in outages(1, settings(PLENTY)).chain(outages(2, settings(PLENTY))) {
+        perhaps_drain(&mut outage);
+        let died_at = outage.sent.len();
+        if outage.prng.chance(0.5) {
+            outage.give(0, Input::Drain);
+        }
+        (0..2).for_each(|node| outage.kill(node));
+        outage.pass(500..1_000);
+        let back_at = outage.sent.len();
+        outage.start(0);
+        outage.assign(0);
+        outage.pass(0..5_000);
+        outage.end();
+        let missing = missing(&outage);
+        assert!(missing.start + 150 >= died_at && missing.len() <= back_at - died_at + 150, "{missing:?}, {died_at}");
+        // Where the topic has passed the spill, the gap begins with the last segment.
+        assert!(assert_told(&outage, missing) < 4_500, "the gap is not the whole outage");
+    }
+}
+
+#[test]
+fn where_both_die_the_former_standbys_disk_will_do() {
+    for mut outage in outages(2, settings(PLENTY)) {
+        perhaps_drain(&mut outage);
+        (0..2).for_each(|node| outage.kill(node));
+        outage.start(1);
+        outage.assign(1);
+        outage.end();
+        let firsts = outage.sent.iter().enumerate().filter(|(at, (message, _))| *message == at.to_string());
+        let all: HashSet<&Bytes> = written(&outage).collect();
+        assert!(firsts.filter(|(_, (message, _))| !all.contains(message)).count() < 150);
+        assert!(outage.sent.len().abs_diff(outage.topic.len()) < 150 && outage.told("gap") > 0);
+    }
+}
+
+#[test]
+fn what_another_has_written_since_is_not_written_again() {
+    for mut outage in outages(2, settings(PLENTY)) {
+        outage.kill(0);
+        outage.assign(1);
+        outage.is_kafka_up = true;
+        outage.pass(0..8_000);
+        outage.kill(1);
+        outage.start(0);
+        outage.assign(0);
+        outage.end();
+        assert!(
+            outage.sent.len().abs_diff(outage.topic.len()) < 500,
+            "{} of {}",
+            outage.topic.len(),
+            outage.sent.len()
+        );
+    }
+}
+
+#[test]
+fn beyond_its_limit_a_spill_keeps_the_oldest_and_tells_what_goes() {
+    for mut outage in outages(1, settings(100_000)) {
+        assert!((99_000..=100_000).contains(&outage.disks[0].values().map(Vec::len).sum::<usize>()));
+        outage.end();
+        let missing = missing(&outage);
+        assert!(missing.start > 3_000 && !missing.is_empty());
+        assert_eq!(outage.report(0).tally.gap_messages, missing.len() as u64);
+        assert_told(&outage, missing);
+    }
+}
+
+#[test]
+fn a_damaged_file_costs_no_more_than_it_holds_and_is_told_to_the_message() {
+    for mut outage in outages(2, settings(PLENTY)) {
+        let (node, at) = (outage.prng.below(2), outage.prng.below(BUFFER_BYTES));
+        outage.disks[node].values_mut().nth(1).expect("a second segment")[at] ^= 1;
+        if node == 1 {
+            outage.kill(0);
+            outage.assign(1);
+        }
+        outage.end();
+        let missing = missing(&outage);
+        assert!((1..1_400).contains(&missing.len()));
+        assert_eq!(outage.report(node).tally.gap_messages, missing.len() as u64);
+        assert_told(&outage, missing);
+    }
+}
