@@ -10,6 +10,7 @@ mod faults;
 pub mod firewall;
 mod gate;
 mod history;
+pub mod http;
 mod kafka;
 pub mod kafka_proxy;
 mod keys;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use crate::client::Answer;
+use twinfeed_chaos::harness::http::Answer;
 
 /// Begins the table; its first column names requests, a line each.
 const HEADING: &str = "| request | Kafka Connect | Twinfeed | why |";
@@ -30,23 +30,23 @@ impl Differences {
         self.listed.contains_key(name)
     }
 
-    pub(crate) fn seen(&mut self, name: &str, recorded: String, answer: &Answer) {
+    /// A line of the table excuses one exchange, and no second of the same name.
+    pub(crate) fn seen(&mut self, name: &str, worker: &Answer, node: &Answer) {
         match self.listed.get_mut(name) {
-            Some(seen) => *seen = true,
-            None => self
-                .unlisted
-                .push(format!("{name}\n  recorded {recorded}\n  now      {} {}", answer.status, answer.body)),
+            Some(seen) if !*seen => *seen = true,
+            _ => self.unlisted.push(format!("{name}\n  worker {worker:?}\n  node   {node:?}")),
         }
     }
 
-    pub(crate) fn judge(self, exchanges: usize) {
+    /// Of so many exchanges, some were compared `in_part`.
+    pub(crate) fn judge(self, exchanges: usize, in_part: usize) {
         let equal: Vec<&String> = self.listed.iter().filter(|(_, seen)| !**seen).map(|(name, _)| name).collect();
         assert!(self.unlisted.is_empty(), "{} unlisted:\n{}", self.unlisted.len(), self.unlisted.join("\n"));
-        assert!(equal.is_empty(), "listed as different, and as recorded: {equal:?}");
+        assert!(equal.is_empty(), "listed as different, and equal: {equal:?}");
+        let different = self.listed.len();
+        let whole = exchanges - different - in_part;
         println!(
-            "{} of {exchanges} exchanges are as recorded, {} differ on purpose",
-            exchanges - self.listed.len(),
-            self.listed.len()
+            "of {exchanges} exchanges {whole} are equal, {in_part} equal as far as compared, {different} differ on purpose"
         );
     }
 }

@@ -1,13 +1,15 @@
-//! Kafka Connect's REST API as its clients see it: what a real Connect 4.3.0 was asked once, in this order, is asked of three
-//! nodes in turn. An answer is the recorded one, or docs/connect-rest.md says why it is not.
+//! Kafka Connect's REST API as its clients see it: what a real Connect 4.3.0 was asked once, in this order, is asked of a real
+//! distributed worker and of three nodes in turn. The worker answers as recorded. A node answers as the worker has just done, or
+//! docs/connect-rest.md says why it does not.
 //!
-//! `exchanges.json` was recorded with a standalone worker that had the connector which Twinfeed replaces. Answers that the
-//! recording cut are compared by their status alone; `definitions.json` has the keys of one such answer.
+//! `exchanges.json` was recorded with a standalone worker that had the connector which Twinfeed replaces; `distributed` has what
+//! the worker of this test answers otherwise. Answers that the recording cut are long lists, compared by their status and their count
+//! of errors; `definitions.json` has the keys of one such answer.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
-mod client;
 mod differences;
+mod worker;
 
 use std::{
     collections::BTreeMap,
@@ -19,11 +21,15 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Cluster, ClusterOptions, Feed, FeedOptions, let_pass},
+    harness::{
+        Cluster, ClusterOptions, Feed, FeedOptions,
+        http::{self, Answer, Request},
+        let_pass,
+    },
 };
 
-use client::{Answer, Request};
 use differences::Differences;
+use worker::Worker;
 
 /// What the recording's connectors read: a port where nobody listens.
 const NOBODY: &str = "ws://127.0.0.1:9/ws";
@@ -46,6 +52,13 @@ struct Exchange {
     answer: Value,
     #[serde(default)]
     cut: bool,
+    distributed: Option<Distributed>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Distributed {
+    status: u16,
+    answer: Value,
 }
 
 impl Exchange {
@@ -55,11 +68,54 @@ impl Exchange {
         format!("{} {}{note}", self.method, self.path)
     }
 
-    fn is_same(&self, answer: &Answer) -> bool {
-        let location = self.location.as_deref();
-        answer.status == self.status
-            && location.is_none_or(|location| answer.location.as_deref().is_some_and(|given| given.ends_with(location)))
-            && (self.cut || comparable(&answer.body) == comparable(&self.answer))
+    fn recorded(&self) -> Answer {
+        let (status, body) = match &self.distributed {
+            Some(Distributed { status, answer }) => (*status, answer.clone()),
+            None => (self.status, self.answer.clone()),
+        };
+        Answer { status, location: self.location.clone(), body }
+    }
+
+    fn is_whole(&self) -> bool {
+        !self.cut || self.distributed.is_some()
+    }
+
+    fn is_same(&self, wanted: &Answer, given: &Answer) -> bool {
+        let is_same_body = if self.is_whole() {
+            comparable(&given.body) == comparable(&wanted.body)
+        } else {
+            wanted.body.get("error_count").is_none_or(|count| *count == given.body["error_count"])
+        };
+        given.status == wanted.status
+            && (wanted.location.is_none() || given.location == wanted.location)
+            && is_same_body
+    }
+
+    /// Asks as the recording did, but for the feed at `url`.
+    fn ask(&self, address: &str, url: &str) -> Answer {
+        let request = Request {
+            method: &self.method,
+            body: self.body.as_ref().map(|body| body.replace(NOBODY, url)),
+            content_type: self.content_type.as_deref().unwrap_or("application/json"),
+            accept: self.accept.as_deref().unwrap_or("*/*"),
+            ..Request::get(&self.path)
+        };
+        let mut answer = http::ask(address, &request).unwrap();
+        answer.body = serde_json::from_str(&answer.body.to_string().replace(url, NOBODY)).unwrap();
+        answer.location = answer.location.map(|location| location.replace(&format!("http://{address}"), ""));
+        answer
+    }
+
+    /// Asks until the answer is the wanted one, or one that does not pass.
+    fn settled(&self, (address, url): (&str, &str), wanted: &Answer, passes: impl Fn(&Answer) -> bool) -> Answer {
+        let until = Instant::now() + SETTLE_MAX;
+        loop {
+            let answer = self.ask(address, url);
+            if self.is_same(wanted, &answer) || !passes(&answer) || Instant::now() > until {
+                return answer;
+            }
+            let_pass(Duration::from_millis(100));
+        }
     }
 }
 
@@ -102,51 +158,31 @@ impl Stage {
         });
         Self { cluster: cluster.unwrap(), feed, _dir: dir }
     }
-
-    /// Asks a node as the recording did, but for a feed that is there.
-    fn ask(&self, number: usize, exchange: &Exchange) -> Answer {
-        let node = &self.cluster.nodes[number % self.cluster.nodes.len()];
-        let url = self.feed.url("a");
-        let request = Request {
-            method: &exchange.method,
-            path: &exchange.path,
-            body: exchange.body.as_ref().map(|body| body.replace(NOBODY, &url)),
-            content_type: exchange.content_type.as_deref().unwrap_or("application/json"),
-            accept: exchange.accept.as_deref().unwrap_or("*/*"),
-        };
-        let mut answer = client::ask(&node.connect, &request).unwrap();
-        answer.body = serde_json::from_str(&answer.body.to_string().replace(&url, NOBODY)).unwrap();
-        answer
-    }
-
-    /// What is only read is asked again until it is as recorded: a connector needs a moment to run.
-    fn settled(&self, number: usize, exchange: &Exchange) -> Answer {
-        let until = Instant::now() + SETTLE_MAX;
-        loop {
-            let answer = self.ask(number, exchange);
-            let waits = exchange.method == "GET" && answer.status == exchange.status && Instant::now() < until;
-            if !waits || exchange.is_same(&answer) {
-                return answer;
-            }
-            let_pass(Duration::from_millis(100));
-        }
-    }
 }
 
 #[test]
-fn recorded_exchanges_are_repeated_by_three_nodes() {
+fn three_nodes_answer_as_a_distributed_worker_does() {
     let exchanges: Vec<Exchange> = serde_json::from_str(include_str!("exchanges.json")).unwrap();
+    let worker = Worker::start(Broker::shared().bootstrap()).unwrap();
     let stage = Stage::set();
-    let mut differences = Differences::read();
-    for (number, exchange) in exchanges.iter().enumerate() {
-        let expected = differences.expected(&exchange.name());
-        // One that is known to differ has nothing to settle to.
-        let answer = if expected { stage.ask(number, exchange) } else { stage.settled(number, exchange) };
-        if !exchange.is_same(&answer) {
-            differences.seen(&exchange.name(), format!("{} {}", exchange.status, exchange.answer), &answer);
+    let (mut differences, url) = (Differences::read(), stage.feed.url("a"));
+    for (exchange, node) in exchanges.iter().zip(stage.cluster.nodes.iter().cycle()) {
+        let (name, recorded) = (exchange.name(), exchange.recorded());
+        // After each change a worker rebalances, and meanwhile refuses requests or answers with what was.
+        let live = exchange.settled((&worker.address, NOBODY), &recorded, |answer| answer.status != 201);
+        assert!(
+            exchange.is_same(&recorded, &live),
+            "{name}\nrecorded {recorded:?}\nworker {live:?}\n{}",
+            worker.log_tail()
+        );
+        // A connector needs a moment to run. An answer that is known to differ has nothing to settle to.
+        let settles = exchange.method == "GET" && !differences.expected(&name);
+        let answer = exchange.settled((&node.connect, &url), &live, |answer| settles && answer.status == live.status);
+        if !exchange.is_same(&live, &answer) {
+            differences.seen(&name, &live, &answer);
         }
     }
-    differences.judge(exchanges.len());
+    differences.judge(exchanges.len(), exchanges.iter().filter(|exchange| !exchange.is_whole()).count());
 }
 
 #[test]
@@ -159,12 +195,10 @@ fn keys_are_described_as_connect_describes_them() {
     });
     let request = Request {
         method: "PUT",
-        path: "/connector-plugins/WebSocketSource/config/validate",
         body: Some(config.to_string()),
-        content_type: "application/json",
-        accept: "*/*",
+        ..Request::get("/connector-plugins/WebSocketSource/config/validate")
     };
-    let answer = client::ask(&stage.cluster.nodes[0].connect, &request).unwrap();
+    let answer = http::ask(&stage.cluster.nodes[0].connect, &request).unwrap();
     let configs = answer.body["configs"].as_array().unwrap();
     let by_name: BTreeMap<&str, &Value> =
         configs.iter().map(|config| (config["definition"]["name"].as_str().unwrap(), config)).collect();
@@ -187,8 +221,8 @@ fn a_level_for_the_cluster_reaches_every_node() {
     let stage = Stage::set();
     let ask = |node: usize, method: &str, path: &str, body: Option<&str>| {
         let body = body.map(str::to_owned);
-        let request = Request { method, path, body, content_type: "application/json", accept: "*/*" };
-        client::ask(&stage.cluster.nodes[node].connect, &request).unwrap()
+        let request = Request { method, body, ..Request::get(path) };
+        http::ask(&stage.cluster.nodes[node].connect, &request).unwrap()
     };
     let levels = |logger: &str| {
         let path = format!("/admin/loggers/{logger}");

@@ -127,8 +127,10 @@ fn connector_state(state: ConnectorState) -> &'static str {
 
 fn tasks(scene: &Scene, connector: &Connector, condition: &Condition<'_>) -> Vec<TaskState> {
     // One that is stopped has no tasks, and one that was created paused has none yet.
+    let is_as_created =
+        connector.revision == connector.configured && connector.updated_at_ms == connector.created_at_ms;
     if connector.target == TargetState::Stopped
-        || (connector.target == TargetState::Paused && condition.assignment.is_none())
+        || (connector.target == TargetState::Paused && (is_as_created || condition.assignment.is_none()))
     {
         return Vec::new();
     }

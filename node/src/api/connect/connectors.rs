@@ -93,7 +93,9 @@ impl Connect {
         let scheme = if self.is_protected { "https" } else { "http" };
         let location = format!("{scheme}://{host}/connectors/{}", utf8_percent_encode(name, NAME));
         let scene = self.scene().await?;
-        let info = Info::of(&scene, self.found(&scene, name)?);
+        let mut info = Info::of(&scene, self.found(&scene, name)?);
+        // As a distributed Connect answers: the connector as it was stored, before any task began.
+        info.tasks.clear();
         Ok((StatusCode::CREATED, [(header::LOCATION, location)], ok(&info)).into_response())
     }
 
@@ -225,10 +227,10 @@ impl Connect {
     /// A connector is one stream: a task begins anew with it.
     pub(super) async fn restart_task(&self, name: &str, task: u32) -> Answer {
         let scene = self.scene().await?;
-        let tasks =
-            self.found(&scene, name).map(|connector| StateInfo::of(&scene, connector).tasks).unwrap_or_default();
-        if !tasks.iter().any(|state| state.id == task) {
-            return Err(Refusal::not_found(format!("Task {name}-{task} not found")));
+        let connector =
+            self.found(&scene, name).map_err(|refusal| refusal.or_missing(format!("Unknown connector: {name}")))?;
+        if !StateInfo::of(&scene, connector).tasks.iter().any(|state| state.id == task) {
+            return Err(Refusal::not_found(format!("Unknown task: {name}-{task}")));
         }
         self.begin_anew(name).await?;
         Ok(StatusCode::NO_CONTENT.into_response())

@@ -44,6 +44,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// An election is waited for: tools give up at a 409, or repeat it for ever.
 const PATIENCE: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(100);
+/// What workers of Connect sign their requests to each other with. One that has it finds nothing here: nodes speak another protocol.
+const SIGNATURE: &str = "x-connect-authorization";
 
 type Answer = Result<Response, Refusal>;
 /// Asks Kafka for the id of its cluster; blocks, for a moment at most.
@@ -80,11 +82,14 @@ impl Connect {
 
     async fn respond(&self, request: Request, peer: &Peer) -> Answer {
         let (parts, body) = request.into_parts();
+        if resource::is_between_workers(&parts.method, parts.uri.path()) && !parts.headers.contains_key(SIGNATURE) {
+            return Err(Refusal::bad_request("Internal request missing required signature"));
+        }
         let resource = Resource::find(parts.uri.path()).ok_or(Refusal::http(StatusCode::NOT_FOUND))?;
         let allow = [(header::ALLOW, resource.allow())];
         let method = if parts.method == Method::HEAD { Method::GET } else { parts.method.clone() };
         if method == Method::OPTIONS {
-            return Ok(allow.into_response());
+            return Ok((allow, resource.allow()).into_response());
         }
         if !resource.methods().contains(&method.as_str()) {
             return Ok((allow, Refusal::http(StatusCode::METHOD_NOT_ALLOWED)).into_response());

@@ -122,10 +122,14 @@ impl Resource {
         }
     }
 
-    /// The value of the header that names the methods.
+    /// The value of the header that names the methods, in Connect's order.
     pub(super) fn allow(&self) -> String {
-        let head = self.methods().contains(&"GET").then_some("HEAD");
-        let all: Vec<&str> = head.into_iter().chain(self.methods().iter().copied()).chain(["OPTIONS"]).collect();
+        let mut all = vec!["HEAD", "DELETE", "POST", "GET", "OPTIONS", "PUT", "PATCH"];
+        all.retain(|method| match *method {
+            "OPTIONS" => true,
+            "HEAD" => self.methods().contains(&"GET"),
+            _ => self.methods().contains(method),
+        });
         all.join(", ")
     }
 
@@ -138,6 +142,12 @@ impl Resource {
             _ => false,
         }
     }
+}
+
+/// Whether this is one of the two requests that Connect takes from its own workers only.
+pub(super) fn is_between_workers(method: &Method, path: &str) -> bool {
+    let rest = path.strip_prefix("/connectors/").and_then(|rest| rest.split_once('/'));
+    matches!((method.as_str(), rest), ("PUT", Some((_, "fence"))) | ("POST", Some((_, "tasks"))))
 }
 
 /// One path of each resource.
@@ -207,7 +217,7 @@ mod tests {
 
     #[test]
     fn what_is_allowed_is_listed() {
-        assert_eq!(Resource::Connectors.allow(), "HEAD, GET, POST, OPTIONS");
-        assert_eq!(Resource::Pause(String::new()).allow(), "PUT, OPTIONS");
+        assert_eq!(Resource::Connectors.allow(), "HEAD, POST, GET, OPTIONS");
+        assert_eq!(Resource::Pause(String::new()).allow(), "OPTIONS, PUT");
     }
 }

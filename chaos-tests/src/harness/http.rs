@@ -6,34 +6,43 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 /// Longer than an election is waited for.
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 
-pub(crate) struct Request<'a> {
-    pub(crate) method: &'a str,
-    pub(crate) path: &'a str,
-    pub(crate) body: Option<String>,
+pub struct Request<'a> {
+    pub method: &'a str,
+    pub path: &'a str,
+    pub body: Option<String>,
     /// Empty: none is sent.
-    pub(crate) content_type: &'a str,
-    pub(crate) accept: &'a str,
+    pub content_type: &'a str,
+    pub accept: &'a str,
+    pub headers: &'a [(&'a str, &'a str)],
+}
+
+impl<'a> Request<'a> {
+    /// A body that is added to it is JSON.
+    pub fn get(path: &'a str) -> Self {
+        Self { method: "GET", path, body: None, content_type: "application/json", accept: "*/*", headers: &[] }
+    }
 }
 
 #[derive(Debug)]
-pub(crate) struct Answer {
-    pub(crate) status: u16,
-    pub(crate) location: Option<String>,
+pub struct Answer {
+    pub status: u16,
+    pub location: Option<String>,
     /// Null where there is none; a text where it is no JSON.
-    pub(crate) body: Value,
+    pub body: Value,
 }
 
-pub(crate) fn ask(address: &str, request: &Request<'_>) -> Result<Answer> {
-    let Request { method, path, body, content_type, accept } = request;
+pub fn ask(address: &str, request: &Request<'_>) -> Result<Answer> {
+    let Request { method, path, body, content_type, accept, headers } = request;
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(ANSWER_MAX))?;
     let mut head = format!("{method} {path} HTTP/1.1\r\nhost: {address}\r\naccept: {accept}\r\nconnection: close\r\n");
+    head.extend(headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")));
     if let Some(body) = body {
         let kind = if content_type.is_empty() { String::new() } else { format!("content-type: {content_type}\r\n") };
         head.push_str(&format!("{kind}content-length: {}\r\n", body.len()));
@@ -43,7 +52,13 @@ pub(crate) fn ask(address: &str, request: &Request<'_>) -> Result<Answer> {
     stream.read_to_string(&mut text)?;
     let (head, body) = text.split_once("\r\n\r\n").context("no end of the headers")?;
     let status = head.split(' ').nth(1).context("no status")?.parse()?;
-    let location = head.lines().find_map(|line| Some(line.strip_prefix("location: ")?.to_owned()));
+    let header = |wanted: &str| {
+        let mut headers = head.lines().filter_map(|line| line.split_once(": "));
+        headers.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value.to_owned())
+    };
+    // A server that is told to close has no need of them.
+    ensure!(header("transfer-encoding").is_none(), "an answer in chunks");
+    let location = header("location");
     let body = match body {
         "" => Value::Null,
         body => serde_json::from_str(body).unwrap_or_else(|_| Value::String(body.to_owned())),

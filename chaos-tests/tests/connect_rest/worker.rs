@@ -1,0 +1,85 @@
+//! A real worker of Kafka Connect in distributed mode, from Maven's jars. Its one connector is `connect/stand-in`.
+
+use std::{fs, net::TcpListener, path::Path, process::Command, time::Duration};
+
+use anyhow::{Context as _, Result, ensure};
+use twinfeed_chaos::{
+    harness::{
+        Process,
+        http::{self, Request},
+        wait_for,
+    },
+    maven,
+};
+
+const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/connect");
+const CONNECTOR: &str = "io.conduktor.connect.websocket.WebSocketSourceConnector";
+/// It lives for seconds, so the optimising compiler would only be in the way. The level is that of the recording.
+const JAVA: [&str; 4] = ["-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=WARN"];
+/// It takes some five seconds on an idle machine.
+const START_MAX: Duration = Duration::from_secs(120);
+
+pub(crate) struct Worker {
+    pub(crate) address: String,
+    process: Process,
+    _dir: tempfile::TempDir,
+}
+
+impl Worker {
+    pub(crate) fn start(bootstrap: &str) -> Result<Self> {
+        let copy = ["-f", &format!("{SOURCES}/pom.xml"), "dependency:copy-dependencies", "-DincludeScope=runtime"];
+        let jars = maven::fetched("connect-4.3.0", &copy)?.join("*");
+        let dir = tempfile::tempdir()?;
+        compile_stand_in(&jars, &dir.path().join("classes"))?;
+        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+        fs::write(dir.path().join("worker.properties"), properties(bootstrap, &address))?;
+        // It logs to its standard output, which is a pipe that nobody reads.
+        let mut java = Command::new("sh");
+        java.args(["-c", r#"exec java "$@" >&2"#, "worker"]).args(JAVA).current_dir(dir.path());
+        java.args(["-cp", &format!("{}:classes", jars.display())]);
+        java.args(["org.apache.kafka.connect.cli.ConnectDistributed", "worker.properties"]);
+        let mut process = Process::start("connect", dir.path(), &mut java)?;
+        let is_healthy = || http::ask(&address, &Request::get("/health")).is_ok_and(|answer| answer.status == 200);
+        let started = wait_for("the worker", START_MAX, || match process.ended() {
+            Some(_) => Some(false),
+            None => is_healthy().then_some(true),
+        });
+        ensure!(matches!(started, Ok(true)), "the worker did not start; its log ends with:\n{}", process.log_tail());
+        Ok(Self { address, process, _dir: dir })
+    }
+
+    pub(crate) fn log_tail(&self) -> String {
+        self.process.log_tail()
+    }
+}
+
+fn compile_stand_in(jars: &Path, classes: &Path) -> Result<()> {
+    let services = classes.join("META-INF/services");
+    fs::create_dir_all(&services)?;
+    fs::write(services.join("org.apache.kafka.connect.source.SourceConnector"), CONNECTOR)?;
+    let mut javac = Command::new("javac");
+    // Kafka's own release of Java: `java` may be older than `javac`.
+    javac.args(["--release", "17", "-proc:none", "-cp"]).arg(jars).arg("-d").arg(classes);
+    javac.args(["Connector", "Task"].map(|class| format!("{SOURCES}/stand-in/WebSocketSource{class}.java")));
+    let output = javac.output().context("cannot run javac (Debian: default-jdk-headless)")?;
+    ensure!(output.status.success(), "javac: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
+fn properties(bootstrap: &str, address: &str) -> String {
+    // A broker that outlives the test remembers the connectors of a group.
+    let group = format!("connect-{}", rand::random::<u64>());
+    let topics = ["config", "offset", "status"]
+        .map(|kind| format!("{kind}.storage.topic={group}-{kind}\n{kind}.storage.replication.factor=1\n"));
+    format!(
+        "bootstrap.servers={bootstrap}\n\
+         group.id={group}\n\
+         listeners=http://{address}\n\
+         key.converter=org.apache.kafka.connect.storage.StringConverter\n\
+         value.converter=org.apache.kafka.connect.storage.StringConverter\n\
+         plugin.discovery=service_load\n\
+         offset.storage.partitions=1\n\
+         status.storage.partitions=1\n{}",
+        topics.concat()
+    )
+}
