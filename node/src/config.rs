@@ -7,6 +7,7 @@ mod command;
 mod keys;
 mod reference;
 mod source;
+mod traces;
 
 use std::{
     env, fs, io,
@@ -25,7 +26,7 @@ use crate::{
         network::{Network, ports},
         secret::{PROVIDERS_HINT, Secret},
     },
-    telemetry::{Dialect, logging},
+    telemetry::{Dialect, logging, otlp},
 };
 
 use check::Checker;
@@ -194,6 +195,8 @@ pub struct Loaded {
     pub config: NodeConfig,
     /// Allowed, and probably not meant; to be logged at the start.
     pub warnings: Vec<String>,
+    /// None: no traces are sent.
+    pub traces: Option<otlp::Options>,
     values: Values,
 }
 
@@ -269,10 +272,11 @@ fn parse(text: &str, environment: &[(String, String)], hostname: &str) -> Result
     check_cluster(&mut checker, &config);
     check_listeners(&mut checker, &config.listen);
     check_protection(&mut checker, &config);
+    let traces = traces::read(environment, &mut checker.problems);
     let problems = checker.problems;
     if problems.is_empty() {
         let warnings = warnings(&config);
-        Ok(Loaded { config, warnings, values })
+        Ok(Loaded { config, warnings, traces, values })
     } else {
         Err(problems)
     }

@@ -50,7 +50,7 @@ use crate::{
     spill::Spills,
     supervise::{self, Spawner, Supervisor, TaskError, TaskKind},
     taps::Taps,
-    telemetry::{self, Facts, Metrics, RaftFacts, RelayFacts, levels::Levels},
+    telemetry::{self, Facts, Metrics, RaftFacts, RelayFacts, levels::Levels, otlp::Export},
     worker::{Settings, Worker},
 };
 
@@ -112,11 +112,19 @@ pub fn run(args: &Args) -> ExitCode {
                 return ExitCode::from(config::EXIT_CODE);
             }
         };
+    let traces = match loaded.traces.map(|to| Export::start(&to, &config.name, work.handle())).transpose() {
+        Ok(traces) => traces,
+        Err(error) => {
+            complain(&error);
+            return ExitCode::from(config::EXIT_CODE);
+        }
+    };
     let stop = CancellationToken::new();
     if args.exit_with_stdin {
         own_process::stop_with_stdin(stop.clone());
     }
     let outcome = runtime.block_on(live((config, credentials), levels, stop, work.handle().clone()));
+    drop(traces);
     work.shutdown_background();
     runtime.shutdown_background();
     match outcome {

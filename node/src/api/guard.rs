@@ -17,12 +17,13 @@ use tonic::{Code, Status, body::Body};
 use tower::{Layer, Service};
 use twinfeed_wire::Peer;
 
-use super::{audit::Audit, caller::Caller, status};
+use super::{audit::Audit, caller::Caller, http::METRICS, status};
 use crate::{
     access::{Allowances, Denial, Gate, KnownBy, Method, Needs, Principal, Shown, method},
     clock::wall_ms,
     control::State,
     raft::RaftHandle,
+    telemetry::traces::Span,
 };
 
 /// Calls of one identity: far above what people and tools do, far below what keeps a node busy.
@@ -97,7 +98,12 @@ impl Guard {
         let origin = Origin::of(peer);
         let audit = self.shared.audit.clone();
         match self.admit(path, headers, &origin).await {
-            Ok((method, caller)) => Ok(Visit { audit, origin, method, caller }),
+            Ok((method, caller)) => {
+                // Probes and scrapes are no admin calls.
+                let is_traced = caller.is_some() && path != METRICS;
+                let span = if is_traced { Span::call(method.path, method.changes, headers) } else { Span::none() };
+                Ok(Visit { audit, origin, method, span, caller })
+            }
             Err(Refused { who, denial, name }) => {
                 audit.denied(who.as_ref(), &origin, (name, None), &denial.to_string());
                 Err(denial)
@@ -167,6 +173,7 @@ pub(super) struct Visit {
     audit: Audit,
     origin: Origin,
     method: &'static Method,
+    span: Span,
     /// None: nobody was asked.
     pub(super) caller: Option<Caller>,
 }
@@ -181,9 +188,18 @@ pub(super) enum Ending<'a> {
 }
 
 impl Visit {
-    /// Tells the trail what came of it, if that is worth telling.
+    /// Ends its span, and tells the trail what came of it, if that is worth telling.
     pub(super) fn end(&self, ending: Ending<'_>) {
         let Some(caller) = &self.caller else { return };
+        // Only then is it known to be a name, and not a secret that was typed in its place.
+        if let Some(subject) = caller.subject().filter(|_| ending == Ending::Done) {
+            self.span.about(subject.kind, subject.name);
+        }
+        self.span.end(match ending {
+            Ending::Done => None,
+            Ending::Refused(_) => Some("refused"),
+            Ending::Denied(_) => Some("denied"),
+        });
         let name = self.method.name();
         match ending {
             Ending::Denied(why) => {

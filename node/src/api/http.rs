@@ -27,7 +27,7 @@ use crate::{
     telemetry::{Exposition, Metrics},
 };
 
-const METRICS: &str = "/metrics";
+pub(super) const METRICS: &str = "/metrics";
 
 /// Named checks of one probe. Cheap to clone.
 #[derive(Debug, Clone, Default)]

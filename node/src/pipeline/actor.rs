@@ -38,6 +38,7 @@ use crate::{
         relay::{OwnerMessage, StandbyMessage},
     },
     relay_session::{Of, Offer},
+    telemetry::traces::Span,
 };
 
 /// How often reports, quiet cuts and limits are looked after.
@@ -280,8 +281,11 @@ impl Actor {
             Output::Write(batches) => {
                 let batches = self.members.batches(batches);
                 if let Some(mut producer) = self.producer.take() {
+                    let parts = batches.iter().map(|batch| (batch.target.topic.as_str(), batch.records.len()));
+                    let span = Span::batch(&self.options.id, parts);
                     self.writing = Some(Box::pin(async move {
                         let result = producer.write(batches).await;
+                        span.end(result.is_err().then_some("kafka"));
                         (producer, result)
                     }));
                 }

@@ -32,6 +32,7 @@ use crate::{
     faults::{self, Bug, Point},
     kafka,
     model::ids::{Epoch, WriterId},
+    telemetry::traces::Span,
 };
 
 /// Why the assignment could not be confirmed; the text says what to do.
@@ -67,6 +68,16 @@ pub(super) enum Error {
 }
 
 impl Error {
+    /// As a span says it.
+    fn word(&self) -> &'static str {
+        match self {
+            Self::NotOwner(_) => "not_owner",
+            Self::Unconfirmed(_) => "unconfirmed",
+            Self::Kafka(_) => "kafka",
+            Self::TimedOut => "timeout",
+        }
+    }
+
     /// As the writer understands it.
     pub(super) fn into_writers(self) -> OpenError {
         match self {
@@ -109,11 +120,20 @@ pub(super) async fn open(
     streams: Vec<Asked>,
     warm: Option<Warm>,
 ) -> Result<Opened, Error> {
-    let opened = tokio::time::timeout(OPENING_TIMEOUT, sequence(&options, &plan, streams, warm));
-    opened.await.map_err(|_| Error::TimedOut)?
+    let span = Span::opening(&options.id, plan.epoch.0, streams.len(), plan.ask_first);
+    let opened = tokio::time::timeout(OPENING_TIMEOUT, sequence(&options, &plan, streams, warm, &span));
+    let opened = opened.await.unwrap_or(Err(Error::TimedOut));
+    span.end(opened.as_ref().err().map(Error::word));
+    opened
 }
 
-async fn sequence(options: &Options, plan: &Plan, streams: Vec<Asked>, warm: Option<Warm>) -> Result<Opened, Error> {
+async fn sequence(
+    options: &Options,
+    plan: &Plan,
+    streams: Vec<Asked>,
+    warm: Option<Warm>,
+    span: &Span,
+) -> Result<Opened, Error> {
     let confirm = || (options.confirm)(options.id.clone(), plan.epoch);
     let checked_before = faults::bug(Bug::CheckBeforeInit);
     if plan.ask_first || checked_before {
@@ -129,17 +149,23 @@ async fn sequence(options: &Options, plan: &Plan, streams: Vec<Asked>, warm: Opt
     };
     faults::pass(Point::OpeningBeforeInit).await;
     let began = Instant::now();
+    let step = span.step("fence");
     let producer = producer.open(targets).await?;
+    step.end(None);
     let fenced = Instant::now();
     // Not while the tails are read: that may wait for transactions which only another opening ends.
     drop(place);
     faults::pass(Point::OpeningAfterInit).await;
+    let step = span.step("confirm");
     if !checked_before {
         holds(confirm().await, plan.epoch)?;
     }
+    step.end(None);
     faults::pass(Point::OpeningAfterCheck).await;
     let confirmed = Instant::now();
+    let step = span.step("tails");
     let Looked { facts, is_outrun } = tails.look(&options.kafka, streams).await;
+    step.end(facts.streams.iter().any(|(_, found)| found.is_err()).then_some("kafka"));
     if is_outrun {
         holds(confirm().await, plan.epoch)?;
     }

@@ -1,4 +1,4 @@
-//! Every metric name and the log set-up. What only counts up is counted through handles from here; all else is derived at a scrape
+//! Every metric name, every span and the log set-up. What only counts up is counted through handles from here; all else is derived at a scrape
 //! from the facts that the node hands in. No other room names a metric or touches a subscriber. Telemetry imports no other room.
 
 #[cfg(test)]
@@ -10,8 +10,10 @@ mod foreign;
 pub mod levels;
 pub mod logging;
 mod metrics;
+pub mod otlp;
 mod process;
 pub mod summary;
+pub mod traces;
 
 pub use exposition::Exposition;
 pub use facts::{Facts, RaftFacts, RelayFacts, StateLabel};
