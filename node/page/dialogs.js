@@ -7,6 +7,10 @@ import { look } from "./watch.js";
 
 const CONNECTOR_CLASS = "io.conduktor.connect.websocket.WebSocketSourceConnector";
 const NEWS_MS = 12_000;
+// There and back. A stream is redundant again within seconds of a move, or something is wrong.
+const DRILL_MOVES = 2;
+const REDUNDANT_MAX_MS = 60_000;
+const ASK_EVERY_MS = 250;
 
 /** Opens a dialog and resolves when it is closed; `act` runs when it is confirmed, and keeps it open when it fails. */
 function open({ title, action, content, act, danger }) {
@@ -86,6 +90,49 @@ export function failover(stream) {
     return `${stream.name} moved from ${moved.from} to ${moved.to} in ${millis(moved.duration_ms)}${others}.`;
   };
   return open({ title: `Move ${stream.name} to ${stream.standby}?`, action: "Fail over", content, act });
+}
+
+/** As `wsctl drill`. No move begins once the dialog is closed. */
+export async function drill(stream) {
+  const progress = h("p", { role: "status" });
+  const content = [
+    h("p", {}, "It moves to its standby twice, each time once it is redundant. That should cost no message. Streams that share the writer move, too."),
+    progress,
+  ];
+  const closed = new AbortController();
+  const act = async () => {
+    const before = await gaps(stream);
+    let longestMs = 0;
+    await redundant(stream, undefined, closed.signal);
+    for (let move = 1; move <= DRILL_MOVES; move++) {
+      show(progress, `Move ${move} of ${DRILL_MOVES} …`);
+      const moved = await ask(`api/streams/${name(stream.name)}/failover`, { method: "POST" });
+      longestMs = Math.max(longestMs, moved.duration_ms);
+      await redundant(stream, moved.to, closed.signal);
+    }
+    const told = `${stream.name} moved twice, the longer move took ${millis(longestMs)}`;
+    if ((await gaps(stream)).some((gap) => !before.includes(gap))) throw new Error(`${told}. Messages may be missing: see the gap among its events.`);
+    return `${told}; no message was reported missing.`;
+  };
+  await open({ title: `Drill ${stream.name}?`, action: "Drill", content, act });
+  closed.abort();
+}
+
+/** Whole, as text: nodes' clocks differ, so it is not the time that tells old from new. */
+async function gaps(stream) {
+  const { events } = await ask(`api/events?connector=${name(stream.name)}`);
+  return events.filter((event) => event.kind === "gap").map((event) => JSON.stringify(event));
+}
+
+/** Waits until the stream can lose a node; under this owner, if one is given. */
+async function redundant(stream, owner, signal) {
+  const until = performance.now() + REDUNDANT_MAX_MS;
+  while (performance.now() < until) {
+    const { stream: now } = await ask(`api/streams/${name(stream.name)}`, { signal });
+    if (now.state === "running" && now.standby && !now.at_risk && (!owner || now.owner === owner)) return;
+    await new Promise((resolve) => setTimeout(resolve, ASK_EVERY_MS));
+  }
+  throw new Error(`${stream.name} has not become redundant, so the drill ends here`);
 }
 
 export function drain(node, members) {

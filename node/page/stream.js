@@ -41,6 +41,7 @@ function title(stream, caller) {
   const hasFailed = stream.state === "failed";
   const actions = caller.role !== "read" && [
     stream.standby && !isOff && !hasFailed && button("Fail over", dialogs.failover),
+    stream.standby && !isOff && !hasFailed && button("Drill", dialogs.drill),
     hasFailed && button("Restart", dialogs.restart),
     isOff ? button("Resume", dialogs.resume) : button("Pause", dialogs.pause),
   ];

@@ -1,5 +1,6 @@
 //! The status page as somebody uses it who has no other tool: in a real browser, before a real cluster. He makes a connector, watches its owner die,
-//! drains a node, moves and pauses the stream, and is asked who he is. On the way axe-core judges whether everybody could have done so.
+//! drains a node, moves and pauses the stream, restarts one that has failed, and is asked who he is.
+//! On the way axe-core judges whether everybody could have done so.
 //!
 //! With `TWINFEED_WRITE_DOCS=1` it makes the pictures of docs/status-page.md.
 
@@ -10,7 +11,7 @@ use std::{
     net::{IpAddr, Ipv4Addr},
     path::Path,
     process::{Command, ExitCode},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result, ensure};
@@ -25,6 +26,7 @@ use twinfeed_chaos::{
 use twinfeed_proto::admin::TargetState;
 
 const NAME: &str = "trades-btc";
+const QUITTER: &str = "quitter";
 /// Streams that are there already, so that there is something to look through, and which of the feeds they read.
 const OTHERS: [(&str, usize); 7] = [
     ("book-btc", 0),
@@ -199,6 +201,12 @@ impl Watch {
         self.browser.press("Fail over")?;
         self.browser.read(&format!("{NAME} moved from "))?;
         self.all_is_well()?;
+        let epoch = |cluster: &Cluster| anyhow::Ok(cluster.wait_redundant(NAME)?.status.context("a status")?.epoch);
+        let before = epoch(&self.cluster)?;
+        self.browser.press("Drill")?;
+        self.browser.press("Drill")?;
+        self.browser.read("no message was reported missing")?;
+        ensure!(epoch(&self.cluster)? >= before + 2, "the drill has not moved it twice");
         self.browser.press("Pause")?;
         self.browser.read("What the feed sends until you resume it is missed.")?;
         self.browser.press("Pause")?;
@@ -208,6 +216,26 @@ impl Watch {
         self.browser.read("One node may fail without a loss.")?;
         self.picture("stream.png")?;
         self.judge("a stream", &[DESK, PHONE])?;
+        self.complains_only_of("")
+    }
+
+    /// The stream may not connect again, and its feed closes.
+    fn restarts_what_has_failed(&mut self) -> Result<()> {
+        let feed = FeedOptions { rate: Some(RATES[1]), ..FeedOptions::default() };
+        let feed = Feed::start(self.cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed)?;
+        let config = [feed.connector(QUITTER), vec![("websocket.reconnect.enabled", "false".to_owned())]].concat();
+        self.cluster.admin.create(QUITTER, &config)?;
+        self.cluster.wait_redundant(QUITTER)?;
+        self.browser.press("All streams")?;
+        self.browser.press(QUITTER)?;
+        ["a", "b"].into_iter().try_for_each(|line| feed.close(line))?;
+        self.feeds.push(feed);
+        self.browser.press("Restart")?;
+        self.browser.read("It has given up: ")?;
+        self.browser.press("Restart")?;
+        self.browser.read(&format!("{QUITTER} begins anew."))?;
+        self.cluster.wait_redundant(QUITTER)?;
+        self.browser.read("One node may fail without a loss.")?;
         self.complains_only_of("")
     }
 
@@ -242,12 +270,13 @@ impl Watch {
 type Step = fn(&mut Watch) -> Result<()>;
 
 fn somebody_runs_a_cluster_with_the_page_alone() -> Result<()> {
-    let steps: [(&str, Step); 7] = [
+    let steps: [(&str, Step); 8] = [
         ("he creates a connector", Watch::creates_a_connector),
         ("he searches", Watch::searches),
         ("he watches a takeover", Watch::watches_a_takeover),
         ("he drains a node", Watch::drains_a_node),
         ("he moves and pauses the stream", Watch::moves_and_pauses_the_stream),
+        ("he restarts what has failed", Watch::restarts_what_has_failed),
         ("he says who he is", Watch::says_who_he_is),
         ("what is forbidden is noticed", Watch::would_have_noticed),
     ];
@@ -256,6 +285,31 @@ fn somebody_runs_a_cluster_with_the_page_alone() -> Result<()> {
         eprintln!("{name}");
         step(&mut watch).context(name)
     })
+}
+
+/// A measurement, for a release build on an idle machine: from the request for the page to a full table of running streams.
+fn a_thousand_streams_are_shown_within_a_second() -> Result<()> {
+    let mut watch = Watch::begin()?;
+    let feed = FeedOptions { rate: Some(1), ..FeedOptions::default() };
+    let feed = Feed::start(watch.cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed)?;
+    let many: Vec<_> = (OTHERS.len()..1_000).map(|n| (format!("many-{n}"), feed.connector("many"))).collect();
+    watch.cluster.admin.create_all(&many, TargetState::Running)?;
+    watch.cluster.wait_all_redundant(1_000, RECOVERY_MAX)?;
+    let mut took = Vec::new();
+    for node in ["n1", "n2", "n3"] {
+        watch.browser.open("about:blank")?;
+        watch.browser.wait("location.href === 'about:blank'")?;
+        let asked = Instant::now();
+        watch.visit(node)?;
+        watch.browser.wait("document.querySelectorAll('.streams tbody tr').length === 50")?;
+        took.push(asked.elapsed());
+    }
+    println!("a thousand streams are shown after {took:.0?}");
+    watch.browser.fill("Search by name, topic or node", "many-999")?;
+    watch.browser.wait("document.querySelectorAll('.streams tbody tr').length === 1")?;
+    watch.judge("a thousand streams", &[DESK])?;
+    ensure!(took.iter().all(|took| *took <= Duration::from_secs(1)), "{took:?}");
+    Ok(())
 }
 
 fn main() -> ExitCode {
@@ -267,5 +321,8 @@ fn main() -> ExitCode {
     let trial = Trial::test("somebody_runs_a_cluster_with_the_page_alone", || {
         somebody_runs_a_cluster_with_the_page_alone().map_err(|error| format!("{error:#}").into())
     });
-    libtest_mimic::run(&arguments, vec![trial.with_ignored_flag(!can)]).exit_code()
+    let measurement = Trial::test("a_thousand_streams_are_shown_within_a_second", || {
+        a_thousand_streams_are_shown_within_a_second().map_err(|error| format!("{error:#}").into())
+    });
+    libtest_mimic::run(&arguments, vec![trial.with_ignored_flag(!can), measurement.with_ignored_flag(true)]).exit_code()
 }
