@@ -21,7 +21,7 @@ pub(super) enum Calm {
 }
 
 const MEASURED: Duration = Duration::from_secs(20);
-const LATENCY: &str = "twinfeed_end_to_end_latency_seconds";
+pub(super) const LATENCY: &str = "twinfeed_end_to_end_latency_seconds";
 
 impl Story for Calm {
     fn facts(&self) -> Facts {

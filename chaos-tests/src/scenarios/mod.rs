@@ -43,6 +43,7 @@ mod spill;
 mod tls_turned_on;
 mod topic_deleted;
 mod unaligned;
+mod watched;
 mod zombie;
 
 use crate::story::Story;
@@ -141,6 +142,7 @@ pub const ALL: &[&dyn Story] = &[
     &many_streams::ManyStreams::KillOwner,
     &many_streams::ManyStreams::Restarted,
     &many_streams::ManyStreams::Declared,
+    &watched::Watched,
 ];
 
 /// The story of this name.
