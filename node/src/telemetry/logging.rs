@@ -20,7 +20,7 @@ use tracing_subscriber::{
     util::SubscriberInitExt,
 };
 
-use super::levels::Levels;
+use super::{levels::Levels, repeats::Repeats};
 
 /// Targets that stay quiet whatever the filter says: at TRACE tungstenite prints the upgrade request with its
 /// Authorization header (tungstenite 0.30, handshake/client.rs).
@@ -82,7 +82,7 @@ where
 {
     let (wanted, handle) = reload::Layer::new(parse(filter)?);
     let capped = wanted.and(Targets::new().with_default(LevelFilter::TRACE).with_targets(HARD_CAPS));
-    let lines = layer(format, writer, ansi).with_filter(capped);
+    let lines = layer(format, writer, ansi).with_filter(capped.and(Repeats));
     Registry::default().with(lines).try_init().map_err(Error::Twice)?;
     panic::set_hook(Box::new(log_panic));
     Ok(Levels::new(filter, handle))

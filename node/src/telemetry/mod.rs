@@ -12,6 +12,7 @@ pub mod logging;
 mod metrics;
 pub mod otlp;
 mod process;
+mod repeats;
 pub mod summary;
 pub mod traces;
 
