@@ -23,7 +23,7 @@ fmt-check:
 
 clippy:
     cargo clippy --workspace --all-targets -- -D warnings
-    cargo clippy -p twinfeed-node --features faults --all-targets -- -D warnings
+    cargo clippy --workspace --features twinfeed-node/faults --all-targets -- -D warnings
 
 # All tests; those of Kafka start a broker of their own, see docs/testing.md
 test:

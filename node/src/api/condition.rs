@@ -269,7 +269,8 @@ impl<'a> Condition<'a> {
             return format!("{what} does not connect at {secondary}{why}; {primary} goes on {how}{correct}");
         }
         let is_cut_off = |standby: &WriterReport| !standby.kafka_connected && !standby.is_older_than(self.revision);
-        if self.standby.is_some_and(is_cut_off) {
+        // Before the first message it has not tried.
+        if self.standby.is_some_and(is_cut_off) && !self.owner.is_some_and(|owner| owner.lines.idle) {
             let correct = if new_configuration { ": correct it, if it stays so" } else { "" };
             return format!("{what} has not reached Kafka at {secondary}; {primary} goes on {how}{correct}");
         }

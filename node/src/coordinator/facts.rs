@@ -93,9 +93,12 @@ impl<'a> Pair<'a> {
     }
 
     /// It could take over without a pause as well: what would make one is that its producer has yet to connect. While the owner
-    /// itself delivers nothing, there is nothing that a move would interrupt.
+    /// itself delivers nothing, or the feed does, there is nothing that a move would interrupt.
     fn is_at_hand(&self) -> bool {
-        !self.delivers() || self.standby.is_some_and(|standby| standby.kafka_connected)
+        !self.delivers()
+            || self.is_idle()
+            || self.is_quiet()
+            || self.standby.is_some_and(|standby| standby.kafka_connected)
     }
 
     fn delivers(&self) -> bool {
@@ -363,6 +366,10 @@ pub(super) mod tests {
         };
         assert!(moves(|_, _| {}));
         assert!(!moves(|_, standby| standby.kafka_connected = false), "it would be a silence");
+        assert!(
+            moves(|owner, standby| (owner.lines.idle, standby.kafka_connected) = (true, false)),
+            "of a silent feed"
+        );
         assert!(
             moves(|owner, standby| (owner.stalled_ms, standby.kafka_connected) = (STALLED_MS_MAX, false)),
             "Kafka is away for all"

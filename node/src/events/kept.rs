@@ -2,7 +2,7 @@
 //! out one that says that messages are missing. Pure.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 
@@ -113,7 +113,9 @@ impl Kept {
 struct Shelf {
     /// By arrival here: clocks differ.
     entries: BTreeMap<u64, Arc<Numbered>>,
-    by_connector: BTreeMap<String, usize>,
+    /// The arrivals of each connector, and the connectors by how many they have.
+    by_connector: BTreeMap<String, VecDeque<u64>>,
+    by_count: BTreeSet<(usize, String)>,
     bytes: usize,
     entries_max: usize,
     bytes_max: usize,
@@ -121,13 +123,24 @@ struct Shelf {
 
 impl Shelf {
     fn new(entries_max: usize, bytes_max: usize) -> Self {
-        Self { entries: BTreeMap::new(), by_connector: BTreeMap::new(), bytes: 0, entries_max, bytes_max }
+        Self {
+            entries: BTreeMap::new(),
+            by_connector: BTreeMap::new(),
+            by_count: BTreeSet::new(),
+            bytes: 0,
+            entries_max,
+            bytes_max,
+        }
     }
 
     /// Returns what had to go.
     fn put(&mut self, arrival: u64, event: Arc<Numbered>) -> Vec<Arc<Numbered>> {
         self.bytes += event.event.bytes();
-        *self.by_connector.entry(event.event.connector.clone()).or_default() += 1;
+        let arrivals = self.by_connector.entry(event.event.connector.clone()).or_default();
+        let counted = (arrivals.len(), event.event.connector.clone());
+        arrivals.push_back(arrival);
+        self.by_count.remove(&counted);
+        self.by_count.insert((arrivals.len(), counted.1));
         self.entries.insert(arrival, event);
         let mut gone = Vec::new();
         while self.entries.len() > self.entries_max || self.bytes > self.bytes_max {
@@ -139,15 +152,13 @@ impl Shelf {
     /// The oldest one of the connector that has most: one stream that fails again and again must not push out the only
     /// word of another.
     fn evict(&mut self) -> Option<Arc<Numbered>> {
-        let most = self.by_connector.iter().max_by_key(|(_, count)| **count).map(|(name, _)| name.clone())?;
-        let oldest = self.entries.iter().find(|(_, event)| event.event.connector == most).map(|(at, _)| *at)?;
-        let gone = self.entries.remove(&oldest)?;
+        let (count, most) = self.by_count.pop_last()?;
+        let gone = self.entries.remove(&self.by_connector.get_mut(&most)?.pop_front()?)?;
         self.bytes -= gone.event.bytes();
-        if let Some(count) = self.by_connector.get_mut(&most) {
-            *count -= 1;
-            if *count == 0 {
-                self.by_connector.remove(&most);
-            }
+        if count > 1 {
+            self.by_count.insert((count - 1, most));
+        } else {
+            self.by_connector.remove(&most);
         }
         Some(gone)
     }

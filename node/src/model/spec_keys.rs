@@ -300,7 +300,7 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
         BUFFER_BYTES_MAX,
         Kind::Long { min: 1_048_576, max: 68_719_476_736 },
         Some("268435456"),
-        "Bytes of unwritten messages a node keeps in memory for this connector while Kafka is away.",
+        "Bytes of unwritten messages a node keeps in memory for this connector while Kafka is away; each counts 256 more than it has.",
     ),
     key(
         BUFFER_FULL,

@@ -79,6 +79,10 @@ pub(super) struct Actor {
     /// Of a standby that was quicker than this owner's producer: it waits for that, instead of dialling again and again.
     early: Option<Offer>,
     warm: Option<Warm>,
+    /// A standby whose feeds have said nothing so far connects to Kafka with their first message: until then no takeover is in a
+    /// hurry, and its clients would be most of what an idle writer costs.
+    is_warm_up_due: bool,
+    has_read: bool,
     producer: Option<FencedProducer>,
     /// An owner's, for streams that come later, and when it was used last: seldom comes one alone.
     tails: Option<(Tails, Instant)>,
@@ -119,6 +123,8 @@ impl Actor {
             speak_at: None,
             early: None,
             warm: None,
+            is_warm_up_due: false,
+            has_read: false,
             producer: None,
             tails: None,
             is_producer_outdated: false,
@@ -277,7 +283,8 @@ impl Actor {
                 }
                 self.aim();
             }
-            Output::WarmUp => self.warm_up(),
+            Output::WarmUp if self.has_read => self.warm_up(),
+            Output::WarmUp => self.is_warm_up_due = true,
             Output::Write(batches) => {
                 let batches = self.members.batches(batches);
                 if let Some(mut producer) = self.producer.take() {
@@ -364,7 +371,7 @@ impl Actor {
     fn open(&mut self, plan: Plan) {
         let warm = self.warm.take().filter(|_| plan.warm);
         let asked = self.members.asked(plan.streams.clone());
-        self.is_producer_outdated = false;
+        (self.is_producer_outdated, self.is_warm_up_due) = (false, false);
         self.opening = Some(Box::pin(opening::open(self.options.clone(), plan, asked, warm)));
     }
 
@@ -449,6 +456,7 @@ impl Actor {
             }
             Traffic::Fed((stream, Place::Own), event) => {
                 self.members.touched(stream);
+                self.has_read |= matches!(event, FeedEvent::Frames { .. });
                 let stands_by = matches!(self.members.role, Some(Assigned::Standby { .. }));
                 let retains = stands_by && matches!(event, FeedEvent::Frames { .. });
                 if retains {
@@ -502,6 +510,9 @@ impl Actor {
     fn look(&mut self) {
         for stream in self.members.overdue(Instant::now()) {
             self.step(Input::Leave { stream, at_once: true });
+        }
+        if self.has_read && std::mem::take(&mut self.is_warm_up_due) {
+            self.warm_up();
         }
         self.tails.take_if(|(_, used)| used.elapsed() >= TAILS_KEPT);
         let due = self.members.due();

@@ -3,6 +3,7 @@
 //! It watches the state, asks `control::reconcile` for the difference, and starts, changes and stops writers and their
 //! relay sessions. It owns the running writers and publishes their reports. It decides nothing about assignments.
 
+mod gather;
 mod rest;
 mod running;
 mod spills;
@@ -100,20 +101,24 @@ impl Worker {
         let mut status = self.raft.status();
         let mut check = tokio::time::interval(LOOK_EVERY);
         loop {
+            let before = state.borrow_and_update().clone();
             self.reconcile().await;
             tokio::select! {
-                () = stop.cancelled() => break,
-                changed = state.changed() => changed?,
-                changed = status.changed(), if self.epoch_at_start.is_none() => changed?,
-                writer = drained(&self.stopping) => drop(self.stopping.remove(&writer)),
-                _ = check.tick() => {
-                    self.look_after_ended().await;
-                    // While the log is replayed, the state lacks connectors that there are.
-                    if self.epoch_at_start.is_some() {
-                        spills::sweep(&self.settings.spills, &state.borrow());
-                    }
-                }
+                           () = stop.cancelled() => break,
+                           changed = state.changed() => {
+            changed?;
+            gather::creations(&mut state, before).await;
             }
+                           changed = status.changed(), if self.epoch_at_start.is_none() => changed?,
+                           writer = drained(&self.stopping) => drop(self.stopping.remove(&writer)),
+                           _ = check.tick() => {
+                               self.look_after_ended().await;
+                               // While the log is replayed, the state lacks connectors that there are.
+                               if self.epoch_at_start.is_some() {
+                                   spills::sweep(&self.settings.spills, &state.borrow());
+                               }
+                           }
+                       }
         }
         for writer in self.running.keys().cloned().collect::<Vec<_>>() {
             self.stop(&writer);

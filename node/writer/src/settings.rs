@@ -4,8 +4,8 @@ use twinfeed_dedup::{Identity, Options as MergeOptions};
 
 use crate::{Epoch, StreamId};
 
-/// What a frame costs besides its payload: queue entries, index, fingerprint, handle.
-pub(crate) const FRAME_OVERHEAD_BYTES: usize = 128;
+/// What a frame costs besides its payload: an entry of about 112 bytes, in a tree whose nodes are half full or a queue that doubles.
+pub(crate) const FRAME_OVERHEAD_BYTES: usize = 256;
 
 /// Everything a stream's decisions depend on. [`crate::Input::Configure`] changes all of it but `stream`, `since` (which never gets
 /// smaller), `node` and `identity`, while the stream runs: with another identity a stream begins anew, as nothing that one node has read could

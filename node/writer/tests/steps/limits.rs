@@ -7,8 +7,8 @@ use crate::{
     usual::{self, STREAM},
 };
 
-/// Room for five of the messages, which weigh 147 bytes at most.
-const FIVE: usize = 800;
+/// Room for five of the messages, which weigh 275 bytes at most.
+const FIVE: usize = 1_440;
 
 /// An owner that has read twenty messages in one go, and has looked at them.
 fn full(when_full: WhenFull) -> House {

@@ -21,7 +21,7 @@ use crate::{
 const TICK_MS: u64 = 10;
 const MESSAGES_PER_TICK: usize = 5;
 /// About a second of the feed.
-pub(crate) const BUFFER_BYTES: usize = 64 << 10;
+pub(crate) const BUFFER_BYTES: usize = 128 << 10;
 /// So far a takeover without acks reads back.
 const RECENT: usize = 1_000;
 

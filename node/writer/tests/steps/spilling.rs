@@ -18,7 +18,7 @@ fn outages(nodes: usize, settings: Settings) -> impl Iterator<Item = Outage> {
     (0..seeds).map(move |seed| {
         println!("seed {seed}");
         let mut outage = Outage::begin(seed, nodes, settings.clone());
-        outage.pass(8_000..25_000);
+        outage.pass(12_000..30_000);
         outage
     })
 }
@@ -139,7 +139,7 @@ fn a_restart_costs_only_what_was_sent_meanwhile() {
         let missing = missing(&outage);
         assert!(missing.start + 150 >= died_at && missing.len() <= back_at - died_at + 150, "{missing:?}, {died_at}");
         // Where the topic has passed the spill, the gap begins with the last segment.
-        assert!(assert_told(&outage, missing) < 4_500, "the gap is not the whole outage");
+        assert!(assert_told(&outage, missing) < 7_500, "the gap is not the whole outage");
     }
 }
 
@@ -201,7 +201,7 @@ fn a_damaged_file_costs_no_more_than_it_holds_and_is_told_to_the_message() {
         }
         outage.end();
         let missing = missing(&outage);
-        assert!((1..1_400).contains(&missing.len()));
+        assert!((1..2_800).contains(&missing.len()));
         assert_eq!(outage.report(node).tally.gap_messages, missing.len() as u64);
         assert_told(&outage, missing);
     }

@@ -144,7 +144,7 @@ fn a_redundant_takeover_tells_no_gap() {
 /// A standby's buffer is full: while the owner lives, nothing is lost by that.
 #[test]
 fn what_a_standby_had_no_room_for_is_a_gap_once_the_owner_is_gone() {
-    let mut rig = Rig::of(twinfeed_writer::Settings { buffer_bytes_max: 400, ..usual::settings() });
+    let mut rig = Rig::of(twinfeed_writer::Settings { buffer_bytes_max: 700, ..usual::settings() });
     rig.promised();
     (1..=8).for_each(|n| rig.at(2_000 + n).frame(LINE));
     rig.give(usual::look());
