@@ -305,7 +305,7 @@ fn summarize(every: Duration, metrics: &Metrics, spawner: &Spawner) {
     }
     let metrics = metrics.clone();
     spawner.spawn(TaskKind::Summary, "summary", move |_| async move {
-        telemetry::summary::keep(metrics, every).await;
+        tokio::join!(telemetry::summary::keep(metrics, every), telemetry::repeats::keep(every));
         Ok(())
     });
 }

@@ -12,7 +12,7 @@ pub mod logging;
 mod metrics;
 pub mod otlp;
 mod process;
-mod repeats;
+pub mod repeats;
 pub mod summary;
 pub mod traces;
 

@@ -1,4 +1,4 @@
-//! Keeps a line that is logged again and again from drowning the others. `logging` sets it up, `summary` tells what was left out.
+//! Keeps a line that is logged again and again from drowning the others. `logging` sets it up, the node has it tell what was left out.
 //!
 //! Events always pass, as the log is their record and they are damped where they arise. So does what is below `info`: somebody has
 //! asked for it.
@@ -57,8 +57,15 @@ impl<S> Filter<S> for Repeats {
     }
 }
 
-/// Logs how many lines were left out since the last time.
-pub(super) fn tell() {
+/// Logs again and again how many lines were left out since the last time.
+pub async fn keep(every: Duration) {
+    loop {
+        tokio::time::sleep(every).await;
+        tell();
+    }
+}
+
+fn tell() {
     let left_out: Vec<_> =
         places().values_mut().map(|place| (place.metadata, std::mem::take(&mut place.left_out))).collect();
     for (of, lines) in left_out.into_iter().filter(|(_, lines)| *lines > 0) {

@@ -157,7 +157,6 @@ pub async fn keep(metrics: Metrics, every: Duration) {
         let lines = summary.look(metrics.facts().streams);
         told(&lines).for_each(log);
         log_all(&lines);
-        super::repeats::tell();
     }
 }
 

@@ -190,7 +190,8 @@ impl Twins {
             }),
             spawner: self.spawner.clone(),
             taps: self.taps.clone(),
-            spills: twinfeed_node::spill::Spills::open(tempfile::tempdir().unwrap().path()).unwrap(),
+            spills: twinfeed_node::spill::Spills::open(tempfile::tempdir().expect("a directory").path())
+                .expect("empty"),
         };
         let (handle, life) = pipeline::start(options);
         let task = self.spawner.spawn(TaskKind::Tool, "writer", |_| async move {
