@@ -6,12 +6,9 @@ use std::{
 };
 
 use tracing::subscriber::DefaultGuard;
-use tracing_subscriber::{Layer as _, Registry, filter::FilterExt as _, layer::SubscriberExt as _};
+use tracing_subscriber::{Layer as _, Registry, layer::SubscriberExt as _};
 
-use super::{
-    logging::{self, Format},
-    repeats::Repeats,
-};
+use super::logging::{self, Format};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Captured(Arc<Mutex<Vec<u8>>>);
@@ -32,7 +29,7 @@ impl Captured {
         let captured = Self::default();
         let into = captured.clone();
         let layer = logging::layer(format, move || into.clone(), false);
-        let layer = layer.with_filter(logging::parse(filter).expect("a filter").and(Repeats));
+        let layer = layer.with_filter(logging::parse(filter).expect("a filter"));
         (captured, tracing::subscriber::set_default(Registry::default().with(layer)))
     }
 

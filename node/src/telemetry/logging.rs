@@ -13,14 +13,14 @@ use tracing::level_filters::LevelFilter;
 use tracing_subscriber::{
     EnvFilter, Layer, Registry,
     filter::{FilterExt, Targets},
-    fmt::MakeWriter,
+    fmt::{MakeWriter, writer::MakeWriterExt},
     layer::SubscriberExt,
     registry::LookupSpan,
     reload,
     util::SubscriberInitExt,
 };
 
-use super::{levels::Levels, repeats::Repeats};
+use super::{levels::Levels, repeats};
 
 /// Targets that stay quiet whatever the filter says: at TRACE tungstenite prints the upgrade request with its
 /// Authorization header (tungstenite 0.30, handshake/client.rs).
@@ -82,7 +82,7 @@ where
 {
     let (wanted, handle) = reload::Layer::new(parse(filter)?);
     let capped = wanted.and(Targets::new().with_default(LevelFilter::TRACE).with_targets(HARD_CAPS));
-    let lines = layer(format, writer, ansi).with_filter(capped.and(Repeats));
+    let lines = layer(format, writer, ansi).with_filter(capped);
     Registry::default().with(lines).try_init().map_err(Error::Twice)?;
     panic::set_hook(Box::new(log_panic));
     Ok(Levels::new(filter, handle))
@@ -105,7 +105,9 @@ where
     S: tracing::Subscriber + for<'s> LookupSpan<'s>,
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
-    let lines = tracing_subscriber::fmt::layer().with_writer(writer).with_ansi(ansi);
+    let lines = tracing_subscriber::fmt::layer()
+        .with_writer(MakeWriterExt::with_filter(writer, repeats::passes))
+        .with_ansi(ansi);
     match format {
         Format::Text => lines.boxed(),
         Format::Json | Format::Auto => lines.json().flatten_event(true).with_current_span(false).boxed(),

@@ -9,8 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tracing::{Event, Level, Metadata, callsite::Identifier, subscriber::Interest};
-use tracing_subscriber::layer::{Context, Filter};
+use tracing::{Level, Metadata, callsite::Identifier};
 
 /// Of one place in the code, in each period: enough for every writer of a node to say the same a few times.
 const LINES_MAX: u32 = 100;
@@ -19,42 +18,28 @@ const PERIOD: Duration = Duration::from_secs(10);
 /// A process has one log. Bounded by the places in the code that log.
 static PLACES: LazyLock<Mutex<HashMap<Identifier, Place>>> = LazyLock::new(Mutex::default);
 
-pub(super) struct Repeats;
-
 struct Place {
-    metadata: &'static Metadata<'static>,
+    target: String,
     since: Instant,
     lines: u32,
     left_out: u64,
 }
 
-impl<S> Filter<S> for Repeats {
-    fn enabled(&self, _: &Metadata<'_>, _: &Context<'_, S>) -> bool {
-        true
+/// Whether a line is written; asked once for each. Not by a layer's filter: one that refuses in `event_enabled` trips an assertion on the
+/// state of filters (tracing-subscriber 0.3.23).
+pub(super) fn passes(line: &Metadata<'_>) -> bool {
+    if *line.level() > Level::INFO || line.fields().field("event").is_some() {
+        return true;
     }
-
-    fn callsite_enabled(&self, _: &'static Metadata<'static>) -> Interest {
-        Interest::always()
+    let (mut places, now) = (places(), Instant::now());
+    let first = || Place { target: line.target().to_owned(), since: now, lines: 0, left_out: 0 };
+    let place = places.entry(line.callsite()).or_insert_with(first);
+    if now - place.since >= PERIOD {
+        (place.since, place.lines) = (now, 0);
     }
-
-    fn max_level_hint(&self) -> Option<tracing::level_filters::LevelFilter> {
-        Some(Level::TRACE.into())
-    }
-
-    fn event_enabled(&self, event: &Event<'_>, _: &Context<'_, S>) -> bool {
-        let (metadata, now) = (event.metadata(), Instant::now());
-        if *metadata.level() > Level::INFO || metadata.fields().field("event").is_some() {
-            return true;
-        }
-        let mut places = places();
-        let place = places.entry(metadata.callsite()).or_insert(Place { metadata, since: now, lines: 0, left_out: 0 });
-        if now - place.since >= PERIOD {
-            (place.since, place.lines) = (now, 0);
-        }
-        place.lines = place.lines.saturating_add(1);
-        place.left_out += u64::from(place.lines > LINES_MAX);
-        place.lines <= LINES_MAX
-    }
+    place.lines = place.lines.saturating_add(1);
+    place.left_out += u64::from(place.lines > LINES_MAX);
+    place.lines <= LINES_MAX
 }
 
 /// Logs again and again how many lines were left out since the last time.
@@ -67,15 +52,9 @@ pub async fn keep(every: Duration) {
 
 fn tell() {
     let left_out: Vec<_> =
-        places().values_mut().map(|place| (place.metadata, std::mem::take(&mut place.left_out))).collect();
+        places().values_mut().map(|place| (place.target.clone(), std::mem::take(&mut place.left_out))).collect();
     for (of, lines) in left_out.into_iter().filter(|(_, lines)| *lines > 0) {
-        tracing::warn!(
-            event = "log.repeats",
-            of = of.target(),
-            lines,
-            "{lines} further lines of {} were left out",
-            of.target()
-        );
+        tracing::warn!(event = "log.repeats", of, lines, "{lines} further lines of {of} were left out");
     }
 }
 
