@@ -203,6 +203,7 @@ impl Outage {
 
     pub(crate) fn give(&mut self, node: usize, input: Input) {
         let (Some(process), disk) = (&mut self.nodes[node], &mut self.disks[node]) else { return };
+        let mut ends_relay = false;
         for output in process.writer.step(input, Now { us: self.now_ms * 1_000, wall_ns: self.now_ms * 1_000_000 }) {
             match output {
                 Output::Open(plan) => process.opening = Some(plan),
@@ -212,8 +213,12 @@ impl Outage {
                     process.inbox.extend(obey(disk, order).map(|news| Input::Spilled { stream, news }));
                 }
                 Output::Event(event) => self.events.push(event),
+                Output::EndRelay => ends_relay = true,
                 _ => {}
             }
+        }
+        if ends_relay {
+            self.end_relay();
         }
     }
 }
