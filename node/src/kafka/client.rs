@@ -7,7 +7,6 @@
 //! condition, and a commit only when none is missing.
 
 use std::{
-    cell::Cell,
     collections::{HashMap, HashSet},
     ops::Range,
     sync::{
@@ -31,7 +30,7 @@ use super::{
     error::{self, Error, Waited, WriteError, rejected},
     events::{Events, Reports},
     leadership::{Lead, Leadership},
-    markers::{FirstLook, PATIENCE_MIN, Sight, widen},
+    markers::{PATIENCE_MIN, Sight, widen},
     options::{HIDDEN_RETRY_MS, MARKERS_MS_MAX, MESSAGE_TIMEOUT_MS, Options, Partition, Target, partitions_of},
     questions::{is_silence, left},
     record::{HEADER_KEY, OutRecord, Stamp, cluster_tag},
@@ -59,9 +58,11 @@ const EVENTS_PER_DRAIN_MAX: usize = 32;
 const CLEARS_MAX: usize = 3;
 /// One look at the last stable offsets, where Kafka is at ease.
 pub(super) const LOOK_MS_MAX: u64 = 2_000;
-/// Before each further look whether markers are there: as long as it has taken so far, by a half.
+/// Before each look whether markers are there; it doubles. Usually the first one finds them, within the pause that a next
+/// transaction has to keep anyway.
 const LOOK_PAUSE_MIN: Duration = Duration::from_millis(1);
 const LOOK_PAUSE_MAX: Duration = Duration::from_millis(20);
+const LOOK_PAUSE_FIRST_MAX: Duration = Duration::from_millis(100);
 /// How long what is open in a partition may take to end by itself: the transactions of other streams in the topic
 /// last some milliseconds, what a dead predecessor left open does not end.
 const OTHERS_MS_MAX: u64 = 100;
@@ -87,9 +88,8 @@ pub(super) struct Client {
     /// How many partitions topics have, and when that was said.
     partitions: HashMap<String, (i32, Instant)>,
     leadership: Leadership,
-    /// How long the last reports took, and the last commit: with many partitions or a busy broker, longer than anybody would guess.
+    /// How long the last reports took, and the last markers: with many partitions or a busy broker, longer than anybody would guess.
     usual: Usual,
-    first_look: FirstLook,
     /// Set once, to end the poller. Relaxed is enough: it orders nothing but itself.
     stop: Arc<AtomicBool>,
     polled: bool,
@@ -100,6 +100,7 @@ pub(super) struct Client {
 struct Usual {
     reports: Duration,
     commit: Duration,
+    markers: Duration,
 }
 
 impl Usual {
@@ -157,7 +158,6 @@ impl Client {
             partitions: HashMap::new(),
             leadership: Leadership::default(),
             usual: Usual::default(),
-            first_look: FirstLook::default(),
             stop: Arc::new(AtomicBool::new(false)),
             polled: false,
         })
@@ -363,6 +363,7 @@ impl Client {
         // of the same producer. So a slow commit, though it is one, is the last of its producer.
         let slow = answered - committing >= Duration::from_millis(HIDDEN_RETRY_MS);
         definite(self.wait_for_markers(&touched, answered))?;
+        self.usual.markers = answered.elapsed();
         self.clean.extend(touched.into_iter().map(|(partition, _)| partition));
         Ok(Written { spans, slow, took: answered - began, settled: answered.elapsed() })
     }
@@ -445,24 +446,21 @@ impl Client {
 
     /// Waits until the records of a committed transaction are closed. A broker that does not answer may have died between
     /// decision and marker, so the outcome is unknown until one does.
-    fn wait_for_markers(&mut self, touched: &[Span], answered: Instant) -> Result<(), Error> {
+    fn wait_for_markers(&self, touched: &[Span], answered: Instant) -> Result<(), Error> {
         let topics = &self.options.topics;
-        let (mut within, was_early) = (GONE, Cell::new(false));
+        let mut within = GONE;
         loop {
             let until = answered + within;
-            let is_closed = |span: &Range<i64>, stable| {
-                let is_open = Sight::of(span, stable) == Sight::Open;
-                was_early.update(|was| was || is_open);
-                !is_open
-            };
-            let stable = self.watch(touched, self.first_look.pause(), until, is_closed);
+            let is_closed = |span: &Range<i64>, stable| Sight::of(span, stable) != Sight::Open;
+            // The first look a little sooner than last time: they may be quicker again, and each look costs the broker something.
+            let pause = (self.usual.markers * 3 / 4).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_FIRST_MAX);
+            let stable = self.watch(touched, pause, until, is_closed);
             let is_open = |((_, span), stable): &(&Span, Result<i64, Error>)| match stable {
                 Ok(stable) => !is_closed(span, *stable),
                 Err(Error::TopicMissing { .. }) => false,
                 Err(_) => true,
             };
             let Some(((partition, span), stable)) = touched.iter().zip(stable).find(is_open) else {
-                self.first_look.learn(was_early.get());
                 topics.pace().took(answered.elapsed(), Instant::now());
                 return Ok(());
             };
@@ -494,7 +492,7 @@ impl Client {
         while !waiting.is_empty() {
             thread::sleep(pause);
             // A broker that takes its time has much to do: it is asked the less, the longer it takes.
-            pause = (began.elapsed() / 2).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_MAX.max(began.elapsed() / 4));
+            pause = (pause * 2).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_MAX.max(began.elapsed() / 4));
             let asked: Vec<Partition> = waiting.iter().map(|at| spans[*at].0.clone()).collect();
             // Whoever took a busy broker for a dead one would open another producer, and make it busier.
             let (usual, most) = (Duration::from_millis(LOOK_MS_MAX), Duration::from_millis(MARKERS_MS_MAX));

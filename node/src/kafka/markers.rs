@@ -72,31 +72,6 @@ impl Pace {
     }
 }
 
-/// When a producer first looks for its markers. Each look costs the broker something, and each wait the next records: about one look in
-/// five comes too early. It does not go by how long the last wait took: that includes the look itself, and would feed on it.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct FirstLook(Duration);
-
-impl Default for FirstLook {
-    fn default() -> Self {
-        Self(*Self::BOUNDS.start())
-    }
-}
-
-impl FirstLook {
-    /// The soonest one is answered within the pause that a next transaction has to keep anyway.
-    const BOUNDS: RangeInclusive<Duration> = Duration::from_micros(1_500)..=Duration::from_millis(100);
-
-    pub(super) fn pause(self) -> Duration {
-        self.0
-    }
-
-    pub(super) fn learn(&mut self, was_early: bool) {
-        let next = if was_early { self.0 * 3 / 2 } else { self.0 * 9 / 10 };
-        self.0 = next.clamp(*Self::BOUNDS.start(), *Self::BOUNDS.end());
-    }
-}
-
 /// Adds an offset to the span of a transaction's records in a partition; one without records is empty.
 pub(super) fn widen(span: &mut Range<i64>, offset: i64) {
     *span = if span.is_empty() { offset..offset + 1 } else { span.start.min(offset)..span.end.max(offset + 1) };
@@ -123,15 +98,6 @@ mod tests {
         pace.took(Duration::from_secs(9), at(59));
         assert_eq!(pace.patience(PATIENCE_MIN..=max, at(59)), max);
         assert_eq!(pace.patience(PATIENCE_MIN..=max, at(119)), PATIENCE_MIN);
-    }
-
-    #[test]
-    fn the_first_look_follows_what_markers_take_up_and_down() {
-        let mut look = FirstLook::default();
-        for takes in [40, 2, 10].map(Duration::from_millis) {
-            (0..50).for_each(|_| look.learn(look.pause() < takes));
-            assert!((takes * 9 / 10..=takes * 3 / 2).contains(&look.pause()), "{look:?} for {takes:?}");
-        }
     }
 
     #[test]

@@ -37,10 +37,6 @@ impl Alarm {
     /// For ever when there is none.
     pub(super) async fn at(&mut self, at: Option<Instant>) {
         let Some(at) = at else { return std::future::pending().await };
-        // The runtime's timer rounds up to its next millisecond, even a moment that is over.
-        if tokio::time::Instant::now() >= at.into() {
-            return;
-        }
         if self.set_to != Some(at) {
             self.set_to = Some(at);
             self.timer.as_mut().reset(at.into());
