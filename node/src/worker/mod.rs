@@ -104,21 +104,21 @@ impl Worker {
             let before = state.borrow_and_update().clone();
             self.reconcile().await;
             tokio::select! {
-                           () = stop.cancelled() => break,
-                           changed = state.changed() => {
-            changed?;
-            gather::creations(&mut state, before).await;
+                () = stop.cancelled() => break,
+                changed = state.changed() => {
+                    changed?;
+                    gather::creations(&mut state, before).await;
+                }
+                changed = status.changed(), if self.epoch_at_start.is_none() => changed?,
+                writer = drained(&self.stopping) => drop(self.stopping.remove(&writer)),
+                _ = check.tick() => {
+                    self.look_after_ended().await;
+                    // While the log is replayed, the state lacks connectors that there are.
+                    if self.epoch_at_start.is_some() {
+                        spills::sweep(&self.settings.spills, &state.borrow());
+                    }
+                }
             }
-                           changed = status.changed(), if self.epoch_at_start.is_none() => changed?,
-                           writer = drained(&self.stopping) => drop(self.stopping.remove(&writer)),
-                           _ = check.tick() => {
-                               self.look_after_ended().await;
-                               // While the log is replayed, the state lacks connectors that there are.
-                               if self.epoch_at_start.is_some() {
-                                   spills::sweep(&self.settings.spills, &state.borrow());
-                               }
-                           }
-                       }
         }
         for writer in self.running.keys().cloned().collect::<Vec<_>>() {
             self.stop(&writer);
