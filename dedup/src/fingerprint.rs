@@ -23,6 +23,8 @@ pub enum FrameKind {
 
 /// Identifies the content of a frame: xxh3-128 of its kind and its payload, or of what counts of it ([`Identity`](crate::Identity)).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+// Aligned as a u128, it would pad everything that is remembered of a message by a quarter.
+#[repr(Rust, packed(8))]
 pub struct Fingerprint(u128);
 
 impl Fingerprint {
@@ -62,7 +64,7 @@ impl Fingerprint {
 
 impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", self.0)
+        write!(f, "{:032x}", self.as_u128())
     }
 }
 

@@ -200,12 +200,13 @@ impl<P> Retention<P> {
             return;
         }
         current.next_index = frame.index + 1;
-        current.history.push_back((frame.index, frame.fingerprint));
         let Options { distinct, entries_max, ring_frames_max, .. } = self.options;
         // What it has delivered must not be written again, should a later connection repeat it.
-        if current.history.len() > if distinct != Distinct::None { entries_max } else { ring_frames_max } {
+        if current.history.len() >= if distinct != Distinct::None { entries_max } else { ring_frames_max } {
             current.history.pop_front();
         }
+        // Only now: one above a power of two would double its room.
+        current.history.push_back((frame.index, frame.fingerprint));
         if self.held.back().is_none_or(|held| held.id != frame.subscription) {
             let was_aligned = current.was_aligned;
             self.held.push_back(Held { was_aligned, ..Held::new(frame.subscription) });

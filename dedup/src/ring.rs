@@ -39,19 +39,19 @@ impl Ring {
     }
 
     pub(crate) fn push(&mut self, fingerprint: Fingerprint, ordinal: u64, now_ms: u64) {
-        self.frames.push_back(Past { fingerprint, ordinal, at_ms: now_ms });
-        while self.lows.pop_back_if(|low| *low > ordinal).is_some() {}
-        self.lows.push_back(ordinal);
-        // At most two leave per push: an old ring shrinks without a pause.
+        // At most two leave per push: an old ring shrinks without a pause. They leave first: one above a power of two would double its room.
         for _ in 0..2 {
-            let Some(front) = self.frames.front() else { return };
+            let Some(front) = self.frames.front() else { break };
             let is_old = front.at_ms.saturating_add(self.span_ms) < now_ms;
-            if self.frames.len() > self.frames_max || (is_old && self.frames.len() > Options::RING_FRAMES_MIN) {
+            if self.frames.len() >= self.frames_max || (is_old && self.frames.len() >= Options::RING_FRAMES_MIN) {
                 self.lows.pop_front_if(|low| *low == front.ordinal);
                 self.frames.pop_front();
                 self.whole = false;
             }
         }
+        self.frames.push_back(Past { fingerprint, ordinal, at_ms: now_ms });
+        while self.lows.pop_back_if(|low| *low > ordinal).is_some() {}
+        self.lows.push_back(ordinal);
     }
 
     pub(crate) fn is_whole(&self) -> bool {
@@ -89,5 +89,6 @@ mod tests {
             let lowest = ring.since(0).map(|past| past.ordinal).min();
             assert_eq!(ring.floor(), lowest, "after {step} steps");
         }
+        assert_eq!([ring.len(), ring.frames.capacity()], [Options::RING_FRAMES_MIN; 2]);
     }
 }

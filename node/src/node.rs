@@ -17,7 +17,7 @@ use std::{
 
 use clap::Args as ClapArgs;
 use tokio::{
-    runtime::{Handle, Runtime},
+    runtime::Runtime,
     sync::{mpsc, watch},
 };
 use tokio_util::sync::CancellationToken;
@@ -48,15 +48,15 @@ use crate::{
     raft::{self, RaftHandle, Seal},
     relay::{self, RelayServer},
     spill::Spills,
-    supervise::{self, Spawner, Supervisor, TaskError, TaskKind},
+    supervise::{self, Lanes, Spawner, Supervisor, TaskError, TaskKind},
     taps::Taps,
     telemetry::{self, Facts, Metrics, RaftFacts, RelayFacts, levels::Levels, otlp::Export},
     worker::{Settings, Worker},
 };
 
 const SUSPECTS_MAX: usize = 64;
-/// One may be busy with a snapshot, or with what a standby relays.
-const RAFT_THREADS: usize = 2;
+/// Of Raft and of control. One may be busy with a snapshot, with what a standby relays, or with a round of decisions.
+const NARROW_THREADS: usize = 2;
 /// Somebody waits for the page that names Kafka's cluster.
 const CLUSTER_ID_MAX: Duration = Duration::from_secs(2);
 
@@ -90,7 +90,7 @@ pub fn run(args: &Args) -> ExitCode {
     };
     loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     own_process::prepare();
-    let (runtime, work) = match runtimes() {
+    let [runtime, control, work] = match runtimes() {
         Ok(runtimes) => runtimes,
         Err(error) => {
             complain(&error);
@@ -123,10 +123,11 @@ pub fn run(args: &Args) -> ExitCode {
     if args.exit_with_stdin {
         own_process::stop_with_stdin(stop.clone());
     }
-    let outcome = runtime.block_on(live((config, credentials), levels, stop, work.handle().clone()));
+    let lanes =
+        Lanes { raft: runtime.handle().clone(), control: control.handle().clone(), work: work.handle().clone() };
+    let outcome = runtime.block_on(live((config, credentials), levels, stop, lanes));
     drop(traces);
-    work.shutdown_background();
-    runtime.shutdown_background();
+    [work, control, runtime].into_iter().for_each(Runtime::shutdown_background);
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -137,14 +138,15 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// One for Raft, and one for everything else (`supervise`).
-fn runtimes() -> std::io::Result<(Runtime, Runtime)> {
+/// Those of [`Lanes`].
+fn runtimes() -> std::io::Result<[Runtime; 3]> {
     let runtime = |name: &str| {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.enable_all().thread_name(name);
         builder
     };
-    Ok((runtime("raft").worker_threads(RAFT_THREADS).build()?, runtime("work").build()?))
+    let narrow = |name| runtime(name).worker_threads(NARROW_THREADS).build();
+    Ok([narrow("raft")?, narrow("control")?, runtime("work").build()?])
 }
 
 /// Prints an error with its causes, for people.
@@ -169,7 +171,7 @@ async fn live(
     (config, credentials): (NodeConfig, Option<Credentials>),
     levels: Levels,
     stop: CancellationToken,
-    work: Handle,
+    lanes: Lanes,
 ) -> Result<(), TaskError> {
     let listeners = Listeners::bind(&config, credentials.as_ref()).await?;
     let metrics = Metrics::speaking(&config.name, env!("CARGO_PKG_VERSION"), &config.dialects);
@@ -177,7 +179,7 @@ async fn live(
     let count: supervise::Observer = Box::new(move |ended| {
         counting.task_ended(ended.kind.as_str(), ended.outcome.as_str());
     });
-    let supervisor = Supervisor::new(count, Some(work));
+    let supervisor = Supervisor::new(count, Some(lanes));
     let node = (&config, credentials.as_ref());
     let page = listeners.page.clone();
     let running = start(node, listeners, (&metrics, levels), &supervisor.spawner()).await?;

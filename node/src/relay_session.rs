@@ -12,8 +12,8 @@ use crate::{
 /// Bytes that wait in one direction of a session, at either end, or one message that is larger: as much as HTTP/2 lets be
 /// under way between the two.
 pub const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// A burst of small messages belongs to the writer, which may still merge or drop what they speak of.
-const WAITING_MESSAGES_MAX: usize = 32;
+/// A word of each of a writer's streams. More belongs to the writer, which may still merge or drop what it speaks of.
+const WAITING_MESSAGES_MAX: usize = 128;
 
 /// One session; either end closing ends it.
 #[derive(Debug)]

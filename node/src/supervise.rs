@@ -157,12 +157,6 @@ impl TaskKind {
         }
     }
 
-    /// Whether Raft rests on it. Such tasks share a runtime with Raft, and where there is another for all the rest, with nothing else:
-    /// a heartbeat that queued behind messages and reports would cost a busy cluster its leader.
-    const fn keeps_quorum(self) -> bool {
-        matches!(self, Self::InternalServer | Self::Membership)
-    }
-
     /// The kind as a metric label.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -183,6 +177,28 @@ impl TaskKind {
             Self::Tool => "tool",
             Self::InternalServer => "internal_server",
             Self::HttpServer => "http_server",
+        }
+    }
+}
+
+/// The runtimes of a node. A task waits for all that were woken before it on its own, which with a thousand busy feeds is a tenth of a
+/// second for each step.
+#[derive(Debug, Clone)]
+pub struct Lanes {
+    /// A late heartbeat would cost the cluster its leader.
+    pub raft: Handle,
+    /// From a death to the new roles. Not beside Raft: with ten thousand streams a round of decisions takes a while.
+    pub control: Handle,
+    pub work: Handle,
+}
+
+impl Lanes {
+    fn of(&self, kind: TaskKind) -> &Handle {
+        match kind {
+            TaskKind::InternalServer | TaskKind::Membership => &self.raft,
+            TaskKind::Coordinator | TaskKind::Probe | TaskKind::PresenceStream | TaskKind::Worker => &self.control,
+            // Presence among them: a node whose streams stand still must fall silent, or nobody would replace it.
+            _ => &self.work,
         }
     }
 }
@@ -270,8 +286,8 @@ struct Shared {
     ended_while_stopping: Mutex<Vec<Ended>>,
     fatal: watch::Sender<Option<Ended>>,
     observer: Observer,
-    /// Where all tasks run that Raft does not rest on; None: where they are started.
-    work: Option<Handle>,
+    /// None: tasks run where they are started.
+    lanes: Option<Lanes>,
 }
 
 impl fmt::Debug for Shared {
@@ -287,8 +303,8 @@ impl Default for Supervisor {
 }
 
 impl Supervisor {
-    /// A supervisor that tells `observer` of every ended task. What Raft does not rest on runs on the runtime `work`, if there is one.
-    pub fn new(observer: Observer, work: Option<Handle>) -> Self {
+    /// A supervisor that tells `observer` of every ended task.
+    pub fn new(observer: Observer, lanes: Option<Lanes>) -> Self {
         Self {
             shared: Arc::new(Shared {
                 stops: std::array::from_fn(|_| CancellationToken::new()),
@@ -299,7 +315,7 @@ impl Supervisor {
                 ended_while_stopping: Mutex::default(),
                 fatal: watch::Sender::new(None),
                 observer,
-                work,
+                lanes,
             }),
         }
     }
@@ -369,8 +385,8 @@ impl Spawner {
             end.report(Ended { kind, name, outcome });
         };
         #[expect(clippy::disallowed_methods, reason = "the one place where tasks are born")]
-        match self.shared.work.as_ref().filter(|_| !kind.keeps_quorum()) {
-            Some(work) => drop(tracker.spawn_on(life, work)),
+        match &self.shared.lanes {
+            Some(lanes) => drop(tracker.spawn_on(life, lanes.of(kind))),
             None => drop(tracker.spawn(life)),
         }
         TaskHandle { stop, outcome: outcome_seen }

@@ -9,16 +9,17 @@ use tokio::{
     sync::{mpsc, oneshot},
 };
 use tokio_stream::{
-    Stream,
+    Stream, StreamExt as _,
     wrappers::{ReceiverStream, TcpListenerStream},
 };
 use tonic::{Code, Request, Response, Status, Streaming};
+use twinfeed_dedup::{SubscriptionId, ToStandby};
 use twinfeed_node::{
     model::{
         ids::{ClusterId, Epoch, StreamId, WriterId},
         relay::{OwnerMessage, StandbyMessage},
     },
-    relay::{Owned, Registry, RelayServer, Target, keep_connected},
+    relay::{Links, Owned, Registry, RelayServer, Target, keep_connected},
     relay_session::{Of, Offer, WAITING_BYTES_MAX, Weigh},
     supervise::{Supervisor, TaskKind},
 };
@@ -135,10 +136,9 @@ impl RelayService for Later {
     }
 }
 
-async fn standby(supervisor: &Supervisor, owner_address: String, lost: mpsc::Sender<u64>) -> mpsc::Receiver<Offer> {
-    let (offers, mut offered) = mpsc::channel(4);
-    let target = Target {
-        dialer: Dialer::new(Protection::Off, Whom::Host),
+fn target(owner_address: String) -> Target {
+    Target {
+        links: Links::new(Dialer::new(Protection::Off, Whom::Host)),
         cluster: ClusterId("c".into()),
         version: 1,
         me: 2,
@@ -148,7 +148,12 @@ async fn standby(supervisor: &Supervisor, owner_address: String, lost: mpsc::Sen
         epoch: EPOCH,
         is_reserve: false,
         message_bytes_max: 1 << 20,
-    };
+    }
+}
+
+async fn standby(supervisor: &Supervisor, owner_address: String, lost: mpsc::Sender<u64>) -> mpsc::Receiver<Offer> {
+    let (offers, mut offered) = mpsc::channel(4);
+    let target = target(owner_address);
     let (sessions_in, sessions) = mpsc::channel(4);
     let spawner = supervisor.spawner();
     spawner.spawn(TaskKind::Relay, "dial", |_| async move {
@@ -192,7 +197,53 @@ async fn a_standby_skips_no_message_of_its_owner() {
     let _ = tokio::time::timeout(PATIENCE, gone).await.expect("the owner sees the end");
 }
 
-/// Thirty-two of them would wait if messages were counted.
+/// More of them than HTTP/2 servers take by default.
+#[tokio::test]
+async fn writers_share_one_connection_and_one_that_does_not_read_holds_up_no_other() {
+    let (supervisor, registry) = (Supervisor::default(), Registry::default());
+    let spawner = supervisor.spawner();
+    let relay = RelayServer { accepts: Arc::new(|_, _| Ok(())), registry: registry.clone(), spawner: spawner.clone() };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let shared = target(listener.local_addr().unwrap().to_string());
+    let server = tonic::transport::Server::builder().add_service(RelayServiceServer::new(relay));
+    let only_one = TcpListenerStream::new(listener).take(1).chain(tokio_stream::pending());
+    spawner.spawn(
+        TaskKind::InternalServer,
+        "relay",
+        |_| async move { Ok(server.serve_with_incoming(only_one).await?) },
+    );
+    let mut ends = Vec::new();
+    for writer in (0..300).map(|n| WriterId(n.to_string())) {
+        let ((offers, mut at_owner), (to_standby, mut at_standby)) = (mpsc::channel(1), mpsc::channel(1));
+        registry.put(writer.clone(), Owned { epoch: EPOCH, standby: Some(2), reserve: None, offers });
+        let target = Target { writer, ..shared.clone() };
+        spawner.spawn(TaskKind::Relay, "dial", |_| async move {
+            keep_connected(target, to_standby, |_| {}).await;
+            Ok(())
+        });
+        let offered = tokio::time::timeout(PATIENCE, async { (at_owner.recv().await, at_standby.recv().await) });
+        let Ok((Some(Offer::Standby { session: owner, .. }), Some(Offer::Owner { session: standby, .. }))) =
+            offered.await
+        else {
+            panic!("no session after {} others", ends.len())
+        };
+        ends.push((owner, standby));
+    }
+    let large = || {
+        let message = ToStandby::Surplus { subscription: SubscriptionId(1), snapshot: vec![0; 1 << 19] };
+        Of { stream: STREAM, message: OwnerMessage::Merge { number: 1, committed: Vec::new(), message } }
+    };
+    let [(stalled, _), (owner, standby), ..] = &mut ends[..] else { unreachable!() };
+    let mut refused = 0;
+    for _ in 0..80 {
+        refused += usize::from(stalled.outgoing.try_send(large(), large().weight()).is_err());
+        owner.outgoing.send(large(), large().weight()).await.unwrap();
+        assert!(tokio::time::timeout(PATIENCE, standby.incoming.recv()).await.unwrap().is_some());
+    }
+    assert!(refused > 0, "all that lies between its two ends was full");
+}
+
+/// All of them would wait if messages were counted.
 #[tokio::test]
 async fn what_waits_for_a_slow_writer_is_bounded_in_bytes() {
     const MESSAGE_BYTES: usize = 1 << 20;

@@ -12,9 +12,10 @@ use axum::{
     Router,
     body::Body,
     extract::{ConnectInfo, Query, Request, State},
-    http::{Method, StatusCode, header},
+    http::{Method, StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
 };
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use twinfeed_wire::Listener;
 
@@ -107,7 +108,7 @@ async fn answer(
     };
     let (route, response) = match refusal {
         Some(denial) => (METRICS, refused(&denial)),
-        None => route(&options, &query, &request),
+        None => route(&options, &query, request.into_parts().0).await,
     };
     options.metrics.http_handled(route, response.status().as_u16());
     response
@@ -131,18 +132,18 @@ fn refused(denial: &Denial) -> Response {
 }
 
 /// One table instead of a router: the counted route is a constant, never what a client sent.
-fn route(options: &Options, query: &[(String, String)], request: &Request<Body>) -> (&'static str, Response) {
-    let path = request.uri().path();
+async fn route(options: &Options, query: &[(String, String)], request: Parts) -> (&'static str, Response) {
+    let path = request.uri.path();
     let route = [METRICS, "/livez", "/healthz", "/readyz", "/"].into_iter().find(|route| *route == path);
     let Some(route) = route else {
         return ("other", (StatusCode::NOT_FOUND, "no such page; see /\n").into_response());
     };
-    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+    if !matches!(request.method, Method::GET | Method::HEAD) {
         let allowed = [(header::ALLOW, "GET, HEAD")];
         return (route, (StatusCode::METHOD_NOT_ALLOWED, allowed, "only GET and HEAD\n").into_response());
     }
     let response = match route {
-        METRICS => metrics(options, request),
+        METRICS => metrics(options, &request).await,
         "/readyz" => probe(&options.ready, query),
         "/" => "/metrics\n/livez\n/readyz\n".into_response(),
         _ => probe(&options.live, query),
@@ -150,10 +151,16 @@ fn route(options: &Options, query: &[(String, String)], request: &Request<Body>)
     (route, response)
 }
 
-fn metrics(options: &Options, request: &Request<Body>) -> Response {
-    let accept = request.headers().get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+async fn metrics(options: &Options, request: &Parts) -> Response {
+    let accept = request.headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let exposition = Exposition::negotiate(accept);
-    ([(header::CONTENT_TYPE, exposition.content_type())], options.metrics.render(exposition)).into_response()
+    // With a thousand streams it takes tens of milliseconds, which feeds on the same thread would wait. One at a time, however many ask.
+    static TURN: Semaphore = Semaphore::const_new(1);
+    let (metrics, turn) = (options.metrics.clone(), TURN.acquire().await);
+    match tokio::task::spawn_blocking(move || (metrics.render(exposition), turn)).await {
+        Ok((text, _)) => ([(header::CONTENT_TYPE, exposition.content_type())], text).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}; see the log\n")).into_response(),
+    }
 }
 
 /// `?verbose` lists all checks, `?exclude=NAME` leaves one out. What fails is always listed.

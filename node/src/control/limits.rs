@@ -14,8 +14,12 @@ pub(super) const NODES_MAX: usize = 64;
 /// Most connectors.
 pub(super) const CONNECTORS_MAX: usize = 10_000;
 /// Writers that connectors share, per node: each costs a producer, its threads and its transactions, and their streams move together.
-/// Below that number a new connector has a writer to itself.
+/// Below that number a new connector has a writer to itself, unless its topic has one for each node.
 pub(super) const SHARED_WRITERS_PER_NODE: usize = 8;
+/// A smaller cluster gives a topic as many as one of so many nodes, which it may become.
+pub(super) const WRITERS_FOR_TOPIC_MIN: usize = 3;
+/// With so many connectors in each of its writers a topic gets a further one, while there are any.
+pub(super) const FILLED_FOR_TOPIC: usize = 64;
 /// A writer may have so many connectors more than twice those of the others, for the sake of a topic that it writes to already.
 pub(super) const CROWD_FOR_TOPIC: usize = 8;
 /// Connectors of a writer whose topics are looked at for that: a creation must not take longer where there are thousands.

@@ -4,6 +4,7 @@
 //! states. A command that does not fit is an [`Outcome`], never an error and never a panic.
 
 mod assignments;
+mod sharing;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use self::assignments::without_node;
 use super::{
     limits::{
-        CONFIG_BYTES_MAX, CONFIGS_BYTES_MAX, CONNECTORS_MAX, CROWD_FOR_TOPIC, EPOCH_FLOOR_MAX, LATEST_LOOKED_AT,
-        NAME_BYTES_MAX, NODES_MAX, REMOVED_NODES_MAX, REQUEST_ID_BYTES_MAX, SHARED_WRITERS_PER_NODE,
+        CONFIG_BYTES_MAX, CONFIGS_BYTES_MAX, CONNECTORS_MAX, EPOCH_FLOOR_MAX, NAME_BYTES_MAX, NODES_MAX,
+        REMOVED_NODES_MAX, REQUEST_ID_BYTES_MAX,
     },
     requests::Requests,
     tokens::Tokens,
@@ -363,29 +364,10 @@ impl State {
         Outcome::Done { revision: stamp.log_index }
     }
 
-    /// The writer of a new connector: one of its own, or a shared one, once there are as many as the nodes are worth. Which one, ADR 13
-    /// says. A connector stays with its writer for life, so that its records are fenced without a break.
+    /// The writer of a new connector. It stays with it for life, so that its records are fenced without a break.
     fn writer_for(&self, name: &str, config: &Config, log_index: u64) -> WriterId {
-        // The first speaks for all, so that a creation takes no longer where there are thousands.
-        let is_alike = |writer: &Writer| {
-            writer.shared
-                && self.members(writer).next().is_some_and(|first| first.config.redundancy() == config.redundancy())
-        };
-        let shared: Vec<_> = self.writers.iter().filter(|(_, writer)| is_alike(writer)).collect();
-        let size = |(_, writer): &(&WriterId, &Writer)| writer.connectors.len();
-        if !config.wants_own_writer()
-            && shared.len() >= SHARED_WRITERS_PER_NODE * self.nodes.len().max(1)
-            && let Some(fewest) = shared.iter().copied().min_by_key(size)
-        {
-            let mean = shared.iter().map(size).sum::<usize>() / shared.len();
-            let has_room = |writer: &(&WriterId, &Writer)| size(writer) <= 2 * mean + CROWD_FOR_TOPIC;
-            let writes_there = |writer: &Writer| {
-                let topic = config.topic();
-                let mut latest = self.members(writer).rev().take(LATEST_LOOKED_AT);
-                topic.is_some() && latest.any(|connector| connector.config.topic() == topic)
-            };
-            let beside = shared.iter().copied().filter(|writer| has_room(writer) && writes_there(writer.1));
-            return beside.min_by_key(size).unwrap_or(fewest).0.clone();
+        if let Some(shared) = self.shared_writer(config) {
+            return shared.clone();
         }
         // Named after its first connector, which may be gone and come again while the others are still there. No connector has a
         // slash in its name, and no two entries the same index.

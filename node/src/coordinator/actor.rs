@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::join_all;
 use tokio::sync::{mpsc, watch};
 
 use super::{
@@ -42,6 +43,8 @@ const REST_SHARE: u32 = 5;
 const REST_MAX: Duration = Duration::from_millis(250);
 /// A probe that takes longer has no answer.
 const PROBE_MS_MAX: u64 = 200;
+/// Under way at once: the writers of a node. Each is a write to the leader's disk, which heartbeats wait for.
+const PROPOSALS_MAX: usize = 8;
 const INBOX_MAX: usize = 1_024;
 
 /// What can happen to the coordinator besides time and Raft.
@@ -247,17 +250,7 @@ impl Coordinator {
         self.patience.judge(&mut writers, now_ms);
         self.await_backlogs(&state, &mut writers, now_ms);
         let is_calm = self.balance.is_calm(&nodes, &writers, now_ms) && self.damping.is_calm(now_ms);
-        let mut is_settled = true;
-        for (placement, facts) in owners_first(control::solve(&nodes, &writers), &writers) {
-            let Some(writer) = state.writers().get(&placement.writer) else { continue };
-            if differs(writer, placement.owner, placement.standby) {
-                is_settled = false;
-                let to = placement.owner;
-                if self.propose(assign(writer, placement)).await {
-                    self.tell_move(facts, to, now_ms);
-                }
-            }
-        }
+        let mut is_settled = !self.place(&state, &nodes, &writers, now_ms).await;
         for Reserve { writer, epoch, node } in control::reserves(&nodes, &writers).into_iter().filter(|_| is_settled) {
             self.propose(Command::Reserve { writer, expected_epoch: epoch, node }).await;
         }
@@ -286,6 +279,23 @@ impl Coordinator {
         if is_settled && is_calm {
             self.even_out(&state, &nodes, &writers).await;
         }
+    }
+
+    /// Proposes the assignments that differ from what placement wants; whether there are any.
+    async fn place(&mut self, state: &State, nodes: &[NodeFacts], writers: &[WriterFacts], now_ms: u64) -> bool {
+        let change = |(to, facts): (Placement, _)| {
+            let writer = state.writers().get(&to.writer).filter(|writer| differs(writer, to.owner, to.standby))?;
+            Some((facts, to.owner, assign(writer, to)))
+        };
+        let changes: Vec<_> =
+            owners_first(control::solve(nodes, writers), writers).into_iter().filter_map(change).collect();
+        for together in changes.chunks(PROPOSALS_MAX) {
+            let done = join_all(together.iter().map(|(.., command)| self.propose(command.clone()))).await;
+            for ((facts, owner, _), _) in together.iter().zip(done).filter(|(_, is_done)| *is_done) {
+                self.tell_move(facts, *owner, now_ms);
+            }
+        }
+        !changes.is_empty()
     }
 
     fn await_backlogs(&mut self, state: &State, writers: &mut [WriterFacts], now_ms: u64) {
@@ -391,7 +401,7 @@ impl Coordinator {
     }
 }
 
-/// Each change of an assignment is a log entry, one after the other, and a stream that is to have another owner is mostly silent until
+/// Each change of an assignment is a log entry, and a stream that is to have another owner is mostly silent until
 /// its own is written. A new standby can wait.
 fn owners_first(placements: Vec<Placement>, writers: &[WriterFacts]) -> Vec<(Placement, &WriterFacts)> {
     let mut placed: Vec<_> = placements.into_iter().zip(writers).collect();

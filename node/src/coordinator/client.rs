@@ -56,7 +56,7 @@ pub struct Local {
 pub async fn keep_present(mut local: Local) {
     loop {
         let Some((leader, address)) = leader_address(&local.raft) else {
-            tokio::time::sleep(RETRY).await;
+            pause(&local.raft, None).await;
             continue;
         };
         if let Err(error) = session(&mut local, leader, &address).await {
@@ -65,7 +65,22 @@ pub async fn keep_present(mut local: Local) {
                 local.raft.replace_leader(leader, &address).await;
             }
         }
-        tokio::time::sleep(RETRY).await;
+        pause(&local.raft, Some(leader)).await;
+    }
+}
+
+/// Before the next attempt. A new leader is told at once: takeovers wait for what standbys say.
+async fn pause(raft: &RaftHandle, tried: Option<NodeId>) {
+    let mut status = raft.status();
+    let is_new = async {
+        while leader_address(raft).is_none_or(|(leader, _)| Some(leader) == tried) {
+            status.changed().await.ok()?;
+        }
+        Some(())
+    };
+    tokio::select! {
+        Some(()) = is_new => {}
+        () = tokio::time::sleep(RETRY) => {}
     }
 }
 

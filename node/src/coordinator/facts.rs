@@ -93,7 +93,7 @@ impl<'a> Pair<'a> {
     }
 
     /// It could take over without a pause as well: what would make one is that its producer has yet to connect. While the owner
-    /// itself delivers nothing, or the feed does, there is nothing that a move would interrupt.
+    /// writes nothing, or the feed is silent, there is nothing that a move would interrupt.
     fn is_at_hand(&self) -> bool {
         !self.delivers()
             || self.is_idle()

@@ -44,6 +44,9 @@ use crate::model::{
 const BATCH_FRAMES_MAX: usize = 256;
 /// Payload bytes of one event after which no further frame joins it.
 pub(super) const BATCH_BYTES_MAX: usize = 256 * 1024;
+/// A message is a part of the read buffer and keeps all of that alive, so a backlog would take more than it weighs: it is copied. A larger
+/// one is most of its buffer, and takes it along, or the connection would keep it for life.
+const COPIED_BYTES_MAX: usize = 16 * 1024;
 /// How long a farewell may take; the peer gets it if it is listening, and nobody waits if it is not.
 const FAREWELL: Duration = Duration::from_millis(100);
 /// Frames that follow each other closer than this are read together, once in a while: each read wakes this task, the writer and the
@@ -272,7 +275,8 @@ impl<'a> Connection<'a> {
         let size = frame.payload.len();
         let heard = if frame.is_keep_alive() { Heard::Aside } else { self.conversation.hear(&frame.payload) };
         match heard {
-            Heard::Data => self.frames.push(frame),
+            Heard::Data if size > COPIED_BYTES_MAX => self.frames.push(frame),
+            Heard::Data => self.frames.push(Frame { payload: Bytes::copy_from_slice(&frame.payload), ..frame }),
             Heard::Rejection => return Err(self.rejected(&frame.payload)),
             Heard::Aside | Heard::SignOfLife => {
                 self.alive_at = Instant::now();

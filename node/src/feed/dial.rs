@@ -23,6 +23,7 @@ use super::{
     hosts::Hosts,
     policy::Policy,
     proxy::tunnel,
+    read_ahead::ReadAhead,
     redirect::{is_same_server, redirected},
     secrets::SecretSources,
     sent::Sent,
@@ -37,9 +38,8 @@ use crate::model::{
     spec::FeedSpec,
 };
 
-/// Read buffer of a connection. Tungstenite zeroes the free part of it before every read, so a large one costs more
-/// than it saves: 16 KiB hold some eighty frames of 200 bytes.
-const READ_BUFFER_BYTES: usize = 16 * 1024;
+/// What every connection has for life; one that brings more is read ahead.
+const READ_BUFFER_BYTES: usize = 2 * 1024;
 /// We write pings, pongs and subscriptions only; a server that does not read them fills this and is dropped.
 const WRITE_BUFFER_BYTES_MAX: usize = 4 * 1024 * 1024;
 
@@ -66,7 +66,7 @@ pub(super) trait Bytestream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Bytestream for T {}
 
 /// An open connection.
-pub(super) type Socket = WebSocketStream<Guarded<Box<dyn Bytestream>>>;
+pub(super) type Socket = WebSocketStream<Guarded<ReadAhead<Box<dyn Bytestream>>>>;
 
 /// What a dial has made.
 pub(super) struct Dialed {
@@ -166,7 +166,7 @@ async fn open(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<D
             .max_write_buffer_size(WRITE_BUFFER_BYTES_MAX)
             .max_message_size(Some(spec.message_bytes_max))
             .max_frame_size(Some(spec.message_bytes_max));
-        let guarded = Guarded::new(stream, first, spec.message_bytes_max);
+        let guarded = Guarded::new(ReadAhead::new(stream, first), spec.message_bytes_max);
         let socket = WebSocketStream::from_raw_socket(guarded, Role::Client, Some(config)).await;
         return Ok(Dialed { socket, words, sent, bearer: None, began });
     }

@@ -8,7 +8,6 @@ use std::{
     task::{Context, Poll},
 };
 
-use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::scan::Scan;
@@ -39,8 +38,6 @@ impl std::error::Error for Flooded {}
 #[derive(Debug)]
 pub(super) struct Guarded<S> {
     stream: S,
-    /// Came with the answer to the upgrade; read before the stream.
-    first: Bytes,
     scan: Scan,
     bytes: u64,
     bytes_max: u64,
@@ -48,9 +45,9 @@ pub(super) struct Guarded<S> {
 
 impl<S> Guarded<S> {
     /// A message of `message_bytes_max` may arrive in small fragments: their headers can weigh as much as the content.
-    pub(super) fn new(stream: S, first: Bytes, message_bytes_max: usize) -> Self {
+    pub(super) fn new(stream: S, message_bytes_max: usize) -> Self {
         let bytes_max = 2 * message_bytes_max as u64 + OVERHEAD_BYTES;
-        Self { stream, first, scan: Scan::default(), bytes: 0, bytes_max }
+        Self { stream, scan: Scan::default(), bytes: 0, bytes_max }
     }
 
     /// A watch period has passed: the allowance begins anew.
@@ -84,14 +81,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
             return Poll::Ready(Err(io::Error::other(flooded)));
         }
         let before = buf.filled().len();
-        let polled = if self.first.is_empty() {
-            Pin::new(&mut self.stream).poll_read(cx, buf)
-        } else {
-            let taken = self.first.len().min(buf.remaining());
-            buf.put_slice(&self.first[..taken]);
-            self.first.advance(taken);
-            Poll::Ready(Ok(()))
-        };
+        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
         self.count(&buf.filled()[before..]);
         polled
     }

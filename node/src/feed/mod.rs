@@ -24,6 +24,7 @@ mod outlet;
 mod pace;
 mod policy;
 mod proxy;
+mod read_ahead;
 mod redirect;
 mod retry_after;
 mod scan;

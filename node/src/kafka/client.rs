@@ -46,7 +46,7 @@ const REPORTS_MS_MAX: u64 = MESSAGE_TIMEOUT_MS + 2_000;
 const ABANDON_MS_MAX: u64 = 400;
 /// Reports take some milliseconds, and so does a commit. Where they take so long, and so many times as long as the last ones, it is asked
 /// who leads now, and again after a while. To ask with every transaction makes a busy broker a busier one.
-const SUSPICION: Duration = Duration::from_millis(100);
+const SUSPICION: Duration = Duration::from_millis(50);
 const SUSPICIOUS: u32 = 4;
 const SUSPICION_MAX: Duration = Duration::from_secs(2);
 /// A broker that dies is replaced after seconds, and whoever waits for that asks so often at least.
@@ -58,8 +58,9 @@ const EVENTS_PER_DRAIN_MAX: usize = 32;
 const CLEARS_MAX: usize = 3;
 /// One look at the last stable offsets, where Kafka is at ease.
 pub(super) const LOOK_MS_MAX: u64 = 2_000;
-/// Before each look whether markers are there; it doubles. Usually the first one finds them, within the pause that a next
-/// transaction has to keep anyway.
+/// Before each look whether markers are there; it doubles. Usually the first one finds them. With the millisecond that
+/// librdkafka waits before AddPartitionsToTxn it also keeps the next transaction from meeting a coordinator that still ends this one,
+/// which would cost a fixed 20 ms (rd_kafka_txn_handle_AddPartitionsToTxn).
 const LOOK_PAUSE_MIN: Duration = Duration::from_millis(1);
 const LOOK_PAUSE_MAX: Duration = Duration::from_millis(20);
 const LOOK_PAUSE_FIRST_MAX: Duration = Duration::from_millis(100);
@@ -111,7 +112,7 @@ impl Usual {
 
     /// How long to wait on, after a suspicion that was for nothing.
     fn next(patience: Duration) -> Duration {
-        patience.max((patience * 2).min(ASKED_AGAIN))
+        patience.max((patience * 5 / 4).min(ASKED_AGAIN))
     }
 }
 
@@ -278,13 +279,13 @@ impl Client {
         self.producer.begin_transaction().map_err(|e| error::before_commit(&e))?;
         let deadline = began + Duration::from_millis(REPORTS_MS_MAX);
         self.producer.context().expect(batches.iter().map(|batch| batch.records.len()));
-        let mut position = 0;
-        for batch in batches {
-            for record in batch.records.iter() {
-                if let Err(error) = self.send(position, &batch.target, record) {
-                    return Err(self.refused_at_once(batches, position, &error));
-                }
-                position += 1;
+        // All are made before the first is handed over. librdkafka sends what it has a millisecond later, and spins for as long as
+        // the rest waits behind that request (rd_kafka_toppar_producer_serve counts records in flight where it means requests).
+        let records = batches.iter().flat_map(|batch| batch.records.iter().map(|record| (&batch.target, record)));
+        let made: Vec<_> = records.enumerate().map(|(at, (target, record))| self.record(at, target, record)).collect();
+        for record in made {
+            if let Err((error, record)) = self.producer.send(record) {
+                return Err(self.refused_at_once(batches, record.delivery_opaque, &error));
             }
         }
         let sent = Instant::now();
@@ -364,6 +365,9 @@ impl Client {
         let slow = answered - committing >= Duration::from_millis(HIDDEN_RETRY_MS);
         definite(self.wait_for_markers(&touched, answered))?;
         self.usual.markers = answered.elapsed();
+        let Usual { reports, commit, markers } = self.usual;
+        let produce = committing - began;
+        tracing::trace!(partitions = touched.len(), ?produce, ?reports, ?commit, ?markers, "producer.committed");
         self.clean.extend(touched.into_iter().map(|(partition, _)| partition));
         Ok(Written { spans, slow, took: answered - began, settled: answered.elapsed() })
     }
@@ -452,8 +456,8 @@ impl Client {
         loop {
             let until = answered + within;
             let is_closed = |span: &Range<i64>, stable| Sight::of(span, stable) != Sight::Open;
-            // The first look a little sooner than last time: they may be quicker again, and each look costs the broker something.
-            let pause = (self.usual.markers * 3 / 4).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_FIRST_MAX);
+            // Each look costs the broker something. Half of the last time: that included the look itself, and would only grow.
+            let pause = (self.usual.markers / 2).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_FIRST_MAX);
             let stable = self.watch(touched, pause, until, is_closed);
             let is_open = |((_, span), stable): &(&Span, Result<i64, Error>)| match stable {
                 Ok(stable) => !is_closed(span, *stable),
@@ -511,6 +515,15 @@ impl Client {
     }
 
     pub(super) fn send(&self, position: usize, target: &Target, record: &OutRecord) -> Result<(), KafkaError> {
+        self.producer.send(self.record(position, target, record)).map_err(|(error, _)| error)
+    }
+
+    fn record<'a>(
+        &self,
+        position: usize,
+        target: &'a Target,
+        record: &'a OutRecord,
+    ) -> BaseRecord<'a, [u8], [u8], usize> {
         let stamp = Stamp::of(record, self.cluster).encode();
         let own = Header { key: HEADER_KEY, value: Some(stamp.as_slice()) };
         let mut out: BaseRecord<'_, [u8], [u8], usize> = BaseRecord::with_opaque_to(&target.topic, position)
@@ -518,8 +531,7 @@ impl Client {
             .payload(record.payload.as_ref())
             .timestamp(record.timestamp_ms);
         let Some(converted) = &record.converted else {
-            let out = out.headers(OwnedHeaders::new_with_capacity(1).insert(own));
-            return self.producer.send(out).map_err(|(e, _)| e);
+            return out.headers(OwnedHeaders::new_with_capacity(1).insert(own));
         };
         let mut headers = OwnedHeaders::new_with_capacity(converted.headers.len() + 1);
         for (key, value) in &converted.headers {
@@ -527,7 +539,7 @@ impl Client {
         }
         out.key = converted.key.as_deref();
         out.payload = out.payload.filter(|_| !converted.is_tombstone);
-        self.producer.send(out.headers(headers.insert(own))).map_err(|(e, _)| e)
+        out.headers(headers.insert(own))
     }
 
     /// Waits for librdkafka to count the reported messages as gone: it does so just after the last report, and rdkafka

@@ -191,7 +191,7 @@ impl Target {
 
     /// The topic of what acks and tails call by this number, if that follows the time.
     pub fn dated_topic(&self, number: i32) -> Option<String> {
-        self.named(number).filter(|_| number < 0).map(|place| place.topic)
+        (number < 0).then(|| self.named(number))?.map(|place| place.topic)
     }
 
     /// Refuses topics that acks could not tell apart.

@@ -42,9 +42,6 @@ const QUICK_INIT_MS_MAX: u64 = 250;
 /// Kafka ends what a predecessor left open within some milliseconds, and within a second where a broker is restarted and partitions have
 /// just moved. Whoever is slower than that is not helped by more objects: the next one is the last, and gets whatever time is left.
 const QUICK_INITS_MS: u64 = 750;
-/// Between a commit and the next begin. Back to back, AddPartitionsToTxn arrives while the coordinator still writes
-/// the commit markers, answers CONCURRENT_TRANSACTIONS, and librdkafka waits a fixed 20 ms (rd_kafka_txn_handle_AddPartitionsToTxn).
-const BREATHER: Duration = Duration::from_millis(2);
 const CONNECT_MS_MAX: u64 = 1_000;
 /// How often it is asked whether a look at topics is over. Right after a node's start one takes hundreds of milliseconds, and an order
 /// to open must not wait for it.
@@ -133,11 +130,6 @@ impl Committed {
             recycle: written.slow,
             unwritten,
         }
-    }
-
-    /// From the end of this write to the next begin, at least; what its markers took counts.
-    pub fn breather(&self) -> Duration {
-        BREATHER.saturating_sub(self.settled)
     }
 }
 
@@ -467,7 +459,6 @@ fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Cl
 /// Writes until the handle is gone or an outcome finishes the producer.
 fn serve(options: &Options, mut client: Client, inbox: &Receiver<Command>) {
     let commit_within = Duration::from_millis(options.commit_ms_max);
-    let mut may_begin_at = Instant::now();
     while let Ok(command) = inbox.recv() {
         // `Warm` is consumed by opening, so no other order can come.
         let Command::Write(batches, reply) = command else { continue };
@@ -481,10 +472,8 @@ fn serve(options: &Options, mut client: Client, inbox: &Receiver<Command>) {
                 continue;
             }
         };
-        thread::sleep(may_begin_at.saturating_duration_since(Instant::now()));
         let result = client.write(&ready.batches, commit_within).map(|written| Committed::of(ready, written));
         let result = result.map(|done| Committed { recycle: done.recycle || client.is_cluttered(), ..done });
-        may_begin_at = Instant::now() + result.as_ref().map_or(BREATHER, Committed::breather);
         let finished = !matches!(&result, Ok(committed) if !committed.recycle);
         let unknown = |failed: &WriteError| {
             matches!(failed.error, Error::Fenced { .. } | Error::OutcomeUnknown { .. } | Error::Moved { .. })

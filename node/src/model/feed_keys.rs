@@ -178,7 +178,7 @@ pub const FEED_KEYS: &[KeyDefinition] = &[
         Kind::Int { min: 10, max: 10_000_000 },
         Some("250000"),
         "How many messages of a connection are read in a second, pings included. What a server sends beyond that waits in its socket and slows it \
-         down. The default is about what a stream can carry; less keeps a feed that is not trusted from taking the time of others.",
+         down. The default is about what a stream carries on two cores; less keeps a feed that is not trusted from taking the time of others.",
     ),
     key(
         AGE_MAX_MS,

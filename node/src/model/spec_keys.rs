@@ -294,7 +294,8 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
         Kind::Long { min: 2, max: 1000 },
         None,
         "Time between Kafka transactions in milliseconds: smaller is faster for readers, larger cheaper for brokers. Connectors that share \
-         a producer go by the shortest that one of them asks for. Without it: 2 ms, and up to 1 s while brokers are busy.",
+         a producer go by the shortest that one of them asks for. Without it: 2 ms, more where many share one, and up to 1 s while \
+         brokers are busy. A transaction that is full (10,000 records or 16 MiB) is followed by the next at once.",
     ),
     key(
         BUFFER_BYTES_MAX,

@@ -9,18 +9,17 @@ use twinfeed_wire::{Clients, Credentials, Listener, Protection, Terms};
 
 use crate::{
     config::{NodeConfig, TlsMode},
+    relay::{LINK_WINDOW_BYTES, SESSION_WINDOW_BYTES},
     supervise::TaskError,
 };
 
-/// HTTP/2 flow control of the listener for other nodes: the frames of a busy feed in flight.
-const WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 /// Calls that peers gave up while this node was frozen lie in its sockets when it wakes. More than this end the connection,
 /// and with it the calls behind them that would bring its log up to date. A silent connection is closed after 8 s.
 const RESET_WHILE_FROZEN_MAX: usize = 1_000;
 /// Half-open connections of other nodes are noticed by pings.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// Connections of one gRPC listener. Another node needs one for Raft, one for its presence and one for each writer that it stands by
-/// for, and a cluster has at most 64 nodes.
+/// Connections of one gRPC listener. Another node needs one for Raft, one for its presence and one for the relay,
+/// and a cluster has at most 64 nodes.
 const CONNECTIONS_MAX: usize = 2_000;
 
 /// Where tools look for Connect.
@@ -95,8 +94,8 @@ pub(super) async fn serve(
     tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
-        .initial_stream_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(WINDOW_BYTES)
+        .initial_stream_window_size(SESSION_WINDOW_BYTES)
+        .initial_connection_window_size(LINK_WINDOW_BYTES)
         .http2_max_pending_accept_reset_streams(Some(RESET_WHILE_FROZEN_MAX))
         .add_routes(routes)
         .serve_with_incoming_shutdown(listener.incoming(), stop.cancelled_owned())

@@ -43,9 +43,6 @@ use crate::{
 
 /// How often reports, quiet cuts and limits are looked after.
 const LOOK: Duration = Duration::from_millis(50);
-/// What a standby has read is sent after this at the latest, together with what came meanwhile. The owner reads the same feed: it
-/// needs these frames only where its own line lacks them, and this node keeps them until they are written.
-const TOGETHER: Duration = Duration::from_millis(10);
 /// Events that are taken in before control is asked again, which costs more than a small one. Large ones take a tenth of a millisecond.
 const CARRIED_MAX: usize = 8;
 /// A reader of topics that nobody needed for so long is closed.
@@ -79,10 +76,6 @@ pub(super) struct Actor {
     /// Of a standby that was quicker than this owner's producer: it waits for that, instead of dialling again and again.
     early: Option<Offer>,
     warm: Option<Warm>,
-    /// A standby whose feeds have said nothing so far connects to Kafka with their first message: until then no takeover is in a
-    /// hurry, and its clients would be most of what an idle writer costs.
-    is_warm_up_due: bool,
-    has_read: bool,
     producer: Option<FencedProducer>,
     /// An owner's, for streams that come later, and when it was used last: seldom comes one alone.
     tails: Option<(Tails, Instant)>,
@@ -123,8 +116,6 @@ impl Actor {
             speak_at: None,
             early: None,
             warm: None,
-            is_warm_up_due: false,
-            has_read: false,
             producer: None,
             tails: None,
             is_producer_outdated: false,
@@ -283,8 +274,7 @@ impl Actor {
                 }
                 self.aim();
             }
-            Output::WarmUp if self.has_read => self.warm_up(),
-            Output::WarmUp => self.is_warm_up_due = true,
+            Output::WarmUp => self.warm_up(),
             Output::Write(batches) => {
                 let batches = self.members.batches(batches);
                 if let Some(mut producer) = self.producer.take() {
@@ -371,7 +361,7 @@ impl Actor {
     fn open(&mut self, plan: Plan) {
         let warm = self.warm.take().filter(|_| plan.warm);
         let asked = self.members.asked(plan.streams.clone());
-        (self.is_producer_outdated, self.is_warm_up_due) = (false, false);
+        self.is_producer_outdated = false;
         self.opening = Some(Box::pin(opening::open(self.options.clone(), plan, asked, warm)));
     }
 
@@ -401,7 +391,6 @@ impl Actor {
             Committed {
                 took_us: committed.took.as_micros() as u64,
                 settled_us: committed.settled.as_micros() as u64,
-                breather_us: committed.breather().as_micros() as u64,
                 timestamp_ms_max: committed.timestamp_ms_max,
                 recycle: committed.recycle || self.is_producer_outdated,
                 next_offsets: committed.next_offsets.into_iter().map(|(id, ends)| (StreamId(id), ends)).collect(),
@@ -456,7 +445,6 @@ impl Actor {
             }
             Traffic::Fed((stream, Place::Own), event) => {
                 self.members.touched(stream);
-                self.has_read |= matches!(event, FeedEvent::Frames { .. });
                 let stands_by = matches!(self.members.role, Some(Assigned::Standby { .. }));
                 let retains = stands_by && matches!(event, FeedEvent::Frames { .. });
                 if retains {
@@ -465,7 +453,7 @@ impl Actor {
                 self.step(Input::Fed { stream, event });
                 if retains {
                     faults::point(Point::StandbyBeforeSend);
-                    self.speak_at.get_or_insert_with(|| Instant::now() + TOGETHER);
+                    self.speak_at.get_or_insert_with(|| Instant::now() + self.members.sent_together());
                 }
             }
             Traffic::Relayed(Relayed::FromStandby(Of { stream, message })) => {
@@ -484,7 +472,8 @@ impl Actor {
                 self.members.touched(stream);
                 self.step(Input::FromOwner { stream, message });
             }
-            Traffic::Relayed(Relayed::Room) => {}
+            // What is held goes now: there would be room again with every turn, until it does.
+            Traffic::Relayed(Relayed::Room) => self.speak_at = None,
             Traffic::Relayed(Relayed::Ended) => {
                 let stood = matches!(self.relay.take(), Some(Relay::Owner { stood: true, .. }));
                 self.step(Input::RelayEnded);
@@ -510,9 +499,6 @@ impl Actor {
     fn look(&mut self) {
         for stream in self.members.overdue(Instant::now()) {
             self.step(Input::Leave { stream, at_once: true });
-        }
-        if self.has_read && std::mem::take(&mut self.is_warm_up_due) {
-            self.warm_up();
         }
         self.tails.take_if(|(_, used)| used.elapsed() >= TAILS_KEPT);
         let due = self.members.due();

@@ -4,7 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use twinfeed_writer::{Assigned, StreamPlan, Writer, record::OutRecord};
@@ -20,6 +20,11 @@ use crate::{
 /// more streams than these: a look costs as much as some ten messages, and many streams have few each.
 const QUIET_LOOKS: u32 = 4;
 const OFTEN_LOOKED_AT_MAX: usize = 8;
+/// What a standby has read goes out together with what comes within so many milliseconds. The owner reads the same feeds: it needs these
+/// frames only where its own line lacks them, and this node keeps them until they are written. Each stream costs a message each time, so
+/// many wait longer.
+const TOGETHER_MS: (u64, u64) = (10, 100);
+const TOGETHER_MS_PER_STREAM: u64 = 2;
 
 #[derive(Default)]
 pub(super) struct Members {
@@ -129,6 +134,10 @@ impl Members {
     }
 
     // --- what they say ---------------------------------------------------------------------------------------------
+
+    pub(super) fn sent_together(&self) -> Duration {
+        Duration::from_millis((TOGETHER_MS_PER_STREAM * self.streams.len() as u64).clamp(TOGETHER_MS.0, TOGETHER_MS.1))
+    }
 
     pub(super) fn touched(&mut self, id: StreamId) {
         if let Some(member) = self.streams.get_mut(&id) {

@@ -38,6 +38,10 @@ impl Alarm {
     pub(super) async fn at(&mut self, at: Option<Instant>) {
         let Some(at) = at else { return std::future::pending().await };
         if self.set_to != Some(at) {
+            // A timer waits for the next whole millisecond, also for a moment that is over.
+            if at <= tokio::time::Instant::now().into_std() {
+                return tokio::task::coop::consume_budget().await;
+            }
             self.set_to = Some(at);
             self.timer.as_mut().reset(at.into());
         }
@@ -63,5 +67,8 @@ mod tests {
         assert!(alarm.at(None).now_or_never().is_none());
         alarm.at(after(9)).await;
         assert_eq!(tokio::time::Instant::now().into_std(), now + Duration::from_secs(9));
+        tokio::time::advance(Duration::from_micros(300)).await;
+        let this_moment = Some(tokio::time::Instant::now().into_std());
+        assert!(alarm.at(this_moment).now_or_never().is_some(), "not with the next millisecond");
     }
 }

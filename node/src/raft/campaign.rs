@@ -9,14 +9,14 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use openraft::{RaftMetrics, ServerState};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{handle::RaftHandle, peers::Probed};
 use crate::model::ids::NodeId;
 
 /// A probe that takes longer has failed. A leader that is merely slow then meets voters that still hold its lease.
 const PROBE_MS_MAX: u64 = 200;
-/// After the lease: the last heartbeat may have been on its way when the connection broke.
+/// After the lease: another voter may have taken in the last heartbeat a little later.
 const SLACK_MS: u64 = 20;
 /// Between two candidates: two fsyncs and a round trip, so that the second one sees the first one's votes.
 const APART_MS: u64 = 60;
@@ -32,11 +32,17 @@ impl RaftHandle {
         };
         let Some(wait) = wait(&voters, leader, me, self.member.options.election_ms.1) else { return };
         let mut metrics = self.member.raft.metrics();
-        // The lease runs from before the probe, which a killed process answers with a refusal within a millisecond.
+        let broken_at = Instant::now();
+        if self.member.peers.probe(leader, address, PROBE_MS_MAX).await == Probed::Alive {
+            return;
+        }
+        // The lease runs from the leader's last word. Where that is older than a heartbeat, other voters may have heard a later one.
+        let heard_at = timeout(wait, self.member.raft.with_raft_state(|state| state.vote_last_modified())).await;
+        let heard_at = heard_at.ok().and_then(Result::ok).flatten();
+        // openraft looks whether one is due after one and a half of its intervals.
+        let beat = Duration::from_millis(self.member.options.heartbeat_ms * 3 / 2);
+        let lease_from = heard_at.filter(|at| broken_at.duration_since(*at) <= beat).unwrap_or(broken_at);
         let changed = async {
-            if self.member.peers.probe(leader, address, PROBE_MS_MAX).await == Probed::Alive {
-                return;
-            }
             // A candidate tries again by itself, and leaves the turn to others when a voter's log was ahead of its own. An
             // error means that Raft has stopped here.
             let over = |m: &RaftMetrics<_, _>| {
@@ -44,7 +50,7 @@ impl RaftHandle {
             };
             let _ = metrics.wait_for(over).await;
         };
-        if timeout(wait, changed).await.is_err() {
+        if timeout_at(lease_from + wait, changed).await.is_err() {
             tracing::info!(leader, term, "raft.campaign: the leader is gone");
             if let Err(error) = self.member.raft.trigger().elect().await {
                 tracing::debug!(%error, "raft has stopped");

@@ -4,26 +4,19 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
-use tonic::transport::{Channel, Endpoint};
 use twinfeed_proto::internal::{
     self as wire, Envelope, relay_service_client::RelayServiceClient, standby_message::Kind,
 };
-use twinfeed_wire::Dialer;
 
-use super::convert;
+use super::{convert, links::Links};
 use crate::{
     model::ids::{ClusterId, Epoch, NodeId, WriterId},
     relay_session::{Offer, Session, Weigh, direction},
 };
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pauses between attempts: short, because until the session stands the stream is at risk.
 const RETRY_MIN: Duration = Duration::from_millis(20);
 const RETRY_MAX: Duration = Duration::from_millis(500);
-/// The frames of a busy feed in flight between two nodes.
-const WINDOW_BYTES: u32 = 8 * 1024 * 1024;
-/// A silent peer is noticed by HTTP/2 pings.
-const KEEP_ALIVE: Duration = Duration::from_millis(1_000);
 
 const WRITER_ENDED: &str = "this node's writer has ended it";
 
@@ -38,7 +31,7 @@ pub struct Target {
     pub owner_address: String,
     pub writer: WriterId,
     pub epoch: Epoch,
-    pub dialer: Dialer,
+    pub links: Links,
     /// As the third node, which relays nothing.
     pub is_reserve: bool,
     /// Largest message either way.
@@ -70,8 +63,8 @@ pub async fn keep_connected(target: Target, offers: mpsc::Sender<Offer>, lost: i
 
 /// Why a session that stood has ended; an error when it never did.
 async fn session(target: &Target, offers: &mpsc::Sender<Offer>) -> Result<String, tonic::Status> {
-    let channel = connect(target).await?;
-    let mut client = RelayServiceClient::new(channel)
+    let link = target.links.to(&target.owner_address);
+    let mut client = RelayServiceClient::new(link.channel().await?)
         .max_decoding_message_size(target.message_bytes_max)
         .max_encoding_message_size(target.message_bytes_max);
     let (outgoing, from_writer) = direction();
@@ -113,23 +106,10 @@ fn opening(target: &Target) -> wire::StandbyMessage {
     wire::StandbyMessage { stream: 0, kind: Some(Kind::Opening(opening)) }
 }
 
-async fn connect(target: &Target) -> Result<Channel, tonic::Status> {
-    let address = &target.owner_address;
-    Endpoint::from_shared(format!("http://{address}"))
-        .map_err(|error| tonic::Status::invalid_argument(format!("owner address `{address}`: {error}")))?
-        .connect_timeout(CONNECT_TIMEOUT)
-        .initial_stream_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(WINDOW_BYTES)
-        .http2_keep_alive_interval(KEEP_ALIVE)
-        .keep_alive_timeout(KEEP_ALIVE)
-        .connect_with_connector(target.dialer.connector())
-        .await
-        .map_err(|error| tonic::Status::unavailable(format!("owner at `{address}`: {error}")))
-}
-
 #[cfg(test)]
 mod tests {
     use prost::Message as _;
+    use twinfeed_wire::{Dialer, Protection, Whom};
 
     use super::*;
 
@@ -144,7 +124,7 @@ mod tests {
             owner_address: String::new(),
             writer: WriterId("w".to_owned()),
             epoch: Epoch(3),
-            dialer: Dialer::new(twinfeed_wire::Protection::Off, twinfeed_wire::Whom::Host),
+            links: Links::new(Dialer::new(Protection::Off, Whom::Host)),
             is_reserve: false,
             message_bytes_max: 0,
         };

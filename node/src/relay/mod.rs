@@ -1,5 +1,5 @@
 //! The relay: standby to owner frames, owner to standby acks, one bidirectional gRPC stream per writer, for all
-//! its streams.
+//! its streams, and one connection from a standby to an owner for all their writers.
 //!
 //! It carries `model::relay` values and knows nothing of what they mean. Order is kept within a session; what a broken
 //! session loses is repeated by the two writers themselves (numbers, next indices). Sessions of a wrong cluster, node
@@ -9,11 +9,13 @@ mod client;
 mod convert;
 #[cfg(test)]
 mod golden_test;
+mod links;
 mod server;
 
 pub use client::{Target, keep_connected};
 #[doc(hidden)]
 pub use convert::is_message;
+pub use links::{LINK_WINDOW_BYTES, Links, SESSION_WINDOW_BYTES};
 pub use server::{Accepts, Owned, Registry, RelayServer};
 
 /// What a message is that a later version has sent.

@@ -265,7 +265,8 @@ mod tests {
                 accepted: 7,
                 dropped: [1, 0, 1],
                 ..Tally::default()
-            },
+            }
+            .into(),
             ..WriterReport::default()
         })
     }

@@ -28,7 +28,7 @@ fn report(connector: &str, role: Role) -> WriterReport {
     };
     let connected_since_ms = 1_700_000_000_000;
     let subscription = SubscriptionReport { connected: true, connected_since_ms, ..SubscriptionReport::default() };
-    WriterReport { role, epoch: Epoch(9), subscription, tally, ..WriterReport::default() }
+    WriterReport { role, epoch: Epoch(9), subscription, tally: tally.into(), ..WriterReport::default() }
 }
 
 /// Metrics over facts that a test can change.

@@ -51,6 +51,7 @@ pub struct Worker {
     rests: Rests,
     /// Of the relay sessions that this node has opened.
     relayed: Arc<Traffic>,
+    links: relay::Links,
     /// That of the last log entry which this node had stored when the process started: roles assigned up to it were another process's,
     /// whose memory is gone. None until the log of that life has been replayed: the state shows roles of long ago one after the other.
     epoch_at_start: Option<Epoch>,
@@ -65,7 +66,9 @@ impl Worker {
         registry: relay::Registry,
         suspects: mpsc::Sender<NodeId>,
     ) -> Self {
+        let relayed = Arc::default();
         Self {
+            links: relay::Links::new(raft.peers().dialer().clone().counted_in(Arc::clone(&relayed))),
             me: raft.node_id(),
             raft,
             settings,
@@ -76,7 +79,7 @@ impl Worker {
             running: BTreeMap::new(),
             stopping: BTreeMap::new(),
             rests: Rests::default(),
-            relayed: Arc::default(),
+            relayed,
             epoch_at_start: None,
             born: Instant::now(),
         }
@@ -224,7 +227,7 @@ impl Worker {
                 self.registry.remove(writer);
                 let Some(owner) = owner.and_then(|id| state.nodes().get(&id)) else { return };
                 let target = relay::Target {
-                    dialer: self.raft.peers().dialer().clone().counted_in(self.relayed.clone()),
+                    links: self.links.clone(),
                     cluster: state.cluster_id().clone(),
                     version: state.cluster_version(),
                     me: self.me,

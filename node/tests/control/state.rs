@@ -410,6 +410,21 @@ fn connectors_of_one_topic_share_writers_as_far_as_these_stay_even() {
 }
 
 #[test]
+fn a_topic_gets_a_writer_for_each_node_and_more_when_these_are_full() {
+    let mut state = peopled();
+    let mut writers = Vec::new();
+    for n in 0..200 {
+        create(&mut state, 100 + n, &format!("c{n}"), &[("kafka.topic", "all")]);
+        let is_its = |writer: &&Writer| {
+            state.connectors()[&writer.connectors[0]].config.topic().is_some_and(|topic| topic == "all")
+        };
+        writers.push(state.writers().values().filter(is_its).count());
+    }
+    assert_eq!([1, 3, 4, 192, 193, 200].map(|connectors| writers[connectors - 1]), [1, 3, 3, 3, 4, 4]);
+    assert_eq!(create(&mut state, 400, "apart", &[("kafka.topic", "other")]).0, "apart");
+}
+
+#[test]
 fn a_writer_outlives_its_first_connector_and_its_name_is_not_taken_twice() {
     let mut state = crowded();
     run(&mut state, 200, Command::DeleteConnector { name: "c10".to_owned(), expected_revision: 0 });

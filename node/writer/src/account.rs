@@ -87,7 +87,11 @@ impl Account {
         Self {
             connector: settings.connector.clone(),
             node: settings.node.clone(),
-            report: WriterReport { revision: settings.revision, tally: tally.clone(), ..WriterReport::default() },
+            report: WriterReport {
+                revision: settings.revision,
+                tally: tally.clone().into(),
+                ..WriterReport::default()
+            },
             untouched: tally,
             events: Vec::new(),
             quantiles_at_ms: 0,
@@ -156,7 +160,7 @@ impl Account {
                 subscription: self.report.subscription.clone(),
                 retained_frames: self.report.retained_frames,
                 spilled_bytes: self.report.spilled_bytes,
-                tally: self.lasting(),
+                tally: self.lasting().into(),
                 ..WriterReport::default()
             };
             self.rate = Rate::default();
@@ -176,7 +180,7 @@ impl Account {
     /// What is of the stream at this node, whatever its role: a gap is mostly reported where a tenure begins, and one that ends with
     /// it would be seen by no scrape.
     fn lasting(&self) -> Tally {
-        let Tally { gap_events, gap_messages, last_gap_at_ms, fenced, .. } = self.report.tally;
+        let Tally { gap_events, gap_messages, last_gap_at_ms, fenced, .. } = *self.report.tally;
         Tally { gap_events, gap_messages, last_gap_at_ms, fenced, ..self.untouched.clone() }
     }
 

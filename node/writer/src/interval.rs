@@ -6,6 +6,9 @@
 
 /// Anything shorter would not save a reader time: a next transaction begins a moment after the last one's markers anyway.
 const SHORTEST_US: u64 = 2_000;
+/// Many slow streams always have something between them, and would keep Kafka as busy as it can be with a few records each time.
+const SHORTEST_US_PER_STREAM: u64 = 500;
+const SHORTEST_US_MAX: u64 = 50_000;
 const LONGEST_US: u64 = 1_000_000;
 /// Beyond so many times what it takes at ease, a transaction has mostly waited for others. On a machine that does other things as well
 /// one takes twice as long as the best, and sometimes three times.
@@ -27,6 +30,8 @@ const RECORDS_PER_UNIT: f64 = 500.0;
 /// What a committed transaction had to carry.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Load {
+    /// Those of the writer that have something each second, in this transaction or not.
+    pub(crate) streams: usize,
     pub(crate) partitions: usize,
     pub(crate) records: usize,
 }
@@ -68,7 +73,8 @@ impl Interval {
         learn(&mut self.took, took_us as f64);
         let is_crowded = self.usual > CROWDED * self.best[0].min(self.best[1]);
         let next = self.us as f64 * if is_crowded { GROWTH } else { SHRINKAGE };
-        self.us = (next.min(PAUSE_MAX * self.took) as u64).clamp(SHORTEST_US, LONGEST_US);
+        let shortest_us = (SHORTEST_US_PER_STREAM * load.streams as u64).clamp(SHORTEST_US, SHORTEST_US_MAX);
+        self.us = (next.min(PAUSE_MAX * self.took) as u64).clamp(shortest_us, LONGEST_US);
     }
 }
 
@@ -76,7 +82,7 @@ impl Interval {
 mod tests {
     use super::*;
 
-    const ONE: Load = Load { partitions: 1, records: 10 };
+    const ONE: Load = Load { streams: 1, partitions: 1, records: 10 };
 
     /// The interval after so many transactions that took so long.
     fn after(interval: &mut Interval, load: Load, took_us: u64, times: usize, now_us: &mut u64) -> u64 {
@@ -91,10 +97,16 @@ mod tests {
     fn at_ease_it_is_the_shortest_whatever_the_load() {
         let (mut interval, mut now_us) = (Interval::default(), 0);
         assert_eq!(after(&mut interval, ONE, 5_000, 100, &mut now_us), SHORTEST_US);
-        let many = Load { partitions: 40, records: 400 };
+        let many = Load { partitions: 40, records: 400, ..ONE };
         assert_eq!(after(&mut interval, many, 120_000, 100, &mut now_us), SHORTEST_US, "they take their time");
-        let full = Load { partitions: 1, records: 10_000 };
+        let full = Load { records: 10_000, ..ONE };
         assert_eq!(after(&mut interval, full, 60_000, 100, &mut now_us), SHORTEST_US);
+    }
+
+    #[test]
+    fn many_streams_are_written_less_often_but_never_seldom() {
+        let at_ease = |streams| after(&mut Interval::default(), Load { streams, ..ONE }, 5_000, 10, &mut 0);
+        assert_eq!([4, 40, 4_000].map(at_ease), [SHORTEST_US, 20_000, SHORTEST_US_MAX]);
     }
 
     #[test]

@@ -317,8 +317,6 @@ pub struct Committed {
     pub took_us: u64,
     /// From the answered commit until readers saw the records, in microseconds.
     pub settled_us: u64,
-    /// Until the next begin, at least, in microseconds.
-    pub breather_us: u64,
     /// The producer is finished, though its transaction is committed.
     pub recycle: bool,
     /// Per stream whose transforms and converters made no record of some messages.

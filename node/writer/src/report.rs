@@ -2,7 +2,10 @@
 //!
 //! A report is of one tenure: when the role or the epoch changes, its counts begin anew and its series end.
 
-use std::sync::Arc;
+use std::{
+    ops::{Deref, DerefMut},
+    sync::{Arc, LazyLock},
+};
 
 use serde::{Deserialize, Serialize};
 use twinfeed_dedup::MergeStatus;
@@ -111,7 +114,38 @@ pub struct WriterReport {
     pub latency_p99_ms: f64,
     /// What only this node's own metrics show; it does not travel.
     #[serde(skip)]
-    pub tally: Tally,
+    pub tally: OwnTally,
+}
+
+/// A [`Tally`] that takes no room until something is counted: it is most of a report, and every node holds the reports of all others.
+#[derive(Debug, Clone, Default)]
+pub struct OwnTally(Option<Box<Tally>>);
+
+impl Deref for OwnTally {
+    type Target = Tally;
+
+    fn deref(&self) -> &Tally {
+        static NOTHING: LazyLock<Tally> = LazyLock::new(Tally::default);
+        self.0.as_deref().unwrap_or(&NOTHING)
+    }
+}
+
+impl DerefMut for OwnTally {
+    fn deref_mut(&mut self) -> &mut Tally {
+        self.0.get_or_insert_default()
+    }
+}
+
+impl From<Tally> for OwnTally {
+    fn from(tally: Tally) -> Self {
+        Self(Some(Box::new(tally)))
+    }
+}
+
+impl PartialEq for OwnTally {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
 }
 
 fn is_zero(number: &u64) -> bool {

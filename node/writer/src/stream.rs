@@ -119,6 +119,10 @@ impl Stream {
         self.account.revise(revision);
     }
 
+    pub(crate) fn topic(&self) -> &str {
+        &self.settings.topic
+    }
+
     pub(crate) fn commit_interval_us(&self) -> Option<u64> {
         self.settings.commit_interval_us
     }

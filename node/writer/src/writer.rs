@@ -22,7 +22,8 @@ use self::{outsiders::Outsiders, turns::Turns};
 use crate::{
     Epoch, NodeId, StreamId,
     entropy::Entropy,
-    interval::{Interval, Load},
+    frame::FeedEvent,
+    interval::Interval,
     pace::Pace,
     port::{Input, Message, Now, Output, Sight},
     report::WriterReport,
@@ -59,7 +60,7 @@ pub struct Writer {
     producer: Producer,
     /// Streams with records in the batch that the producer has, and how much it is.
     in_flight: Vec<StreamId>,
-    load: Load,
+    records_in_flight: usize,
     timestamps: Timestamps,
     /// When to try opening again after a failure.
     reopen_at_us: Option<u64>,
@@ -70,8 +71,6 @@ pub struct Writer {
     asked_interval_us: Option<u64>,
     interval: Interval,
     next_cut_us: u64,
-    /// What Kafka needs between two transactions, as it was told last.
-    breather_us: u64,
     /// Streams with something to write, outsiders left out.
     ready: BTreeSet<StreamId>,
     /// The node at the other end of the relay session.
@@ -82,6 +81,9 @@ pub struct Writer {
     speakers: Turns,
     /// The same for the session with a reserve.
     followed: Turns,
+    /// A standby whose feeds have said nothing so far connects to Kafka with their first message: until then no takeover is in a
+    /// hurry, and its clients would be most of what an idle writer costs.
+    has_read: bool,
     is_draining: bool,
     outputs: Vec<Output>,
 }
@@ -97,7 +99,7 @@ impl Writer {
             stage: Stage::Deposed,
             producer: Producer::None,
             in_flight: Vec::new(),
-            load: Load::default(),
+            records_in_flight: 0,
             timestamps: Timestamps::default(),
             reopen_at_us: None,
             outsiders: Outsiders::default(),
@@ -105,12 +107,12 @@ impl Writer {
             asked_interval_us,
             interval: Interval::default(),
             next_cut_us: 0,
-            breather_us: 0,
             ready: BTreeSet::new(),
             standby: None,
             has_owner: false,
             speakers: Turns::default(),
             followed: Turns::default(),
+            has_read: false,
             is_draining: false,
             outputs: Vec::new(),
         }
@@ -124,7 +126,7 @@ impl Writer {
             Input::Configure(settings) => self.configure(*settings, now),
             Input::Revise { stream, revision } => self.with(stream, now, |stream, _| stream.revise(revision)),
             Input::Leave { stream, at_once } => self.leave(stream, at_once, now),
-            Input::Fed { stream, event } => self.with(stream, now, |stream, _| stream.fed(event, now)),
+            Input::Fed { stream, event } => self.fed(stream, event, now),
             Input::Backfilled { stream, found } => self.with(stream, now, |stream, _| stream.backfilled(found, now)),
             Input::Spilled { stream, news } => self.with(stream, now, |stream, _| stream.spilled(news, now)),
             Input::StandInFed { stream, event } => self.with(stream, now, |stream, _| stream.stand_in_fed(event, now)),
@@ -251,6 +253,14 @@ impl Writer {
             self.ready.remove(&id);
         }
         self.speakers.add(id);
+    }
+
+    fn fed(&mut self, id: StreamId, event: FeedEvent, now: Now) {
+        let is_first = matches!(event, FeedEvent::Frames { .. }) && !std::mem::replace(&mut self.has_read, true);
+        self.with(id, now, |stream, _| stream.fed(event, now));
+        if is_first && matches!(self.stage, Stage::Standing(_)) {
+            self.outputs.push(Output::WarmUp);
+        }
     }
 
     fn all(&mut self, now: Now, mut act: impl FnMut(&mut Stream, &mut Entropy)) {

@@ -92,7 +92,7 @@ impl Ledger {
     }
 
     pub(super) fn opened(&mut self, entry: SubscriberEntry) {
-        self.connections.push(entry);
+        self.connections.insert(self.connections.partition_point(|other| other.id < entry.id), entry);
         let ended = self.connections.iter().filter(|entry| entry.ended.is_some()).count();
         if ended > ENDED_LISTED_MAX
             && let Some(oldest) = self.connections.iter().position(|entry| entry.ended.is_some())
@@ -103,7 +103,8 @@ impl Ledger {
 
     /// A connection has come to `next_n` and has been sent these messages on its way, in any order.
     pub(super) fn book(&mut self, id: u64, next_n: u64, mut numbers: Vec<u64>) {
-        let Some(entry) = self.connections.iter_mut().find(|entry| entry.id == id) else { return };
+        let Ok(at) = self.connections.binary_search_by_key(&id, |entry| entry.id) else { return };
+        let entry = &mut self.connections[at];
         entry.next_n = next_n;
         entry.sent += numbers.len() as u64;
         numbers.sort_unstable();

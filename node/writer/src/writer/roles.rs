@@ -31,7 +31,9 @@ impl Writer {
         match next {
             _ if was == next => {}
             Stage::Opening(epoch) => self.open(epoch, matches!(was, Stage::Standing(_)), false),
-            Stage::Standing(_) if !matches!(was, Stage::Standing(_)) => self.outputs.push(Output::WarmUp),
+            Stage::Standing(_) if self.has_read && !matches!(was, Stage::Standing(_)) => {
+                self.outputs.push(Output::WarmUp)
+            }
             _ => {}
         }
     }

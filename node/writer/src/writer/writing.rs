@@ -1,6 +1,6 @@
 //! Cutting batches, and what becomes of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Producer, Writer};
 use crate::{
@@ -30,7 +30,9 @@ impl Writer {
             None => self.cut_together(now),
         };
         let interval_us = self.asked_interval_us.unwrap_or(self.interval.us());
-        self.next_cut_us = beat_after(self.next_cut_us, now.us, interval_us);
+        // A pause makes the next transaction larger. Where this one could not take all, it would only make the backlog grow.
+        let is_full = batch.iter().any(|id| self.streams.get(id).is_some_and(|stream| stream.ready_records() > 0));
+        self.next_cut_us = if is_full { now.us } else { beat_after(self.next_cut_us, now.us, interval_us) };
         self.write(batch, now);
     }
 
@@ -75,7 +77,7 @@ impl Writer {
         if records.is_empty() {
             return;
         }
-        self.load = Load { partitions: streams.len(), records: records.iter().map(|records| records.len()).sum() };
+        self.records_in_flight = records.iter().map(|records| records.len()).sum();
         self.in_flight = streams;
         self.producer = Producer::Writing;
         self.outputs.push(Output::Write(records));
@@ -95,7 +97,7 @@ impl Writer {
     fn committed(&mut self, in_flight: Vec<StreamId>, committed: &Committed, now: Now) {
         self.producer = Producer::Idle;
         self.timestamps.accepted(committed.timestamp_ms_max, now.ms());
-        self.interval.committed(self.load, committed.took_us + committed.settled_us, now.us);
+        self.interval.committed(self.load(committed), committed.took_us + committed.settled_us, now.us);
         let next_offsets: BTreeMap<StreamId, &[(i32, i64)]> =
             committed.next_offsets.iter().map(|(id, offsets)| (*id, offsets.as_slice())).collect();
         for id in in_flight {
@@ -107,12 +109,21 @@ impl Writer {
                 committed.unwritten.iter().find(|(stream, _)| *stream == id).map(|(_, unwritten)| unwritten);
             self.with(id, now, |stream, _| stream.committed(offsets, (committed, unwritten), now));
         }
-        self.breather_us = committed.breather_us;
-        self.next_cut_us = self.next_cut_us.max(now.us + committed.breather_us);
         if committed.recycle {
             self.close_producer();
             self.lost(Remedy::Reopen, now);
         }
+    }
+
+    /// Streams that share a partition cost Kafka what one does.
+    fn load(&self, committed: &Committed) -> Load {
+        let places = committed.next_offsets.iter().flat_map(|(id, offsets)| {
+            let topic = self.streams.get(id).map(Stream::topic);
+            offsets.iter().map(move |(partition, _)| (topic, partition))
+        });
+        let partitions = places.collect::<BTreeSet<_>>().len();
+        let streams = self.streams.values().filter(|stream| stream.account.report().records_per_second >= 1.0).count();
+        Load { streams, partitions, records: self.records_in_flight }
     }
 
     /// Where Kafka has undone the transaction, whoever is not at fault writes again what it had in it, by the same producer. Else
@@ -130,7 +141,7 @@ impl Writer {
         let is_given_up = self.is_draining && !is_cured && at_fault.is_empty();
         if failure.undone && !is_given_up {
             self.producer = Producer::Idle;
-            self.next_cut_us = now.us + self.breather_us;
+            self.next_cut_us = now.us;
             if !is_cured && at_fault.is_empty() {
                 self.next_cut_us = self.pace.lost(remedy, now.ms(), self.entropy.unit()) * 1_000;
             }

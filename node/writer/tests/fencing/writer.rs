@@ -30,7 +30,6 @@ use line::Line;
 use opening::{Look, Sequence};
 
 const LOOKS_MS: (f64, f64) = (50.0, 51.0);
-const BREATHER_US: u64 = 2_000;
 
 pub(crate) struct Writer {
     pub(crate) actor: Actor,
@@ -371,13 +370,11 @@ impl Writer {
             }
             next_offsets.push((StreamId(identity(*stream)), vec![next]));
         }
-        let (timestamp_ms_max, breather_us) = (-1, BREATHER_US);
         Committed {
             next_offsets,
-            timestamp_ms_max,
+            timestamp_ms_max: -1,
             took_us: 0,
             settled_us: 0,
-            breather_us,
             recycle: slow,
             unwritten: Vec::new(),
         }

@@ -128,7 +128,6 @@ impl House {
             timestamp_ms_max: 1,
             took_us: 1,
             settled_us: 0,
-            breather_us: 0,
             recycle: false,
             unwritten: Vec::new(),
         })));

@@ -8,6 +8,7 @@ mod limits;
 mod membership;
 mod numbered_feeds;
 mod outage;
+mod pauses;
 #[path = "../../../../dedup/tests/simulation/prng.rs"]
 #[expect(dead_code, reason = "the larger simulations use the rest")]
 mod prng;

@@ -67,7 +67,6 @@ pub(crate) fn committed(timestamp_ms_max: i64) -> Committed {
         timestamp_ms_max,
         took_us: 1,
         settled_us: 0,
-        breather_us: 0,
         recycle: false,
         unwritten: Vec::new(),
     }

@@ -1,0 +1,86 @@
+//! A byte stream that is read in large pieces while much comes, and holds no buffer while little does. Tungstenite's buffer has one size
+//! for life and is zeroed before every read: a thousand slow feeds want it small, and a quick one wants few system calls.
+
+use std::{
+    io,
+    pin::{Pin, pin},
+    task::{Context, Poll, ready},
+};
+
+use bytes::{Buf, Bytes};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+
+const PIECE_BYTES: usize = 64 * 1024;
+
+#[derive(Debug)]
+pub(super) struct ReadAhead<S> {
+    stream: S,
+    ahead: Bytes,
+    /// The last read filled all the room that it had.
+    has_more: bool,
+}
+
+impl<S> ReadAhead<S> {
+    /// `ahead` has been read from the stream already.
+    pub(super) fn new(stream: S, ahead: Bytes) -> Self {
+        // An empty part of a buffer keeps all of it.
+        let ahead = if ahead.is_empty() { Bytes::new() } else { ahead };
+        Self { stream, ahead, has_more: false }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for ReadAhead<S> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let Self { stream, ahead, has_more } = self.get_mut();
+        if ahead.is_empty() {
+            if !std::mem::take(has_more) {
+                ready!(Pin::new(stream).poll_read(cx, buf))?;
+                *has_more = buf.remaining() == 0;
+                return Poll::Ready(Ok(()));
+            }
+            let mut piece = Vec::with_capacity(PIECE_BYTES);
+            *has_more = ready!(pin!(stream.read_buf(&mut piece)).poll(cx))? == PIECE_BYTES;
+            *ahead = piece.into();
+        }
+        let taken = ahead.len().min(buf.remaining());
+        buf.put_slice(&ahead[..taken]);
+        ahead.advance(taken);
+        if ahead.is_empty() {
+            *ahead = Bytes::new();
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for ReadAhead<S> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, buf)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_flood_is_read_in_few_pieces_and_comes_out_as_it_went_in() {
+        let sent: Vec<u8> = (0..200_000_u32).map(|n| (n % 251) as u8).collect();
+        let mut stream = ReadAhead::new(&sent[150..], Bytes::copy_from_slice(&sent[..150]));
+        let (mut read, mut room, mut left) = (Vec::new(), [0; 100], Vec::new());
+        while let bytes @ 1.. = stream.read(&mut room).await.expect("memory") {
+            read.extend_from_slice(&room[..bytes]);
+            left.push(stream.stream.len());
+        }
+        left.dedup();
+        assert!(read == sent);
+        assert_eq!(left, [199_850, 199_750, 134_214, 68_678, 3_142, 0]);
+    }
+}

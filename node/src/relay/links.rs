@@ -1,0 +1,77 @@
+//! One connection to each owner, for the sessions of all writers that this node stands by for. HTTP/2 gives each session a window of its
+//! own and sends their frames in turn, so one that is stalled or hasty holds up no other.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
+};
+
+use tokio::sync::OnceCell;
+use tonic::{
+    Status,
+    transport::{Channel, Endpoint},
+};
+use twinfeed_wire::Dialer;
+
+/// The frames of a busy feed in flight between two nodes.
+pub const SESSION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
+/// So many writers may stop reading before that keeps anything from the others.
+pub const LINK_WINDOW_BYTES: u32 = 32 * SESSION_WINDOW_BYTES;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A silent peer is noticed by HTTP/2 pings.
+const KEEP_ALIVE: Duration = Duration::from_millis(1_000);
+
+/// The links of a node, by address. Clones share them.
+#[derive(Debug, Clone)]
+pub struct Links {
+    dialer: Dialer,
+    open: Arc<Mutex<HashMap<String, Weak<Link>>>>,
+}
+
+/// Closed with its last session.
+#[derive(Debug)]
+pub(super) struct Link {
+    address: String,
+    dialer: Dialer,
+    channel: OnceCell<Channel>,
+}
+
+impl Links {
+    pub fn new(dialer: Dialer) -> Self {
+        Self { dialer, open: Arc::default() }
+    }
+
+    pub(super) fn to(&self, address: &str) -> Arc<Link> {
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(link) = open.get(address).and_then(Weak::upgrade) {
+            return link;
+        }
+        open.retain(|_, link| link.strong_count() > 0);
+        let link =
+            Arc::new(Link { address: address.to_owned(), dialer: self.dialer.clone(), channel: OnceCell::new() });
+        open.insert(address.to_owned(), Arc::downgrade(&link));
+        link
+    }
+}
+
+impl Link {
+    /// One session dials, and the others wait for it.
+    pub(super) async fn channel(&self) -> Result<Channel, Status> {
+        self.channel.get_or_try_init(|| self.connect()).await.cloned()
+    }
+
+    async fn connect(&self) -> Result<Channel, Status> {
+        let address = &self.address;
+        Endpoint::from_shared(format!("http://{address}"))
+            .map_err(|error| Status::invalid_argument(format!("owner address `{address}`: {error}")))?
+            .connect_timeout(CONNECT_TIMEOUT)
+            .initial_stream_window_size(SESSION_WINDOW_BYTES)
+            .initial_connection_window_size(LINK_WINDOW_BYTES)
+            .http2_keep_alive_interval(KEEP_ALIVE)
+            .keep_alive_timeout(KEEP_ALIVE)
+            .connect_with_connector(self.dialer.connector())
+            .await
+            .map_err(|error| Status::unavailable(format!("owner at `{address}`: {error}")))
+    }
+}
