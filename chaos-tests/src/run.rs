@@ -20,7 +20,7 @@ pub struct Settings {
     pub seed: u64,
     /// Messages a second of the numbered feed, where the story leaves it open.
     pub rate: u64,
-    /// Connectors of a story that has many, each at `rate`; None leaves both to the story.
+    /// Connectors, each at `rate`; None leaves both to the story.
     pub streams: Option<usize>,
     /// Topics that these write to; None leaves it to the story.
     pub topics: Option<usize>,
@@ -127,7 +127,7 @@ fn play(
     options.scale = settings.scale;
     options.feed.seed = seed;
     if let Some(streams) = settings.streams {
-        anyhow::ensure!(options.sharing > 0, "`{}` has one stream: leave --streams out", facts.name);
+        options.unbidden = options.sharing == 0;
         options.sharing = streams.saturating_sub(1).max(1);
         options.feed.rate = Some(settings.rate);
         options.feed.subscribers = 2 * options.running();
@@ -161,5 +161,8 @@ fn play(
         }
     }
     story.epilogue(&mut stage).map_err(|error| stage.explain(error))?;
+    if options.unbidden {
+        stage.compare_streams().map_err(|error| stage.explain(error))?;
+    }
     stage.close()
 }

@@ -1,6 +1,7 @@
 //! What every story begins and ends with: broker, nodes, feed, a redundant connector, a verifier; and the books.
 
 use std::{
+    collections::BTreeSet,
     net::{IpAddr, Ipv4Addr},
     rc::Rc,
     sync::atomic::{AtomicU64, Ordering},
@@ -12,8 +13,8 @@ use twinfeed_proto::admin::TargetState;
 
 use crate::{
     harness::{
-        Cluster, ClusterOptions, Feed, FeedOptions, Kafka, KafkaOptions, ReaderBooks, Silence, Verifier,
-        network::Network, wait_for,
+        Audience, Cluster, ClusterOptions, Feed, FeedOptions, Kafka, KafkaOptions, ReaderBooks, Silence, StreamId,
+        Verifier, contents, network::Network, wait_for,
     },
     invariants::CONVERGENCE_MS_MAX,
     observation::{Fault, Look, Observation, Recovery, SilentLine},
@@ -50,6 +51,8 @@ pub struct StageOptions {
     pub network: bool,
     /// So many further connectors, `shared-1` and on, that subscribe the same feed.
     pub sharing: usize,
+    /// The story knows nothing of them: each fault waits until they are redundant, too.
+    pub unbidden: bool,
     /// These are stopped: the cluster knows them, and nothing runs.
     pub declared: bool,
     /// They share so many topics; None gives each its own. `Stage::topic_of` names them.
@@ -82,6 +85,7 @@ impl Default for StageOptions {
             kafka: KafkaOptions::Shared,
             network: false,
             sharing: 0,
+            unbidden: false,
             declared: false,
             topics: None,
             quiet: false,
@@ -127,6 +131,7 @@ pub struct Stage {
     pub scale: Scale,
     /// Of the further connectors, as `StageOptions::topics`.
     topics: Option<usize>,
+    unbidden: bool,
     network: Option<Rc<Network>>,
     /// Notes of the story: what it found wrong, and further figures.
     pub seen: Observation,
@@ -177,6 +182,7 @@ impl Stage {
             }
             (sharer(n), config)
         });
+        let memory_before = cluster.memory_mb();
         let creating = Instant::now();
         let target = if options.declared { TargetState::Stopped } else { TargetState::Running };
         cluster.admin.create_all(&sharers.collect::<Vec<_>>(), target)?;
@@ -185,12 +191,7 @@ impl Stage {
         let created = Instant::now();
         cluster.wait_redundant(CONNECTOR)?;
         cluster.wait_all_redundant(options.running(), ALL_REDUNDANT_MAX)?;
-        let mut seen = Observation { further_connectors: options.sharing, ..Observation::default() };
-        if options.sharing > 0 {
-            seen.figures.insert("all_redundant_ms".to_owned(), created.elapsed().as_millis() as f64);
-            let a_second = options.sharing as f64 / (created - creating).as_secs_f64();
-            seen.figures.insert("created_per_second".to_owned(), a_second.round());
-        }
+        let seen = first_notes(options.sharing, [creating, created], memory_before);
         let (broken_on_purpose, scale) = (options.bug.is_some(), options.scale);
         let traffic_min = options.feed.rate.map_or(TRAFFIC_MIN, |rate| TRAFFIC_MIN.min(rate as f64 / 2.0));
         Ok(Self {
@@ -200,6 +201,7 @@ impl Stage {
             kafka,
             scale,
             topics: options.topics,
+            unbidden: options.unbidden,
             network,
             seen,
             verifier,
@@ -217,6 +219,16 @@ impl Stage {
     /// The topic of the connector `sharer(n)`.
     pub fn topic_of(&self, n: usize) -> String {
         topic_of(&self.topic, self.topics, n)
+    }
+
+    /// Those of all connectors.
+    pub fn topics(&self) -> BTreeSet<String> {
+        (1..=self.seen.further_connectors).map(|n| self.topic_of(n)).chain([self.topic.clone()]).collect()
+    }
+
+    /// A reader of all connectors, none of which may be quiet.
+    pub fn audience(&self) -> Result<Audience> {
+        Audience::seat(self.kafka.direct(), &self.topics(), 1 + self.seen.further_connectors)
     }
 
     /// The nodes' own network, where `StageOptions::network` asked for one.
@@ -288,6 +300,9 @@ impl Stage {
 
     /// Owner, standby and epoch of the redundant stream.
     pub fn roles(&self) -> Result<Roles> {
+        if self.unbidden {
+            self.cluster.wait_all_redundant(1 + self.seen.further_connectors, ALL_REDUNDANT_MAX)?;
+        }
         let connector = self.cluster.wait_redundant(CONNECTOR)?;
         let status = connector.status.context("a connector without status")?;
         ensure!(!status.owner.is_empty(), "no owner");
@@ -345,6 +360,27 @@ impl Stage {
         self.cluster.explain(error)
     }
 
+    /// Ends the feed. All connectors have read it, so each must have written what that of the verifier has, in the same order.
+    pub fn compare_streams(&mut self) -> Result<()> {
+        self.feed.finish()?;
+        self.feed.wait_finished(VERDICT_MAX)?;
+        let sent = self.feed.ledger()?.sent();
+        let connectors = 1 + self.seen.further_connectors;
+        let contents = contents(self.kafka.direct(), self.topics(), (connectors, sent))?;
+        let verified = contents.get(&self.topic).and_then(|streams| streams.values().next()).copied();
+        let streams =
+            || contents.iter().flat_map(|(topic, streams)| streams.iter().map(move |(id, has)| (topic, id, has)));
+        for (topic, id, content) in streams().filter(|(.., content)| Some(**content) != verified) {
+            let (has, what) = (content.records, if content.records == sent { "others than" } else { "not just" });
+            let id = id.map(StreamId::argument).unwrap_or_default();
+            self.found(format!("stream {id} wrote {has} records to {topic}, {what} the {sent} messages in order"));
+        }
+        if streams().count() != connectors {
+            self.found(format!("{connectors} connectors wrote {} streams", streams().count()));
+        }
+        Ok(())
+    }
+
     /// Ends the feed, waits for the last record, and closes the books.
     pub fn close(self) -> Result<Observation> {
         self.feed.finish()?;
@@ -368,6 +404,18 @@ impl Stage {
         }
         Ok(seen)
     }
+}
+
+/// Of so many further connectors, which were created between these moments and are redundant now.
+fn first_notes(further_connectors: usize, [creating, created]: [Instant; 2], memory_before_mb: f64) -> Observation {
+    let mut seen = Observation { further_connectors, ..Observation::default() };
+    if further_connectors > 0 {
+        seen.figures.insert("all_redundant_ms".to_owned(), created.elapsed().as_millis() as f64);
+        let a_second = further_connectors as f64 / (created - creating).as_secs_f64();
+        seen.figures.insert("created_per_second".to_owned(), a_second.round());
+        seen.figures.insert("memory_before_mb".to_owned(), memory_before_mb);
+    }
+    seen
 }
 
 fn topic_of(first: &str, topics: Option<usize>, n: usize) -> String {

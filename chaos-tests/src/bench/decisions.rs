@@ -145,7 +145,6 @@ impl House {
                 timestamp_ms_max: self.at_ms as i64,
                 took_us: COMMIT_MS * 1_000,
                 settled_us: 0,
-                breather_us: 0,
                 recycle: false,
                 unwritten: Vec::new(),
             };

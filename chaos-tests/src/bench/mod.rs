@@ -7,6 +7,7 @@ mod cpu;
 mod decisions;
 mod figure;
 mod frames;
+mod intervals;
 mod machine;
 mod merging;
 mod page;
@@ -75,9 +76,11 @@ pub fn run(sizes_bytes: &[usize], write: bool) -> Result<()> {
     let mut rig = Rig::start(Shield::None)?;
     let idle_cores = rig.idle_cores()?;
     let columns: Vec<Column> = sizes_bytes.iter().map(|size| Column::measure(*size, &mut rig, machine.cores)).collect();
+    let intervals = told("intervals", intervals::table(&mut rig));
     drop(rig);
     let plain = columns.iter().find(|column| column.size_bytes == USUAL_BYTES).map(|column| &column.dual);
     let further = [
+        ("What patience saves", intervals),
         ("What connectors may ask for beyond that", told("wishes", wishes::table())),
         ("What protection costs", told("protection", shields::table(plain, machine.cores))),
     ];
@@ -111,7 +114,7 @@ impl Column {
 impl Loads {
     fn measure(lines: usize, size_bytes: usize, rig: &mut Rig, cores: usize) -> Self {
         let mut carry = |rate, seconds| {
-            let carried = rig.carry(&Load { lines, size_bytes, rate, seconds });
+            let carried = rig.carry(&Load { lines, size_bytes, rate, seconds, interval_ms: None });
             let carried = told(&format!("{size_bytes} B, {lines} lines, {rate}/s"), carried)?;
             if let Some(why) = &carried.fell_behind {
                 eprintln!("  not kept: {why}");

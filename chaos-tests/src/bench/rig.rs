@@ -41,6 +41,8 @@ pub(super) struct Load {
     pub(super) rate: u64,
     /// Seconds that are measured, each by itself.
     pub(super) seconds: usize,
+    /// Between two commits; None leaves it to the writer.
+    pub(super) interval_ms: Option<u64>,
 }
 
 /// What became of a load.
@@ -141,12 +143,15 @@ impl Rig {
         create_topic(bootstrap, &topic, &TOPIC)?;
         let feed = Feed::start(cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &load.feed())?;
         let redundancy = if load.lines > 1 { "dual" } else { "single" };
-        let config = [
+        let mut config = vec![
             ("websocket.url", feed.url("a")),
             ("twinfeed.websocket.secondary.url", feed.url("b")),
             ("kafka.topic", topic.clone()),
             ("twinfeed.redundancy", redundancy.to_owned()),
+            // Its default would pass for the limit of the machine.
+            ("twinfeed.websocket.received.per.second.max", "10000000".to_owned()),
         ];
+        config.extend(load.interval_ms.map(|ms| ("twinfeed.commit.interval.ms", ms.to_string())));
         cluster.admin.create(&topic, &config)?;
         let carried = self.measure(load, &topic, &feed);
         self.cluster.admin.delete(&topic)?;
@@ -179,6 +184,8 @@ impl Rig {
         });
         carried.fell_behind =
             carried.fell_behind.or_else(|| (!is_steady).then(|| "it is not redundant any more".into()));
+        // What it has caught up of an earlier backlog is no rate that it was given.
+        carried.records_per_second = carried.records_per_second.min(load.rate as f64);
         Ok(carried)
     }
 

@@ -2,10 +2,10 @@
 //! input (Ctrl-D) or Ctrl-C.
 
 use anyhow::Result;
-use twinfeed_chaos::broker::Broker;
+use twinfeed_chaos::broker::{Broker, BrokerOptions};
 
 fn main() -> Result<()> {
-    let broker = Broker::start()?;
+    let broker = Broker::start_own(&BrokerOptions { long_lived: true, ..BrokerOptions::default() })?;
     println!("listening {}", broker.bootstrap());
     std::io::copy(&mut std::io::stdin(), &mut std::io::sink())?;
     Ok(())

@@ -35,7 +35,7 @@ struct Args {
     /// Messages a second of the feed.
     #[arg(long, default_value_t = 5_000)]
     rate: u64,
-    /// Connectors of stories that have many, each at --rate.
+    /// Connectors, each at --rate. In a story that has one by itself, all must write the whole feed as it came.
     #[arg(long)]
     streams: Option<usize>,
     /// Topics that these connectors share; without it, what the story says.

@@ -11,9 +11,10 @@ use super::{Error, process};
 use crate::jars;
 
 const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
-const JAVA: [&str; 3] = ["-Xms64m", "-Xmx384m", "-XX:+UseSerialGC"];
+/// Heap and collector as Kafka's own scripts set them.
+const LONG_LIVED: [&str; 4] = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
 /// Without the optimising compiler: it would be busy for as long as most brokers live here, at the cost of what is tested.
-const UNOPTIMISED: &str = "-XX:TieredStopAtLevel=1";
+const SHORT_LIVED: [&str; 4] = ["-Xms64m", "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 /// Which features a cluster begins with.
 const FEATURES: &str = "bootstrap.checkpoint";
 /// Classes as java has checked them. Another java than the one that wrote it leaves it aside, and is as slow as the first.
@@ -60,8 +61,8 @@ impl Software {
 
     /// The command line of a class of Kafka's.
     pub(super) fn java(&self, class: &str) -> Vec<String> {
-        let compiler = (!self.long_lived).then_some(UNOPTIMISED);
-        let options = JAVA.into_iter().chain(compiler).map(str::to_owned).chain(self.classes.clone());
+        let options = if self.long_lived { LONG_LIVED } else { SHORT_LIVED };
+        let options = options.into_iter().map(str::to_owned).chain(self.classes.clone());
         let class = ["-cp".to_owned(), self.jars.join("*").display().to_string(), class.to_owned()];
         ["java".to_owned()].into_iter().chain(options).chain(class).collect()
     }

@@ -18,7 +18,7 @@ use super::{
     admin::Admin,
     faults,
     keys::{Keys, Tls},
-    life::NodeLife,
+    life::{NodeLife, memory_kib},
     network::Network,
     process::{Process, binary, let_pass, wait_for},
 };
@@ -334,6 +334,12 @@ impl Cluster {
     /// What the nodes say of a metric, all series of all nodes together.
     pub fn total(&self, metric: &str) -> Result<f64> {
         self.nodes.iter().map(|node| Ok(super::metric(&node.http, metric)?.iter().sum::<f64>())).sum()
+    }
+
+    /// What all nodes hold now. Not by their metrics: with many streams, those take megabytes to write.
+    pub fn memory_mb(&self) -> f64 {
+        let kib = self.nodes.iter().filter_map(|node| Some(memory_kib(node.process.as_ref()?, "VmRSS:")));
+        (kib.sum::<u64>() as f64 * 1_024.0 / 1e6).round()
     }
 
     /// Notes memory, descriptors and unasked ends of all nodes.

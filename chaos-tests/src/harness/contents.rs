@@ -43,18 +43,8 @@ pub fn contents(
     topics: impl IntoIterator<Item = String>,
     (streams, each): (usize, u64),
 ) -> Result<BTreeMap<String, Streams>> {
-    let consumer: BaseConsumer = ClientConfig::new()
-        .set("bootstrap.servers", bootstrap)
-        .set("group.id", "twinfeed-chaos-contents")
-        .set("enable.auto.commit", "false")
-        .set("isolation.level", "read_committed")
-        .create()?;
-    let mut assignment = TopicPartitionList::new();
     let mut contents: BTreeMap<String, Streams> = topics.into_iter().map(|topic| (topic, Streams::new())).collect();
-    for topic in contents.keys() {
-        assignment.add_partition_offset(topic, 0, Offset::Beginning)?;
-    }
-    consumer.assign(&assignment)?;
+    let consumer = reader(bootstrap, contents.keys(), Offset::Beginning)?;
     let (mut missing, mut news) = (streams as u64 * each, Instant::now());
     while news.elapsed() < QUIET[usize::from(missing > 0)] {
         // A broker that is busy is asked again.
@@ -67,6 +57,26 @@ pub fn contents(
         }
     }
     Ok(contents)
+}
+
+/// Of partition 0 of these topics.
+pub(super) fn reader<'a>(
+    bootstrap: &str,
+    topics: impl IntoIterator<Item = &'a String>,
+    from: Offset,
+) -> Result<BaseConsumer> {
+    let consumer: BaseConsumer = ClientConfig::new()
+        .set("bootstrap.servers", bootstrap)
+        .set("group.id", "twinfeed-chaos-contents")
+        .set("enable.auto.commit", "false")
+        .set("isolation.level", "read_committed")
+        // By default a queue that was full once costs a second.
+        .set("fetch.queue.backoff.ms", "10")
+        .create()?;
+    let mut assignment = TopicPartitionList::new();
+    topics.into_iter().try_for_each(|topic| assignment.add_partition_offset(topic, 0, from))?;
+    consumer.assign(&assignment)?;
+    Ok(consumer)
 }
 
 #[cfg(test)]

@@ -37,6 +37,12 @@ impl Gap {
     }
 }
 
+/// A line of the kernel's status of a process; 0 once that has ended.
+pub(super) fn memory_kib(process: &Process, name: &str) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", process.pid())).unwrap_or_default();
+    status.lines().find_map(|line| line.strip_prefix(name)?.trim().strip_suffix(" kB")?.parse().ok()).unwrap_or(0)
+}
+
 impl NodeLife {
     pub(super) fn of(name: &str) -> Self {
         Self { name: name.to_owned(), ..Self::default() }
@@ -48,9 +54,7 @@ impl NodeLife {
             return;
         }
         let proc = format!("/proc/{}", process.pid());
-        let status = std::fs::read_to_string(format!("{proc}/status")).unwrap_or_default();
-        let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")?.parse().ok());
-        self.rss_mib_max = self.rss_mib_max.max(kib.unwrap_or(0_u64) / 1_024);
+        self.rss_mib_max = self.rss_mib_max.max(memory_kib(process, "VmHWM:") / 1_024);
         let fds = std::fs::read_dir(format!("{proc}/fd")).map_or(0, Iterator::count);
         self.fds_max = self.fds_max.max(fds as u64);
     }

@@ -2,6 +2,7 @@
 //! admin API, never internals; it waits on conditions with deadlines, and every child ends with it.
 
 mod admin;
+mod audience;
 mod cluster;
 mod contents;
 mod crowd;
@@ -27,6 +28,7 @@ mod topics;
 mod writes;
 
 pub use admin::{Admin, EventLine};
+pub use audience::{Audience, Heard};
 pub use cluster::{Cluster, ClusterOptions, Node};
 pub use contents::{Content, Streams, contents};
 pub use crowd::{Crowd, Manner};

@@ -1,4 +1,6 @@
-//! Which stream a record is of, by its own stamp. The one place that knows where the stamp has it.
+//! Which stream a record is of and when it was read, by its own stamp. The one place that knows where the stamp has them.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rdkafka::{
     Message as _,
@@ -10,6 +12,7 @@ const HEADER_KEY: &str = "tf";
 /// The first version of the header that names the stream, and where in it.
 const STREAM_SINCE_VERSION: u8 = 2;
 const STREAM_AT: std::ops::Range<usize> = 61..69;
+const RECEIVED_AT: std::ops::Range<usize> = 49..57;
 
 /// A connector's identity in its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,14 +26,22 @@ impl StreamId {
     }
 
     pub(super) fn of(message: &BorrowedMessage<'_>) -> Option<Self> {
-        let stamped = message.headers()?.iter().find(|header| header.key == HEADER_KEY)?;
-        Self::of_stamp(stamped.value?)
+        Self::of_stamp(stamp(message)?)
     }
 
     /// As `twinfeed verify --stream` wants it.
     pub fn argument(self) -> String {
         format!("{:016x}", self.0)
     }
+}
+
+pub(super) fn received_at(message: &BorrowedMessage<'_>) -> Option<SystemTime> {
+    let ns = u64::from_be_bytes(stamp(message)?.get(RECEIVED_AT)?.try_into().ok()?);
+    Some(UNIX_EPOCH + Duration::from_nanos(ns))
+}
+
+fn stamp<'a>(message: &'a BorrowedMessage<'_>) -> Option<&'a [u8]> {
+    message.headers()?.iter().find(|header| header.key == HEADER_KEY)?.value
 }
 
 #[cfg(test)]

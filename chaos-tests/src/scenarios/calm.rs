@@ -7,7 +7,7 @@ use anyhow::Result;
 use rand::rngs::StdRng;
 
 use crate::{
-    harness::{Distribution, FeedOptions, exposition, wait_for},
+    harness::{Distribution, FeedOptions, exposition, let_pass},
     stage::{CONNECTOR, Stage, StageOptions},
     story::{Facts, Story},
 };
@@ -21,6 +21,8 @@ pub(super) enum Calm {
 }
 
 const MEASURED: Duration = Duration::from_secs(20);
+/// A question is a round of Raft, on the processors that are measured.
+const ASKED_EVERY: Duration = Duration::from_secs(1);
 pub(super) const LATENCY: &str = "twinfeed_end_to_end_latency_seconds";
 
 impl Story for Calm {
@@ -43,19 +45,23 @@ impl Story for Calm {
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
         stage.fault("none");
         // What the first start cost is not what is asked for.
+        let audience = (*self == Self::Latency).then(|| stage.audience()).transpose()?;
         let before = latency(stage)?;
         let since = Instant::now();
         let mut best: f64 = 0.0;
-        wait_for("the measurement", MEASURED * 2, || {
-            let status = stage.cluster.admin.connector(CONNECTOR).ok()?.status?;
-            best = best.max(status.records_per_second);
-            (since.elapsed() >= MEASURED).then_some(())
-        })?;
+        while since.elapsed() < MEASURED {
+            let_pass(ASKED_EVERY);
+            let status = stage.cluster.admin.connector(CONNECTOR)?.status;
+            best = best.max(status.map_or(0.0, |status| status.records_per_second));
+        }
         let measured = latency(stage)?.since(&before);
         let quantiles = [("latency_p50_ms", 0.5), ("latency_p99_ms", 0.99)];
         let figures = quantiles.into_iter().filter_map(|(name, q)| Some((name, measured.quantile_ms(q)?)));
         let figures = figures.chain([("records_per_second_max", best)]);
         stage.seen.figures.extend(figures.map(|(name, figure)| (name.to_owned(), figure)));
+        if let Some(audience) = audience {
+            stage.seen.figures.extend(audience.leave()?.latencies());
+        }
         Ok(())
     }
 }

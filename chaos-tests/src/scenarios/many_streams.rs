@@ -1,19 +1,16 @@
 //! There are many: a stream for each of many connectors, each with its own topic, so that they share writers. How soon all are
 //! redundant, how late their messages are, and what the nodes spend on them; and what becomes of all when a node dies.
 
-use std::{
-    collections::BTreeSet,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use rand::rngs::StdRng;
 
 use super::calm::latency;
 use crate::{
-    harness::{FeedOptions, StreamId, contents, exposition, let_pass},
+    harness::{FeedOptions, exposition, let_pass},
     invariants::Invariant,
-    stage::{QUIET, Stage, StageOptions},
+    stage::{QUIET, Roles, Stage, StageOptions},
     story::{Facts, Scale, Story},
 };
 
@@ -24,6 +21,8 @@ pub(super) enum ManyStreams {
     Idle,
     /// The node that owns the stream of every story, and a third of the others.
     KillOwner,
+    /// The same node is drained.
+    Drained,
     /// As idle, and first the leader, then all nodes are ended and come back.
     Restarted,
     /// The same with connectors that are stopped.
@@ -33,8 +32,7 @@ pub(super) enum ManyStreams {
 /// Messages a second of each stream.
 const RATE: u64 = 20;
 const MEASURED: Duration = Duration::from_secs(20);
-const MEASURED_IN_FULL: Duration = Duration::from_secs(300);
-const READ_MAX: Duration = Duration::from_secs(60);
+const MEASURED_IN_FULL: Duration = Duration::from_secs(600);
 const REDUNDANT_AGAIN_MAX: Duration = Duration::from_secs(120);
 const RESTARTED_MAX: Duration = Duration::from_secs(600);
 
@@ -43,7 +41,7 @@ impl ManyStreams {
     fn others(&self, scale: Scale) -> usize {
         match self {
             Self::Calm | Self::Idle | Self::Restarted | Self::Declared => scale.pick(7, 99),
-            Self::KillOwner => scale.pick(49, 99),
+            Self::KillOwner | Self::Drained => scale.pick(49, 99),
         }
     }
 
@@ -63,6 +61,7 @@ impl Story for ManyStreams {
                 let tells = "kill -9 of a node that owns a third of many streams, which share writers";
                 Facts { silence_ms_max: Some(2_000), needs_all: true, ..Facts::new("kill-owner-of-many", &[1], tells) }
             }
+            Self::Drained => Facts::new("drain-of-many", &[], "a node that owns a third of many streams is drained"),
             Self::Restarted => {
                 let tells = "many connectors whose feeds say nothing; the leader dies, then all nodes are restarted";
                 Facts { invariants: Invariant::REPORTED, ..Facts::new("restart-of-many", &[], tells) }
@@ -89,49 +88,54 @@ impl Story for ManyStreams {
 
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
         match self {
-            Self::Calm | Self::Idle => measure(stage),
-            Self::Restarted => restart(stage, 1 + stage.seen.further_connectors),
-            Self::Declared => restart(stage, 1),
-            Self::KillOwner => {
-                let roles = stage.roles()?;
-                stage.fault(&format!("kill {}", roles.owner));
-                stage.cluster.kill(&roles.owner)?;
-                let killed = Instant::now();
-                stage.wait_new_owner(roles.epoch)?;
-                stage.wait_down(&roles.owner)?;
-                stage.cluster.start_node(&roles.owner)?;
-                stage.cluster.wait_all_redundant(1 + stage.seen.further_connectors, REDUNDANT_AGAIN_MAX)?;
-                stage.seen.figures.insert("redundant_again_ms".to_owned(), killed.elapsed().as_millis() as f64);
+            Self::Calm => {
+                let audience = stage.audience()?;
+                measure(stage)?;
+                stage.seen.figures.extend(audience.leave()?.latencies());
                 Ok(())
             }
+            Self::Idle => measure(stage),
+            Self::Restarted => restart(stage, 1 + stage.seen.further_connectors),
+            Self::Declared => restart(stage, 1),
+            Self::KillOwner => lose_owner(stage, kill),
+            Self::Drained => lose_owner(stage, drain),
         }
     }
 
-    /// All have read the same feed, so each has written what the one of the verifier has, in the same order.
     fn epilogue(&self, stage: &mut Stage) -> Result<()> {
-        if self.is_quiet() {
-            return Ok(());
-        }
-        stage.feed.finish()?;
-        stage.feed.wait_finished(READ_MAX)?;
-        let sent = stage.feed.ledger()?.sent();
-        let connectors = 1 + stage.seen.further_connectors;
-        let others = (1..connectors).map(|n| stage.topic_of(n));
-        let topics: BTreeSet<String> = std::iter::once(stage.topic.clone()).chain(others).collect();
-        let contents = contents(stage.kafka.direct(), topics, (connectors, sent))?;
-        let verified = contents.get(&stage.topic).and_then(|streams| streams.values().next()).copied();
-        let streams =
-            || contents.iter().flat_map(|(topic, streams)| streams.iter().map(move |(id, has)| (topic, id, has)));
-        for (topic, id, content) in streams().filter(|(.., content)| Some(**content) != verified) {
-            let (has, what) = (content.records, if content.records == sent { "others than" } else { "not just" });
-            let id = id.map(StreamId::argument).unwrap_or_default();
-            stage.found(format!("stream {id} wrote {has} records to {topic}, {what} the {sent} messages in order"));
-        }
-        if streams().count() != connectors {
-            stage.found(format!("{connectors} connectors wrote {} streams", streams().count()));
-        }
-        Ok(())
+        if self.is_quiet() { Ok(()) } else { stage.compare_streams() }
     }
+}
+
+/// For how long each stream of the owner is silent when it goes in this way and comes back, and how long until all are redundant again.
+fn lose_owner(stage: &mut Stage, go: fn(&mut Stage, &Roles) -> Result<()>) -> Result<()> {
+    let (audience, roles) = (stage.audience()?, stage.roles()?);
+    let members = stage.cluster.admin.status()?.members;
+    let owned = members.iter().find(|member| member.name == roles.owner).map_or(0, |member| member.owned);
+    let began = Instant::now();
+    go(stage, &roles)?;
+    stage.cluster.wait_all_redundant(1 + stage.seen.further_connectors, REDUNDANT_AGAIN_MAX)?;
+    stage.seen.figures.insert("redundant_again_ms".to_owned(), began.elapsed().as_millis() as f64);
+    stage.seen.figures.insert("streams_moved".to_owned(), owned.into());
+    stage.seen.figures.extend(audience.leave()?.silences(owned as usize));
+    Ok(())
+}
+
+fn kill(stage: &mut Stage, roles: &Roles) -> Result<()> {
+    stage.fault(&format!("kill {}", roles.owner));
+    stage.cluster.kill(&roles.owner)?;
+    stage.wait_new_owner(roles.epoch)?;
+    stage.wait_down(&roles.owner)?;
+    stage.cluster.start_node(&roles.owner)
+}
+
+fn drain(stage: &mut Stage, roles: &Roles) -> Result<()> {
+    stage.fault(&format!("drain {}", roles.owner));
+    let asked = Instant::now();
+    stage.cluster.admin.drain(&roles.owner)?;
+    stage.fault_over();
+    stage.seen.figures.insert("drained_ms".to_owned(), asked.elapsed().as_millis() as f64);
+    stage.cluster.admin.undrain(&roles.owner)
 }
 
 /// How long until all is as before, with as many connectors as there are, of which so many run.
@@ -174,14 +178,15 @@ fn measure(stage: &mut Stage) -> Result<()> {
     let (term, before) = (term(stage)?, latency(stage)?);
     let (cpu_seconds, since) = (stage.cluster.total("process_cpu_seconds_total")?, Instant::now());
     let_pass(stage.scale.pick(MEASURED, MEASURED_IN_FULL));
+    let memory_mb = stage.cluster.memory_mb();
     let cores = (stage.cluster.total("process_cpu_seconds_total")? - cpu_seconds) / since.elapsed().as_secs_f64();
     let measured = latency(stage)?.since(&before);
     let figures = [
-        ("node_cores", Some(cores)),
+        ("node_millicores", Some((cores * 1e3).round())),
         ("latency_p50_ms", measured.quantile_ms(0.5)),
         ("latency_p99_ms", measured.quantile_ms(0.99)),
         ("threads", stage.cluster.total("process_threads").ok()),
-        ("memory_mb", stage.cluster.total("process_resident_memory_bytes").ok().map(|bytes| (bytes / 1e6).round())),
+        ("memory_mb", Some(memory_mb)),
     ];
     for (name, figure) in figures {
         stage.seen.figures.extend(figure.map(|figure| (name.to_owned(), figure)));

@@ -140,6 +140,7 @@ pub const ALL: &[&dyn Story] = &[
     &many_streams::ManyStreams::Calm,
     &many_streams::ManyStreams::Idle,
     &many_streams::ManyStreams::KillOwner,
+    &many_streams::ManyStreams::Drained,
     &many_streams::ManyStreams::Restarted,
     &many_streams::ManyStreams::Declared,
     &watched::Watched,

@@ -1,7 +1,7 @@
 //! A feed brings twice of what the machine can carry, for a while, beside the stream of every story: what had to go is told to the message,
 //! and memory and the other stream are soon as before.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use rand::rngs::StdRng;
@@ -16,8 +16,8 @@ use crate::{
 pub(super) struct Overload;
 
 const FLOOD: &str = "flood";
-/// Messages a second; two cores with everything on them keep up with less than half.
-const RATE: u64 = 360_000;
+/// Messages a second; two cores with everything on them keep up with about half.
+const RATE: u64 = 700_000;
 const SECONDS: u64 = 20;
 const CALM_RATE: u64 = 1_000;
 const MEASURED: Duration = Duration::from_secs(5);
@@ -37,25 +37,26 @@ impl Story for Overload {
     }
 
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let memory =
-            |stage: &Stage| Ok::<_, anyhow::Error>(stage.cluster.total("process_resident_memory_bytes")? / 1e6);
         let p99 = |stage: &Stage| {
             let before = latency(stage)?;
             let_pass(MEASURED);
             Ok::<_, anyhow::Error>(latency(stage)?.since(&before).quantile_ms(0.99).unwrap_or(0.0))
         };
-        let before = [("p99_before_ms", p99(stage)?), ("memory_before_mb", memory(stage)?)];
+        let before = [("p99_before_ms", p99(stage)?), ("memory_before_mb", stage.cluster.memory_mb())];
         let topic = format!("{}-flood", stage.topic);
         let more = vec!["--seconds".to_owned(), SECONDS.to_string()];
         let options = FeedOptions { rate: Some(RATE), repeats: 0.0, more, ..FeedOptions::default() };
         let feed = stage.further_feed(&options)?;
         let mut config = feed.connector(&topic);
         config.push(("twinfeed.writer", "own".to_owned()));
+        // Or the flood would wait in its socket.
+        config.push(("twinfeed.websocket.received.per.second.max", RATE.to_string()));
         stage.fault("a flood");
+        let began = Instant::now();
         stage.cluster.admin.create(FLOOD, &config)?;
         feed.wait_finished(DRAINED_MAX)?;
         stage.fault_over();
-        let memory_most = memory(stage)?;
+        let (lasted, memory_most) = (began.elapsed(), stage.cluster.memory_mb());
         let_pass(SOON);
         let after = p99(stage)?;
         wait_for("the flood to be written", DRAINED_MAX, || {
@@ -65,7 +66,7 @@ impl Story for Overload {
         let_pass(MEMORY_BACK);
         let sent = feed.ledger()?.sent();
         let told = stage.cluster.total("twinfeed_gap_messages_total")?;
-        let contents = contents(stage.kafka.direct(), [topic.clone()], (1, sent))?;
+        let contents = contents(stage.kafka.direct(), [topic.clone()], (1, sent.saturating_sub(told as u64)))?;
         let written: u64 = contents.values().flat_map(|streams| streams.values()).map(|content| content.records).sum();
         let lost = sent.saturating_sub(written) as f64;
         if lost > told {
@@ -74,7 +75,8 @@ impl Story for Overload {
         let figures = [
             ("p99_soon_after_ms", after),
             ("memory_most_mb", memory_most),
-            ("memory_after_mb", memory(stage)?),
+            ("memory_after_mb", stage.cluster.memory_mb()),
+            ("flood_seconds", lasted.as_secs_f64()),
             ("flood_sent", sent as f64),
             ("flood_lost", lost),
             ("flood_told_lost", told),

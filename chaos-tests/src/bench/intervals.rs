@@ -1,0 +1,30 @@
+//! What whoever can wait saves by fewer transactions: the usual message again, with `twinfeed.commit.interval.ms`.
+
+use anyhow::Result;
+
+use super::{
+    BUSY, CALM, CALM_SECONDS, USUAL_BYTES,
+    figure::{cell, digits},
+    rig::{Load, Rig},
+    sheet::latency,
+    table::Table,
+};
+
+const INTERVALS_MS: [u64; 2] = [20, 100];
+
+pub(super) fn table(rig: &mut Rig) -> Result<Table> {
+    let of = |rate| {
+        [format!("at {}/s, latency p50 / p99, ms", digits(rate as f64)), "… CPU of the nodes, µs a message".to_owned()]
+    };
+    let mut table = Table::new(&format!("two lines, {USUAL_BYTES} B"), [CALM, BUSY].into_iter().flat_map(of));
+    for ms in INTERVALS_MS {
+        let mut cells = Vec::new();
+        for rate in [CALM, BUSY] {
+            let load = Load { lines: 2, size_bytes: USUAL_BYTES, rate, seconds: CALM_SECONDS, interval_ms: Some(ms) };
+            let kept = Some(rig.carry(&load)?).filter(|carried| carried.fell_behind.is_none());
+            cells.extend([cell(kept.as_ref().and_then(latency)), cell(kept.and_then(|kept| kept.nodes_us))]);
+        }
+        table.row(&format!("a commit each {ms} ms"), cells);
+    }
+    Ok(table)
+}
