@@ -29,6 +29,7 @@ const TRAFFIC_MIN: f64 = 100.0;
 const MISSING_SHOWN_MAX: usize = 10;
 /// A silence that begins later after the end of a fault is not its.
 const SILENCE_BEGINS_MS_MAX: u64 = 5_000;
+const FINISHED_MAX: Duration = Duration::from_secs(60);
 const VERDICT_MAX: Duration = Duration::from_secs(120);
 /// How long the verifier waits for what is missing.
 pub const PATIENCE: Duration = Duration::from_secs(15);
@@ -363,7 +364,7 @@ impl Stage {
     /// Ends the feed. All connectors have read it, so each must have written what that of the verifier has, in the same order.
     pub fn compare_streams(&mut self) -> Result<()> {
         self.feed.finish()?;
-        self.feed.wait_finished(VERDICT_MAX)?;
+        self.feed.wait_finished(FINISHED_MAX)?;
         let sent = self.feed.ledger()?.sent();
         let connectors = 1 + self.seen.further_connectors;
         let contents = contents(self.kafka.direct(), self.topics(), (connectors, sent))?;

@@ -233,10 +233,13 @@ async fn writers_share_one_connection_and_one_that_does_not_read_holds_up_no_oth
         let message = ToStandby::Surplus { subscription: SubscriptionId(1), snapshot: vec![0; 1 << 19] };
         Of { stream: STREAM, message: OwnerMessage::Merge { number: 1, committed: Vec::new(), message } }
     };
-    let [(stalled, _), (owner, standby), ..] = &mut ends[..] else { unreachable!() };
+    let [(owner, standby), others @ ..] = &mut ends[..] else { unreachable!() };
     let mut refused = 0;
     for _ in 0..80 {
-        refused += usize::from(stalled.outgoing.try_send(large(), large().weight()).is_err());
+        // One alone leaves a rest even of a link's window that is no larger than its own.
+        for (stalled, _) in &others[..4] {
+            refused += usize::from(stalled.outgoing.try_send(large(), large().weight()).is_err());
+        }
         owner.outgoing.send(large(), large().weight()).await.unwrap();
         assert!(tokio::time::timeout(PATIENCE, standby.incoming.recv()).await.unwrap().is_some());
     }

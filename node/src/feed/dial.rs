@@ -66,7 +66,7 @@ pub(super) trait Bytestream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Bytestream for T {}
 
 /// An open connection.
-pub(super) type Socket = WebSocketStream<Guarded<ReadAhead<Box<dyn Bytestream>>>>;
+pub(super) type Socket = WebSocketStream<Guarded<Box<dyn Bytestream>>>;
 
 /// What a dial has made.
 pub(super) struct Dialed {

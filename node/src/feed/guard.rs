@@ -10,7 +10,7 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::scan::Scan;
+use super::{read_ahead::ReadAhead, scan::Scan};
 
 /// Allowance for frame headers and control frames beside the message itself, in bytes.
 const OVERHEAD_BYTES: u64 = 64 * 1024;
@@ -37,7 +37,7 @@ impl std::error::Error for Flooded {}
 /// A stream with an allowance of bytes until the next message.
 #[derive(Debug)]
 pub(super) struct Guarded<S> {
-    stream: S,
+    stream: ReadAhead<S>,
     scan: Scan,
     bytes: u64,
     bytes_max: u64,
@@ -45,7 +45,7 @@ pub(super) struct Guarded<S> {
 
 impl<S> Guarded<S> {
     /// A message of `message_bytes_max` may arrive in small fragments: their headers can weigh as much as the content.
-    pub(super) fn new(stream: S, message_bytes_max: usize) -> Self {
+    pub(super) fn new(stream: ReadAhead<S>, message_bytes_max: usize) -> Self {
         let bytes_max = 2 * message_bytes_max as u64 + OVERHEAD_BYTES;
         Self { stream, scan: Scan::default(), bytes: 0, bytes_max }
     }
@@ -89,14 +89,14 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
+        Pin::new(self.stream.get_mut()).poll_write(cx, buf)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        Pin::new(self.stream.get_mut()).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        Pin::new(self.stream.get_mut()).poll_shutdown(cx)
     }
 }

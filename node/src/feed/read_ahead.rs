@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::{Buf, Bytes};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
 const PIECE_BYTES: usize = 64 * 1024;
 
@@ -27,11 +27,16 @@ impl<S> ReadAhead<S> {
         let ahead = if ahead.is_empty() { Bytes::new() } else { ahead };
         Self { stream, ahead, has_more: false }
     }
+
+    /// To write to: a read from it would overtake what is ahead.
+    pub(super) fn get_mut(&mut self) -> &mut S {
+        &mut self.stream
+    }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for ReadAhead<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let Self { stream, ahead, has_more } = self.get_mut();
+        let Self { stream, ahead, has_more } = Pin::into_inner(self);
         if ahead.is_empty() {
             if !std::mem::take(has_more) {
                 ready!(Pin::new(stream).poll_read(cx, buf))?;
@@ -49,20 +54,6 @@ impl<S: AsyncRead + Unpin> AsyncRead for ReadAhead<S> {
             *ahead = Bytes::new();
         }
         Poll::Ready(Ok(()))
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for ReadAhead<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
 

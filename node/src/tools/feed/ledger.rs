@@ -103,8 +103,7 @@ impl Ledger {
 
     /// A connection has come to `next_n` and has been sent these messages on its way, in any order.
     pub(super) fn book(&mut self, id: u64, next_n: u64, mut numbers: Vec<u64>) {
-        let Ok(at) = self.connections.binary_search_by_key(&id, |entry| entry.id) else { return };
-        let entry = &mut self.connections[at];
+        let Some(entry) = self.connection(id) else { return };
         entry.next_n = next_n;
         entry.sent += numbers.len() as u64;
         numbers.sort_unstable();
@@ -124,13 +123,19 @@ impl Ledger {
     }
 
     pub(super) fn ended(&mut self, id: u64, why: String) {
-        if let Some(entry) = self.connections.iter_mut().find(|entry| entry.id == id) {
+        if let Some(entry) = self.connection(id) {
             entry.ended = Some(why);
         }
     }
 
     pub(super) fn live(&self) -> impl Iterator<Item = &SubscriberEntry> {
         self.connections.iter().filter(|entry| entry.ended.is_none())
+    }
+
+    /// `opened` keeps them in the order of their ids, which is not always that in which they come.
+    fn connection(&mut self, id: u64) -> Option<&mut SubscriberEntry> {
+        let at = self.connections.binary_search_by_key(&id, |entry| entry.id).ok()?;
+        self.connections.get_mut(at)
     }
 
     fn cover(&mut self, (from, to): (u64, u64)) {
