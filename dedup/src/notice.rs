@@ -108,7 +108,7 @@ pub enum Notice {
         after_frames: u64,
     },
     /// A newcomer was accepted without a match, because nothing live was left to match it with: messages between the two
-    /// times may be missing, and a few around them may be in the topic twice.
+    /// times may be missing, and whatever it brings later than its predecessor is in the topic twice.
     AlignedByFiat {
         /// The newcomer.
         subscription: SubscriptionId,

@@ -344,6 +344,12 @@ impl<P> Retention<P> {
         (self.redundant || self.keeps_place()) && self.broken.is_empty()
     }
 
+    /// Whether the owner has said that the topic holds all from before the live subscription: whatever earlier ones have, or had to let
+    /// go, is of the past then.
+    pub fn is_confirmed(&self) -> bool {
+        self.redundant
+    }
+
     /// Frames that had to go although the owner counts on them, and that it has not written so far.
     pub fn missing(&self) -> u64 {
         self.broken.values().map(|(_, open)| open).sum()

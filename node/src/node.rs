@@ -55,7 +55,7 @@ use crate::{
 };
 
 const SUSPECTS_MAX: usize = 64;
-/// Of Raft and of control. One may be busy with a snapshot, with what a standby relays, or with a round of decisions.
+/// Of each runtime but that of the streams. One may be busy with a snapshot, with what a standby relays, or with a round of decisions.
 const NARROW_THREADS: usize = 2;
 /// Somebody waits for the page that names Kafka's cluster.
 const CLUSTER_ID_MAX: Duration = Duration::from_secs(2);
@@ -90,13 +90,14 @@ pub fn run(args: &Args) -> ExitCode {
     };
     loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     own_process::prepare();
-    let [runtime, control, work] = match runtimes() {
+    let runtimes = match runtimes() {
         Ok(runtimes) => runtimes,
         Err(error) => {
             complain(&error);
             return ExitCode::FAILURE;
         }
     };
+    let [runtime, .., work] = &runtimes;
     let mut config = loaded.config;
     let sources = dial_options(&config).secrets;
     let settled = runtime.block_on(settle::settle(&mut config, &sources));
@@ -123,11 +124,11 @@ pub fn run(args: &Args) -> ExitCode {
     if args.exit_with_stdin {
         own_process::stop_with_stdin(stop.clone());
     }
-    let lanes =
-        Lanes { raft: runtime.handle().clone(), control: control.handle().clone(), work: work.handle().clone() };
+    let [raft, control, opening, work] = runtimes.each_ref().map(|runtime| runtime.handle().clone());
+    let lanes = Lanes { raft, control, opening, work };
     let outcome = runtime.block_on(live((config, credentials), levels, stop, lanes));
     drop(traces);
-    [work, control, runtime].into_iter().for_each(Runtime::shutdown_background);
+    runtimes.into_iter().rev().for_each(Runtime::shutdown_background);
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -139,14 +140,14 @@ pub fn run(args: &Args) -> ExitCode {
 }
 
 /// Those of [`Lanes`].
-fn runtimes() -> std::io::Result<[Runtime; 3]> {
+fn runtimes() -> std::io::Result<[Runtime; 4]> {
     let runtime = |name: &str| {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.enable_all().thread_name(name);
         builder
     };
     let narrow = |name| runtime(name).worker_threads(NARROW_THREADS).build();
-    Ok([narrow("raft")?, narrow("control")?, runtime("work").build()?])
+    Ok([narrow("raft")?, narrow("control")?, narrow("opening")?, runtime("work").build()?])
 }
 
 /// Prints an error with its causes, for people.

@@ -44,6 +44,8 @@ pub enum TaskKind {
     FeedSession,
     /// One writer: inbox to Kafka.
     Writer,
+    /// One writer's way to its producer.
+    Opening,
     /// One relay stream between a standby and an owner.
     Relay,
     /// Reports of this node to the leader.
@@ -90,12 +92,13 @@ pub enum OnCancel {
 
 impl TaskKind {
     /// Every kind, in the order in which `Supervisor::stop` ends them.
-    pub const STOP_ORDER: [Self; 17] = [
+    pub const STOP_ORDER: [Self; 18] = [
         Self::AdminServer,
         Self::Coordinator,
         Self::Worker,
         Self::FeedSession,
         Self::Writer,
+        Self::Opening,
         Self::Relay,
         Self::Presence,
         Self::PresenceStream,
@@ -122,6 +125,7 @@ impl TaskKind {
             | Self::HttpServer => OnError::StopNode,
             Self::FeedSession
             | Self::Writer
+            | Self::Opening
             | Self::Relay
             | Self::PresenceStream
             | Self::Probe
@@ -146,6 +150,7 @@ impl TaskKind {
             // One write and one fdatasync.
             Self::EventJournal => OnCancel::Drain { drain_ms_max: 2_000 },
             Self::Coordinator
+            | Self::Opening
             | Self::Presence
             | Self::PresenceStream
             | Self::Probe
@@ -165,6 +170,7 @@ impl TaskKind {
             Self::Worker => "worker",
             Self::FeedSession => "feed_session",
             Self::Writer => "writer",
+            Self::Opening => "opening",
             Self::Relay => "relay",
             Self::Presence => "presence",
             Self::PresenceStream => "presence_stream",
@@ -189,6 +195,8 @@ pub struct Lanes {
     pub raft: Handle,
     /// From a death to the new roles. Not beside Raft: with ten thousand streams a round of decisions takes a while.
     pub control: Handle,
+    /// From a new role to its producer. Not beside control: to make a client of Kafka blocks for some milliseconds.
+    pub opening: Handle,
     pub work: Handle,
 }
 
@@ -197,6 +205,7 @@ impl Lanes {
         match kind {
             TaskKind::InternalServer | TaskKind::Membership => &self.raft,
             TaskKind::Coordinator | TaskKind::Probe | TaskKind::PresenceStream | TaskKind::Worker => &self.control,
+            TaskKind::Opening => &self.opening,
             // Presence among them: a node whose streams stand still must fall silent, or nobody would replace it.
             _ => &self.work,
         }

@@ -158,6 +158,11 @@ impl Feed {
         self.order("pause")
     }
 
+    /// The whole feed is so many times as quick until `resume`.
+    pub fn surge(&self, times: u64) -> Result<()> {
+        self.order(&format!("surge/{times}"))
+    }
+
     pub fn resume(&self) -> Result<()> {
         self.order("resume")
     }

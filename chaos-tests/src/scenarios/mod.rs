@@ -113,6 +113,7 @@ pub const ALL: &[&dyn Story] = &[
     &power_cut::PowerCut::All,
     &bad_store::BadStore::Corrupt,
     &planned::Planned::Move,
+    &planned::Planned::MoveOfSlow,
     &planned::Planned::Restart,
     &planned::Planned::Configuration,
     &planned::Planned::BadConfiguration,

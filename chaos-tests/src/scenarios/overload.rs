@@ -1,5 +1,5 @@
-//! A feed brings twice of what the machine can carry, for a while, beside the stream of every story: what had to go is told to the message,
-//! and memory and the other stream are soon as before.
+//! A calm feed brings twice of what the machine can carry, for a while, beside the stream of every story: what had to go is told to the message,
+//! and memory and latency are soon as before.
 
 use std::time::{Duration, Instant};
 
@@ -18,10 +18,9 @@ pub(super) struct Overload;
 const FLOOD: &str = "flood";
 /// Messages a second; two cores with everything on them keep up with about half.
 const RATE: u64 = 700_000;
-const SECONDS: u64 = 20;
+const LASTS: Duration = Duration::from_secs(20);
 const CALM_RATE: u64 = 1_000;
 const MEASURED: Duration = Duration::from_secs(5);
-const SOON: Duration = Duration::from_secs(10);
 const DRAINED_MAX: Duration = Duration::from_secs(120);
 const MEMORY_BACK: Duration = Duration::from_secs(60);
 
@@ -42,40 +41,48 @@ impl Story for Overload {
             let_pass(MEASURED);
             Ok::<_, anyhow::Error>(latency(stage)?.since(&before).quantile_ms(0.99).unwrap_or(0.0))
         };
-        let before = [("p99_before_ms", p99(stage)?), ("memory_before_mb", stage.cluster.memory_mb())];
         let topic = format!("{}-flood", stage.topic);
-        let more = vec!["--seconds".to_owned(), SECONDS.to_string()];
-        let options = FeedOptions { rate: Some(RATE), repeats: 0.0, more, ..FeedOptions::default() };
-        let feed = stage.further_feed(&options)?;
+        let feed =
+            stage.further_feed(&FeedOptions { rate: Some(CALM_RATE), repeats: 0.0, ..FeedOptions::default() })?;
         let mut config = feed.connector(&topic);
         config.push(("twinfeed.writer", "own".to_owned()));
         // Or the flood would wait in its socket.
         config.push(("twinfeed.websocket.received.per.second.max", RATE.to_string()));
+        stage.cluster.admin.create(FLOOD, &config)?;
+        stage.cluster.wait_redundant(FLOOD)?;
+        let_pass(MEASURED);
+        let before = [("p99_before_ms", p99(stage)?), ("memory_before_mb", stage.cluster.memory_mb())];
         stage.fault("a flood");
         let began = Instant::now();
-        stage.cluster.admin.create(FLOOD, &config)?;
-        feed.wait_finished(DRAINED_MAX)?;
-        stage.fault_over();
-        let (lasted, memory_most) = (began.elapsed(), stage.cluster.memory_mb());
-        let_pass(SOON);
-        let after = p99(stage)?;
+        feed.surge(RATE / CALM_RATE)?;
+        let_pass(LASTS);
+        feed.resume()?;
+        let memory_most = stage.cluster.memory_mb();
+        // What the nodes could not even read has waited at the feed.
         wait_for("the flood to be written", DRAINED_MAX, || {
             let status = stage.cluster.admin.connector(FLOOD).ok()?.status?;
-            (status.unacked_records == 0 && status.records_per_second == 0.0).then_some(())
+            (status.unacked_records < CALM_RATE && status.records_per_second < 2.0 * CALM_RATE as f64).then_some(())
         })?;
-        let_pass(MEMORY_BACK);
+        stage.fault_over();
+        let (lasted, after) = (began.elapsed(), p99(stage)?);
+        let_pass(MEMORY_BACK.saturating_sub(MEASURED));
+        let memory_after = stage.cluster.memory_mb();
+        stage.cluster.wait_redundant(FLOOD)?;
+        feed.finish()?;
+        feed.wait_finished(DRAINED_MAX)?;
         let sent = feed.ledger()?.sent();
         let told = stage.cluster.total("twinfeed_gap_messages_total")?;
         let contents = contents(stage.kafka.direct(), [topic.clone()], (1, sent.saturating_sub(told as u64)))?;
         let written: u64 = contents.values().flat_map(|streams| streams.values()).map(|content| content.records).sum();
         let lost = sent.saturating_sub(written) as f64;
-        if lost > told {
-            stage.found(format!("{lost} messages of the flood are lost, and {told} were told"));
+        // More than that are doubled ones.
+        if written + told as u64 != sent {
+            stage.found(format!("of {sent} messages of the flood {told} were told as lost, and {written} are written"));
         }
         let figures = [
             ("p99_soon_after_ms", after),
             ("memory_most_mb", memory_most),
-            ("memory_after_mb", stage.cluster.memory_mb()),
+            ("memory_after_mb", memory_after),
             ("flood_seconds", lasted.as_secs_f64()),
             ("flood_sent", sent as f64),
             ("flood_lost", lost),

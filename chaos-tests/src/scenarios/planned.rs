@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
-    harness::{let_pass, wait_for},
+    harness::{FeedOptions, let_pass, wait_for},
     invariants::Invariant,
     stage::{CONNECTOR, Roles, Stage},
     story::{Facts, Story},
@@ -19,12 +19,17 @@ const INTERVAL_KEY: &str = "twinfeed.commit.interval.ms";
 /// For how long a stream with a bad configuration is watched.
 const WATCHED: Duration = Duration::from_secs(2);
 
+/// Messages a second.
+const SLOW_RATE: u64 = 3;
+
 /// A changeover takes about half a second.
 const DIES_AFTER_MS: std::ops::Range<u64> = 0..900;
 
 pub(super) enum Planned {
     /// `failover`, back and forth.
     Move,
+    /// The same of a further connector with one subscription, whose feed is mostly between two messages.
+    MoveOfSlow,
     /// Asked for without a cause: both nodes begin anew.
     Restart,
     /// A new configuration that works: both nodes run it in the end.
@@ -39,6 +44,9 @@ impl Story for Planned {
     fn facts(&self) -> Facts {
         let facts = match self {
             Self::Move => Facts::new("planned-move", &[36], "the owner is moved on request, make before break"),
+            Self::MoveOfSlow => {
+                Facts::new("move-of-slow", &[36], "a slow stream with one subscription is moved from node to node")
+            }
             Self::Restart => Facts::new("restart-connector", &[36], "the connector is restarted, the standby first"),
             Self::Configuration => {
                 Facts::new("new-configuration", &[36], "the connector is configured anew, the standby first")
@@ -62,6 +70,7 @@ impl Story for Planned {
                 stage.cluster.admin.failover(CONNECTOR, "")?;
                 stage.wait_new_owner(roles.epoch).map(drop)
             }
+            Self::MoveOfSlow => move_slow(stage),
             Self::Restart => {
                 stage.fault(&format!("restart, owner {}", roles.owner));
                 stage.cluster.admin.restart(CONNECTOR)?;
@@ -99,6 +108,29 @@ impl Story for Planned {
             }
         }
     }
+}
+
+fn move_slow(stage: &mut Stage) -> Result<()> {
+    let name = format!("slow-{}", stage.faults());
+    let options = FeedOptions { rate: Some(SLOW_RATE), repeats: 0.0, subscribers: 1, ..FeedOptions::default() };
+    let feed = stage.further_feed(&options)?;
+    let mut config = feed.connector(&format!("{}-{name}", stage.topic));
+    config.push(("twinfeed.redundancy", "single".to_owned()));
+    stage.fault(&format!("move {name}"));
+    let admin = &stage.cluster.admin;
+    admin.create(&name, &config)?;
+    let first = wait_for("its first record", Duration::from_secs(40), || {
+        admin.connector(&name).ok()?.status.filter(|status| status.records_committed > 0)
+    })?;
+    for node in stage.cluster.nodes.iter().filter(|node| node.name != first.owner) {
+        admin.failover(&name, &node.name)?;
+    }
+    let gaps = admin.events()?.iter().filter(|event| event.connector == name && event.kind == "gap").count();
+    admin.delete(&name)?;
+    if gaps > 0 {
+        stage.found(format!("{name} was moved before its lines were matched: {gaps} gaps are told"));
+    }
+    Ok(())
 }
 
 /// Both run what is stored, the standby first: only then is the stream redundant again. Nobody changes places.

@@ -118,10 +118,11 @@ impl<'a> Condition<'a> {
         self.state == ConnectorState::Starting && !self.owner.is_some_and(has_met)
     }
 
-    /// Both subscriptions connected under the stored configuration, matched to each other, and a commit cut made since.
+    /// Both subscriptions connected under the stored configuration, matched to each other, and a commit cut made since. Only the standby
+    /// knows whether it had room for everything.
     fn redundant(&self) -> bool {
         self.owner.is_some_and(|owner| owner.delivering && owner.covered && self.is_sound(owner))
-            && self.standby.is_some_and(|standby| self.is_sound(standby))
+            && self.standby.is_some_and(|standby| standby.redundant && self.is_sound(standby))
     }
 
     /// The third node could take over without a loss.
@@ -332,6 +333,10 @@ impl<'a> Condition<'a> {
                 let why = report.failed.as_deref().unwrap_or_default();
                 format!("secondary at {secondary} has failed ({why}); nothing lost (primary active)")
             }
+            Some(report) if owner.covered && !report.redundant => format!(
+                "standby {secondary} does not hold everything yet; nothing lost (primary active); if it stays so, its buffer is \
+                 full: raise twinfeed.buffer.bytes.max"
+            ),
             Some(_) => lines_shortfall(owner, (&primary, &secondary), &connector.name),
         }
     }

@@ -265,6 +265,12 @@ fn noted(change: impl FnOnce(&mut Case)) -> (String, String, bool, bool) {
 }
 
 #[test]
+fn a_standby_that_had_to_let_messages_go_is_a_risk_of_which_its_owner_knows_nothing() {
+    let (message, _, at_risk, _) = noted(|case| case.report(STANDBY).redundant = false);
+    assert!(at_risk && message.starts_with("standby n2 does not hold everything"), "{message}");
+}
+
+#[test]
 fn a_stream_without_anything_to_lose_is_idle_and_neither_redundant_nor_at_risk() {
     let idle = noted(|case| {
         let owner = case.report(OWNER);

@@ -20,6 +20,7 @@ use super::{
     facts::{self, Reports},
     health::Health,
     patience::Patience,
+    stagger::Stagger,
 };
 use crate::{
     clock::wall_ms,
@@ -87,12 +88,14 @@ pub struct Coordinator {
     inbox: mpsc::Receiver<Heard>,
     view: watch::Sender<ClusterView>,
     leads: watch::Sender<bool>,
+    announced_term: Option<u64>,
     emit: Emit,
     health: Health,
     damping: Damping,
     changeovers: Changeovers,
     balance: Balance,
     patience: Patience,
+    stagger: Stagger,
     backlogs: Backlogs,
     /// What this node hears from whoever leads.
     followed: watch::Receiver<ClusterView>,
@@ -121,12 +124,14 @@ pub fn coordinator(
         inbox,
         view,
         leads,
+        announced_term: None,
         emit,
         health: Health::new(dead_after.as_millis() as u64),
         damping: Damping::default(),
         changeovers: Changeovers::default(),
         balance: Balance::default(),
         patience: Patience::default(),
+        stagger: Stagger::default(),
         backlogs: Backlogs::default(),
         followed,
         reports: Reports::new(),
@@ -184,11 +189,15 @@ impl Coordinator {
     }
 
     fn follow_leadership(&mut self) {
-        let (leads, term) = {
+        let (leads, is_followed, term) = {
             let status = self.raft.status();
             let status = status.borrow();
-            (status.is_leader, status.term)
+            (status.is_leader, status.leader == Some(status.node_id), status.term)
         };
+        // Raft lets a restarted leader lead on until it hears of its successor.
+        if is_followed && self.announced_term.replace(term) != Some(term) {
+            self.event("raft.leader", format!("{} leads at term {term}", self.name));
+        }
         if leads == *self.leads.borrow() {
             return;
         }
@@ -203,7 +212,6 @@ impl Coordinator {
             for node in self.health.lead(members, self.now_ms()) {
                 self.probe(node);
             }
-            self.event("raft.leader", format!("{} leads at term {term}", self.name));
         }
         self.leads.send_replace(leads);
     }
@@ -289,7 +297,9 @@ impl Coordinator {
         };
         let changes: Vec<_> =
             owners_first(control::solve(nodes, writers), writers).into_iter().filter_map(change).collect();
-        for together in changes.chunks(PROPOSALS_MAX) {
+        self.stagger.plan(nodes, changes.iter().map(|(facts, ..)| *facts), now_ms);
+        let due: Vec<_> = changes.iter().filter(|(facts, ..)| self.stagger.is_due(&facts.id, now_ms)).collect();
+        for together in due.chunks(PROPOSALS_MAX) {
             let done = join_all(together.iter().map(|(.., command)| self.propose(command.clone()))).await;
             for ((facts, owner, _), _) in together.iter().zip(done).filter(|(_, is_done)| *is_done) {
                 self.tell_move(facts, *owner, now_ms);

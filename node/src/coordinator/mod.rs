@@ -24,6 +24,7 @@ mod leave;
 mod patience;
 mod pieces;
 mod server;
+mod stagger;
 
 pub use actor::{Coordinator, Handle, coordinator};
 pub use client::{Local, keep_present};

@@ -18,6 +18,7 @@ use twinfeed_writer::{Assigned, Committed, Input, Now, Opened, Output, Plan, Sig
 use super::{
     failure,
     handle::Command,
+    junction::{Junction, Traffic},
     lines::{Lines, Place},
     members::Members,
     opening::{self, Warm},
@@ -64,6 +65,7 @@ pub(super) struct Actor {
     writer: Writer,
     members: Members,
     lines: Lines,
+    junction: Junction,
     spilled: Spilled,
     commands: mpsc::Receiver<Command>,
     offers: mpsc::Receiver<Offer>,
@@ -90,12 +92,6 @@ pub(super) struct Actor {
     born: Instant,
 }
 
-/// What the lines bring.
-enum Traffic {
-    Fed((StreamId, Place), FeedEvent),
-    Relayed(Relayed),
-}
-
 impl Actor {
     pub(super) fn new(
         options: Options,
@@ -106,6 +102,7 @@ impl Actor {
             writer: Writer::new([], rand::random()),
             members: Members::default(),
             lines: Lines::new(options.spawner.clone()),
+            junction: Junction::default(),
             spilled: Spilled::new(options.spills.clone()),
             options,
             commands,
@@ -155,7 +152,7 @@ impl Actor {
                 () = cut.at(cut_at) => self.step(Input::Cut),
                 _ = look.tick() => self.look(),
                 () = speech.at(self.speak_at) => {}
-                traffic = traffic(&mut self.lines, &mut self.relay) => self.carry_all(traffic),
+                traffic = self.junction.next(&mut self.lines, &mut self.relay) => self.carry_all(traffic),
                 relayed = hear(&mut self.reserve) => {
                     self.reserve.take_if(|_| matches!(relayed, Relayed::Ended));
                 }
@@ -362,7 +359,7 @@ impl Actor {
         let warm = self.warm.take().filter(|_| plan.warm);
         let asked = self.members.asked(plan.streams.clone());
         self.is_producer_outdated = false;
-        self.opening = Some(Box::pin(opening::open(self.options.clone(), plan, asked, warm)));
+        self.opening = Some(Box::pin(opening::start(self.options.clone(), plan, asked, warm)));
     }
 
     // --- what becomes of it ----------------------------------------------------------------------------------------
@@ -426,7 +423,7 @@ impl Actor {
     fn carry_all(&mut self, first: Traffic) {
         self.carry(first);
         for _ in 1..CARRIED_MAX {
-            match traffic(&mut self.lines, &mut self.relay).now_or_never() {
+            match self.junction.next(&mut self.lines, &mut self.relay).now_or_never() {
                 // The next turn says more, and listens again.
                 None | Some(Traffic::Relayed(Relayed::Room)) => return,
                 Some(more) => self.carry(more),
@@ -521,14 +518,6 @@ impl Actor {
             }
         }
         self.act(Output::Close);
-    }
-}
-
-/// Whichever line brings something first; where both have something, either may be it.
-async fn traffic(lines: &mut Lines, relay: &mut Option<Relay>) -> Traffic {
-    tokio::select! {
-        Some((id, event)) = lines.next() => Traffic::Fed(id, event),
-        relayed = hear(relay) => Traffic::Relayed(relayed),
     }
 }
 

@@ -29,7 +29,7 @@ const TOGETHER_MS_PER_STREAM: u64 = 2;
 #[derive(Default)]
 pub(super) struct Members {
     pub(super) role: Option<Assigned>,
-    streams: BTreeMap<StreamId, Member>,
+    streams: BTreeMap<StreamId, Box<Member>>,
     /// Streams that come once one of the same id has left.
     arriving: BTreeMap<StreamId, StreamOptions>,
     looks: u32,
@@ -62,7 +62,7 @@ impl Members {
         let (id, target) = (options.settings.stream, Arc::new(options.target.clone()));
         let accounts = self.streams.remove(&id).map(|former| former.accounts).unwrap_or_default();
         let member = Member { target, accounts, options, leaves_by: None, is_touched: true };
-        self.streams.insert(id, member);
+        self.streams.insert(id, Box::new(member));
     }
 
     /// Gives the stream back if one of its id is there and stays.
@@ -125,7 +125,8 @@ impl Members {
 
     pub(super) fn batches(&self, records: Vec<Arc<Vec<OutRecord>>>) -> Vec<Batch> {
         let batch = |records: Arc<Vec<OutRecord>>| {
-            let Member { target, accounts, options, .. } = self.streams.get(&StreamId(records.first()?.stream))?;
+            let Member { target, accounts, options, .. } =
+                self.streams.get(&StreamId(records.first()?.stream))?.as_ref();
             let recipe = options.recipe.clone();
             let conversion = recipe.map(|recipe| Conversion::new(recipe, accounts.clone()));
             Some(Batch { target: Arc::clone(target), records, conversion })
@@ -149,7 +150,7 @@ impl Members {
     pub(super) fn due(&mut self) -> Vec<StreamId> {
         self.looks = self.looks.wrapping_add(1);
         let (looks, are_few) = (self.looks, self.streams.len() <= OFTEN_LOOKED_AT_MAX);
-        let is_due = |(position, (id, member)): (u32, (&StreamId, &mut Member))| {
+        let is_due = |(position, (id, member)): (u32, (&StreamId, &mut Box<Member>))| {
             let is_touched = std::mem::take(&mut member.is_touched);
             (is_touched && are_few || position.wrapping_add(looks).is_multiple_of(QUIET_LOOKS)).then_some(*id)
         };

@@ -8,6 +8,7 @@ mod actor;
 mod dated;
 mod failure;
 mod handle;
+mod junction;
 mod lines;
 mod members;
 mod opening;

@@ -21,6 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use tokio::sync::oneshot;
 use twinfeed_writer::{OpenError, Opened as Facts, Plan};
 
 use super::{
@@ -32,6 +33,7 @@ use crate::{
     faults::{self, Bug, Point},
     kafka,
     model::ids::{Epoch, WriterId},
+    supervise::TaskKind,
     telemetry::traces::Span,
 };
 
@@ -113,13 +115,28 @@ impl Warm {
     }
 }
 
-/// Runs the takeover sequence.
-pub(super) async fn open(
+/// Starts the takeover sequence; it ends when the future is dropped. It is a task of its own: as a part of the writer's it would wait behind
+/// all feeds of the node with each of its steps.
+pub(super) fn start(
     options: Options,
     plan: Plan,
     streams: Vec<Asked>,
     warm: Option<Warm>,
-) -> Result<Opened, Error> {
+) -> impl Future<Output = Result<Opened, Error>> {
+    let (mut tell, told) = oneshot::channel();
+    options.spawner.clone().spawn(TaskKind::Opening, format!("opening of {}", options.id), |_| async move {
+        tokio::select! {
+            // First, so that whoever has been let go of fences nobody any more.
+            biased;
+            () = tell.closed() => {}
+            opened = open(options, plan, streams, warm) => drop(tell.send(opened)),
+        }
+        Ok(())
+    });
+    async { told.await.unwrap_or(Err(Error::Kafka(kafka::Error::Closed))) }
+}
+
+async fn open(options: Options, plan: Plan, streams: Vec<Asked>, warm: Option<Warm>) -> Result<Opened, Error> {
     let span = Span::opening(&options.id, plan.epoch.0, streams.len(), plan.ask_first);
     let opened = tokio::time::timeout(OPENING_TIMEOUT, sequence(&options, &plan, streams, warm, &span));
     let opened = opened.await.unwrap_or(Err(Error::TimedOut));

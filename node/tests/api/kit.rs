@@ -198,7 +198,7 @@ pub(crate) fn healthy(role: Role, epoch: Epoch) -> WriterReport {
         subscription: SubscriptionReport { connected: true, connected_since_ms: 1_000, ..Default::default() },
         delivering: role == Role::Owner,
         aligned: role == Role::Owner,
-        redundant: role == Role::Owner,
+        redundant: true,
         covered: role == Role::Owner,
         ..WriterReport::default()
     }

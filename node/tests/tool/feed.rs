@@ -318,7 +318,7 @@ async fn a_pause_stops_the_schedule_for_all() {
     until(|| both()[0] > before + 100).await;
     let ledger = stage.server.ledger();
     assert_eq!(ledger.covered.len(), 1, "a pause leaves no hole");
-    assert!(ledger.timetable().is_some_and(|table| table.pauses == ledger.pauses), "{ledger:?}");
+    assert!(ledger.timetable().is_some_and(|table| table.tempo == ledger.tempo), "{ledger:?}");
 }
 
 #[tokio::test]

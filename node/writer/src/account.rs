@@ -34,6 +34,9 @@ use crate::{
 /// A refusal that lasts this long is a failure. librdkafka itself waits 3 s for a topic that it has known.
 const REFUSED_MS_MAX: u64 = 3_000;
 const QUANTILES_EVERY_MS: u64 = 500;
+/// A feed that has spoken is idle after so long a silence. Any feed is silent between two messages, and an idle stream is moved without
+/// waiting for its lines to be matched.
+const IDLE_AFTER_MS: u64 = 2_000;
 
 #[derive(Debug)]
 pub(crate) struct Account {
@@ -46,6 +49,8 @@ pub(crate) struct Account {
     rate: Rate,
     stall: Stall,
     was_live: bool,
+    /// When the own line last brought something, in whatever role.
+    heard_at_ms: Option<u64>,
     /// Since when Kafka has refused, without a pause, what only an operator can change.
     refused_since_ms: Option<u64>,
     apart: Apart,
@@ -99,6 +104,7 @@ impl Account {
             rate: Rate::default(),
             stall: Stall::default(),
             was_live: false,
+            heard_at_ms: None,
             refused_since_ms: None,
             apart: Apart::No,
             kafka_failed: None,
@@ -446,7 +452,7 @@ impl Account {
     pub(crate) fn owning(&mut self, owner: &Owner, producing: bool, now: Now) {
         let status = owner.merge.status();
         self.report.standby = owner.connected_standby().filter(|_| !owner.has_stand_in());
-        self.report.lines = lines(&status, now);
+        self.report.lines = lines(&status, self.heard_at_ms, now);
         let redundant = status.redundant && self.report.standby.is_some();
         let covered = redundant && !status.at_risk;
         if covered != self.report.covered {
@@ -536,7 +542,7 @@ impl Account {
     }
 }
 
-fn lines(status: &MergeStatus, now: Now) -> Lines {
+fn lines(status: &MergeStatus, heard_at_ms: Option<u64>, now: Now) -> Lines {
     let since = |since_ms: Option<u64>| since_ms.map_or(0, |since_ms| now.ms().saturating_sub(since_ms).max(1));
     let delivers = |since_ms: Option<u64>, frames: u64| since_ms.filter(|_| frames > 0);
     let joining = [
@@ -544,7 +550,7 @@ fn lines(status: &MergeStatus, now: Now) -> Lines {
         delivers(status.standby_joining_since_ms, status.standby_frames),
     ];
     Lines {
-        idle: status.idle,
+        idle: status.idle && heard_at_ms.is_none_or(|at_ms| at_ms + IDLE_AFTER_MS <= now.ms()),
         own_behind_ms: since(status.own_behind_since_ms),
         standby_behind_ms: since(status.standby_behind_since_ms),
         own_alone: status.own_alone.messages,

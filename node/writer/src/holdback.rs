@@ -14,6 +14,9 @@ use crate::payload::Payload;
 const PATIENCE_MS: u64 = 25;
 /// Frames that are asked for at once.
 const WANTED_MAX: usize = 256;
+/// Contents that may wait, as frames weigh. They are merged all at once, so they must be fewer than the window holds by default: the own
+/// line would lose its place.
+const CONTENT_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// What waits its turn.
 #[derive(Debug)]
@@ -21,6 +24,15 @@ pub(crate) enum Said {
     Frame(Frame<Payload>),
     Subscription(Option<SubscriptionId>),
     AllSent { asked_at_ms: u64 },
+}
+
+impl Said {
+    fn content_bytes(&self) -> usize {
+        match self {
+            Self::Frame(frame) if frame.payload.is_here() => frame.bytes,
+            _ => 0,
+        }
+    }
 }
 
 /// Frames whose content the standby is to send.
@@ -35,6 +47,7 @@ pub(crate) struct Wanted {
 pub(crate) struct HoldBack {
     /// With the moment at which it was heard.
     waiting: VecDeque<(u64, Said)>,
+    content_bytes: usize,
     /// The subscription that was heard last, and its next index, while anything waits.
     next: Option<(SubscriptionId, u64)>,
     /// Of this subscription everything before the index has been asked for.
@@ -54,6 +67,11 @@ impl HoldBack {
         self.waiting.is_empty()
     }
 
+    /// Fingerprints do not count: a standby sends them only until it is asked for a content, and would send them again.
+    pub(crate) fn is_full(&self) -> bool {
+        self.content_bytes > CONTENT_BYTES_MAX
+    }
+
     /// For how long, how much, and its bytes.
     pub(crate) fn waiting(&self, now_ms: u64) -> (u64, usize, usize) {
         let ms = self.waiting.front().map_or(0, |(since_ms, _)| now_ms.saturating_sub(*since_ms));
@@ -67,12 +85,14 @@ impl HoldBack {
             Said::Subscription(Some(id)) => Some((*id, merge.next_index(*id).unwrap_or(1))),
             Said::Subscription(None) | Said::AllSent { .. } => self.next,
         };
+        self.content_bytes += said.content_bytes();
         self.waiting.push_back((now_ms, said));
     }
 
     /// The next in order, if it has all that the merge needs.
     pub(crate) fn pop(&mut self, merge: &mut Merge<Payload>) -> Option<Said> {
         let (_, said) = self.waiting.pop_front_if(|(_, said)| Self::is_complete(said, merge))?;
+        self.content_bytes -= said.content_bytes();
         if self.waiting.is_empty() {
             *self = Self::default();
         }
@@ -91,7 +111,8 @@ impl HoldBack {
             _ => None,
         });
         // The own line has brought it meanwhile.
-        let Some(place) = place else { return };
+        let Some(place) = place.filter(|place| !place.payload.is_here()) else { return };
+        self.content_bytes += frame.bytes;
         *place = frame;
     }
 

@@ -265,6 +265,11 @@ impl Owner {
         }
     }
 
+    /// The session must end then, and the standby stays known: in the next one it sends in full what is asked for piece by piece now.
+    pub(crate) fn holds_back_too_much(&self) -> bool {
+        self.held_back.is_full()
+    }
+
     /// What waits is sent again, or is nobody's any more.
     fn forget_held_back(&mut self) {
         (self.held_back, self.wanted) = (HoldBack::default(), None);

@@ -172,7 +172,7 @@ impl WriterReport {
 /// How the owner's and the standby's line compare, as the owner sees them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]
 pub struct Lines {
-    /// Both are connected and neither has delivered anything since: nothing to compare yet, and nothing to lose.
+    /// Both are connected and neither has delivered anything since, nor the owner's for 2 s: nothing to compare yet.
     pub idle: bool,
     /// For how long the owner's line has lacked what the standby's has delivered, in milliseconds; 0 while it keeps up.
     pub own_behind_ms: u64,

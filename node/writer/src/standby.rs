@@ -207,9 +207,9 @@ impl Standby {
                     self.reach.progressed(now_ms);
                     self.acked = committed;
                 }
-                if self.retention.is_redundant() {
+                if self.retention.is_confirmed() || self.retention.is_redundant() {
                     // The owner holds or has written everything from before this subscription; frames of ended ones
-                    // that it never knew would stay for ever.
+                    // that it never knew would stay for ever, and so would the count of those that had to go.
                     let queue = &self.queue;
                     self.retention.forget_except(|id| queue.iter().any(|queued| queued.id == id));
                 }

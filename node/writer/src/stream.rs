@@ -328,7 +328,7 @@ impl Stream {
             self.account.relay_broken(&missing.to_string(), now);
         }
         self.account.merged_relayed(counts);
-        heard.is_ok()
+        heard.is_ok() && !owner.holds_back_too_much()
     }
 
     /// A relay session with the standby stands already.

@@ -56,7 +56,7 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
                 "gap",
                 format!(
                     "subscription {:016x} has nothing to be matched with: messages between {from_ms} and {to_ms} (ms \
-                     since 1970) may be missing, a few around them doubled",
+                     since 1970) may be missing, and whatever it brings later than its predecessor is doubled",
                     subscription.0,
                 ),
             )

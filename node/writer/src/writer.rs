@@ -54,7 +54,8 @@ enum Stage {
 /// One writer at one node.
 #[derive(Debug)]
 pub struct Writer {
-    streams: BTreeMap<StreamId, Stream>,
+    /// Boxed: a stream has kilobytes, and half of the places in a tree are empty.
+    streams: BTreeMap<StreamId, Box<Stream>>,
     entropy: Entropy,
     stage: Stage,
     producer: Producer,
@@ -94,7 +95,7 @@ impl Writer {
         let streams: Vec<Settings> = streams.into_iter().collect();
         let asked_interval_us = streams.iter().filter_map(|settings| settings.commit_interval_us).min();
         Self {
-            streams: streams.into_iter().map(|settings| (settings.stream, Stream::new(settings))).collect(),
+            streams: streams.into_iter().map(|settings| (settings.stream, Box::new(Stream::new(settings)))).collect(),
             entropy: Entropy::new(seed),
             stage: Stage::Deposed,
             producer: Producer::None,
@@ -179,7 +180,7 @@ impl Writer {
     /// taken out is kept, and repeated in the next session until the other side has it.
     pub fn next_message(&mut self) -> Option<Message> {
         while let Some(id) = self.speakers.next() {
-            if let Some(message) = self.streams.get_mut(&id).and_then(Stream::next_message) {
+            if let Some(message) = self.streams.get_mut(&id).and_then(|stream| stream.next_message()) {
                 self.speakers.add(id);
                 return Some(message);
             }
@@ -229,7 +230,7 @@ impl Writer {
 
     /// The state of a stream's merge while it owns one.
     pub fn merge_status(&self, stream: StreamId) -> Option<MergeStatus> {
-        self.streams.get(&stream).and_then(Stream::merge_status)
+        self.streams.get(&stream)?.merge_status()
     }
 
     // --- streams ---------------------------------------------------------------------------------------------------
@@ -270,7 +271,7 @@ impl Writer {
 
     // --- relay -----------------------------------------------------------------------------------------------------
 
-    /// What one stream has heard cannot be, so none can go on with the session.
+    /// What one stream has heard cannot be, or is too much, so none can go on with the session.
     fn end_relay(&mut self, now: Now) {
         self.outputs.push(Output::EndRelay);
         self.relay_ended(now);

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     super::pattern::PatternArgs,
-    pauses::{Pauses, Timetable},
+    tempo::{Tempo, Timetable},
 };
 
 /// Ended connections that are listed one by one; what older ones covered is kept in `covered`.
@@ -31,9 +31,9 @@ pub struct Ledger {
     /// withheld is in them only if another line sent it.
     pub covered: Vec<(u64, u64)>,
     pub connections: Vec<SubscriberEntry>,
-    /// When the whole feed was quiet.
+    /// When the whole feed was quiet, or quicker than usual.
     #[serde(default)]
-    pub pauses: Pauses,
+    pub tempo: Tempo,
     #[serde(default)]
     pub refusals: Vec<Refusal>,
 }
@@ -75,15 +75,15 @@ impl Ledger {
             finished: false,
             covered: Vec::new(),
             connections: Vec::new(),
-            pauses: Pauses::default(),
+            tempo: Tempo::default(),
             refusals: Vec::new(),
         }
     }
 
     /// When each message was due; None before the schedule begins.
     pub fn timetable(&self) -> Option<Timetable> {
-        let Self { messages_per_second, pauses, .. } = self.clone();
-        Some(Timetable { began_at_ms: self.began_at_ms?, messages_per_second, pauses })
+        let Self { messages_per_second, tempo, .. } = self.clone();
+        Some(Timetable { began_at_ms: self.began_at_ms?, messages_per_second, tempo })
     }
 
     /// Number of messages that at least one subscriber was sent.

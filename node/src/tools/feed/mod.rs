@@ -5,18 +5,18 @@
 mod archive;
 mod ledger;
 mod line;
-mod pauses;
 mod request;
 mod schedule;
 mod server;
 mod subscriber;
+mod tempo;
 mod voice;
 
 use std::{net::SocketAddr, time::Duration};
 
 pub use ledger::{Ledger, Refusal, SubscriberEntry};
-pub use pauses::{Pause, Pauses, Timetable};
 pub use server::FeedServer;
+pub use tempo::{Spell, Tempo, Timetable};
 
 use super::pattern::{Pattern, PatternArgs, PatternError};
 use crate::supervise::Supervisor;
@@ -47,6 +47,7 @@ Orders, by POST to the feed's own address, change it at any time:
   /speak/PATH                          send everything again
   /token/TOKEN                         let in (401) only who brings this bearer token from now on
   /pause, /resume                      the whole feed is quiet, and goes on where it was
+  /surge/N                             the whole feed is N times as quick, until /resume
   /finish                              the schedule ends
 Pings are answered all the while. GET /ledger says what was sent to whom, and GET /archive?from=N&to=M has the messages with these
 numbers, at most a thousand: what it has given counts as sent.

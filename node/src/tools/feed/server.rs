@@ -204,8 +204,11 @@ impl Shared {
         self.lines.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Does what a POST to `<verb>/<path>` or `<verb>/<path>/<number>` asks for; false if there is no such thing.
+    /// Does what a POST to `surge/<times>`, `<verb>/<path>` or `<verb>/<path>/<number>` asks for; false if there is no such thing.
     fn obey(&self, order: &str) -> bool {
+        if let Some(times) = order.strip_prefix("surge/") {
+            return times.parse().is_ok_and(|times| self.set_tempo(Some(times)));
+        }
         let mut parts = order.splitn(3, '/');
         let (Some(verb), Some(name), number) = (parts.next(), parts.next(), parts.next()) else { return false };
         let Some(path) = self.args.paths.iter().position(|path| path == name) else { return false };
@@ -227,17 +230,20 @@ impl Shared {
         token.as_ref().is_none_or(|token| authorization == Some(&format!("Bearer {token}")))
     }
 
-    /// Begins or ends a pause of the whole feed; false if that is how it is already.
-    fn pause(&self, begins: bool) -> bool {
+    /// Lets the whole feed go at so many times its rate, or as usual again; false if it is in such a spell already, or in none.
+    fn set_tempo(&self, times: Option<u16>) -> bool {
         let Some(elapsed) = self.started.borrow().map(|started| started.elapsed()) else { return false };
         let mut ledger = self.ledger();
-        if begins { ledger.pauses.begin(elapsed) } else { ledger.pauses.end(elapsed) }
+        match times {
+            Some(times) => ledger.tempo.begin(elapsed, times),
+            None => ledger.tempo.end(elapsed),
+        }
     }
 
     /// The position that a path has come to by its schedule.
     pub(super) fn due(&self, schedule: &Schedule) -> u64 {
         let Some(elapsed) = self.started.borrow().map(|started| started.elapsed()) else { return 0 };
-        schedule.due(elapsed, self.end(), &self.ledger().pauses)
+        schedule.due(elapsed, self.end(), &self.ledger().tempo)
     }
 
     /// Notes a subscriber; the schedule begins with the last one that is waited for. Returns its id.
@@ -286,7 +292,7 @@ impl Shared {
 
     fn finish(&self) {
         let elapsed = self.started.borrow().map_or(Duration::ZERO, |started| started.elapsed());
-        let due = self.schedule(0).common(elapsed, self.end(), &self.ledger().pauses);
+        let due = self.schedule(0).common(elapsed, self.end(), &self.ledger().tempo);
         self.end.send_replace(Some(due));
         // A feed that nobody waited for long enough to begin ends all the same.
         self.begin(&mut self.ledger());
@@ -296,7 +302,7 @@ impl Shared {
     fn check_finished(&self) {
         let (Some(end), Some(started)) = (self.end(), *self.started.borrow()) else { return };
         let mut ledger = self.ledger();
-        let over = self.schedule(0).common(started.elapsed(), None, &ledger.pauses) >= end;
+        let over = self.schedule(0).common(started.elapsed(), None, &ledger.tempo) >= end;
         // A subscriber that hangs on purpose will never get there; it is not waited for.
         let hangs = |entry: &SubscriberEntry| self.args.faults.on(&entry.path).hang_after_ms.is_some();
         if over && ledger.live().all(|entry| entry.next_n >= end || hangs(entry)) {
@@ -331,7 +337,7 @@ impl Shared {
                 answer(&mut stream, "200 OK", "{}").await
             }
             ("POST", None, _) if name == "pause" || name == "resume" => {
-                let done = self.pause(name == "pause");
+                let done = self.set_tempo((name == "pause").then_some(0));
                 answer(&mut stream, if done { "200 OK" } else { "409 Conflict" }, "{}").await
             }
             ("POST", None, _) if self.obey(&name) => answer(&mut stream, "200 OK", "{}").await,
@@ -339,7 +345,7 @@ impl Shared {
                 let paths = self.args.paths.join(", ");
                 let body = format!(
                     "{{\"message\":\"paths are {paths} (websocket), ledger and archive; orders (POST) are finish, pause, \
-                     resume and token, and, with a path, close, reset, mute, down, up, speak, silence, drip, lack, refuse: see \
+                     surge, resume and token, and, with a path, close, reset, mute, down, up, speak, silence, drip, lack, refuse: see \
                      twinfeed feed --help\"}}"
                 );
                 answer(&mut stream, "404 Not Found", &body).await

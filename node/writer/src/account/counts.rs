@@ -15,6 +15,7 @@ impl Account {
     }
 
     pub(crate) fn received(&mut self, frames: usize, bytes: usize, now: Now) {
+        self.heard_at_ms = Some(now.ms());
         self.report.frames_received += frames as u64;
         let tally = &mut self.report.tally;
         tally.received += frames as u64;

@@ -9,7 +9,6 @@ use super::{Producer, Stage, Writer};
 use crate::{
     StreamId,
     port::{Failure, InTopic, Now, Opened, Output, Remedy},
-    stream::Stream,
 };
 
 impl Writer {
@@ -19,7 +18,7 @@ impl Writer {
             return;
         }
         let due = self.outsiders.due(now.ms());
-        let plans: Vec<_> = due.iter().filter_map(|id| self.streams.get(id).and_then(Stream::plan)).collect();
+        let plans: Vec<_> = due.iter().filter_map(|id| self.streams.get(id)?.plan()).collect();
         if !plans.is_empty() {
             self.outputs.push(Output::Find(plans));
         }

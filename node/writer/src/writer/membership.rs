@@ -14,7 +14,7 @@ use crate::{
 impl Writer {
     pub(super) fn join(&mut self, settings: Settings, now: Now) {
         let id = settings.stream;
-        self.streams.entry(id).or_insert_with(|| Stream::new(settings));
+        self.streams.entry(id).or_insert_with(|| Box::new(Stream::new(settings)));
         self.look_at_intervals();
         let assigned = match self.stage {
             Stage::Deposed => return,
@@ -57,6 +57,6 @@ impl Writer {
     }
 
     fn look_at_intervals(&mut self) {
-        self.asked_interval_us = self.streams.values().filter_map(Stream::commit_interval_us).min();
+        self.asked_interval_us = self.streams.values().filter_map(|stream| stream.commit_interval_us()).min();
     }
 }

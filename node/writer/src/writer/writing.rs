@@ -7,7 +7,6 @@ use crate::{
     StreamId,
     interval::Load,
     port::{Committed, Failure, Now, Output, Remedy},
-    stream::Stream,
 };
 
 /// Bounds of one transaction; the rest waits for the next.
@@ -38,7 +37,7 @@ impl Writer {
 
     fn cut_together(&mut self, now: Now) -> Vec<StreamId> {
         // What was cut before and is not in the topic goes first, as it was: it filled a transaction then.
-        let was_cut = |id: &StreamId| self.streams.get(id).is_some_and(Stream::has_cut);
+        let was_cut = |id: &StreamId| self.streams.get(id).is_some_and(|stream| stream.has_cut());
         let again: Vec<StreamId> = self.ready.iter().copied().filter(was_cut).collect();
         if !again.is_empty() {
             return again;
@@ -118,7 +117,7 @@ impl Writer {
     /// Streams that share a partition cost Kafka what one does.
     fn load(&self, committed: &Committed) -> Load {
         let places = committed.next_offsets.iter().flat_map(|(id, offsets)| {
-            let topic = self.streams.get(id).map(Stream::topic);
+            let topic = self.streams.get(id).map(|stream| stream.topic());
             offsets.iter().map(move |(partition, _)| (topic, partition))
         });
         let partitions = places.collect::<BTreeSet<_>>().len();

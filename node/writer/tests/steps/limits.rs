@@ -1,6 +1,11 @@
 //! A stream that holds more than it may lets messages go and says which, or stops reading.
 
-use twinfeed_writer::{Assigned, Epoch, Input, Output, Settings, WhenFull};
+use twinfeed_dedup::Fingerprint;
+use twinfeed_writer::{
+    Assigned, Epoch, Input, Message, Output, Settings, WhenFull,
+    frame::{Frame, FrameKind},
+    relay::{OwnerMessage, StandbyMessage},
+};
 
 use crate::{
     house::House,
@@ -73,4 +78,30 @@ fn a_feed_that_may_block_loses_nothing_and_is_read_on_once_half_of_the_room_is_f
     house.give(Input::Assume(Assigned::Standby { epoch: Epoch(6) }));
     house.look();
     assert_eq!(blocks(&house), [true, false], "another role holds nothing yet");
+}
+
+#[test]
+fn what_piles_up_behind_a_missing_content_ends_the_session_and_is_asked_for_again() {
+    let mut house = House::new();
+    let subscription = 7;
+    let frames = |first_index, bytes| {
+        let frame = Frame { kind: FrameKind::Text, payload: vec![b'x'; bytes].into(), received_at_ns: 1 };
+        StandbyMessage::Frames { subscription, first_index, frames: vec![frame] }
+    };
+    let fingerprints = vec![Fingerprint::from_u128(1)];
+    let unknown = StandbyMessage::Digests { subscription, first_index: 2, received_at_ns: 1, fingerprints };
+    for message in [StandbyMessage::Subscription(Some(subscription)), frames(1, 1), unknown] {
+        house.give(usual::from_standby(message));
+    }
+    let megabytes = (3..100).position(|index| {
+        house.give(usual::from_standby(frames(index, 1 << 20)));
+        house.asked(|output| matches!(output, Output::EndRelay)) > 0
+    });
+    assert_eq!(megabytes, Some(31));
+    usual::standby_connected(2, 9).into_iter().for_each(|input| house.give(input));
+    let said = house.writer.next_message();
+    assert!(
+        matches!(&said, Some(Message::ToStandby(_, OwnerMessage::Welcome { next })) if *next == [(7, 2)]),
+        "{said:?}"
+    );
 }

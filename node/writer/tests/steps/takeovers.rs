@@ -358,3 +358,44 @@ fn a_standby_renews_an_old_connection_only_while_all_is_well() {
         assert_eq!(rig.renewals(), expected, "redundant: {redundant}");
     }
 }
+
+/// What is idle is moved at once, and that would be a takeover without redundancy.
+#[test]
+fn a_feed_is_not_idle_between_two_messages_because_a_standby_has_just_connected() {
+    for has_spoken in [true, false] {
+        let mut rig = Rig::new();
+        rig.promised();
+        if has_spoken {
+            rig.frame(LINE);
+        }
+        rig.takes_over();
+        rig.opened(0);
+        let written = [Input::Cut, usual::written(1)];
+        written.into_iter().chain(usual::standby_connected(2, 9)).for_each(|input| rig.give(input));
+        rig.give(usual::from_standby(StandbyMessage::Subscription(Some(LINE + 1))));
+        let idle = [2_900, 3_000].map(|at_ms| {
+            rig.at(at_ms).give(usual::look());
+            rig.report().lines.idle
+        });
+        assert_eq!(idle, [!has_spoken, true]);
+    }
+}
+
+#[test]
+fn a_standby_that_was_full_and_forgotten_is_whole_again_once_its_line_is_matched_anew() {
+    let mut rig = Rig::of(twinfeed_writer::Settings { buffer_bytes_max: 4_096, ..usual::settings() });
+    rig.promised();
+    (1_001..1_100).for_each(|at_ms| rig.at(at_ms).frame(LINE));
+    (0..2).for_each(|_| rig.give(usual::look()));
+    assert!(!rig.report().redundant && rig.report().retained_frames > 0, "{:?}", rig.report());
+    let forgotten = usual::from_owner(OwnerMessage::Welcome { next: Vec::new() });
+    [Input::RelayEnded, Input::OwnerConnected { in_reserve: false }, forgotten]
+        .into_iter()
+        .for_each(|input| rig.give(input));
+    rig.promised();
+    rig.give(usual::look());
+    assert_eq!((rig.report().redundant, rig.report().retained_frames), (true, 0), "a takeover would write them again");
+    rig.takes_over();
+    rig.opened(0);
+    assert_eq!(rig.gaps(), []);
+}

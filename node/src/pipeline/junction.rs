@@ -1,0 +1,91 @@
+//! Who is heard next where feeds and relay both have something: they take turns by frames, not by events.
+//!
+//! A standby's messages are larger than the events of a connection. By events an overloaded owner would write the stream from the relay, its
+//! own line would fall behind by more than the window, and all of that would be written again once the standby has no room any more.
+
+use super::{
+    lines::{Lines, Place},
+    relayed::{Relay, Relayed, hear},
+};
+use crate::{
+    model::{frame::FeedEvent, ids::StreamId, relay::StandbyMessage},
+    relay_session::Of,
+};
+
+/// The relay waits for at most so many frames of the feeds, and only for those that are there: a fifth of a second.
+const LEAD_MAX: usize = 65_536;
+
+/// What the lines bring.
+pub(super) enum Traffic {
+    Fed((StreamId, Place), FeedEvent),
+    Relayed(Relayed),
+}
+
+#[derive(Default)]
+pub(super) struct Junction {
+    /// Whole frames that the relay has brought more than the feeds. Fingerprints are of what the feeds have brought.
+    lead: usize,
+}
+
+impl Junction {
+    /// Cancel safe.
+    pub(super) async fn next(&mut self, lines: &mut Lines, relay: &mut Option<Relay>) -> Traffic {
+        let fed = async { lines.next().await.map(|(id, event)| Traffic::Fed(id, event)) };
+        self.first(fed, hear(relay)).await
+    }
+
+    async fn first(
+        &mut self,
+        fed: impl Future<Output = Option<Traffic>>,
+        relayed: impl Future<Output = Relayed>,
+    ) -> Traffic {
+        let traffic = if self.lead > 0 {
+            tokio::select! {
+                biased;
+                Some(fed) = fed => fed,
+                relayed = relayed => Traffic::Relayed(relayed),
+            }
+        } else {
+            tokio::select! {
+                Some(fed) = fed => fed,
+                relayed = relayed => Traffic::Relayed(relayed),
+            }
+        };
+        self.lead = match &traffic {
+            Traffic::Fed(_, event) => self.lead.saturating_sub(event.frames().max(1)),
+            Traffic::Relayed(Relayed::FromStandby(Of { message: StandbyMessage::Frames { frames, .. }, .. })) => {
+                LEAD_MAX.min(self.lead + frames.len())
+            }
+            Traffic::Relayed(_) => self.lead,
+        };
+        traffic
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use super::*;
+    use crate::model::frame::{Frame, FrameKind};
+
+    fn frames(many: usize) -> Vec<Frame> {
+        vec![Frame { kind: FrameKind::Text, payload: "x".into(), received_at_ns: 1 }; many]
+    }
+
+    #[tokio::test]
+    async fn a_relay_that_is_ahead_waits_for_as_many_frames_of_the_feeds_and_never_for_silent_ones() {
+        let (stream, mut junction) = (StreamId(1), Junction::default());
+        let fed = || Traffic::Fed((stream, Place::Own), FeedEvent::Frames { subscription: 1, frames: frames(4) });
+        let message = || StandbyMessage::Frames { subscription: 2, first_index: 1, frames: frames(256) };
+        let relayed = || ready(Relayed::FromStandby(Of { stream, message: message() }));
+        for _ in 0..2 {
+            junction.first(pending(), relayed()).await;
+        }
+        let mut are_fed = Vec::new();
+        for _ in 0..200 {
+            are_fed.push(matches!(junction.first(ready(Some(fed())), relayed()).await, Traffic::Fed(..)));
+        }
+        assert!(!are_fed[..128].contains(&false) && are_fed[128..].contains(&false));
+    }
+}

@@ -1,0 +1,130 @@
+//! When the whole feed was quiet, or quicker than usual. A pause stops the common schedule: what is late by its skew still comes out of it.
+//! The verifier needs the same arithmetic backwards, to say when a message was due. Pure: time is an argument.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// Spells that are remembered; further ones are refused.
+const SPELLS_MAX: usize = 1_000;
+
+/// A pause or a surge, in milliseconds since message 0 was due.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Spell {
+    pub from_ms: u64,
+    /// None while it lasts.
+    pub to_ms: Option<u64>,
+    /// So many times the usual rate; 0 is a pause.
+    pub times: u16,
+}
+
+/// All spells so far, in order and apart from each other.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Tempo(Vec<Spell>);
+
+impl Tempo {
+    /// Begins a spell; false if one lasts or there were too many.
+    pub(super) fn begin(&mut self, elapsed: Duration, times: u16) -> bool {
+        let may = self.0.len() < SPELLS_MAX && self.0.last().is_none_or(|last| last.to_ms.is_some());
+        if may {
+            self.0.push(Spell { from_ms: next_ms(elapsed), to_ms: None, times });
+        }
+        may
+    }
+
+    /// Ends the spell; false if there is none.
+    pub(super) fn end(&mut self, elapsed: Duration) -> bool {
+        let open = self.0.last_mut().filter(|last| last.to_ms.is_none());
+        open.map(|last| last.to_ms = Some(next_ms(elapsed).max(last.from_ms))).is_some()
+    }
+
+    /// How long the schedule would have taken at its usual rate to where it is after `elapsed`.
+    pub(super) fn active(&self, elapsed: Duration) -> Duration {
+        self.0.iter().fold(elapsed, |active, spell| {
+            let to = spell.to_ms.map_or(elapsed, Duration::from_millis).min(elapsed);
+            let lasted = to.saturating_sub(Duration::from_millis(spell.from_ms));
+            (active + lasted * spell.times.into()).saturating_sub(lasted)
+        })
+    }
+
+    /// The same backwards, in milliseconds.
+    fn wall_ms(&self, active_ms: u64) -> u64 {
+        let mut ms = active_ms;
+        for &Spell { from_ms, to_ms, times } in &self.0 {
+            let Some(into_ms) = ms.checked_sub(from_ms) else { break };
+            let behind = |to_ms: u64| Some(to_ms + into_ms.checked_sub((to_ms - from_ms) * u64::from(times))?);
+            match to_ms.and_then(behind) {
+                Some(later_ms) => ms = later_ms,
+                None => return from_ms + into_ms / u64::from(times.max(1)),
+            }
+        }
+        ms
+    }
+}
+
+/// Rounded up: what one path has sent in this very millisecond the others are to send, too.
+fn next_ms(elapsed: Duration) -> u64 {
+    elapsed.as_micros().div_ceil(1_000) as u64
+}
+
+/// When each message was due.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Timetable {
+    /// Of message 0, milliseconds since 1970.
+    pub began_at_ms: u64,
+    pub messages_per_second: f64,
+    pub tempo: Tempo,
+}
+
+impl Timetable {
+    /// When message `n` was due, milliseconds since 1970.
+    pub fn due_ms(&self, n: u64) -> u64 {
+        let active_ms = (n as f64 * 1_000.0 / self.messages_per_second) as u64;
+        self.began_at_ms + self.tempo.wall_ms(active_ms)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn ms(ms: u64) -> Duration {
+        Duration::from_millis(ms)
+    }
+
+    #[test]
+    fn the_schedule_stands_still_in_a_pause_and_goes_on_where_it_was() {
+        let mut tempo = Tempo::default();
+        assert!(!tempo.end(ms(50)));
+        assert!(tempo.begin(ms(100), 0) && !tempo.begin(ms(110), 0));
+        assert_eq!((tempo.active(ms(90)), tempo.active(ms(500))), (ms(90), ms(100)));
+        assert!(tempo.end(ms(400)) && tempo.begin(ms(600), 0));
+        // A line that is late looks back: at 350 the pause lasted.
+        assert_eq!([350, 450, 700].map(|at| tempo.active(ms(at))), [ms(100), ms(150), ms(300)]);
+    }
+
+    #[test]
+    fn a_message_is_due_when_the_schedule_gets_there() {
+        let mut tempo = Tempo::default();
+        assert!(tempo.begin(ms(100), 0) && tempo.end(ms(400)) && tempo.begin(ms(600), 0) && tempo.end(ms(1_000)));
+        let table = Timetable { began_at_ms: 10_000, messages_per_second: 1_000.0, tempo };
+        assert_eq!([0, 99, 150, 350].map(|n| table.due_ms(n)), [10_000, 10_099, 10_450, 11_050]);
+    }
+
+    #[test]
+    fn a_surge_brings_the_same_messages_sooner() {
+        let mut tempo = Tempo::default();
+        assert!(tempo.begin(ms(100), 10) && tempo.end(ms(200)) && tempo.begin(ms(300), 2));
+        let (wall, active) = ([50, 150, 250, 400], [50, 600, 1_150, 1_400]);
+        assert_eq!(wall.map(|at| tempo.active(ms(at))), active.map(ms));
+        assert_eq!(active.map(|at| tempo.wall_ms(at)), wall);
+    }
+
+    #[test]
+    fn spells_are_bounded() {
+        let mut tempo = Tempo::default();
+        let began = (0..2_000).filter(|n| tempo.begin(ms(*n), 0) && tempo.end(ms(*n))).count();
+        assert_eq!(began, SPELLS_MAX);
+    }
+}
