@@ -126,7 +126,10 @@ impl Actor {
         }
     }
 
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(mut self, role: Assigned, streams: Vec<StreamOptions>) {
+        streams.into_iter().for_each(|stream| self.join(stream));
+        // Last: what it has to open for its streams is then known, and asked for at once.
+        self.obey(Command::Assume(role));
         let mut look = tokio::time::interval(LOOK);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let cancel = self.cancel.clone();

@@ -34,7 +34,7 @@ pub struct WriterHandle {
 }
 
 impl WriterHandle {
-    /// Gives the writer its role, or another one.
+    /// Gives the writer another role.
     pub async fn assume(&self, role: Role) {
         self.tell(Command::Assume(role)).await;
     }
@@ -79,11 +79,16 @@ impl WriterHandle {
     }
 }
 
-/// Makes a writer without streams and without a role; the returned future is its life and belongs into a supervised task.
-pub fn start(options: Options) -> (WriterHandle, impl Future<Output = ()> + Send) {
+/// Makes a writer; the returned future is its life and belongs into a supervised task. Role and first streams come together: a writer
+/// without a role keeps nothing of what its feeds bring, and a feed may speak before the next command has come.
+pub fn start(
+    options: Options,
+    role: Role,
+    streams: Vec<StreamOptions>,
+) -> (WriterHandle, impl Future<Output = ()> + Send) {
     let (commands_in, commands) = mpsc::channel(COMMANDS_MAX);
     let (offers_in, offers) = mpsc::channel(COMMANDS_MAX);
     let cancel = CancellationToken::new();
     let actor = Actor::new(options, (commands, offers), cancel.clone());
-    (WriterHandle { commands: commands_in, offers: offers_in, cancel }, actor.run())
+    (WriterHandle { commands: commands_in, offers: offers_in, cancel }, actor.run(role, streams))
 }

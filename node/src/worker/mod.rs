@@ -167,7 +167,7 @@ impl Worker {
             match start::writer(&self.settings, &self.raft, &self.spawner, &state, writer).await {
                 Ok(options) => {
                     let make = start::streams(&self.settings, &state, &spec);
-                    Running::start(options, spec.clone(), make, &self.spawner).await
+                    Running::start(options, spec.clone(), make, &self.spawner)
                 }
                 Err(why) => Running::failed(writer, spec, &why),
             }

@@ -53,16 +53,35 @@ enum Stream {
 /// The options of a stream, or why it cannot run here.
 pub(super) type Made = Result<StreamOptions, String>;
 
+impl Stream {
+    fn of(name: &str, (role, spec): (&RoleSpec, &StreamSpec), made: &Made) -> Self {
+        match made {
+            Ok(options) => Self::Runs { id: options.settings.stream, report: options.report.subscribe() },
+            Err(why) => {
+                tracing::error!(connector = name, revision = spec.revision, %why, "worker.failed");
+                let report = WriterReport { failed: Some(why.clone()), ..blank(role, spec) };
+                Self::Idle(watch::Sender::new(Arc::new(report)))
+            }
+        }
+    }
+}
+
 impl Running {
     /// Starts the writer with all its streams.
-    pub(super) async fn start(
+    pub(super) fn start(
         options: pipeline::Options,
         spec: RoleSpec,
         make: impl Fn(&str, &StreamSpec) -> Made,
         spawner: &Spawner,
     ) -> Self {
         let (name, kafka) = (format!("writer {}", options.id), options.kafka.clone());
-        let (handle, life) = pipeline::start(options);
+        let (mut streams, mut first) = (BTreeMap::new(), Vec::new());
+        for (name, stream) in &spec.streams {
+            let made = make(name, stream);
+            streams.insert(name.clone(), Stream::of(name, (&spec, stream), &made));
+            first.extend(made);
+        }
+        let (handle, life) = pipeline::start(options, role(&spec), first);
         let stopper = handle.clone();
         let task = spawner.spawn(TaskKind::Writer, name, move |stop| async move {
             tokio::pin!(life);
@@ -73,15 +92,7 @@ impl Running {
             life.await;
             Ok(())
         });
-        let role = role(&spec);
-        let life = Life::Writer { handle: handle.clone(), task, kafka };
-        let mut running = Self { spec: spec.clone(), life, streams: BTreeMap::new(), relay: None };
-        for (name, stream) in &spec.streams {
-            running.join(name, stream, make(name, stream)).await;
-        }
-        // Last: what it has to open for its streams is then known, and asked for at once.
-        handle.assume(role).await;
-        running
+        Self { spec, life: Life::Writer { handle, task, kafka }, streams, relay: None }
     }
 
     pub(super) fn waiting_for_epoch(spec: RoleSpec, spilled_bytes: impl Fn(&str) -> u64) -> Self {
@@ -155,15 +166,10 @@ impl Running {
 
     async fn join(&mut self, name: &str, spec: &StreamSpec, made: Made) {
         let Life::Writer { handle, .. } = &self.life else { return };
-        let stream = match made {
-            Ok(options) => {
-                let (id, report) = (options.settings.stream, options.report.subscribe());
-                handle.join(options).await;
-                Stream::Runs { id, report }
-            }
-            Err(why) => self.failed_stream(name, spec, why),
-        };
-        self.streams.insert(name.to_owned(), stream);
+        self.streams.insert(name.to_owned(), Stream::of(name, (&self.spec, spec), &made));
+        if let Ok(options) = made {
+            handle.join(options).await;
+        }
     }
 
     async fn leave(&mut self, name: &str) {
@@ -193,12 +199,6 @@ impl Running {
                 self.join(name, spec, made).await;
             }
         }
-    }
-
-    fn failed_stream(&self, name: &str, spec: &StreamSpec, why: String) -> Stream {
-        tracing::error!(connector = name, revision = spec.revision, %why, "worker.failed");
-        let report = WriterReport { failed: Some(why), ..blank(&self.spec, spec) };
-        Stream::Idle(watch::Sender::new(Arc::new(report)))
     }
 
     /// Reaches Kafka in another way from here on, if it is one.

@@ -35,7 +35,7 @@ async fn the_standby_takes_over_and_the_topic_holds_every_message_once() {
         twins.drop_owner();
         twins.promote(epoch).await;
         wait_until("delivering", || twins.owner().report().delivering).await;
-        twins.new_standby(epoch).await;
+        twins.new_standby(epoch);
     }
     wait_until("redundant", || twins.owner().report().redundant).await;
     let (sent, written) = twins.finish(Duration::from_secs(20)).await;
@@ -98,7 +98,7 @@ async fn an_owner_alone_loses_nothing_by_connections_that_are_cut_in_turn() {
     }
     // A standby takes the place of the second connection, and the node goes.
     wait_until("covered", || twins.owner().report().stand_in_covers()).await;
-    twins.new_standby(1).await;
+    twins.new_standby(1);
     wait_until("redundant", || twins.owner().report().redundant).await;
     assert_eq!(twins.owner().report().stand_in, None);
     twins.drop_owner();
@@ -114,7 +114,7 @@ async fn a_feed_that_may_block_is_not_read_while_the_buffer_is_full() {
     let mut twins = Twins::none().await;
     // Nobody listens there.
     (twins.kafka, twins.buffer) = ("127.0.0.1:1".to_owned(), (64 << 10, WhenFull::Block));
-    let owner = twins.twin(Role::Owner { epoch: Epoch(1) }).await;
+    let owner = twins.twin(Role::Owner { epoch: Epoch(1) });
     wait_until("blocked", || twins.has_told("feed.blocked")).await;
     let mut received = [0; 2];
     for received in &mut received {
@@ -129,7 +129,7 @@ async fn a_feed_that_may_block_is_not_read_while_the_buffer_is_full() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_lets_in_one_line_at_a_time_gets_one_until_that_is_gone() {
-    let mut twins = Twins::start_at(Feed::serve_one().await).await;
+    let mut twins = Twins::start_at(Feed::serve_one().await);
     let stays_away = |report: WriterReport| {
         !report.subscription.connected && report.subscription.last_error.contains("twinfeed.redundancy=single")
     };

@@ -74,21 +74,21 @@ pub(crate) struct Twins {
 impl Twins {
     /// An owner at epoch 1 and its standby.
     pub(crate) async fn start() -> Self {
-        Self::start_at(Feed::serve().await).await
+        Self::start_at(Feed::serve().await)
     }
 
-    pub(crate) async fn start_at(feed: Feed) -> Self {
+    pub(crate) fn start_at(feed: Feed) -> Self {
         let mut twins = Self::none_at(feed);
-        let owner = twins.twin(Role::Owner { epoch: Epoch(1) }).await;
+        let owner = twins.twin(Role::Owner { epoch: Epoch(1) });
         twins.owner = Some(owner);
-        twins.new_standby(1).await;
+        twins.new_standby(1);
         twins
     }
 
     /// The owner alone.
     pub(crate) async fn alone() -> Self {
         let mut twins = Self::none().await;
-        let owner = twins.twin(Role::Owner { epoch: Epoch(1) }).await;
+        let owner = twins.twin(Role::Owner { epoch: Epoch(1) });
         twins.owner = Some(owner);
         twins
     }
@@ -130,7 +130,7 @@ impl Twins {
         self.standby.as_ref().expect("a standby")
     }
 
-    pub(crate) async fn twin(&mut self, role: Role) -> Twin {
+    pub(crate) fn twin(&mut self, role: Role) -> Twin {
         self.paths += 1;
         let [path, other] = if self.paths % 2 == 1 { ["a", "b"] } else { ["b", "a"] };
         let config = [
@@ -193,14 +193,12 @@ impl Twins {
             spills: twinfeed_node::spill::Spills::open(tempfile::tempdir().expect("a directory").path())
                 .expect("empty"),
         };
-        let (handle, life) = pipeline::start(options);
+        let report = stream.report.subscribe();
+        let (handle, life) = pipeline::start(options, role, vec![stream]);
         let task = self.spawner.spawn(TaskKind::Tool, "writer", |_| async move {
             life.await;
             Ok(())
         });
-        let report = stream.report.subscribe();
-        handle.join(stream).await;
-        handle.assume(role).await;
         Twin { handle, report, task }
     }
 
@@ -217,8 +215,8 @@ impl Twins {
         self.owner = Some(standby);
     }
 
-    pub(crate) async fn new_standby(&mut self, epoch: u64) {
-        let standby = self.twin(Role::Standby { epoch: Epoch(epoch) }).await;
+    pub(crate) fn new_standby(&mut self, epoch: u64) {
+        let standby = self.twin(Role::Standby { epoch: Epoch(epoch) });
         self.standby = Some(standby);
         self.relay(epoch);
     }
