@@ -1,5 +1,5 @@
 //! A proxy in front of one Kafka broker that knows where requests begin and end, and of which kind they are: it holds,
-//! doubles or loses chosen ones. It reads request headers only and changes no byte; the broker's own listener for
+//! doubles, misaddresses or loses chosen ones. It understands request headers only; the broker's own listener for
 //! proxies (`BrokerOptions::proxy`) leads clients back here.
 //!
 //! A held request is delivered even when its client has given up and left: that is what a slow network does. Requests
@@ -59,6 +59,8 @@ pub enum Action {
     Duplicate(Duration),
     /// Delivered; instead of the response the client gets a reset.
     LoseResponse,
+    /// Delivered with this name of a topic misspelt: the broker refuses it, as one does that has yet to hear of the topic.
+    Misaddress(&'static str),
 }
 
 /// A running proxy.
@@ -252,7 +254,7 @@ async fn run(mut client: TcpStream, shared: Arc<Shared>) {
 /// Reads requests until the client leaves, and says what happens to each. Copies are sent by themselves, later.
 async fn read_requests(mut from: ReadHalf<'_>, to: mpsc::Sender<Request>, shared: &Shared) {
     let mut copies = JoinSet::new();
-    while let Ok(frame) = read_frame(&mut from).await {
+    while let Ok(mut frame) = read_frame(&mut from).await {
         // Size, api_key, api_version, correlation id: the same in every version of the header.
         let Some((api_key, correlation_id)) = header(&frame) else { break };
         let (mut wait, mut fate) = (Wait::None, Fate::Deliver);
@@ -261,6 +263,11 @@ async fn read_requests(mut from: ReadHalf<'_>, to: mpsc::Sender<Request>, shared
             Some(Action::Hold(time)) => (wait, fate) = (Wait::Until(Instant::now() + time), Fate::DeliverLate),
             Some(Action::HoldUntilReleased) => (wait, fate) = (Wait::Release, Fate::DeliverLate),
             Some(Action::LoseResponse) => fate = Fate::Lose,
+            Some(Action::Misaddress(topic)) => {
+                if let Some(at) = frame.windows(topic.len()).position(|bytes| bytes == topic.as_bytes()) {
+                    frame[at] = b'_';
+                }
+            }
             Some(Action::Duplicate(after)) => {
                 let copy = Request { frame: frame.clone(), correlation_id, wait: Wait::None, fate: Fate::Swallow };
                 let to = to.clone();

@@ -18,7 +18,7 @@ use super::{
     batch::{Batch, record_at, refused_record},
     client::{Client, LOOK_MS_MAX},
     error::{Class, Error, WriteError, class, is_invalid_record, is_too_large, refusal, rejected},
-    events::{Reports, Undelivered},
+    events::{Reports, UNCONFIRMED, Undelivered},
     leadership::WHO_LEADS_MS_MAX,
     options::{Partition, partitions_of},
     record::OutRecord,
@@ -211,6 +211,9 @@ fn is_cause(failed: &&Undelivered) -> bool {
 /// What is said when nobody in particular is to blame.
 fn summary(reports: &Reports) -> String {
     match reports.failed.iter().find(is_cause).or(reports.failed.first()) {
+        Some(Undelivered { code: UNCONFIRMED, .. }) => {
+            format!("kafka has confirmed later records, and not {} before them", reports.failed.len())
+        }
         Some(failed) => format!("{} records failed: {}", reports.failed.len(), told(failed.code)),
         None => format!("{} records had no delivery report", reports.missing),
     }

@@ -21,6 +21,9 @@ use rdkafka::{
     producer::ProducerContext,
 };
 
+/// Of a record that is reported as delivered though no broker has said so. It blames no stream.
+pub(super) const UNCONFIRMED: Code = Code::Inconsistent;
+
 /// The mailbox of one librdkafka object. Its methods are called from any thread.
 #[derive(Debug, Default)]
 pub(super) struct Events {
@@ -104,6 +107,10 @@ impl ProducerContext for Events {
         let mut board = lock(&self.board);
         let Board { starts, reports } = &mut *board;
         match result {
+            // librdkafka takes the success of a request for that of all before it (rd_kafka_dr_implicit_ack), and has no offset for
+            // these. But a partition that has never met the producer takes any sequence number first (KAFKA-14312): what its leader
+            // has refused a moment before, as it did not lead yet, would be committed without being there.
+            Ok(message) if message.offset() < 0 => reports.failed.push(Undelivered { position, code: UNCONFIRMED }),
             Ok(message) => {
                 let batch = starts.partition_point(|start| *start <= position).saturating_sub(1);
                 if let Some((span, undelivered)) = reports.batches.get_mut(batch) {

@@ -3,7 +3,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use twinfeed_chaos::broker::{ADDRESS_VARIABLE, Broker, BrokerOptions};
+use twinfeed_chaos::{
+    broker::{ADDRESS_VARIABLE, Broker, BrokerOptions},
+    harness::kafka_proxy::{Action, Api, KafkaProxy},
+};
 use twinfeed_node::{
     kafka::{Error, Options, OutRecord, Target},
     model::ids::ClusterId,
@@ -193,4 +196,29 @@ async fn wait_until(reader: &TailReader, within: Duration) {
         }
     };
     tokio::time::timeout(within, reached).await.expect("the reader reaches Kafka again");
+}
+
+/// A new leader refuses the first request of a write and takes the second, which was under way already.
+#[test]
+fn records_that_were_refused_are_not_taken_for_written_because_later_ones_are() {
+    const TOPIC: &str = "just-made";
+    let proxy = KafkaProxy::start(([127, 0, 0, 1], 0).into()).expect("a proxy");
+    let broker = BrokerOptions { proxy: Some(proxy.address()), ..BrokerOptions::default() };
+    let broker = Broker::start_own(&broker).expect("a broker");
+    proxy.lead_to(broker.proxied().expect("a listener for the proxy"));
+    let mut options = Options::new(ClusterId("test".to_owned()), proxy.address().to_string());
+    options.properties.insert("batch.num.messages".to_owned(), "2".to_owned());
+    // The proxy has a runtime of its own, which cannot begin or end within another.
+    let unusual = tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
+        ensure_topic(&options, TOPIC, &creation(true)).await.expect("a topic");
+        let mut writer = Writer::open(options, Target::new(TOPIC, STREAM)).await;
+        // All records are handed over before the first is sent.
+        proxy.set(Api::AddPartitionsToTxn, Action::Hold(Duration::from_millis(200)), 1);
+        proxy.set(Api::Produce, Action::Misaddress(TOPIC), 1);
+        let outcome = writer.producer.write(records(1, 1, BATCH)).await;
+        writer.finish(records(1, 1, BATCH), outcome).await;
+        writer.unusual
+    });
+    assert_eq!(sequences(&wait_and_read(broker.bootstrap(), TOPIC)), (1..=BATCH).collect::<Vec<_>>());
+    assert_eq!(unusual.first(), Some(&"aborted"), "Kafka refuses the second now: the check is obsolete");
 }
