@@ -249,6 +249,7 @@ async fn start(
         name: config.name.clone(),
         page: listeners.page,
         streams: worker.reports(),
+        pulse: coordinator::Pulse::new(tokio::time::Instant::now()),
         leaving: is_leaving,
         events: events.clone(),
         suspects,
@@ -273,10 +274,7 @@ async fn start(
         Ok(())
     });
     spawner.spawn(TaskKind::EventJournal, "event journal", |stop| journal.run(stop));
-    spawner.spawn(TaskKind::Presence, "presence", |_| async move {
-        coordinator::keep_present(local).await;
-        Ok(())
-    });
+    be_present(local, spawner);
     spawner.spawn(TaskKind::Worker, "worker", |stop| worker.run(stop));
     let connect = Connect::new(admin.clone(), guard.clone(), ask_cluster_id);
     serve_admin((admin, connect, guard), (listeners.admin, listeners.connect), spawner);
@@ -285,6 +283,18 @@ async fn start(
     let leaving =
         coordinator::Leaving { me: raft.node_id(), say: leaving, state: raft.state(), view: view.subscribe() };
     Ok(Running { raft, leaving, ready })
+}
+
+fn be_present(local: Local, spawner: &Spawner) {
+    let pulse = local.pulse.clone();
+    spawner.spawn(TaskKind::Pulse, "pulse", |_| async move {
+        pulse.beat().await;
+        Ok(())
+    });
+    spawner.spawn(TaskKind::Presence, "presence", |_| async move {
+        coordinator::keep_present(local).await;
+        Ok(())
+    });
 }
 
 /// The admin API, in gRPC's words and in Kafka Connect's.

@@ -50,6 +50,8 @@ pub enum TaskKind {
     Relay,
     /// Reports of this node to the leader.
     Presence,
+    /// Shows presence that the runtime of the streams runs.
+    Pulse,
     /// The leader's end of one node's reports.
     PresenceStream,
     /// One question to a node whether it lives.
@@ -92,7 +94,7 @@ pub enum OnCancel {
 
 impl TaskKind {
     /// Every kind, in the order in which `Supervisor::stop` ends them.
-    pub const STOP_ORDER: [Self; 18] = [
+    pub const STOP_ORDER: [Self; 19] = [
         Self::AdminServer,
         Self::Coordinator,
         Self::Worker,
@@ -101,6 +103,7 @@ impl TaskKind {
         Self::Opening,
         Self::Relay,
         Self::Presence,
+        Self::Pulse,
         Self::PresenceStream,
         Self::Probe,
         Self::Readiness,
@@ -121,6 +124,7 @@ impl TaskKind {
             | Self::Coordinator
             | Self::Worker
             | Self::Presence
+            | Self::Pulse
             | Self::InternalServer
             | Self::HttpServer => OnError::StopNode,
             Self::FeedSession
@@ -152,6 +156,7 @@ impl TaskKind {
             Self::Coordinator
             | Self::Opening
             | Self::Presence
+            | Self::Pulse
             | Self::PresenceStream
             | Self::Probe
             | Self::Readiness
@@ -173,6 +178,7 @@ impl TaskKind {
             Self::Opening => "opening",
             Self::Relay => "relay",
             Self::Presence => "presence",
+            Self::Pulse => "pulse",
             Self::PresenceStream => "presence_stream",
             Self::Probe => "probe",
             Self::Readiness => "readiness",
@@ -204,9 +210,13 @@ impl Lanes {
     fn of(&self, kind: TaskKind) -> &Handle {
         match kind {
             TaskKind::InternalServer | TaskKind::Membership => &self.raft,
-            TaskKind::Coordinator | TaskKind::Probe | TaskKind::PresenceStream | TaskKind::Worker => &self.control,
+            TaskKind::Coordinator
+            | TaskKind::Probe
+            | TaskKind::Presence
+            | TaskKind::PresenceStream
+            | TaskKind::Worker => &self.control,
             TaskKind::Opening => &self.opening,
-            // Presence among them: a node whose streams stand still must fall silent, or nobody would replace it.
+            // The pulse among them, which tells of this one.
             _ => &self.work,
         }
     }

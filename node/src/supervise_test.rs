@@ -125,15 +125,16 @@ async fn a_dropped_supervisor_stops_its_tasks_and_refuses_new_ones() {
 }
 
 #[test]
-fn a_takeover_is_decided_while_streams_stand_still_and_such_a_node_does_not_report() {
+fn reports_and_takeovers_wait_for_no_stream_and_the_pulse_does() {
     // Nothing runs on one of these but within its `block_on`.
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let runtimes = [runtime(), runtime(), runtime(), runtime()];
     let [raft, control, opening, work] = runtimes.each_ref().map(|runtime| runtime.handle().clone());
     let supervisor = Supervisor::new(Box::new(|_| {}), Some(Lanes { raft, control, opening, work }));
     let kinds = [
-        TaskKind::Presence,
+        TaskKind::Pulse,
         TaskKind::Writer,
+        TaskKind::Presence,
         TaskKind::Probe,
         TaskKind::Coordinator,
         TaskKind::Worker,
@@ -141,5 +142,5 @@ fn a_takeover_is_decided_while_streams_stand_still_and_such_a_node_does_not_repo
     ];
     let tasks = kinds.map(|kind| supervisor.spawner().spawn(kind, "task", |_| async { Ok(()) }));
     runtimes[1..=2].iter().for_each(|runtime| runtime.block_on(tokio::task::yield_now()));
-    assert_eq!(tasks.map(|task| task.is_ended()), [false, false, true, true, true, true]);
+    assert_eq!(tasks.map(|task| task.is_ended()), [false, false, true, true, true, true, true]);
 }

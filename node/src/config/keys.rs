@@ -129,7 +129,7 @@ pub(super) const KEYS: [Key; 49] = [
     Key {
         path: "cluster.election_max",
         shape: milliseconds(100, 20_000),
-        default: "320ms",
+        default: "260ms",
         doc: "The longest such silence, and the leader's lease: as long after its last call no voter helps another. A silent leader is replaced after the lease and what the node has drawn between the two, one whose connection is reset and whose probe fails after the lease alone.",
     },
     Key {

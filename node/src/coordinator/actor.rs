@@ -20,6 +20,7 @@ use super::{
     facts::{self, Reports},
     health::Health,
     patience::Patience,
+    rounds::Rounds,
     stagger::Stagger,
 };
 use crate::{
@@ -38,10 +39,6 @@ use crate::{
 
 /// How often silence is looked for.
 const TICK: Duration = Duration::from_millis(50);
-/// Between two rounds of decisions lies so many times what the last one took, up to the longest pause: with ten thousand streams
-/// a round takes a while, and reports come all the time. What may be somebody's death is never kept waiting.
-const REST_SHARE: u32 = 5;
-const REST_MAX: Duration = Duration::from_millis(250);
 /// A probe that takes longer has no answer.
 const PROBE_MS_MAX: u64 = 200;
 /// Under way at once: the writers of a node. Each is a write to the leader's disk, which heartbeats wait for.
@@ -91,6 +88,7 @@ pub struct Coordinator {
     announced_term: Option<u64>,
     emit: Emit,
     health: Health,
+    rounds: Rounds,
     damping: Damping,
     changeovers: Changeovers,
     balance: Balance,
@@ -127,6 +125,7 @@ pub fn coordinator(
         announced_term: None,
         emit,
         health: Health::new(dead_after.as_millis() as u64),
+        rounds: Rounds::default(),
         damping: Damping::default(),
         changeovers: Changeovers::default(),
         balance: Balance::default(),
@@ -148,13 +147,12 @@ impl Coordinator {
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut status = self.raft.status();
         let mut state = self.raft.state();
-        let (mut rests_until, mut verdicts) = (Instant::now(), Vec::new());
         loop {
             tokio::select! {
                 Some(heard) = self.inbox.recv() => self.heard(heard),
                 _ = tick.tick() => {}
                 _ = status.changed() => {}
-                _ = state.changed() => {}
+                _ = state.changed() => self.rounds.want(),
             }
             while let Ok(heard) = self.inbox.try_recv() {
                 self.heard(heard);
@@ -163,14 +161,11 @@ impl Coordinator {
             if !*self.leads.borrow() {
                 continue;
             }
-            let now = self.judge();
-            if now == verdicts && Instant::now() < rests_until {
-                continue;
+            let (verdicts, began_ms) = (self.judge(), self.now_ms());
+            if self.rounds.begins(verdicts, began_ms) {
+                self.decide().await;
+                self.rounds.ended(began_ms, self.now_ms());
             }
-            verdicts = now;
-            let began = Instant::now();
-            self.decide().await;
-            rests_until = Instant::now() + (began.elapsed() * REST_SHARE).min(REST_MAX);
         }
     }
 
@@ -204,6 +199,7 @@ impl Coordinator {
         if leads {
             let members: Vec<NodeId> = self.raft.state().borrow().nodes().keys().copied().collect();
             self.reports.clear();
+            self.rounds.want();
             self.damping.clear();
             self.changeovers.clear();
             self.balance.clear();
@@ -226,7 +222,11 @@ impl Coordinator {
                     }
                 }
                 self.health.heard(report.id, stream, now_ms);
-                self.reports.insert(report.id, report);
+                // One that says nothing new is the same one: `ReportChange::apply_shared`.
+                let before = self.reports.insert(report.id, Arc::clone(&report));
+                if !before.is_some_and(|before| Arc::ptr_eq(&before, &report)) {
+                    self.rounds.want();
+                }
             }
             Heard::StreamEnded { stream, node } => {
                 if self.health.stream_ended(node, stream) {
@@ -284,7 +284,9 @@ impl Coordinator {
                 self.event_of(&connector, kind, text.to_owned());
             }
         }
-        if is_settled && is_calm {
+        if !is_settled {
+            self.rounds.want();
+        } else if is_calm {
             self.even_out(&state, &nodes, &writers).await;
         }
     }

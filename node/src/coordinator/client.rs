@@ -18,6 +18,7 @@ use super::{
     changes::{CountsPace, ToldReport},
     news,
     pieces::{self, Pieces},
+    pulse::Pulse,
 };
 use crate::{
     events::EventLog,
@@ -44,6 +45,7 @@ pub struct Local {
     /// URL of its status page; empty where none is served.
     pub page: String,
     pub streams: watch::Receiver<StreamReports>,
+    pub pulse: Pulse,
     pub leaving: watch::Receiver<bool>,
     pub events: EventLog,
     pub suspects: mpsc::Receiver<NodeId>,
@@ -142,6 +144,9 @@ async fn session(local: &mut Local, leader: NodeId, address: &str) -> Result<(),
             _ = tick.tick() => {}
             Some(suspect) = local.suspects.recv() => suspects.push(suspect),
             () = news(&mut added, said_at) => {}
+        }
+        if local.pulse.has_stopped() {
+            continue;
         }
         said_at = Instant::now();
         timeout(LEADER_SILENT_MAX, said.say(local, suspects))

@@ -23,12 +23,15 @@ mod health;
 mod leave;
 mod patience;
 mod pieces;
+mod pulse;
+mod rounds;
 mod server;
 mod stagger;
 
 pub use actor::{Coordinator, Handle, coordinator};
 pub use client::{Local, keep_present};
 pub use leave::Leaving;
+pub use pulse::Pulse;
 pub use server::PresenceServer;
 
 use std::{sync::Arc, time::Duration};

@@ -366,6 +366,8 @@ impl Options {
             .set("socket.timeout.ms", SOCKET_TIMEOUT_MS.to_string())
             .set("retry.backoff.ms", RETRY_BACKOFF_MS.to_string())
             .set("retry.backoff.max.ms", (2 * RETRY_BACKOFF_MS).to_string())
+            // Each client would keep histograms of each broker, for Kafka to ask for (KIP-714): ten megabytes on a node with eight writers.
+            .set("enable.metrics.push", "false")
             .set("socket.keepalive.enable", "true")
             .set("socket.nagle.disable", "true")
             .set_log_level(RDKafkaLogLevel::Warning);

@@ -29,7 +29,7 @@ pub struct Options {
     pub epoch_floor: Epoch,
     /// Interval of the leader's heartbeats and time limit of one append, in milliseconds. Default 80.
     pub heartbeat_ms: u64,
-    /// Bounds of the election timeout in milliseconds. Default 240..320. A lost leader is replaced within about the
+    /// Bounds of the election timeout in milliseconds. Default 240..260. A lost leader is replaced within about the
     /// upper bound (its lease) plus this node's own timeout.
     pub election_ms: (u64, u64),
     /// How long a proposal is tried, over elections and forwards, in milliseconds. Default 5,000.
@@ -58,7 +58,7 @@ impl Default for Options {
             cluster_name: "twinfeed".to_owned(),
             epoch_floor: Epoch::default(),
             heartbeat_ms: 80,
-            election_ms: (240, 320),
+            election_ms: (240, 260),
             propose_timeout_ms: 5_000,
             read_timeout_ms: 3_000,
             snapshot_entries: 2_000,

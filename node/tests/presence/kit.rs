@@ -20,7 +20,7 @@ use tokio_stream::{
 };
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
 use twinfeed_node::{
-    coordinator::{Local, PresenceServer, coordinator, keep_present},
+    coordinator::{Local, PresenceServer, Pulse, coordinator, keep_present},
     events::EventLog,
     model::{
         event::Through,
@@ -105,12 +105,28 @@ impl Node {
 
     /// Reports to whoever leads from now on.
     pub(crate) fn live(&self) {
+        let pulse = Pulse::new(tokio::time::Instant::now());
+        self.beat(pulse.clone());
+        self.report(pulse);
+    }
+
+    /// Its streams get their turn from now on.
+    pub(crate) fn beat(&self, pulse: Pulse) {
+        self.supervisor.spawner().spawn(TaskKind::Pulse, "pulse", |_| async move {
+            pulse.beat().await;
+            Ok(())
+        });
+    }
+
+    /// Reports as far as this pulse lets it.
+    pub(crate) fn report(&self, pulse: Pulse) {
         let (_, suspects) = mpsc::channel(1);
         let local = Local {
             raft: self.raft.clone(),
             name: "n1".into(),
             page: String::new(),
             streams: self.streams.subscribe(),
+            pulse,
             leaving: self.leaving.clone(),
             events: self.events.clone(),
             suspects,

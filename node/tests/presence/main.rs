@@ -8,13 +8,17 @@ mod kit;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use tokio::sync::watch;
 use tonic::Code;
-use twinfeed_node::model::{
-    event::Event,
-    report::{SubscriptionReport, WriterReport},
+use twinfeed_node::{
+    coordinator::Pulse,
+    model::{
+        event::Event,
+        report::{SubscriptionReport, WriterReport},
+    },
 };
 
 use kit::{Leader, Node, PATIENCE, report, reports_of};
@@ -110,4 +114,19 @@ async fn ten_thousand_streams_are_reported_and_seen() {
     leader.node.streams.send_replace(reports_of((0..3).map(writer)));
     let seen = view.wait_for(|view| view.nodes[&me].report.streams.len() == 3);
     tokio::time::timeout(PATIENCE, seen).await.expect("and gone when they end").unwrap();
+}
+
+#[tokio::test]
+async fn a_node_whose_streams_stand_still_falls_silent_until_they_go_on() {
+    let leader = Leader::start().await;
+    let (me, mut view) = (leader.node.raft.node_id(), leader.node.view.subscribe());
+    let pulse = Pulse::new(tokio::time::Instant::now() - Duration::from_secs(6));
+    leader.node.report(pulse.clone());
+    let mut is_seen = async |up: bool| {
+        let seen = view.wait_for(|view| view.nodes.get(&me).is_some_and(|node| node.up == up));
+        tokio::time::timeout(PATIENCE, seen).await.is_ok()
+    };
+    assert!(is_seen(false).await, "it reports on");
+    leader.node.beat(pulse);
+    assert!(is_seen(true).await, "it stays silent");
 }

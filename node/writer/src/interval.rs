@@ -7,15 +7,15 @@
 /// Anything shorter would not save a reader time: a next transaction begins a moment after the last one's markers anyway.
 const SHORTEST_US: u64 = 2_000;
 /// Many slow streams always have something between them, and would keep Kafka as busy as it can be with a few records each time.
-const SHORTEST_US_PER_STREAM: u64 = 500;
+const SHORTEST_US_PER_STREAM: u64 = 750;
 const SHORTEST_US_MAX: u64 = 50_000;
 const LONGEST_US: u64 = 1_000_000;
 /// Beyond so many times what it takes at ease, a transaction has mostly waited for others. On a machine that does other things as well
 /// one takes twice as long as the best, and sometimes three times.
 const CROWDED: f64 = 4.0;
-/// No pause is longer than so many transactions take. Whoever has seen Kafka at its best for a moment would otherwise make records wait a
-/// second where Kafka takes 20 ms; and a writer that writes a fifth of the time leaves the others enough.
-const PAUSE_MAX: f64 = 4.0;
+/// No interval is longer than so many transactions take. Whoever has seen Kafka at its best for a moment would otherwise make records wait a
+/// second where Kafka takes 20 ms; and a writer that writes half of the time leaves the others enough.
+const PAUSE_MAX: f64 = 2.0;
 const GROWTH: f64 = 1.5;
 const SHRINKAGE: f64 = 0.85;
 /// What a transaction takes at ease is learned anew within twice this time: brokers move, and networks change.
@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn many_streams_are_written_less_often_but_never_seldom() {
         let at_ease = |streams| after(&mut Interval::default(), Load { streams, ..ONE }, 5_000, 10, &mut 0);
-        assert_eq!([4, 40, 4_000].map(at_ease), [SHORTEST_US, 20_000, SHORTEST_US_MAX]);
+        assert_eq!([2, 40, 4_000].map(at_ease), [SHORTEST_US, 30_000, SHORTEST_US_MAX]);
     }
 
     #[test]
@@ -115,7 +115,7 @@ mod tests {
         after(&mut interval, ONE, 5_000, 10, &mut now_us);
         assert!(after(&mut interval, ONE, 60_000, 1, &mut now_us) <= 2 * SHORTEST_US);
         assert_eq!(after(&mut interval, ONE, 5_000, 20, &mut now_us), SHORTEST_US);
-        assert_eq!(after(&mut interval, ONE, 400_000, 30, &mut now_us), LONGEST_US);
+        assert_eq!(after(&mut interval, ONE, 600_000, 30, &mut now_us), LONGEST_US);
         assert_eq!(after(&mut interval, ONE, 6_000, 60, &mut now_us), SHORTEST_US);
     }
 
@@ -123,7 +123,7 @@ mod tests {
     fn records_wait_no_longer_than_some_transactions_take() {
         let (mut interval, mut now_us) = (Interval::default(), 0);
         after(&mut interval, ONE, 3_000, 10, &mut now_us);
-        assert!(after(&mut interval, ONE, 20_000, 60, &mut now_us).abs_diff(80_000) < 10);
+        assert!(after(&mut interval, ONE, 20_000, 60, &mut now_us).abs_diff(40_000) < 10);
         // The process was frozen within one.
         after(&mut interval, ONE, 3_000_000, 1, &mut now_us);
         let thawed_us = now_us;
@@ -135,7 +135,7 @@ mod tests {
     fn a_network_that_has_become_slower_for_good_is_the_new_ease() {
         let (mut interval, mut now_us) = (Interval::default(), 0);
         after(&mut interval, ONE, 5_000, 10, &mut now_us);
-        assert!(after(&mut interval, ONE, 50_000, 30, &mut now_us) > 100_000);
+        assert!(after(&mut interval, ONE, 50_000, 30, &mut now_us) > 90_000);
         assert_eq!(after(&mut interval, ONE, 50_000, 4_000, &mut now_us), SHORTEST_US);
     }
 }
