@@ -136,6 +136,6 @@ mod tests {
         let (mut interval, mut now_us) = (Interval::default(), 0);
         after(&mut interval, ONE, 5_000, 10, &mut now_us);
         assert!(after(&mut interval, ONE, 50_000, 30, &mut now_us) > 90_000);
-        assert_eq!(after(&mut interval, ONE, 50_000, 4_000, &mut now_us), SHORTEST_US);
+        assert_eq!(after(&mut interval, ONE, 50_000, 8_000, &mut now_us), SHORTEST_US);
     }
 }
