@@ -848,3 +848,32 @@ fn the_first_message_after_an_idle_time_is_safe() {
         assert_eq!(cut(&mut merge, 0).len(), usize::from(!written));
     }
 }
+
+/// The new owner's line has given up, and its standby brings what the former owner has written while this node was frozen.
+#[test]
+fn an_owner_without_a_line_compares_its_standbys_with_the_topic() {
+    let written = |n: u64| tail_record(RecordId { epoch: 3, sequence: n + 1 }, &format!("m{n}"), (OWN, n + 1));
+    let mut merge =
+        Merge::take_over(Options::default(), 4, Retention::new(Options::default()), (0..200).map(written), 0);
+    merge.standby_joined();
+    merge.standby_subscription(Some(LATER), 10);
+    deliver(&mut merge, LATER, 1, 100..210, 20);
+    let payloads: Vec<String> = cut(&mut merge, 1_000).into_iter().map(|record| record.payload).collect();
+    assert_eq!(payloads, (200..210).map(|n| format!("m{n}")).collect::<Vec<_>>());
+}
+
+/// The only line that is left has been matched a moment ago, and ends too. A standby that has started over is older than that moment.
+#[test]
+fn what_a_line_brought_before_it_was_matched_is_a_reference_too() {
+    let mut merge = redundant_merge();
+    merge.own_subscription(Some(LATER), 40);
+    deliver(&mut merge, STANDBY, 101, 100..200, 50);
+    deliver(&mut merge, LATER, 1, 110..200, 60);
+    assert!(merge.status().own_aligned);
+    merge.standby_joined();
+    merge.own_subscription(None, 70);
+    merge.own_subscription(Some(SubscriptionId(43)), 75);
+    merge.standby_subscription(Some(SubscriptionId(14)), 80);
+    deliver(&mut merge, SubscriptionId(14), 1, 100..210, 90);
+    assert_eq!(cut(&mut merge, 1_000).len(), 110, "m100 to m209, each once");
+}

@@ -361,24 +361,30 @@ impl<P> Merge<P> {
         overlap: &mut Overlap,
     ) -> Option<u64> {
         let (subscription, index) = (frame.subscription, frame.index);
-        let twin = overlap.pool.get_mut(&frame.fingerprint).and_then(Twins::pop);
-        let twin = twin.and_then(|ordinal| self.window.get(ordinal)).copied();
+        let fingerprint = frame.fingerprint;
+        let mut ordinal = overlap.pool.get_mut(&fingerprint).and_then(Twins::pop);
+        let twin = ordinal.and_then(|ordinal| self.window.get(ordinal)).copied();
         // What is older than all that the reference ever got may come twice before the cut, too.
-        let is_distinct = self.options.distinct.holds_for(frame.fingerprint);
-        let repeated = if is_distinct { self.window.find(slot, frame.fingerprint).copied() } else { None };
+        let is_distinct = self.options.distinct.holds_for(fingerprint);
+        let repeated = if is_distinct { self.window.find(slot, fingerprint).copied() } else { None };
         let known = twin.or(repeated);
         let record = if known.is_none() && overlap.starts_earlier {
             // Surely new, and not for the window to match: a later repeat would be taken for it.
             let record = self.queue.next_record();
             let seen = SlotSet::of(slot).with(overlap.slot);
             let (created_at_ms, shape) = (self.now_ms, Shape::UNKNOWN);
-            let entry = Entry { fingerprint: frame.fingerprint, record, created_at_ms, shape, seen };
-            let ordinal = self.window.insert(entry);
-            self.queue.push(frame, ordinal);
+            let entry = Entry { fingerprint, record, created_at_ms, shape, seen };
+            self.queue.push(frame, *ordinal.insert(self.window.insert(entry)));
             Some(record)
         } else {
             known.map(|entry| entry.record)
         };
+        // It may be the only reference a moment from now, and the next newcomer older than the cut.
+        if let (Some(ordinal), Some(Member { stage: Stage::Aligned(aligned), .. })) =
+            (ordinal, &mut self.members[side.index()])
+        {
+            aligned.ring.push(fingerprint, ordinal, at_ms);
+        }
         if side == Side::Standby {
             match record {
                 Some(record) => self.resolve_with_record(Resolved { subscription, index, record }),

@@ -57,7 +57,7 @@ impl<P> Merge<P> {
         for record in outside.into_iter().filter(is_news).collect::<Vec<_>>() {
             merge.insert_known(record.id, record.fingerprint, SlotSet::EMPTY);
         }
-        let is_mute = current.as_ref().is_some_and(|current| current.history.is_empty());
+        let is_mute = current.as_ref().is_none_or(|current| current.history.is_empty());
         let mut written = Vec::new();
         for record in tail {
             let mut ordinal = None;
@@ -76,14 +76,14 @@ impl<P> Merge<P> {
             written.extend(is_mute.then_some((record.fingerprint, ordinal)));
         }
         merge.replay_held(current, held, &places);
-        if is_mute {
+        if !written.is_empty() {
             merge.refer_to_topic(written);
         }
         merge
     }
 
-    /// The line of this node has said nothing yet, so the standby's can be compared only with what is written: it may have brought all of that
-    /// while this node was frozen. `written` has the entry of each record, where there is one.
+    /// This node has no line, or one that has said nothing yet, so the standby's can be compared only with what is written: it may have brought
+    /// all of that while this node was frozen. `written` has the entry of each record, where there is one.
     fn refer_to_topic(&mut self, mut written: Vec<(Fingerprint, Option<u64>)>) {
         written.drain(..written.len().saturating_sub(self.options.ring_frames_max));
         let slot = self.window.open_slot(self.now_ms);
