@@ -78,10 +78,10 @@ impl Story for Spill {
         ];
         stage.seen.figures.extend(figures.map(|(name, figure)| (name.to_owned(), figure.round())));
         // A gap that is told would excuse the loss of all of it.
-        let epoch = status(stage).map(|now| now.epoch);
         let events = stage.cluster.admin.events()?;
-        let recovered = events.iter().find(|event| event.kind == "spill.recovered" && Some(event.epoch) == epoch);
-        let recovered = recovered.and_then(|event| event.attributes.get("messages")?.parse().ok()).unwrap_or(0);
+        let recovered = events.iter().filter(|event| event.kind == "spill.recovered" && event.epoch > backlog.epoch);
+        // Of several the largest: a move for balance may follow, and finds the rest.
+        let recovered = recovered.filter_map(|event| event.attributes.get("messages")?.parse().ok()).max().unwrap_or(0);
         if !victims.is_empty() && recovered < backlog.unacked_records * 9 / 10 {
             stage.found(format!("{recovered} of {} messages were taken from a disk", backlog.unacked_records));
         }

@@ -21,7 +21,7 @@ impl<P> Merge<P> {
     }
 
     /// Takes back what was evicted, `through` this sequence, out of these frames by ascending sequence. Returns how many were not among
-    /// them: their sequences become holes, their messages a gap.
+    /// them: their sequences become holes, their messages a gap. Nothing up to that sequence counts as held any more, or is evicted again.
     pub fn restore(&mut self, through: u64, frames: impl Iterator<Item = (u64, Frame<P>)>) -> u64 {
         self.queue.restore(through, frames)
     }

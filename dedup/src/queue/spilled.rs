@@ -61,6 +61,12 @@ impl<P> Queue<P> {
                 None => missing += 1,
             }
         }
+        // With them goes what was never evicted of the same. Else memory would stay full, the feed would push out a few more during each
+        // transaction, and each batch would end before those: the backlog would never shrink.
+        while let Some(waiting) = self.ready.pop_front_if(|waiting| waiting.sequence <= through) {
+            self.ready_bytes -= waiting.frame.bytes;
+            self.restored.push_back(waiting);
+        }
         missing
     }
 }

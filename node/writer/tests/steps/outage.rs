@@ -50,6 +50,8 @@ pub(crate) struct Outage {
     is_over: bool,
     pub(crate) topic: Vec<OutRecord>,
     pub(crate) is_kafka_up: bool,
+    /// The chance that a write ends within a tick.
+    pub(crate) commits: f64,
     nodes: [Option<Process>; 2],
     pub(crate) disks: [BTreeMap<u64, Vec<u8>>; 2],
     pub(crate) owner: usize,
@@ -69,6 +71,7 @@ impl Outage {
             is_over: false,
             topic: Vec::new(),
             is_kafka_up: true,
+            commits: 0.5,
             nodes: [None, None],
             disks: Default::default(),
             owner: 0,
@@ -171,7 +174,7 @@ impl Outage {
         if let Some(plan) = process.opening.take_if(|_| self.is_kafka_up) {
             inputs.push(usual::opened(found(&self.topic, &plan.streams[0].tail_from)));
         }
-        if let Some(records) = process.writing.take_if(|_| self.is_kafka_up && self.prng.chance(0.5)) {
+        if let Some(records) = process.writing.take_if(|_| self.is_kafka_up && self.prng.chance(self.commits)) {
             self.topic.extend(records);
             let next_offsets = vec![(STREAM, vec![(0, self.topic.len() as i64)])];
             inputs.push(Input::Written(Ok(Committed { next_offsets, ..usual::committed(-1) })));

@@ -76,6 +76,22 @@ fn memory_stays_within_the_buffer_and_the_stream_redundant() {
     }
 }
 
+/// Each batch could be no more than what the feed has pushed out of memory meanwhile, and the stream late by a buffer for ever.
+#[test]
+fn a_backlog_ends_while_the_feed_goes_on() {
+    for mut outage in outages(2, settings(PLENTY)) {
+        (outage.is_kafka_up, outage.commits) = (true, 0.1);
+        outage.pass(4_000..4_001);
+        let lag = |_| {
+            outage.pass(100..101);
+            outage.sent.len() - outage.topic.len()
+        };
+        let mut lags: Vec<usize> = (0..20).map(lag).collect();
+        lags.sort_unstable();
+        assert!(lags[10] < 300, "{lags:?}");
+    }
+}
+
 #[test]
 fn a_standby_takes_its_backlog_over_exactly_and_the_former_owner_lets_go_of_its_own() {
     for mut outage in outages(2, settings(PLENTY)) {
