@@ -73,8 +73,6 @@ const PARTITIONS_HOLD: Duration = Duration::from_secs(30);
 /// once it has left so many behind for so long.
 const TOPICS_LEFT_MAX: usize = 64;
 const TOPIC_LEFT_AFTER: Duration = Duration::from_secs(1_800);
-/// A topic that is not known for so long after its records were committed has been deleted, and they with it.
-const GONE: Duration = Duration::from_millis(500);
 
 /// A producer object. Dropping it never blocks: the object is destroyed on another thread.
 pub(super) struct Client {
@@ -449,40 +447,35 @@ impl Client {
     }
 
     /// Waits until the records of a committed transaction are closed. A broker that does not answer may have died between
-    /// decision and marker, so the outcome is unknown until one does.
+    /// decision and marker, so the outcome is unknown until one does. A topic that is missing is not waited for: deleted or only
+    /// unknown for a moment, the next producer's look at it decides, and the other streams go on.
     fn wait_for_markers(&self, touched: &[Span], answered: Instant) -> Result<(), Error> {
         let topics = &self.options.topics;
-        let mut within = GONE;
+        let patience = || topics.pace().patience(PATIENCE_MIN..=Duration::from_millis(MARKERS_MS_MAX), Instant::now());
+        let is_closed = |span: &Range<i64>, stable| Sight::of(span, stable) != Sight::Open;
+        let is_open =
+            |((_, span), stable): &(&Span, Result<i64, Error>)| !stable.as_ref().is_ok_and(|at| is_closed(span, *at));
+        // Each look costs the broker something. Half of the last time: that included the look itself, and would only grow.
+        let pause = (self.usual.markers / 2).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_FIRST_MAX);
         loop {
-            let until = answered + within;
-            let is_closed = |span: &Range<i64>, stable| Sight::of(span, stable) != Sight::Open;
-            // Each look costs the broker something. Half of the last time: that included the look itself, and would only grow.
-            let pause = (self.usual.markers / 2).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_FIRST_MAX);
-            let stable = self.watch(touched, pause, until, is_closed);
-            let is_open = |((_, span), stable): &(&Span, Result<i64, Error>)| match stable {
-                Ok(stable) => !is_closed(span, *stable),
-                Err(Error::TopicMissing { .. }) => false,
-                Err(_) => true,
-            };
+            let stable = self.watch(touched, pause, answered + patience(), is_closed);
             let Some(((partition, span), stable)) = touched.iter().zip(stable).find(is_open) else {
                 topics.pace().took(answered.elapsed(), Instant::now());
                 return Ok(());
             };
             // Others may have learned meanwhile that it takes longer.
-            let patience = topics.pace().patience(PATIENCE_MIN..=Duration::from_millis(MARKERS_MS_MAX), Instant::now());
-            if within >= patience {
+            if is_missing(&stable) || answered.elapsed() >= patience() {
                 let end = stable.map_or_else(|e| e.to_string(), |stable| format!("it ends at {stable}"));
                 let (from, why) = (span.start, "committed, but records of");
                 return Err(Error::OutcomeUnknown {
                     why: format!("{why} {partition} from {from} on do not appear: {end}"),
                 });
             }
-            within = patience;
         }
     }
 
-    /// Looks how far these partitions can be read, again and again until each `is_done` or the time is over: one question to
-    /// each of their leaders. Returns what was last seen of each.
+    /// Looks how far these partitions can be read, again and again until each `is_done` or missing, or the time is over: one
+    /// question to each of their leaders. Returns what was last seen of each.
     fn watch(
         &self,
         spans: &[Span],
@@ -506,7 +499,9 @@ impl Client {
                 Err(error) => return spans.iter().map(|_| Err(error.clone())).collect(),
             };
             waiting.iter().zip(stable).for_each(|(at, stable)| seen[*at] = stable);
-            waiting.retain(|at| !seen[*at].as_ref().is_ok_and(|stable| is_done(&spans[*at].1, *stable)));
+            waiting.retain(|at| {
+                !is_missing(&seen[*at]) && !seen[*at].as_ref().is_ok_and(|stable| is_done(&spans[*at].1, *stable))
+            });
             if Instant::now() >= until {
                 break;
             }
@@ -569,6 +564,10 @@ impl Drop for Client {
             spawn("kafka-drop", move || drop(producer));
         }
     }
+}
+
+fn is_missing(seen: &Result<i64, Error>) -> bool {
+    matches!(seen, Err(Error::TopicMissing { .. }))
 }
 
 /// Starts a detached thread; returns whether it runs.
