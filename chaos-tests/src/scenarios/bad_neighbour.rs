@@ -8,12 +8,18 @@ use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
 
 use super::topic_deleted::{RATE, WRITERS};
 use crate::{
-    harness::{EventLine, FeedOptions, create_topic, wait_for},
+    broker::rights::{Operation, Resource, Right},
+    harness::{EventLine, FeedOptions, KafkaOptions, create_topic, wait_for},
     stage::{Stage, StageOptions, wall_ms},
     story::{Facts, Story},
 };
 
-pub(super) struct BadNeighbour;
+pub(super) enum BadNeighbour {
+    /// In each [`Manner`].
+    Restless,
+    /// Kafka takes the right to write to its topic away, and grants it again.
+    Forbidden,
+}
 
 const NEIGHBOUR: &str = "neighbour";
 const STEP_MAX: Duration = Duration::from_secs(40);
@@ -50,19 +56,57 @@ impl Manner {
 
 impl Story for BadNeighbour {
     fn facts(&self) -> Facts {
-        let tells = "a connector that shares the stream's writer floods, fails, changes, comes and goes";
-        let facts = Facts::new("bad-neighbour", &[24], tells);
-        Facts { silence_ms_max: Some(300), needs_all: true, ..facts }
+        let (name, tells, silence_ms_max) = match self {
+            Self::Restless => (
+                "bad-neighbour",
+                "a connector that shares the stream's writer floods, fails, changes, comes and goes",
+                300,
+            ),
+            // As with a topic that is deleted, the stream waits for another producer; this one has to log in.
+            Self::Forbidden => (
+                "topic-forbidden-beside",
+                "a connector that shares the stream's writer may not write for a while",
+                1_000,
+            ),
+        };
+        Facts { silence_ms_max: Some(silence_ms_max), needs_all: true, ..Facts::new(name, &[24], tells) }
     }
 
     fn stage(&self, _seed: u64) -> Result<StageOptions> {
         let feed = FeedOptions { rate: Some(RATE), subscribers: 2 * WRITERS, ..FeedOptions::default() };
-        Ok(StageOptions { feed, sharing: WRITERS - 1, ..StageOptions::default() })
+        let kafka = match self {
+            Self::Restless => KafkaOptions::Shared,
+            Self::Forbidden => KafkaOptions::Guarded { long_lived: true },
+        };
+        Ok(StageOptions { feed, kafka, sharing: WRITERS - 1, ..StageOptions::default() })
     }
 
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        Manner::ALL.into_iter().try_for_each(|manner| come_and_go(stage, manner))
+        match self {
+            Self::Restless => Manner::ALL.into_iter().try_for_each(|manner| come_and_go(stage, manner)),
+            Self::Forbidden => forbid(stage),
+        }
     }
+}
+
+fn forbid(stage: &mut Stage) -> Result<()> {
+    let guard = stage.kafka.one()?.guard().context("this broker grants no rights")?.clone();
+    let right = |operation| Right { resource: Resource::Topic, prefix: NEIGHBOUR, operation };
+    guard.grant(&[right(Operation::Read), right(Operation::Write)])?;
+    let topic = format!("{NEIGHBOUR}-{}", stage.faults());
+    create_topic(stage.kafka.direct(), &topic, &[])?;
+    stage.cluster.admin.create(NEIGHBOUR, &stage.feed.connector(&topic))?;
+    stage.cluster.wait_redundant(NEIGHBOUR)?;
+    stage.fault(&format!("the right to write to {topic} is taken away"));
+    guard.revoke(&[right(Operation::Write)])?;
+    reached(stage, "the right to be named", |status| status.message.contains("grant WRITE on the topic"))?;
+    guard.grant(&[right(Operation::Write)])?;
+    reached(stage, "it to deliver again", |status| {
+        status.state() == ConnectorState::Running && status.records_per_second > 0.0
+    })?;
+    stage.cluster.admin.delete(NEIGHBOUR)?;
+    stage.fault_over();
+    Ok(())
 }
 
 fn come_and_go(stage: &mut Stage, manner: Manner) -> Result<()> {

@@ -17,7 +17,7 @@ pub(super) struct Overload;
 
 const FLOOD: &str = "flood";
 /// Messages a second; two cores with everything on them keep up with about half.
-const RATE: u64 = 700_000;
+const RATE: u64 = 360_000;
 const LASTS: Duration = Duration::from_secs(20);
 const CALM_RATE: u64 = 1_000;
 const MEASURED: Duration = Duration::from_secs(5);
