@@ -286,11 +286,7 @@ async fn start(
 }
 
 fn be_present(local: Local, spawner: &Spawner) {
-    let pulse = local.pulse.clone();
-    spawner.spawn(TaskKind::Pulse, "pulse", |_| async move {
-        pulse.beat().await;
-        Ok(())
-    });
+    local.pulse.beat(spawner);
     spawner.spawn(TaskKind::Presence, "presence", |_| async move {
         coordinator::keep_present(local).await;
         Ok(())

@@ -136,7 +136,7 @@ pub(super) const KEYS: [Key; 49] = [
         path: "cluster.dead_after",
         shape: milliseconds(300, 60_000),
         default: "1500ms",
-        doc: "Silence after which the standbys of a node's streams take over, those that hold everything. At least three heartbeats. After twice as long the node is taken for dead: another gets its places, and a standby takes over with what it has. A node whose connections are reset and that refuses a probe is dead at once.",
+        doc: "Silence after which the standbys of a node's streams take over, those that hold everything. At least three heartbeats. After twice as long the node is taken for dead: another gets its places, and a standby takes over with what it has. A node whose connections are reset and that refuses a probe is dead at once. One whose streams stand still while its process lives falls silent after 5 s.",
     },
     Key {
         path: "listen.internal",

@@ -325,7 +325,7 @@ impl Coordinator {
     async fn even_out(&mut self, state: &State, nodes: &[NodeFacts], writers: &[WriterFacts]) {
         let Some(step) = self.balance.next(nodes, writers, self.now_ms()) else { return };
         let name = |id| state.nodes().get(&id).map_or_else(|| format!("node {id}"), |node| node.name.clone());
-        let reason = balance::reason(&step, writers, name);
+        let reason = balance::reason(&step, writers, self.raft.node_id(), name);
         let Some(writer) = state.writers().get(&step.writer) else { return };
         if self.propose(assign(writer, step)).await
             && let Some((connector, reason)) = writer.connectors.first().zip(reason)

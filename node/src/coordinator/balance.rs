@@ -66,7 +66,12 @@ impl Balance {
 }
 
 /// Says why, in numbers that an operator can look up.
-pub(super) fn reason(step: &Placement, writers: &[WriterFacts], name: impl Fn(NodeId) -> String) -> Option<String> {
+pub(super) fn reason(
+    step: &Placement,
+    writers: &[WriterFacts],
+    leader: NodeId,
+    name: impl Fn(NodeId) -> String,
+) -> Option<String> {
     let now = writers.iter().find(|writer| writer.id == step.writer)?.assignment.as_ref()?;
     let (from, to, does, did) = if step.owner == Some(now.owner) {
         (now.standby?, step.standby?, "stands by", "carried")
@@ -76,8 +81,10 @@ pub(super) fn reason(step: &Placement, writers: &[WriterFacts], name: impl Fn(No
     let counts = |now: &Assignment, id| now.owner == id || (did == "carried" && now.standby == Some(id));
     let had = |id| writers.iter().filter_map(|w| w.assignment.as_ref()).filter(|now| counts(now, id)).count();
     let (from_name, to_name) = (name(from), name(to));
+    let leads =
+        if did == "owned" && from == leader { format!(", and {from_name} leads the cluster") } else { String::new() };
     Some(format!(
-        "for balance, {to_name} {does} instead of {from_name}: they {did} {} and {} writers",
+        "for balance, {to_name} {does} instead of {from_name}: they {did} {} and {} writers{leads}",
         had(to),
         had(from)
     ))
@@ -108,11 +115,12 @@ mod tests {
         let (state, reports) = scene(|_, _| {});
         let one = facts::writers(&state, &reports, |_| false).remove(0);
         let writers = [WriterFacts { id: WriterId("other".to_owned()), ..one.clone() }, one];
-        let told = |owner, standby| {
+        let told = |owner, standby, leader| {
             let step = Placement { writer: writers[1].id.clone(), owner: Some(owner), standby: Some(standby) };
-            reason(&step, &writers, |id| format!("n{id}")).expect("it is assigned")
+            reason(&step, &writers, leader, |id| format!("n{id}")).expect("it is assigned")
         };
-        assert_eq!(told(2, 1), "for balance, n2 owns it instead of n1: they owned 0 and 2 writers");
-        assert_eq!(told(1, 3), "for balance, n3 stands by instead of n2: they carried 0 and 2 writers");
+        assert_eq!(told(2, 1, 3), "for balance, n2 owns it instead of n1: they owned 0 and 2 writers");
+        assert!(told(2, 1, 1).ends_with("they owned 0 and 2 writers, and n1 leads the cluster"));
+        assert_eq!(told(1, 3, 2), "for balance, n3 stands by instead of n2: they carried 0 and 2 writers");
     }
 }

@@ -10,8 +10,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+use crate::supervise::{Spawner, TaskKind};
+
 const BEAT: Duration = Duration::from_millis(500);
-/// Beside a thousand busy feeds on too few processors a task waits up to a second for its turn.
+/// Several times what a task waits for its turn beside a thousand busy feeds on two processors. `cluster.dead_after` begins only then.
 const STILL_MAX: Duration = Duration::from_secs(5);
 
 /// When that runtime was last seen to run. Cheap to clone.
@@ -23,12 +25,15 @@ impl Pulse {
         Self(watch::Sender::new(at))
     }
 
-    /// To be run on that runtime, for ever.
-    pub async fn beat(self) {
-        loop {
-            self.0.send_replace(Instant::now());
-            sleep(BEAT).await;
-        }
+    /// Has that runtime show it from now on.
+    pub fn beat(&self, spawner: &Spawner) {
+        let seen = self.0.clone();
+        spawner.spawn(TaskKind::Pulse, "pulse", |_| async move {
+            loop {
+                seen.send_replace(Instant::now());
+                sleep(BEAT).await;
+            }
+        });
     }
 
     pub(super) fn has_stopped(&self) -> bool {

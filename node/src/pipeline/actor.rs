@@ -95,12 +95,13 @@ pub(super) struct Actor {
 impl Actor {
     pub(super) fn new(
         options: Options,
+        role: Assigned,
         (commands, offers): (mpsc::Receiver<Command>, mpsc::Receiver<Offer>),
         cancel: CancellationToken,
     ) -> Self {
         Self {
             writer: Writer::new([], rand::random()),
-            members: Members::default(),
+            members: Members::new(role),
             lines: Lines::new(options.spawner.clone()),
             junction: Junction::default(),
             spilled: Spilled::new(options.spills.clone()),
@@ -126,10 +127,10 @@ impl Actor {
         }
     }
 
-    pub(super) async fn run(mut self, role: Assigned, streams: Vec<StreamOptions>) {
+    pub(super) async fn run(mut self, streams: Vec<StreamOptions>) {
         streams.into_iter().for_each(|stream| self.join(stream));
         // Last: what it has to open for its streams is then known, and asked for at once.
-        self.obey(Command::Assume(role));
+        self.obey(Command::Assume(self.members.role));
         let mut look = tokio::time::interval(LOOK);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let cancel = self.cancel.clone();
@@ -190,7 +191,7 @@ impl Actor {
     fn obey(&mut self, command: Command) {
         match command {
             Command::Assume(role) => {
-                self.members.role = Some(role);
+                self.members.role = role;
                 self.step(Input::Assume(role));
                 self.stage_changed();
             }
@@ -445,7 +446,7 @@ impl Actor {
             }
             Traffic::Fed((stream, Place::Own), event) => {
                 self.members.touched(stream);
-                let stands_by = matches!(self.members.role, Some(Assigned::Standby { .. }));
+                let stands_by = matches!(self.members.role, Assigned::Standby { .. });
                 let retains = stands_by && matches!(event, FeedEvent::Frames { .. });
                 if retains {
                     faults::point(Point::StandbyBeforeRetain);
@@ -477,7 +478,7 @@ impl Actor {
             Traffic::Relayed(Relayed::Ended) => {
                 let stood = matches!(self.relay.take(), Some(Relay::Owner { stood: true, .. }));
                 self.step(Input::RelayEnded);
-                if let Some(Assigned::Standby { epoch }) = self.members.role
+                if let Assigned::Standby { epoch } = self.members.role
                     && stood
                     && faults::bug(Bug::SelfPromotion)
                 {

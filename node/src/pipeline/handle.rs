@@ -89,6 +89,6 @@ pub fn start(
     let (commands_in, commands) = mpsc::channel(COMMANDS_MAX);
     let (offers_in, offers) = mpsc::channel(COMMANDS_MAX);
     let cancel = CancellationToken::new();
-    let actor = Actor::new(options, (commands, offers), cancel.clone());
-    (WriterHandle { commands: commands_in, offers: offers_in, cancel }, actor.run(role, streams))
+    let actor = Actor::new(options, role, (commands, offers), cancel.clone());
+    (WriterHandle { commands: commands_in, offers: offers_in, cancel }, actor.run(streams))
 }

@@ -26,9 +26,8 @@ const OFTEN_LOOKED_AT_MAX: usize = 8;
 const TOGETHER_MS: (u64, u64) = (10, 100);
 const TOGETHER_MS_PER_STREAM: u64 = 2;
 
-#[derive(Default)]
 pub(super) struct Members {
-    pub(super) role: Option<Assigned>,
+    pub(super) role: Assigned,
     streams: BTreeMap<StreamId, Box<Member>>,
     /// Streams that come once one of the same id has left.
     arriving: BTreeMap<StreamId, StreamOptions>,
@@ -46,6 +45,10 @@ struct Member {
 }
 
 impl Members {
+    pub(super) fn new(role: Assigned) -> Self {
+        Self { role, streams: BTreeMap::new(), arriving: BTreeMap::new(), looks: 0 }
+    }
+
     // --- coming and going ------------------------------------------------------------------------------------------
 
     /// Gives the stream back if it can join at once.

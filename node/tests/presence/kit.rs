@@ -106,16 +106,13 @@ impl Node {
     /// Reports to whoever leads from now on.
     pub(crate) fn live(&self) {
         let pulse = Pulse::new(tokio::time::Instant::now());
-        self.beat(pulse.clone());
+        self.beat(&pulse);
         self.report(pulse);
     }
 
     /// Its streams get their turn from now on.
-    pub(crate) fn beat(&self, pulse: Pulse) {
-        self.supervisor.spawner().spawn(TaskKind::Pulse, "pulse", |_| async move {
-            pulse.beat().await;
-            Ok(())
-        });
+    pub(crate) fn beat(&self, pulse: &Pulse) {
+        pulse.beat(&self.supervisor.spawner());
     }
 
     /// Reports as far as this pulse lets it.

@@ -127,6 +127,6 @@ async fn a_node_whose_streams_stand_still_falls_silent_until_they_go_on() {
         tokio::time::timeout(PATIENCE, seen).await.is_ok()
     };
     assert!(is_seen(false).await, "it reports on");
-    leader.node.beat(pulse);
+    leader.node.beat(&pulse);
     assert!(is_seen(true).await, "it stays silent");
 }
