@@ -877,3 +877,21 @@ fn what_a_line_brought_before_it_was_matched_is_a_reference_too() {
     deliver(&mut merge, SubscriptionId(14), 1, 100..210, 90);
     assert_eq!(cut(&mut merge, 1_000).len(), 110, "m100 to m209, each once");
 }
+
+/// The owner's line has begun before its reference, with a repeat of what comes later. A standby that starts over is cut between the two.
+#[test]
+fn a_repeat_from_before_the_reference_takes_the_place_of_no_later_message() {
+    let payload = |n: u64| if [5, 85].contains(&n) { "again".to_owned() } else { format!("m{n}") };
+    let bring = |merge: &mut Merge<String>, subscription, numbers: std::ops::Range<u64>| {
+        (1..).zip(numbers).for_each(|(index, n)| _ = merge.frame(frame(subscription, index, &payload(n)), 10));
+    };
+    let mut merge = Merge::take_over(Options::default(), 4, Retention::new(Options::default()), [], 0);
+    merge.standby_joined();
+    merge.standby_subscription(Some(STANDBY), 0);
+    bring(&mut merge, STANDBY, 10..200);
+    merge.own_subscription(Some(OWN), 10);
+    bring(&mut merge, OWN, 0..200);
+    merge.standby_subscription(Some(LATER), 10);
+    bring(&mut merge, LATER, 10..200);
+    assert_eq!(cut(&mut merge, 20).len(), 190);
+}

@@ -321,11 +321,14 @@ impl<P> Merge<P> {
         let repeated = overlap.pool.iter().filter(|(_, twins)| twins.len() > 1).map(|(fingerprint, _)| *fingerprint);
         let repeated: HashSet<Fingerprint, Folding> = repeated.collect();
         let mut skews = VecDeque::with_capacity(SKEWS_MAX);
-        for (at_ms, frame) in frames {
+        // From the cut backwards: of equal frames it is the first ones that the reference never had.
+        let twin_of = |(_, frame): &(u64, Frame<P>)| overlap.pool.get_mut(&frame.fingerprint).and_then(Twins::pop);
+        let twins: Vec<Option<u64>> = frames.iter().rev().map(twin_of).collect();
+        for ((at_ms, frame), twin) in frames.into_iter().zip(twins.into_iter().rev()) {
             let fingerprint = frame.fingerprint;
             if missing.contains(&fingerprint) {
                 self.take_in(side, frame, at_ms);
-            } else if let Some(skew_ms) = self.settle_before_cut(side, slot, (at_ms, frame), &mut overlap)
+            } else if let Some(skew_ms) = self.settle_before_cut((side, slot), (at_ms, frame), twin, &overlap)
                 && !repeated.contains(&fingerprint)
             {
                 skews.truncate(SKEWS_MAX - 1);
@@ -351,18 +354,16 @@ impl<P> Merge<P> {
         }
     }
 
-    /// A newcomer's frame from before the cut: a copy, unless it is older than all that the reference ever got. Returns by how much
-    /// the two copies were apart.
+    /// A newcomer's frame from before the cut: a copy, unless it is older than all that the reference ever got. `ordinal`: of the entry
+    /// that it is a copy of. Returns by how much the two copies were apart.
     fn settle_before_cut(
         &mut self,
-        side: Side,
-        slot: Slot,
+        (side, slot): (Side, Slot),
         (at_ms, frame): (u64, Frame<P>),
-        overlap: &mut Overlap,
+        mut ordinal: Option<u64>,
+        overlap: &Overlap,
     ) -> Option<u64> {
-        let (subscription, index) = (frame.subscription, frame.index);
-        let fingerprint = frame.fingerprint;
-        let mut ordinal = overlap.pool.get_mut(&fingerprint).and_then(Twins::pop);
+        let Frame { subscription, index, fingerprint, .. } = frame;
         let twin = ordinal.and_then(|ordinal| self.window.get(ordinal)).copied();
         // What is older than all that the reference ever got may come twice before the cut, too.
         let is_distinct = self.options.distinct.holds_for(fingerprint);
