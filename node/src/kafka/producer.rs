@@ -406,6 +406,7 @@ fn stay_warm(
 fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Client, Error> {
     let deadline = Instant::now() + Duration::from_millis(door.options.open_ms_max);
     let left = || deadline.saturating_duration_since(Instant::now());
+    let asked = Instant::now();
     let Network { landmarks, round_trip } = match network {
         Some(network) => network,
         // Never connected so far: this names what is wrong better than an init that times out.
@@ -421,8 +422,10 @@ fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Cl
         }
     };
     let began = Instant::now();
-    // Each meets the coordinator on a connection of its own, which nobody can make before.
-    let handshake = Duration::from_millis(if door.options.is_protected() { HANDSHAKE_MS } else { 0 });
+    // Each meets the coordinator on a connection of its own, which nobody can make before. Where the first had to be connected just now,
+    // that has shown how long a login takes: with less patience each object would be given up in the middle of one.
+    let login = (began - asked).max(Duration::from_millis(HANDSHAKE_MS));
+    let handshake = if door.options.is_protected() { login } else { Duration::ZERO };
     let mut patience = handshake + (round_trip * QUICK_INIT_ROUND_TRIPS).max(Duration::from_millis(QUICK_INIT_MS));
     let mut connected = VecDeque::from([first, second]);
     let mut objects = 0;
