@@ -1,12 +1,10 @@
 //! A connector that shares its writer with the stream misbehaves, in one way after the other, and the stream hardly notices.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
-use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
+use twinfeed_proto::admin::ConnectorState;
 
-use super::topic_deleted::{RATE, WRITERS};
+use super::topic_deleted::{RATE, STEP_MAX, WRITERS, delivers, reached};
 use crate::{
     broker::rights::{Operation, Resource, Right},
     harness::{EventLine, FeedOptions, KafkaOptions, create_topic, wait_for},
@@ -22,7 +20,6 @@ pub(super) enum BadNeighbour {
 }
 
 const NEIGHBOUR: &str = "neighbour";
-const STEP_MAX: Duration = Duration::from_secs(40);
 
 /// What the neighbour does, or has done to it, besides coming and going.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,11 +96,9 @@ fn forbid(stage: &mut Stage) -> Result<()> {
     stage.cluster.wait_redundant(NEIGHBOUR)?;
     stage.fault(&format!("the right to write to {topic} is taken away"));
     guard.revoke(&[right(Operation::Write)])?;
-    reached(stage, "the right to be named", |status| status.message.contains("grant WRITE on the topic"))?;
+    reached(stage, NEIGHBOUR, "the right to be named", |status| status.message.contains("grant WRITE on the topic"))?;
     guard.grant(&[right(Operation::Write)])?;
-    reached(stage, "it to deliver again", |status| {
-        status.state() == ConnectorState::Running && status.records_per_second > 0.0
-    })?;
+    reached(stage, NEIGHBOUR, "it to deliver again", delivers)?;
     stage.cluster.admin.delete(NEIGHBOUR)?;
     stage.fault_over();
     Ok(())
@@ -139,7 +134,9 @@ fn misbehave(stage: &Stage, manner: Manner) -> Result<()> {
     match manner {
         Manner::Polite => redundant(),
         Manner::TooLarge => told("its refused records", "record.rejected"),
-        Manner::Quick => reached(stage, "its flood", |status| status.records_per_second > 5.0 * RATE as f64),
+        Manner::Quick => {
+            reached(stage, NEIGHBOUR, "its flood", |status| status.records_per_second > 5.0 * RATE as f64).map(drop)
+        }
         Manner::Full => told("its full buffer", "gap"),
         Manner::Reconfigured => {
             redundant()?;
@@ -154,17 +151,10 @@ fn misbehave(stage: &Stage, manner: Manner) -> Result<()> {
         Manner::Paused => {
             redundant()?;
             admin.pause(NEIGHBOUR)?;
-            reached(stage, "its pause", |status| status.state() == ConnectorState::Paused)?;
+            reached(stage, NEIGHBOUR, "its pause", |status| status.state() == ConnectorState::Paused)?;
             admin.resume(NEIGHBOUR)?;
             redundant()
         }
     }
     .with_context(|| format!("a neighbour that is {manner:?}"))
-}
-
-fn reached(stage: &Stage, what: &str, is_it: impl Fn(&ConnectorStatus) -> bool) -> Result<()> {
-    wait_for(what, STEP_MAX, || {
-        let status = stage.cluster.admin.connector(NEIGHBOUR).ok()?.status?;
-        is_it(&status).then_some(())
-    })
 }

@@ -25,7 +25,7 @@ const DOOMED: &str = "doomed";
 pub(super) const WRITERS: usize = 3 * 8;
 /// Messages a second of the feed that all of them read.
 pub(super) const RATE: u64 = 100;
-const STEP_MAX: Duration = Duration::from_secs(40);
+pub(super) const STEP_MAX: Duration = Duration::from_secs(40);
 
 impl Story for TopicDeleted {
     fn facts(&self) -> Facts {
@@ -64,7 +64,8 @@ impl Story for TopicDeleted {
 
         stage.fault(&format!("topic {topic} is deleted"));
         delete_topic(stage.kafka.direct(), &topic)?;
-        let failed = reached(stage, "the connector to fail", |status| status.state() == ConnectorState::Failed)?;
+        let failed =
+            reached(stage, DOOMED, "the connector to fail", |status| status.state() == ConnectorState::Failed)?;
         for word in [topic.as_str(), "wsctl connector restart doomed"] {
             if !failed.message.contains(word) {
                 stage.found(format!("the failure does not say `{word}`: {}", failed.message));
@@ -78,14 +79,21 @@ impl Story for TopicDeleted {
 
         create_topic(stage.kafka.direct(), &topic, &[])?;
         stage.cluster.admin.restart(DOOMED)?;
-        reached(stage, "the connector to deliver again", |status| {
-            status.state() == ConnectorState::Running && status.records_per_second > 0.0
-        })?;
+        reached(stage, DOOMED, "the connector to deliver again", delivers)?;
         stage.cluster.wait_redundant(DOOMED)?;
         stage.cluster.admin.delete(DOOMED)
     }
 }
 
-fn reached(stage: &Stage, what: &str, is_it: impl Fn(&ConnectorStatus) -> bool) -> Result<ConnectorStatus> {
-    wait_for(what, STEP_MAX, || stage.cluster.admin.connector(DOOMED).ok()?.status.filter(|status| is_it(status)))
+pub(super) fn delivers(status: &ConnectorStatus) -> bool {
+    status.state() == ConnectorState::Running && status.records_per_second > 0.0
+}
+
+pub(super) fn reached(
+    stage: &Stage,
+    connector: &str,
+    what: &str,
+    is_it: impl Fn(&ConnectorStatus) -> bool,
+) -> Result<ConnectorStatus> {
+    wait_for(what, STEP_MAX, || stage.cluster.admin.connector(connector).ok()?.status.filter(|status| is_it(status)))
 }

@@ -375,7 +375,9 @@ impl<P> Merge<P> {
             let seen = SlotSet::of(slot).with(overlap.slot);
             let (created_at_ms, shape) = (self.now_ms, Shape::UNKNOWN);
             let entry = Entry { fingerprint, record, created_at_ms, shape, seen };
-            self.queue.push(frame, *ordinal.insert(self.window.insert(entry)));
+            let made = self.window.insert(entry);
+            self.queue.push(frame, made);
+            ordinal = Some(made);
             Some(record)
         } else {
             known.map(|entry| entry.record)
