@@ -261,6 +261,10 @@ impl State {
                 "no epoch would be left above {epoch_floor}: the highest floor is {EPOCH_FLOOR_MAX}"
             ));
         }
+        // First, as an empty id is also that of a state that is not founded yet: it would raise a floor that the founding lowers again.
+        if let Err(outcome) = check_text("cluster id", &id.0) {
+            return outcome;
+        }
         if self.cluster_id == *id {
             self.epoch_floor = self.epoch_floor.max(epoch_floor);
             return Outcome::Done { revision: log_index };
@@ -268,7 +272,7 @@ impl State {
         if !self.cluster_id.0.is_empty() {
             return refused(format!("this is cluster {} already: it cannot become {id}", self.cluster_id));
         }
-        if let Err(outcome) = check_text("cluster id", &id.0).and_then(|()| check_text("cluster name", name)) {
+        if let Err(outcome) = check_text("cluster name", name) {
             return outcome;
         }
         self.cluster_id = id.clone();

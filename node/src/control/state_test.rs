@@ -65,6 +65,13 @@ fn version_1_is_golden() {
 }
 
 #[test]
+fn a_founding_without_an_id_is_refused_and_leaves_no_floor_to_sink_from() {
+    let mut state = State::default();
+    let outcome = apply(&mut state, 1, Command::found(ClusterId::default(), "x".to_owned(), Epoch(100)));
+    assert_eq!((outcome, state.epoch_floor()), (refused("cluster id is empty".to_owned()), Epoch(0)));
+}
+
+#[test]
 fn every_epoch_is_above_the_floor_and_a_raised_floor_moves_those_that_follow() {
     let mut state = founded();
     let epoch = |state: &State| (state.connectors()["c"].created, assignment(state).epoch);

@@ -184,6 +184,7 @@ fn peopled() -> State {
 
 /// No stream's epoch ever goes back, whatever happens to its connector and its writer; and one that begins anew has a new one.
 fn check_epochs(before: &State, after: &State, index: u64, command: &Command) {
+    assert!(after.epoch_floor() >= before.epoch_floor(), "{command:?} lowered the floor");
     let epoch = |state: &State, name: &str| {
         let connector = state.connectors().get(name)?;
         let now = state.writers()[&connector.writer].assignment.clone()?;
