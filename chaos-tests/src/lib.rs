@@ -14,6 +14,7 @@ mod jars;
 pub mod linearizability;
 pub mod maven;
 pub mod observation;
+pub mod port;
 pub mod reference;
 pub mod results;
 pub mod run;

@@ -13,7 +13,6 @@ mod kit;
 use std::{
     env, fs,
     io::Read as _,
-    net::TcpListener as Port,
     process::{Command, ExitCode, Stdio},
     time::Duration,
 };
@@ -29,7 +28,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 use tokio_tungstenite::{client_async, tungstenite::Message};
-use twinfeed_chaos::{cache, harness::Process};
+use twinfeed_chaos::{cache, harness::Process, port::Port};
 use twinfeed_node::model::frame::{FeedEvent, Frame, FrameKind};
 
 const SUITE: &str = "autobahntestsuite==0.8.2";
@@ -58,7 +57,9 @@ impl Suite {
             let mut pip = Command::new(python);
             cache::run(pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory).arg(SUITE))
         })?;
-        let address = Port::bind("127.0.0.1:0")?.local_addr()?.to_string();
+        // Once it listens it holds the port itself.
+        let port = Port::reserve()?;
+        let address = port.on_loopback().to_string();
         let directory = tempfile::tempdir()?;
         let spec = directory.path().join("spec.json");
         let reports = directory.path().join("reports");

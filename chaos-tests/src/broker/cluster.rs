@@ -9,12 +9,14 @@ use std::{
 use rdkafka::consumer::Consumer as _;
 
 use super::{
-    Error, READY_MS_MAX, client, free_ports, on_free_ports,
+    Error, READY_MS_MAX, client,
     process::BrokerProcess,
     properties::{Properties, Proxied},
+    reserve_ports,
     software::Software,
     started_before, wait_ready,
 };
+use crate::port::Port;
 
 /// Brokers of a cluster; one of them may fail.
 const BROKERS: usize = 3;
@@ -46,13 +48,13 @@ pub struct BrokerCluster {
     addresses: Vec<String>,
     proxied: Vec<SocketAddr>,
     brokers: Vec<BrokerProcess>,
+    _ports: Vec<Port>,
 }
 
 impl BrokerCluster {
     /// Starts three brokers and waits until all of them are members, at most 60 s.
     pub fn start(options: &ClusterOptions) -> Result<Self, Error> {
-        let software = started_before()?;
-        on_free_ports(|| Self::start_on(&software, options))
+        Self::start_on(&started_before()?, options)
     }
 
     /// `host:port` of all brokers for `bootstrap.servers`.
@@ -137,7 +139,8 @@ impl BrokerCluster {
 
     fn start_on(software: &Software, options: &ClusterOptions) -> Result<Self, Error> {
         let host = options.host;
-        let ports: [u16; 3 * BROKERS] = free_ports(host)?;
+        let reserved = reserve_ports(3 * BROKERS)?;
+        let ports: Vec<u16> = reserved.iter().map(Port::number).collect();
         let (ports, rest) = ports.split_at(BROKERS);
         let (controllers, proxied) = rest.split_at(BROKERS);
         let mut brokers = Vec::new();
@@ -154,7 +157,7 @@ impl BrokerCluster {
         let at = |port: &u16| SocketAddr::new(host, *port);
         let addresses: Vec<String> = ports.iter().map(|port| at(port).to_string()).collect();
         let proxied = options.proxies.iter().flat_map(|_| proxied.iter().map(at)).collect();
-        let cluster = Self { bootstrap: addresses.join(","), addresses, proxied, brokers };
+        let cluster = Self { bootstrap: addresses.join(","), addresses, proxied, brokers, _ports: reserved };
         cluster.wait_members(BROKERS)?;
         Ok(cluster)
     }

@@ -12,7 +12,7 @@ mod software;
 mod tokens;
 
 use std::{
-    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::OnceLock,
     time::{Duration, Instant},
 };
@@ -28,12 +28,11 @@ use properties::{Properties, Proxied};
 use rights::{Guard, Guarded};
 use software::Software;
 
-use crate::{cache, jars};
+use crate::{cache, jars, port::Port};
 
 /// Address of a broker to use instead of starting one.
 pub const ADDRESS_VARIABLE: &str = "TWINFEED_TEST_KAFKA";
 const READY_MS_MAX: u64 = 60_000;
-const PORT_ATTEMPTS_MAX: usize = 5;
 
 /// Why there is no broker.
 #[derive(Debug, thiserror::Error)]
@@ -78,6 +77,7 @@ pub struct Broker {
     proxied: Option<SocketAddr>,
     guard: Option<Guard>,
     own: Option<BrokerProcess>,
+    _ports: Vec<Port>,
 }
 
 impl Broker {
@@ -85,7 +85,7 @@ impl Broker {
     pub fn start() -> Result<Self, Error> {
         if let Some(bootstrap) = std::env::var(ADDRESS_VARIABLE).ok().filter(|address| !address.is_empty()) {
             return if answers(&bootstrap, Duration::from_millis(READY_MS_MAX)) {
-                Ok(Self { bootstrap, proxied: None, guard: None, own: None })
+                Ok(Self { bootstrap, proxied: None, guard: None, own: None, _ports: Vec::new() })
             } else {
                 Err(Error::NotReady { log: format!("no answer from {bootstrap}") })
             };
@@ -96,7 +96,7 @@ impl Broker {
     /// Starts a broker of one's own, to be listened to or broken in special ways.
     pub fn start_own(options: &BrokerOptions) -> Result<Self, Error> {
         let software = started_before()?.long_lived(options.long_lived);
-        on_free_ports(|| Self::start_on(&software, options))
+        Self::start_on(&software, options)
     }
 
     /// Returns the broker of this test process, started at the first call. It ends with the process.
@@ -149,7 +149,8 @@ impl Broker {
 
     fn start_on(software: &Software, options: &BrokerOptions) -> Result<Self, Error> {
         let host = options.host;
-        let [port, controller, proxied, sasl, certificates] = free_ports(host)?;
+        let ports = reserve_ports(5)?;
+        let [port, controller, proxied, sasl, certificates] = std::array::from_fn(|n| ports[n].number());
         let proxied = options.proxy.map(|advertised| Proxied { port: proxied, advertised });
         let guarded = options.guarded.then_some(Guarded { sasl, certificates });
         let properties =
@@ -172,7 +173,7 @@ impl Broker {
             None => None,
         };
         let proxied = proxied.map(|proxied| at(proxied.port));
-        let broker = Self { bootstrap: at(port).to_string(), proxied, guard, own: Some(own) };
+        let broker = Self { bootstrap: at(port).to_string(), proxied, guard, own: Some(own), _ports: ports };
         broker.wait_ready()?;
         Ok(broker)
     }
@@ -193,8 +194,7 @@ impl Broker {
 fn started_before() -> Result<Software, Error> {
     let software = Software::new()?;
     let remembered = cache::filled(&format!("kafka-{}-started", jars::KAFKA_VERSION), |directory| {
-        let mut first =
-            on_free_ports(|| Broker::start_on(&software.remembering(directory), &BrokerOptions::default()))?;
+        let mut first = Broker::start_on(&software.remembering(directory), &BrokerOptions::default())?;
         let own = first.own("ended")?;
         Software::remember_storage(&own.directory().join("data"), directory)?;
         Ok(own.stop()?)
@@ -232,32 +232,8 @@ fn client(bootstrap: &str) -> Result<BaseConsumer, rdkafka::error::KafkaError> {
         .create()
 }
 
-/// Repeats `start` while it finds its ports taken: they were free a moment ago, but not reserved.
-fn on_free_ports<T>(mut start: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
-    let mut last = None;
-    for _ in 0..PORT_ATTEMPTS_MAX {
-        match start() {
-            Err(Error::NotReady { log }) if log.contains("Address already in use") => {
-                last = Some(Error::NotReady { log });
-            }
-            result => return result,
-        }
-    }
-    Err(last.expect("a loop of at least one attempt ends with its error or returns"))
-}
-
-/// Distinct ports that are free now, at `host` and on loopback, where the controllers are.
-fn free_ports<const N: usize>(host: IpAddr) -> Result<[u16; N], Error> {
-    let find = process("find a port for");
-    // All bound at once, so that no two are the same.
-    let mut listeners = Vec::new();
-    let mut ports = [0; N];
-    for port in &mut ports {
-        let listener = TcpListener::bind((host, 0)).map_err(&find)?;
-        *port = listener.local_addr().map_err(&find)?.port();
-        listeners.push(listener);
-    }
-    Ok(ports)
+fn reserve_ports(count: usize) -> Result<Vec<Port>, Error> {
+    Port::reserve_many(count).map_err(process("find a port for"))
 }
 
 fn process(verb: &'static str) -> impl Fn(std::io::Error) -> Error {

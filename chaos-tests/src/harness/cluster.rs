@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    net::{SocketAddr, TcpListener},
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::Command,
     rc::Rc,
@@ -22,6 +22,7 @@ use super::{
     network::Network,
     process::{Process, binary, let_pass, wait_for},
 };
+use crate::port::Port;
 
 /// Nodes come up, elect and align well within this, also on a loaded machine.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
@@ -113,6 +114,7 @@ pub struct Cluster {
     pub admin: Admin,
     options: ClusterOptions,
     lives: BTreeMap<String, NodeLife>,
+    ports: Vec<Port>,
     keys: Option<Keys>,
     keep: bool,
     dir: Option<TempDir>,
@@ -123,11 +125,12 @@ impl Cluster {
     pub fn start(options: ClusterOptions) -> Result<Self> {
         let (count, bootstrap) = (options.nodes, &options.bootstrap);
         let dir = tempfile::Builder::new().prefix("twinfeed-cluster-").tempdir()?;
+        let mut ports = Vec::new();
         let addresses = match &options.network {
             Some(network) => {
                 network.hosts().iter().flat_map(|h| PORTS.map(|port| (h.address(), port).into())).collect()
             }
-            None => free_addresses(count * PORTS.len())?,
+            None => reserve(&mut ports, count)?,
         };
         let names: Vec<String> = (1..=count).map(|n| format!("n{n}")).collect();
         let nodes: Vec<Node> = names
@@ -138,7 +141,7 @@ impl Cluster {
         nodes.iter().try_for_each(|node| node.configure(bootstrap, &nodes))?;
         let admin = Admin::new(nodes.iter().map(|node| node.admin.clone()).collect())?;
         let lives = BTreeMap::new();
-        let mut cluster = Self { nodes, admin, options, lives, keys: None, keep: false, dir: Some(dir) };
+        let mut cluster = Self { nodes, admin, options, lives, ports, keys: None, keep: false, dir: Some(dir) };
         if cluster.options.protected {
             cluster.protect(Tls::Required)?;
         }
@@ -154,7 +157,8 @@ impl Cluster {
     /// # Errors
     /// When it has not become a member.
     pub fn add_node(&mut self, name: &str) -> Result<()> {
-        let node = Node::new(self.dir(), name, &free_addresses(PORTS.len())?);
+        let addresses = reserve(&mut self.ports, 1)?;
+        let node = Node::new(self.dir(), name, &addresses);
         let running: Vec<&Node> = self.nodes.iter().filter(|node| node.process.is_some()).collect();
         node.configure(&self.options.bootstrap, running)?;
         self.nodes.push(node);
@@ -404,9 +408,10 @@ impl Drop for Cluster {
     }
 }
 
-/// Addresses that are free now. Another process may take one before a node does; the node then says so and the test
-/// fails.
-fn free_addresses(count: usize) -> Result<Vec<SocketAddr>> {
-    let listeners: Vec<TcpListener> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
-    Ok(listeners.iter().map(TcpListener::local_addr).collect::<Result<_, _>>()?)
+/// Addresses on loopback for so many more nodes.
+fn reserve(ports: &mut Vec<Port>, nodes: usize) -> Result<Vec<SocketAddr>> {
+    let more = Port::reserve_many(nodes * PORTS.len()).context("cannot reserve ports for the nodes")?;
+    let addresses = more.iter().map(Port::on_loopback).collect();
+    ports.extend(more);
+    Ok(addresses)
 }

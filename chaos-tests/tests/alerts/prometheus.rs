@@ -2,7 +2,7 @@
 
 use std::{
     io::{Read as _, Write as _},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     path::Path,
     process::Command,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -10,7 +10,10 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
-use twinfeed_chaos::harness::{Process, wait_for};
+use twinfeed_chaos::{
+    harness::{Process, wait_for},
+    port::Port,
+};
 
 const START_MAX: Duration = Duration::from_secs(30);
 const ANSWER_MAX: Duration = Duration::from_secs(30);
@@ -30,6 +33,7 @@ pub(super) struct Prometheus {
     began_s: u64,
     /// Ended before its data is removed.
     _process: Process,
+    _port: Port,
     _dir: tempfile::TempDir,
 }
 
@@ -50,8 +54,8 @@ impl Prometheus {
         }
         let file = dir.path().join("prometheus.yml");
         std::fs::write(&file, settings)?;
-        // Another process may take the port before Prometheus does; it then says so and the test fails.
-        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+        let port = Port::reserve()?;
+        let address = port.on_loopback().to_string();
         let mut command = Command::new("prometheus");
         command
             .arg(format!("--config.file={}", file.display()))
@@ -59,7 +63,7 @@ impl Prometheus {
             .arg(format!("--web.listen-address={address}"));
         let process = Process::start("prometheus", dir.path(), &mut command)?;
         let began_s = now_s();
-        let prometheus = Self { address, began_s, _process: process, _dir: dir };
+        let prometheus = Self { address, began_s, _process: process, _port: port, _dir: dir };
         wait_for("Prometheus to answer", START_MAX, || prometheus.ask("/api/v1/status/runtimeinfo").ok())
             .with_context(|| prometheus._process.log_tail())?;
         Ok(prometheus)

@@ -1,6 +1,6 @@
 //! A real worker of Kafka Connect in distributed mode, from Maven's jars. Its one connector is `connect/stand-in`.
 
-use std::{fs, net::TcpListener, path::Path, process::Command, time::Duration};
+use std::{fs, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use twinfeed_chaos::{
@@ -10,6 +10,7 @@ use twinfeed_chaos::{
         wait_for,
     },
     maven,
+    port::Port,
 };
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/connect");
@@ -22,6 +23,7 @@ const START_MAX: Duration = Duration::from_secs(120);
 pub(crate) struct Worker {
     pub(crate) address: String,
     process: Process,
+    _port: Port,
     _dir: tempfile::TempDir,
 }
 
@@ -31,7 +33,8 @@ impl Worker {
         let jars = maven::fetched("connect-4.3.0", &copy)?.join("*");
         let dir = tempfile::tempdir()?;
         compile_stand_in(&jars, &dir.path().join("classes"))?;
-        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+        let port = Port::reserve()?;
+        let address = port.on_loopback().to_string();
         fs::write(dir.path().join("worker.properties"), properties(bootstrap, &address))?;
         // It logs to its standard output, which is a pipe that nobody reads.
         let mut java = Command::new("sh");
@@ -45,7 +48,7 @@ impl Worker {
             None => is_healthy().then_some(true),
         });
         ensure!(matches!(started, Ok(true)), "the worker did not start; its log ends with:\n{}", process.log_tail());
-        Ok(Self { address, process, _dir: dir })
+        Ok(Self { address, process, _port: port, _dir: dir })
     }
 
     pub(crate) fn log_tail(&self) -> String {

@@ -2,12 +2,13 @@
 //! Killing drops all its tasks and connections at once, like a process that ends; the disk stays.
 
 use std::{
-    net::{SocketAddr, TcpListener},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use tokio::runtime::{Builder, Runtime};
 use tokio_stream::wrappers::TcpListenerStream;
+use twinfeed_chaos::port::Port;
 use twinfeed_node::{
     control::State,
     model::{
@@ -31,16 +32,16 @@ pub(crate) struct Node {
 #[derive(Clone)]
 pub(crate) struct Place {
     pub(crate) options: Options,
-    listen: SocketAddr,
+    port: Arc<Port>,
 }
 
 impl Place {
     pub(crate) fn new(root: &tempfile::TempDir, name: &str) -> Self {
-        let listen = free_address();
+        let port = Arc::new(Port::reserve().unwrap());
         let options = Options {
             data_dir: root.path().join(name),
             name: name.to_owned(),
-            internal_address: listen.to_string(),
+            internal_address: port.on_loopback().to_string(),
             admin_address: format!("{name}:9090"),
             cluster_name: "test".to_owned(),
             // Debug builds of three nodes and their fsyncs share two cores here.
@@ -49,13 +50,13 @@ impl Place {
             snapshot_entries: 100,
             ..Options::default()
         };
-        Self { options, listen }
+        Self { options, port }
     }
 
     /// The same node, reachable elsewhere from its next start on.
     pub(crate) fn moved(mut self) -> Self {
-        self.listen = free_address();
-        self.options.internal_address = self.listen.to_string();
+        self.port = Arc::new(Port::reserve().unwrap());
+        self.options.internal_address = self.port.on_loopback().to_string();
         self
     }
 
@@ -76,18 +77,13 @@ impl Place {
                 return Err(e);
             }
         };
-        let listen = self.listen;
-        let listener = runtime.block_on(tokio::net::TcpListener::bind(listen)).expect("the port is still free");
+        let listen = self.port.on_loopback();
+        let listener = runtime.block_on(tokio::net::TcpListener::bind(listen)).expect("the port is reserved");
         let server = tonic::transport::Server::builder().add_routes(routes);
         runtime.spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
         runtime.spawn(driver.run());
         Ok(Node { runtime, handle })
     }
-}
-
-/// Nothing listens there now; the node binds it again with `SO_REUSEADDR`.
-fn free_address() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }
 
 impl Node {

@@ -2,12 +2,15 @@
 //! is dropped, and when this process is gone, because its standard input ends then.
 
 use std::{
-    net::TcpListener,
+    net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Stdio,
 };
 
-use tokio::process::{Child, ChildStdin, Command};
+use tokio::{
+    net::TcpSocket,
+    process::{Child, ChildStdin, Command},
+};
 
 use super::Error;
 use crate::config;
@@ -31,16 +34,26 @@ fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Error {
     |source| Error::Io { what, source }
 }
 
-/// Writes the configurations of `count` nodes that write to `bootstrap`.
-pub(super) fn prepare(dir: &Path, count: usize, bootstrap: &str) -> Result<Vec<Node>, Error> {
-    let listeners: Vec<TcpListener> = (0..count * LISTENERS)
-        .map(|_| TcpListener::bind("127.0.0.1:0"))
+/// Bound and not listening: Linux lets a node listen there, and gives the port to nobody else while that node is down.
+fn reserve_port() -> std::io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::UNSPECIFIED, 0).into())?;
+    Ok(socket)
+}
+
+/// Writes the configurations of `count` nodes that write to `bootstrap`. Their ports are theirs while the sockets are kept.
+pub(super) fn prepare(dir: &Path, count: usize, bootstrap: &str) -> Result<(Vec<Node>, Vec<TcpSocket>), Error> {
+    let ports: Vec<TcpSocket> = (0..count * LISTENERS)
+        .map(|_| reserve_port())
         .collect::<Result<_, _>>()
         .map_err(io("no free port on 127.0.0.1"))?;
-    let address = |n: usize| listeners[n].local_addr().map(|a| a.to_string()).map_err(io("a port without address"));
+    let address = |n: usize| {
+        ports[n].local_addr().map(|a| format!("127.0.0.1:{}", a.port())).map_err(io("a port without address"))
+    };
     let members: Vec<String> =
         (0..count).map(|n| Ok(format!("\"n{}={}\"", n + 1, address(n * LISTENERS)?))).collect::<Result<_, Error>>()?;
-    (0..count)
+    let nodes = (0..count)
         .map(|n| {
             let name = format!("n{}", n + 1);
             let (config, log) = (dir.join(format!("{name}.toml")), dir.join(format!("{name}.log")));
@@ -57,7 +70,8 @@ pub(super) fn prepare(dir: &Path, count: usize, bootstrap: &str) -> Result<Vec<N
             let page = format!("http://{connect}/ui/");
             Ok(Node { name, admin, page, config, log, running: None })
         })
-        .collect()
+        .collect::<Result<_, Error>>()?;
+    Ok((nodes, ports))
 }
 
 impl Node {

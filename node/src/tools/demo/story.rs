@@ -45,7 +45,7 @@ pub(super) async fn tell(args: Args) -> Result<bool, Error> {
     let kafka = Kafka::start(args.bootstrap.clone(), &topic)?;
     let supervisor = Supervisor::default();
     let feed = FeedServer::start(feed_args(&args), &supervisor.spawner()).await?;
-    let nodes = children::prepare(dir.path(), NODES, &kafka.bootstrap())?;
+    let (nodes, _ports) = children::prepare(dir.path(), NODES, &kafka.bootstrap())?;
     let mut stage = Stage { nodes, screen: Screen::new(), dir: dir.path().to_owned() };
     stage.screen.say(kafka.note());
     stage.screen.say(&format!("feed: {} and {}, {} msg/s", feed.url("a"), feed.url("b"), args.rate));
