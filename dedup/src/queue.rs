@@ -2,12 +2,14 @@
 //!
 //! Owned by the merge. Because batches commit in order, one number says what is in the topic; it outlives any entry.
 
+mod blocks;
 mod spilled;
 
 use std::collections::VecDeque;
 
+use self::blocks::Blocks;
 use self::spilled::Run;
-use crate::{Frame, Record, RecordId, room};
+use crate::{Frame, Record, RecordId};
 
 /// No entry of the window has this number, or a larger one.
 pub(crate) const NO_ENTRY: u64 = 1 << 63;
@@ -19,9 +21,9 @@ pub(crate) struct Queue<P> {
     assigned: u64,
     committed: u64,
     /// What waits, oldest first: read back from the spill, in the spill alone, in memory.
-    restored: VecDeque<Waiting<P>>,
+    restored: Blocks<Waiting<P>>,
     spilled: VecDeque<Run>,
-    ready: VecDeque<Waiting<P>>,
+    ready: Blocks<Waiting<P>>,
     ready_bytes: usize,
     in_flight: Option<InFlight>,
 }
@@ -63,9 +65,9 @@ impl<P> Queue<P> {
             epoch,
             assigned: 0,
             committed: 0,
-            restored: VecDeque::new(),
+            restored: Blocks::new(),
             spilled: VecDeque::new(),
-            ready: VecDeque::new(),
+            ready: Blocks::new(),
             ready_bytes: 0,
             in_flight: None,
         }
@@ -111,11 +113,12 @@ impl<P> Queue<P> {
             bytes += waiting.frame.bytes;
             count += 1;
         }
-        let through = next.get(count.checked_sub(1)?)?.sequence;
-        let epoch = self.epoch;
-        let batch = next.drain(..count).map(|waiting| (waiting.ordinal, waiting.into_record(epoch)));
-        let (ordinals, records) = batch.unzip();
-        room::give_back(next);
+        let (mut ordinals, mut records) = (Vec::with_capacity(count), Vec::with_capacity(count));
+        for waiting in std::iter::from_fn(|| next.pop_front()).take(count) {
+            ordinals.push(waiting.ordinal);
+            records.push(waiting.into_record(self.epoch));
+        }
+        let through = records.last()?.id.sequence;
         self.ready_bytes -= if is_restored { 0 } else { bytes };
         self.in_flight = Some(InFlight { through, ordinals, bytes });
         Some(records)

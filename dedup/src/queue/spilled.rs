@@ -28,8 +28,7 @@ impl<P> Queue<P> {
     }
 
     pub(crate) fn waiting_after(&self, sequence: u64) -> impl Iterator<Item = (u64, &Frame<P>)> {
-        let from = self.ready.partition_point(|waiting| waiting.sequence <= sequence);
-        self.ready.range(from..).map(|waiting| (waiting.sequence, &waiting.frame))
+        self.ready.after(move |waiting| waiting.sequence <= sequence).map(|waiting| (waiting.sequence, &waiting.frame))
     }
 
     pub(crate) fn evict(&mut self, through: u64) -> bool {

@@ -1,0 +1,109 @@
+//! A row of items in blocks, which takes the memory that its items need.
+//!
+//! One ring would double when it is full, be copied for that while the stream waits, and touch all of its room by going round: up to
+//! three times of what a backlog of small messages needs, when memory is scarcest.
+
+use std::collections::VecDeque;
+
+/// Some hundred kilobytes of records.
+const BLOCK_ITEMS_MAX: usize = 4_096;
+
+#[derive(Debug)]
+pub(super) struct Blocks<T> {
+    /// Older than `last`, oldest first; none is empty.
+    earlier: VecDeque<VecDeque<T>>,
+    /// All there is while nothing piles up, and kept when it is empty.
+    last: VecDeque<T>,
+    len: usize,
+}
+
+impl<T> Blocks<T> {
+    pub(super) fn new() -> Self {
+        Self { earlier: VecDeque::new(), last: VecDeque::new(), len: 0 }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    pub(super) fn push_back(&mut self, item: T) {
+        if self.last.len() == BLOCK_ITEMS_MAX {
+            self.earlier.push_back(std::mem::replace(&mut self.last, VecDeque::with_capacity(BLOCK_ITEMS_MAX)));
+        }
+        self.last.push_back(item);
+        self.len += 1;
+    }
+
+    pub(super) fn pop_front(&mut self) -> Option<T> {
+        self.pop_front_if(|_| true)
+    }
+
+    pub(super) fn pop_front_if(&mut self, goes: impl FnOnce(&mut T) -> bool) -> Option<T> {
+        let item = self.earlier.front_mut().unwrap_or(&mut self.last).pop_front_if(goes)?;
+        self.earlier.pop_front_if(|block| block.is_empty());
+        self.len -= 1;
+        Some(item)
+    }
+
+    pub(super) fn pop_back(&mut self) -> Option<T> {
+        if self.last.is_empty() {
+            self.last = self.earlier.pop_back()?;
+        }
+        self.len -= 1;
+        self.last.pop_back()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
+        self.earlier.iter().flatten().chain(&self.last)
+    }
+
+    /// Those behind the ones at the front for which `is_before` holds, without a walk over these.
+    pub(super) fn after(&self, is_before: impl Fn(&T) -> bool) -> impl Iterator<Item = &T> {
+        let from = self.earlier.partition_point(|block| block.back().is_some_and(&is_before));
+        let blocks = self.earlier.range(from..).chain([&self.last]);
+        blocks.flat_map(move |block| block.range(block.partition_point(&is_before)..))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn room(blocks: &Blocks<usize>) -> usize {
+        blocks.earlier.iter().chain([&blocks.last]).map(VecDeque::capacity).sum()
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
+        #[test]
+        fn it_is_a_deque_that_never_has_two_blocks_of_room_to_spare(
+            steps in prop::collection::vec((0..4, 0..3 * BLOCK_ITEMS_MAX), 1..20)
+        ) {
+            let (mut blocks, mut plain, mut next) = (Blocks::new(), VecDeque::new(), 0);
+            for (step, times) in steps {
+                for _ in 0..times {
+                    match step {
+                        0 => prop_assert_eq!(blocks.pop_front(), plain.pop_front()),
+                        1 => prop_assert_eq!(blocks.pop_back(), plain.pop_back()),
+                        _ => {
+                            next += 1;
+                            blocks.push_back(next);
+                            plain.push_back(next);
+                        }
+                    }
+                }
+                prop_assert_eq!(blocks.pop_front_if(|_| false), None);
+                prop_assert!(blocks.len() == plain.len() && blocks.iter().eq(&plain));
+                let is_before = |item: &usize| *item + times <= next;
+                prop_assert!(blocks.after(is_before).eq(plain.iter().filter(|item| !is_before(item))));
+                prop_assert!(room(&blocks) < blocks.len() + 2 * BLOCK_ITEMS_MAX);
+            }
+        }
+    }
+}
