@@ -18,7 +18,7 @@ pub(super) const FAULTY_NODE: &str = "twinfeed-faulty";
 /// The build of it, beside the tests of a debug build and beside the binaries of a release: Cargo must unify the features
 /// of dependencies as it did for these, or all of them would be compiled again for the sake of one feature of tokio's.
 /// There are no examples; asking for them makes it count what tests need.
-const BUILD_DEBUG: &[&str] = &["-p", "twinfeed-node", "--features", "faults", "--examples"];
+const BUILD_DEBUG: &[&str] = &["--workspace", "--features", "twinfeed-node/faults", "--examples"];
 const BUILD_RELEASE: &[&str] = &["--workspace", "--features", "twinfeed-node/faults", "--release"];
 /// A point on the way of every batch or takeover is met within this, also on a loaded machine.
 const HIT_MAX: Duration = Duration::from_secs(30);
