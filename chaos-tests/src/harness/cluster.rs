@@ -39,6 +39,13 @@ const ASKED_EVERY: Duration = Duration::from_millis(250);
 /// Internal, admin, HTTP and Connect listener of a node that has a host to itself.
 const PORTS: [u16; 4] = [7400, 9090, 9464, 8083];
 
+/// Keys of `[cluster]`: debug builds on a busy machine pause for longer than a release, and no leader is to be lost for that.
+pub const PATIENCE: &[(&str, &str)] = if cfg!(debug_assertions) {
+    &[("heartbeat", "100ms"), ("election_min", "300ms"), ("election_max", "400ms")]
+} else {
+    &[]
+};
+
 /// What a cluster is made of.
 #[derive(Debug, Clone)]
 pub struct ClusterOptions {
@@ -88,12 +95,7 @@ impl Node {
     fn configure<'a>(&self, bootstrap: &str, members: impl IntoIterator<Item = &'a Self>) -> Result<()> {
         let Self { name, internal, admin, http, connect, config, .. } = self;
         let members: Vec<_> = members.into_iter().map(|node| format!("\"{}={}\"", node.name, node.internal)).collect();
-        // Debug builds on a busy machine pause for longer than a release, and no leader is to be lost for that.
-        let patience = if cfg!(debug_assertions) {
-            "heartbeat = \"100ms\"\nelection_min = \"300ms\"\nelection_max = \"400ms\"\n"
-        } else {
-            ""
-        };
+        let patience = PATIENCE.iter().map(|(key, time)| format!("{key} = \"{time}\"\n")).collect::<Vec<_>>().concat();
         let text = format!(
             "name = \"{name}\"\ndata_dir = \"{}\"\n[cluster]\nname = \"{CLUSTER}\"\nmembers = [{}]\n{patience}\
              [listen]\ninternal = \"{internal}\"\nadmin = \"{admin}\"\nhttp = \"{http}\"\nconnect = \"{connect}\"\n\

@@ -29,7 +29,7 @@ mod writes;
 
 pub use admin::{Admin, EventLine};
 pub use audience::{Audience, Heard};
-pub use cluster::{Cluster, ClusterOptions, Node};
+pub use cluster::{Cluster, ClusterOptions, Node, PATIENCE};
 pub use contents::{Content, Streams, contents};
 pub use crowd::{Crowd, Manner};
 pub use disk::Disk;

@@ -73,8 +73,8 @@ impl Invariant {
         I::OwnFindings,
     ];
 
-    /// Where one line falls silent: what that costs by its nature is told, and nothing else is lost.
-    pub const ONE_LINE: &'static [Self] = &[
+    /// Where a fault costs messages by its nature, and the story knows when: those are told, and nothing else is lost.
+    pub const EXCUSED: &'static [Self] = &[
         I::NoLoss,
         I::NoSilentLoss,
         I::NoDuplicate,

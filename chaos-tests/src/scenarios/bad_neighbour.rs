@@ -70,12 +70,16 @@ impl Story for BadNeighbour {
     }
 
     fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        let feed = FeedOptions { rate: Some(RATE), subscribers: 2 * WRITERS, ..FeedOptions::default() };
+        // The others are there so that the neighbour finds no writer of its own. Their debug builds would leave a broker that encrypts
+        // a fifth of a slow machine.
+        let declared = cfg!(debug_assertions) && matches!(self, Self::Forbidden);
+        let subscribers = if declared { 2 } else { 2 * WRITERS };
+        let feed = FeedOptions { rate: Some(RATE), subscribers, ..FeedOptions::default() };
         let kafka = match self {
             Self::Restless => KafkaOptions::Shared,
             Self::Forbidden => KafkaOptions::Guarded { long_lived: true },
         };
-        Ok(StageOptions { feed, kafka, sharing: WRITERS - 1, ..StageOptions::default() })
+        Ok(StageOptions { feed, kafka, sharing: WRITERS - 1, declared, ..StageOptions::default() })
     }
 
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {

@@ -56,7 +56,7 @@ impl Story for SilentLine {
         };
         // With and without a kill; a channel of the owner's line, and of the standby's.
         let faults_per_stage = if *self == Self::Channel { 4 } else { 2 };
-        Facts { invariants: Invariant::ONE_LINE, faults_per_stage, ..facts }
+        Facts { invariants: Invariant::EXCUSED, faults_per_stage, ..facts }
     }
 
     fn stage_at(&self, scale: Scale, _seed: u64) -> Result<StageOptions> {

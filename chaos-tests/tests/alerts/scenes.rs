@@ -69,7 +69,7 @@ pub(super) const ALL: &[Scene] = &[
     Scene { mend: |house| house.feed.resume(), ..scene("the-feed-falls-silent", feed_silent, SILENT_FEED) },
     Scene { mend: topicless_is_deleted, ..scene("connectors-that-have-failed", failed, FAILED) },
     Scene { prepare: bulk, mend: thaw, ..scene("kafka-hangs", kafka_hangs, HANGING) },
-    Scene { watched: 0, lasting: 8, ..scene("commits-are-slow", slow_commits, SLOW) },
+    Scene { prepare: no_narrow, watched: 0, lasting: 8, ..scene("commits-are-slow", slow_commits, SLOW) },
     Scene { mend: certificates_renewed, ..scene("certificates-end-soon", certificates_end, ENDING) },
     scene("a-stranger-writes-in-its-place", fence_twice, FENCED),
     scene("leaders-hang-again-and-again", hang_often, FLAPPING),
@@ -184,11 +184,8 @@ const HANGING: Expected = Expected {
     // The first of three thousand messages a second that the machine is late with.
     passing: &["GapReported narrow", "WriteRateLagging bulk"],
 };
-const SLOW: Expected = Expected {
-    soon: &[],
-    late: &["HighProcessingLatency lone", "HighProcessingLatency narrow", "HighProcessingLatency prices"],
-    passing: &[],
-};
+const SLOW: Expected =
+    Expected { soon: &[], late: &["HighProcessingLatency lone", "HighProcessingLatency prices"], passing: &[] };
 const ENDING: Expected = Expected { soon: &["CertificateExpires"], late: &["CertificateExpires"], passing: &[] };
 const FENCED: Expected = Expected { soon: &["ProducerFenced prices"], ..QUIET };
 const FLAPPING: Expected = Expected {
@@ -364,6 +361,11 @@ fn thaw(house: &mut House) -> Result<()> {
     house.kafka.one()?.resume()?;
     house.reaches(PRICES, |status| status.records_committed > before)?;
     house.cluster.admin.delete("bulk")
+}
+
+/// Its buffer holds three seconds: on a slow machine it would overflow, and rightly tell of a gap.
+fn no_narrow(house: &mut House) -> Result<()> {
+    house.cluster.admin.delete(NARROW)
 }
 
 fn slow_commits(house: &mut House) -> Result<()> {

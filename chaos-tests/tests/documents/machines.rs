@@ -15,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Admin, Feed, FeedOptions, Process, binary, let_pass, wait_for},
+    harness::{Admin, Feed, FeedOptions, PATIENCE, Process, binary, let_pass, wait_for},
 };
 
 use crate::page::{Block, Page, Step};
@@ -150,6 +150,11 @@ impl Machines {
             // It is refused while only one line is up, as it is for a moment after the example before it.
             self.succeed("wsctl wait connector/trades --for=redundant")?;
         }
+        if bare.starts_with("twinfeed healthcheck ") {
+            // Asked as probes are, more than once: an election may follow the start of a node that had led.
+            let healthy = wait_for("a healthy node", SETTLE_MAX, || self.succeed(bare).ok());
+            return Ok((0, healthy.or_else(|_| self.succeed(bare))?));
+        }
         if let Some(bare) = bare.strip_suffix('&') {
             let running = self.spawn(bare.trim())?;
             self.kept.push(running);
@@ -190,6 +195,7 @@ impl Machines {
 
     fn start_node(&mut self, n: usize, line: &str) -> Result<()> {
         let mut shell = self.shell(n, &format!("exec {} --exit-with-stdin", self.stand_in(line)))?;
+        shell.envs(PATIENCE.iter().map(|(key, time)| (format!("TWINFEED_CLUSTER__{}", key.to_uppercase()), time)));
         self.nodes[n - 1] = Some(Process::start(&format!("n{n}"), self.dir.path(), &mut shell)?);
         Ok(())
     }
