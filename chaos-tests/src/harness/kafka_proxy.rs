@@ -1,5 +1,5 @@
 //! A proxy in front of one Kafka broker that knows where requests begin and end, and of which kind they are: it holds,
-//! doubles, misaddresses or loses chosen ones. It understands request headers only; the broker's own listener for
+//! doubles, misaddresses or loses chosen ones. It understands request headers, and the list of brokers; the broker's own listener for
 //! proxies (`BrokerOptions::proxy`) leads clients back here.
 //!
 //! A held request is delivered even when its client has given up and left: that is what a slow network does. Requests
@@ -43,6 +43,7 @@ const APIS: usize = 128;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Api {
     Produce = 0,
+    Metadata = 3,
     InitProducerId = 22,
     AddPartitionsToTxn = 24,
     EndTxn = 26,
@@ -61,6 +62,8 @@ pub enum Action {
     LoseResponse,
     /// Delivered with this name of a topic misspelt: the broker refuses it, as one does that has yet to hear of the topic.
     Misaddress(&'static str),
+    /// For `Metadata`. Delivered; the response lists no broker, as those of a Kafka do that has just woken from a standstill.
+    ListNobody,
 }
 
 /// A running proxy.
@@ -88,6 +91,8 @@ struct Shared {
 
 #[derive(Debug, Clone, Copy)]
 struct Rule {
+    /// So many requests are still left alone.
+    passed: u32,
     action: Action,
     times: u32,
 }
@@ -120,7 +125,12 @@ impl KafkaProxy {
 
     /// Does `action` to the next `times` requests of this kind; takes the place of the rule before.
     pub fn set(&self, api: Api, action: Action, times: u32) {
-        self.shared.rules().insert(api as i16, Rule { action, times });
+        self.set_after(0, api, action, times);
+    }
+
+    /// The same once so many of this kind have passed.
+    pub fn set_after(&self, passed: u32, api: Api, action: Action, times: u32) {
+        self.shared.rules().insert(api as i16, Rule { passed, action, times });
     }
 
     /// Forgets all rules; what is held stays held.
@@ -167,6 +177,10 @@ impl Shared {
         }
         let mut rules = self.rules();
         let rule = rules.get_mut(&api_key)?;
+        if rule.passed > 0 {
+            rule.passed -= 1;
+            return None;
+        }
         rule.times = rule.times.checked_sub(1)?;
         self.touched.fetch_add(1, Ordering::Relaxed);
         Some(rule.action)
@@ -193,6 +207,7 @@ enum Fate {
     Deliver,
     /// To a held request: its client may still be there.
     DeliverLate,
+    WithoutBrokers,
     Swallow,
     Lose,
 }
@@ -263,6 +278,7 @@ async fn read_requests(mut from: ReadHalf<'_>, to: mpsc::Sender<Request>, shared
             Some(Action::Hold(time)) => (wait, fate) = (Wait::Until(Instant::now() + time), Fate::DeliverLate),
             Some(Action::HoldUntilReleased) => (wait, fate) = (Wait::Release, Fate::DeliverLate),
             Some(Action::LoseResponse) => fate = Fate::Lose,
+            Some(Action::ListNobody) => fate = Fate::WithoutBrokers,
             Some(Action::Misaddress(topic)) => {
                 if let Some(at) = frame.windows(topic.len()).position(|bytes| bytes == topic.as_bytes()) {
                     frame[at] = b'_';
@@ -331,10 +347,24 @@ async fn read_responses(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, owed: &Ow
         match fate {
             // A client that has left gets nothing, but its requests are still answered for.
             Fate::Deliver | Fate::DeliverLate => drop(to.write_all(&frame).await),
+            Fate::WithoutBrokers => {
+                drop(to.write_all(&without_brokers(&frame).ok_or(io::ErrorKind::InvalidData)?).await);
+            }
             Fate::Swallow => {}
             Fate::Lose => return Err(io::ErrorKind::ConnectionReset.into()),
         }
     }
+}
+
+/// A response to `Metadata`, version 9 or later, of one broker without a rack.
+fn without_brokers(frame: &[u8]) -> Option<Vec<u8>> {
+    // Behind size, correlation id, no tagged fields and the throttle time. Lengths are one more than what they count.
+    const LIST: usize = 13;
+    let [2, _, _, _, _, host, rest @ ..] = frame.get(LIST..)? else { return None };
+    // The host's name, the port, no rack, no tagged fields.
+    let rest = rest.get(usize::from(*host).checked_sub(1)? + 6..)?;
+    let size = i32::try_from(LIST - 4 + 1 + rest.len()).ok()?;
+    Some([&size.to_be_bytes(), &frame[4..LIST], &[1], rest].concat())
 }
 
 /// A frame with its four bytes of size.

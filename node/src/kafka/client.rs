@@ -29,6 +29,7 @@ use super::{
     conversion::Recipe,
     error::{self, Error, Waited, WriteError, rejected},
     events::{Events, Reports},
+    hearing::Hearing,
     leadership::{Lead, Leadership},
     markers::{PATIENCE_MIN, Sight, widen},
     options::{HIDDEN_RETRY_MS, MARKERS_MS_MAX, MESSAGE_TIMEOUT_MS, Options, Partition, Target, partitions_of},
@@ -87,6 +88,7 @@ pub(super) struct Client {
     /// How many partitions topics have, and when that was said.
     partitions: HashMap<String, (i32, Instant)>,
     leadership: Leadership,
+    pub(super) hearing: Hearing,
     /// How long the last reports took, and the last markers: with many partitions or a busy broker, longer than anybody would guess.
     usual: Usual,
     /// Set once, to end the poller. Relaxed is enough: it orders nothing but itself.
@@ -156,6 +158,7 @@ impl Client {
             clean: HashSet::new(),
             partitions: HashMap::new(),
             leadership: Leadership::default(),
+            hearing: Hearing::new(options),
             usual: Usual::default(),
             stop: Arc::new(AtomicBool::new(false)),
             polled: false,
@@ -169,7 +172,7 @@ impl Client {
         to: impl IntoIterator<Item = &'a Partition>,
         within: Duration,
     ) -> Result<(), Error> {
-        let waited = Waited::now(&self.options.bootstrap);
+        let (waited, deadline) = (Waited::now(&self.options.bootstrap), Instant::now() + within);
         // The answers do not matter; the connections that they leave behind do.
         let met = |error: KafkaError| {
             if !is_silence(&error) {
@@ -182,10 +185,11 @@ impl Client {
         // Whoever asks for a leader before any broker is connected asks again half a second later
         // (rd_kafka_topic_partition_list_query_leaders); this question waits for the connection.
         if let Some(Partition { topic, .. }) = to.peek() {
-            client.fetch_metadata(Some(topic), within).map(drop).or_else(met)?;
+            self.hearing.metadata(client, Some(topic), deadline).map(drop).or_else(met)?;
         }
         to.try_for_each(|Partition { topic, number }| {
-            client.fetch_watermarks(topic, *number, within).map(drop).or_else(met)
+            let ask = |within| client.fetch_watermarks(topic, *number, within).map(drop);
+            self.hearing.wait_for(client, Some(topic), within, ask).or_else(met)
         })
     }
 
@@ -195,7 +199,7 @@ impl Client {
         let mut shortest = Duration::MAX;
         for _ in 0..ROUND_TRIPS {
             let asked = Instant::now();
-            let answer = self.producer.client().fetch_metadata(Some(topic), within);
+            let answer = self.hearing.metadata(self.producer.client(), Some(topic), asked + within);
             answer.map_err(|e| waited.or_trouble(e.to_string(), self.producer.context().take_trouble()))?;
             shortest = shortest.min(asked.elapsed());
         }
@@ -203,10 +207,11 @@ impl Client {
     }
 
     /// Fences every earlier producer of the same transactional id and ends its open transaction. A call that timed out
-    /// goes on in the background and may be repeated.
-    pub(super) fn init(&self, within: Duration) -> Result<(), Error> {
+    /// goes on in the background and may be repeated. `topic` is one that exists.
+    pub(super) fn init(&self, topic: Option<&str>, within: Duration) -> Result<(), Error> {
         let waited = Waited::now(&self.options.bootstrap);
-        self.producer.init_transactions(within).map_err(|e| {
+        let init = |within| self.producer.init_transactions(within);
+        self.hearing.wait_for(self.producer.client(), topic, within, init).map_err(|e| {
             self.drain_events();
             error::at_init(&e, waited, self.producer.context().take_trouble())
         })

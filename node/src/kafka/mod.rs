@@ -13,6 +13,7 @@ mod conversion;
 mod error;
 mod event_time;
 mod events;
+mod hearing;
 mod leadership;
 mod markers;
 mod openings;

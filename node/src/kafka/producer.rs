@@ -273,8 +273,8 @@ impl Looking {
 }
 
 impl Prepared {
-    /// Connects to the leaders of these partitions, beside those that are known, and replaces objects that would make larger batches
-    /// than the topics take. That a topic can take nothing shows at the first write.
+    /// Connects to the leaders of these partitions, beside those that are known, and replaces objects that are deaf or would make larger
+    /// batches than the topics take. That a topic can take nothing shows at the first write.
     fn connect(&mut self, door: &Door, to: &[Partition], leaders: Leaders, within: Duration) -> Result<(), Error> {
         let options = &door.options;
         let mut network = self.network.take().unwrap_or_default();
@@ -283,11 +283,11 @@ impl Prepared {
         let has_grown = network.landmarks.len() > met;
         let batch_bytes = options.batch_bytes(door.targets.iter().map(|target| target.topic.as_str()));
         for client in [&mut self.first, &mut self.second] {
-            let is_too_large = batch_bytes < client.batch_bytes;
-            if is_too_large {
+            let is_unfit = batch_bytes < client.batch_bytes || client.hearing.is_deaf();
+            if is_unfit {
                 *client = door.create()?;
             }
-            if is_too_large || has_grown {
+            if is_unfit || has_grown {
                 client.connect(network.landmarks.values(), within)?;
             }
         }
@@ -428,6 +428,7 @@ fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Cl
     let handshake = if door.options.is_protected() { login } else { Duration::ZERO };
     let mut patience = handshake + (round_trip * QUICK_INIT_ROUND_TRIPS).max(Duration::from_millis(QUICK_INIT_MS));
     let mut connected = VecDeque::from([first, second]);
+    let topic = landmarks.values().next().map(|landmark| landmark.topic.as_str());
     let mut objects = 0;
     loop {
         objects += 1;
@@ -444,13 +445,13 @@ fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Cl
         // On a network that needs more than the quick ones get, the first is the last.
         let last = patience > Duration::from_millis(QUICK_INIT_MS_MAX)
             || began.elapsed() >= Duration::from_millis(QUICK_INITS_MS);
-        match client.init(if last { left() } else { patience.min(left()) }) {
+        match client.init(topic, if last { left() } else { patience.min(left()) }) {
             Ok(()) => {
                 let (took, writer) = (began.elapsed(), &door.transactional_id);
                 tracing::info!(%writer, objects, ?round_trip, ?took, "producer.opened");
                 return Ok(client);
             }
-            Err(Error::Unreachable { .. }) if !last && !left().is_zero() => {
+            Err(Error::Unreachable { .. }) if (!last || client.hearing.is_deaf()) && !left().is_zero() => {
                 patience = (patience * PATIENCE_GROWTH).min(Duration::from_millis(QUICK_INIT_MS_MAX));
             }
             Err(error) => return Err(error),

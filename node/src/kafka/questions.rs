@@ -15,16 +15,18 @@ use std::{
 };
 
 use rdkafka::{
-    Offset, TopicPartitionList,
+    ClientConfig, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer as _},
     error::{KafkaError, RDKafkaErrorCode as Code},
     metadata::{Metadata, MetadataTopic},
 };
 
 use super::{
-    error::{Class, Error, Waited, class, code_of, refusal},
+    client::spawn,
+    error::{Class, Error, Waited, class, code_of, refusal, rejected},
     events::Events,
-    options::Partition,
+    hearing::Hearing,
+    options::{Options, Partition},
 };
 
 /// More topics are looked up among all of the cluster, in one answer. librdkafka asks for one by name, or for all.
@@ -59,10 +61,29 @@ struct All {
     is_asked: bool,
 }
 
+/// The object that questions go to, until it is deaf.
+#[derive(Clone)]
+struct Asked {
+    consumer: Arc<BaseConsumer<Events>>,
+    hearing: Arc<Hearing>,
+}
+
+impl Asked {
+    fn create(config: &ClientConfig, hearing: Hearing) -> Result<Self, Error> {
+        let consumer = config
+            .create_with_context(Events::default())
+            // The text may repeat a value, and so a secret.
+            .map_err(|_| rejected("the client's configuration", "see the properties passed through"))?;
+        Ok(Self { consumer: Arc::new(consumer), hearing: Arc::new(hearing) })
+    }
+}
+
 /// A client that is asked. The ends that it is told are those of its `isolation.level`: of the log, or of what can be read.
 #[derive(Clone)]
 pub(super) struct Questions {
-    pub(super) consumer: Arc<BaseConsumer<Events>>,
+    asked: Arc<Mutex<Asked>>,
+    /// Makes the next one. It holds credentials.
+    config: Arc<ClientConfig>,
     pub(super) bootstrap: String,
     /// Writers by the dozen ask in the same moment: one does, and the others wait for its answer.
     all: Arc<(Mutex<All>, Condvar)>,
@@ -85,13 +106,41 @@ impl Told {
 }
 
 impl Questions {
-    pub(super) fn new(consumer: BaseConsumer<Events>, bootstrap: &str) -> Self {
-        Self {
-            consumer: Arc::new(consumer),
-            bootstrap: bootstrap.to_owned(),
+    /// Makes a consumer of this configuration, which is one of these options.
+    pub(super) fn create(options: &Options, config: ClientConfig) -> Result<Self, Error> {
+        Ok(Self {
+            asked: Arc::new(Mutex::new(Asked::create(&config, Hearing::new(options))?)),
+            config: Arc::new(config),
+            bootstrap: options.bootstrap.clone(),
             all: Arc::default(),
             took_us: Arc::default(),
+        })
+    }
+
+    /// The present one: any question may replace it.
+    pub(super) fn consumer(&self) -> Arc<BaseConsumer<Events>> {
+        self.asked().consumer
+    }
+
+    /// How long to wait for anything else of the consumer before asking for metadata; see [`Hearing::patience`].
+    pub(super) fn patience(&self) -> Duration {
+        self.asked().hearing.patience()
+    }
+
+    fn asked(&self) -> Asked {
+        self.asked.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Once, however many threads have found this one deaf.
+    fn replace(&self, deaf: Asked) -> Result<(), Error> {
+        let mut present = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+        if Arc::ptr_eq(&present.consumer, &deaf.consumer) {
+            tracing::debug!(bootstrap = self.bootstrap, "a client that finds no broker is replaced");
+            *present = Asked::create(&self.config, deaf.hearing.anew())?;
         }
+        // Destroying joins threads, and this may be within a takeover.
+        spawn("kafka-drop", move || drop(deaf));
+        Ok(())
     }
 
     /// The brokers that lead these partitions, as Kafka knows it now. Fails if nobody answers.
@@ -228,7 +277,7 @@ impl Questions {
             led.into_iter().zip(told).for_each(|((at, _), told)| answers[at] = told);
         }
         self.serve_events(answers.iter().any(Result::is_err));
-        let unanswered = |error: KafkaError| waited.or_trouble(error.to_string(), self.consumer.context().trouble());
+        let unanswered = |error: KafkaError| waited.or_trouble(error.to_string(), self.consumer().context().trouble());
         let answer = |(at, answer): (usize, Result<i64, KafkaError>)| {
             answer.map_err(|error| reasons.remove(&at).unwrap_or_else(|| unanswered(error)))
         };
@@ -247,7 +296,7 @@ impl Questions {
             debug_assert!(added.is_ok(), "every end has a number");
         }
         let began = Instant::now();
-        match self.consumer.offsets_for_times(asked, left(deadline)) {
+        match self.consumer().offsets_for_times(asked, left(deadline)) {
             Ok(told) => {
                 self.took_us.store(began.elapsed().as_micros() as u64, Ordering::Relaxed);
                 let offset = |told: &rdkafka::topic_partition_list::TopicPartitionListElem<'_>| {
@@ -292,16 +341,27 @@ impl Questions {
     /// What Kafka says of this topic, or of all.
     pub(super) fn metadata(&self, topic: Option<&str>, deadline: Instant) -> Result<Metadata, Error> {
         let waited = Waited::now(&self.bootstrap);
-        let answer = self.consumer.fetch_metadata(topic, left(deadline));
-        self.serve_events(answer.is_err());
-        answer.map_err(|e| waited.or_trouble(e.to_string(), self.consumer.context().trouble()))
+        loop {
+            let asked = self.asked();
+            let answer = asked.hearing.metadata(asked.consumer.client(), topic, deadline);
+            self.serve_events(answer.is_err());
+            let answer = answer.map_err(|e| waited.or_trouble(e.to_string(), asked.consumer.context().trouble()));
+            if !asked.hearing.is_deaf() {
+                return answer;
+            }
+            self.replace(asked)?;
+            if answer.is_ok() || left(deadline).is_zero() {
+                return answer;
+            }
+        }
     }
 
     /// Serves what waits for this client, as nobody else does: messages of an earlier read, which keep the next one from fetching, and events. After a failure
     /// its reason, such as a refused login, is among them; a poll serves one at most, and gives nothing back whether it has or not.
     pub(super) fn serve_events(&self, has_failed: bool) {
+        let consumer = self.consumer();
         for _ in 0..EVENTS_PER_DRAIN_MAX {
-            if self.consumer.poll(Duration::ZERO).is_none() && !has_failed {
+            if consumer.poll(Duration::ZERO).is_none() && !has_failed {
                 break;
             }
         }

@@ -6,7 +6,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::mpsc,
+    sync::{Arc, mpsc},
     thread,
     time::{Duration, Instant},
 };
@@ -77,20 +77,11 @@ type Tails = Vec<Result<Tail, Error>>;
 
 impl Reader {
     pub(super) fn create(options: &Options) -> Result<Self, Error> {
-        let consumer = options
-            .for_reader()
-            .create_with_context(Events::default())
-            .map_err(|_| rejected("the reader's configuration", "see the properties passed through"))?;
         Ok(Self {
-            questions: Questions::new(consumer, &options.bootstrap),
+            questions: Questions::create(options, options.for_reader())?,
             options: options.clone(),
             cluster: cluster_tag(&options.cluster),
         })
-    }
-
-    /// Begins again with another consumer.
-    pub(super) fn renew(&mut self) -> Result<(), Error> {
-        Self::create(&self.options).map(|new| *self = new)
     }
 
     pub(super) fn deadline(&self) -> Instant {
@@ -273,9 +264,11 @@ impl Reader {
         if sections.is_empty() {
             return;
         }
+        // Before: it may be replaced meanwhile.
+        let consumer = self.questions.consumer();
         let collected = self.collect(&mut sections, tails, deadline);
         // Stops the fetchers; the next read assigns anew.
-        drop(self.questions.consumer.unassign());
+        drop(consumer.unassign());
         for section in sections {
             let failed = section.failed.as_ref().or(collected.as_ref().err());
             for place in section.streams.values() {
@@ -296,11 +289,12 @@ impl Reader {
     /// either the last offset before it or the partition's end-of-file event completes a partition.
     fn collect(&self, sections: &mut [Section], tails: &mut Tails, deadline: Instant) -> Result<(), Error> {
         let waited = Waited::now(&self.options.bootstrap);
+        let consumer = self.questions.consumer();
         let (filled, ready) = mpsc::channel();
         let (mut queues, mut assignment) = (Vec::with_capacity(sections.len()), TopicPartitionList::new());
         for (at, Section { partition, next, .. }) in sections.iter().enumerate() {
             // Before they are assigned: what is fetched earlier would be in the queue of all.
-            let queue = self.questions.consumer.split_partition_queue(&partition.topic, partition.number);
+            let queue = consumer.split_partition_queue(&partition.topic, partition.number);
             let mut queue = queue.ok_or_else(|| rejected(format!("to read {partition}"), "it has no queue"))?;
             let filled = filled.clone();
             queue.set_nonempty_callback(move || {
@@ -313,13 +307,13 @@ impl Reader {
             let added = assignment.add_partition_offset(&partition.topic, partition.number, Offset::Offset(*next));
             added.map_err(|e| rejected(format!("offset {next} of {partition}"), e.to_string()))?;
         }
-        self.questions.consumer.assign(&assignment).map_err(|e| rejected("to read the tail", e.to_string()))?;
+        consumer.assign(&assignment).map_err(|e| rejected("to read the tail", e.to_string()))?;
         let mut open = sections.len();
         while open > 0 {
             let patience = if open < sections.len() { left(deadline).min(STRAGGLERS_MAX) } else { left(deadline) };
-            let Ok(at) = ready.recv_timeout(patience) else {
+            let Some(at) = self.next_filled(&ready, &sections[0].partition.topic, Instant::now() + patience) else {
                 self.questions.serve_events(true);
-                let trouble = self.questions.consumer.context().take_trouble();
+                let trouble = consumer.context().take_trouble();
                 for section in sections.iter_mut().filter(|section| !section.is_done()) {
                     let why = format!("{} was not read to its end", section.partition);
                     section.failed = Some(waited.or_trouble(why, trouble.clone()));
@@ -333,6 +327,23 @@ impl Reader {
             }
         }
         Ok(())
+    }
+
+    /// The next queue that has something in it. None: not in time, or the consumer has gone deaf and is replaced.
+    fn next_filled(&self, ready: &mpsc::Receiver<usize>, topic: &str, deadline: Instant) -> Option<usize> {
+        let (consumer, patience) = (self.questions.consumer(), self.questions.patience());
+        loop {
+            if let Ok(at) = ready.recv_timeout(left(deadline).min(patience)) {
+                return Some(at);
+            }
+            if left(deadline).is_zero() {
+                return None;
+            }
+            drop(self.questions.metadata(Some(topic), deadline.min(Instant::now() + patience)));
+            if !Arc::ptr_eq(&consumer, &self.questions.consumer()) {
+                return None;
+            }
+        }
     }
 
     fn empty(&self, queue: &PartitionQueue<Events>, section: &mut Section, tails: &mut Tails) {

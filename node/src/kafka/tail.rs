@@ -18,9 +18,6 @@ use super::{
 };
 
 const CONNECT_MS_MAX: u64 = 1_000;
-/// A consumer that has heard nobody for so long may never hear anybody again: a cluster that has stood still lists no broker for a moment,
-/// and librdkafka 2.12 then forgets all that it knew. Another one begins with the configured addresses.
-const DEAF_AFTER: Duration = Duration::from_secs(5);
 
 /// A committed record of a stream that was asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -144,8 +141,7 @@ impl TailReader {
 }
 
 /// The life of a reader: it answers, and stays connected in between.
-fn run(mut reader: Reader, mut targets: Vec<Target>, inbox: &Receiver<Command>) {
-    let mut deaf_since = None;
+fn run(reader: Reader, mut targets: Vec<Target>, inbox: &Receiver<Command>) {
     let mut aim = Aim::new(&targets, Instant::now());
     let mut landmarks = Vec::new();
     loop {
@@ -163,12 +159,7 @@ fn run(mut reader: Reader, mut targets: Vec<Target>, inbox: &Receiver<Command>) 
                 if landmarks.is_empty() || !reader.reaches(&landmarks, deadline) {
                     landmarks = reader.connect(&partitions_of(&targets), deadline).unwrap_or_default();
                 }
-                let is_heard = !landmarks.is_empty();
-                deaf_since = if is_heard { None } else { deaf_since.or_else(|| Some(Instant::now())) };
-                if deaf_since.is_some_and(|since| since.elapsed() >= DEAF_AFTER) && reader.renew().is_ok() {
-                    deaf_since = None;
-                }
-                let _ = reply.send(is_heard);
+                let _ = reply.send(!landmarks.is_empty());
             }
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {

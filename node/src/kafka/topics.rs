@@ -99,7 +99,7 @@ impl Topics {
 
     /// What Kafka calls its cluster. None: nobody has said so in time.
     pub fn cluster_id(&self, options: &Options, within: Duration) -> Option<String> {
-        self.lookup(options).ok()?.readable.consumer.client().fetch_cluster_id(within)
+        self.lookup(options).ok()?.readable.consumer().client().fetch_cluster_id(within)
     }
 
     /// How long markers take, as the writers of this node have seen it.
@@ -192,10 +192,7 @@ impl Drop for Lookup {
 impl Lookup {
     fn create(options: &Options) -> Result<Self, Error> {
         let bad = |_| rejected("the client's configuration", "see the properties passed through");
-        let questions = |isolation| {
-            let consumer = options.for_topics(isolation).create_with_context(Events::default()).map_err(bad)?;
-            Ok::<_, Error>(Questions::new(consumer, &options.bootstrap))
-        };
+        let questions = |isolation| Questions::create(options, options.for_topics(isolation));
         let admin = options.for_topics("read_committed").create_with_context(Events::default()).map_err(bad)?;
         Ok(Self {
             readable: questions("read_committed")?,

@@ -8,7 +8,7 @@ use twinfeed_chaos::{
     harness::kafka_proxy::{Action, Api, KafkaProxy},
 };
 use twinfeed_node::{
-    kafka::{Error, Options, OutRecord, Target},
+    kafka::{Error, Options, OutRecord, Target, Topics},
     model::ids::ClusterId,
 };
 
@@ -23,6 +23,8 @@ const BATCH: u64 = 20;
 const OWNERS: u32 = 30;
 /// One of them at least asks at the wrong moment.
 const READERS: usize = 16;
+/// For metadata, in one takeover: some twenty are usual.
+const QUESTIONS_MAX: u32 = 100;
 const FOUND_WITHIN: Duration = Duration::from_secs(20);
 /// A write takes about 3 ms: steps of this size meet every stage of it, the commit included.
 const STAGE: Duration = Duration::from_micros(200);
@@ -198,15 +200,61 @@ async fn wait_until(reader: &TailReader, within: Duration) {
     tokio::time::timeout(within, reached).await.expect("the reader reaches Kafka again");
 }
 
-/// A new leader refuses the first request of a write and takes the second, which was under way already.
-#[test]
-fn records_that_were_refused_are_not_taken_for_written_because_later_ones_are() {
-    const TOPIC: &str = "just-made";
+/// A broker of its own, and options that lead to it through the proxy.
+fn proxied() -> (KafkaProxy, Broker, Options) {
     let proxy = KafkaProxy::start(([127, 0, 0, 1], 0).into()).expect("a proxy");
     let broker = BrokerOptions { proxy: Some(proxy.address()), ..BrokerOptions::default() };
     let broker = Broker::start_own(&broker).expect("a broker");
     proxy.lead_to(broker.proxied().expect("a listener for the proxy"));
-    let mut options = Options::new(ClusterId("test".to_owned()), proxy.address().to_string());
+    let options = Options::new(ClusterId("test".to_owned()), proxy.address().to_string());
+    (proxy, broker, options)
+}
+
+/// The same moment, met for certain: by the first question of a takeover, then by the second, and so on to the last, whichever client asks it.
+/// All have more time than the test, so one that waits for a broker that it has forgotten is noticed.
+#[test]
+fn no_client_of_a_takeover_waits_for_brokers_that_it_has_forgotten() {
+    const FOR_EVER_MS: u64 = 600_000;
+    let (proxy, broker, options) = proxied();
+    let target = Target::new("listed", STREAM);
+    tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
+        let direct = Options::new(options.cluster.clone(), broker.bootstrap());
+        ensure_topic(&direct, &target.topic, &creation(true)).await.expect("a topic");
+        open(&direct, &target).await.write(records(1, 1, BATCH)).await.expect("written");
+        for passed in 0..QUESTIONS_MAX {
+            let (open_ms_max, read_ms_max, topics) = (FOR_EVER_MS, FOR_EVER_MS, Topics::default());
+            let options = Options { open_ms_max, read_ms_max, topics, ..options.clone() };
+            let touched = proxy.touched();
+            proxy.set_after(passed, Api::Metadata, Action::ListNobody, 1);
+            let taken_over = tokio::time::timeout(FOUND_WITHIN, take_over(&options, &target)).await;
+            assert_eq!(taken_over, Ok(BATCH), "after {passed} questions");
+            if proxy.touched() == touched {
+                assert!(passed > 0, "nobody has asked");
+                return;
+            }
+        }
+        panic!("a takeover asks more than {QUESTIONS_MAX} times");
+    });
+}
+
+/// Returns how many records the tail has. What fails is tried again, as by a writer.
+async fn take_over(options: &Options, target: &Target) -> u64 {
+    let _producer = open(options, target).await;
+    let reader = TailReader::warm(options, target).expect("warm");
+    for _ in 0..3 {
+        match reader.read(&[(0, 0)]).await {
+            Ok(tail) => return tail.records.len() as u64,
+            Err(error) => assert!(matches!(error, Error::Unreachable { .. }), "{error}"),
+        }
+    }
+    panic!("the tail is not read");
+}
+
+/// A new leader refuses the first request of a write and takes the second, which was under way already.
+#[test]
+fn records_that_were_refused_are_not_taken_for_written_because_later_ones_are() {
+    const TOPIC: &str = "just-made";
+    let (proxy, broker, mut options) = proxied();
     options.properties.insert("batch.num.messages".to_owned(), "2".to_owned());
     // The proxy has a runtime of its own, which cannot begin or end within another.
     let unusual = tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
