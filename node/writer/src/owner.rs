@@ -5,7 +5,7 @@ mod stand_in;
 
 use std::sync::Arc;
 
-use twinfeed_dedup::{Identity, Merge, Observed, Record, Side, SubscriptionId, TailRecord};
+use twinfeed_dedup::{Identity, Merge, Notice, Observed, Record, Side, SubscriptionId, TailRecord};
 
 use crate::{
     Epoch, NodeId, StreamId,
@@ -44,8 +44,6 @@ pub(crate) struct Owner {
     /// Largest payload that Kafka takes.
     pub(crate) payload_bytes_max: usize,
     pub(crate) absence: Option<Absence>,
-    /// The bounds of an absence that has ended and is to be told.
-    pub(crate) hole_ms: Option<(u64, u64)>,
     pub(crate) differences: Differences,
     standby: Option<Standby>,
     held_back: HoldBack,
@@ -146,7 +144,6 @@ impl Owner {
             in_flight,
             payload_bytes_max,
             absence: None,
-            hole_ms: None,
             differences: Differences::default(),
             standby: None,
             held_back: HoldBack::default(),
@@ -213,13 +210,30 @@ impl Owner {
     }
 
     fn frame(&mut self, side: Side, frame: twinfeed_dedup::Frame<Payload>, now_ms: u64, counts: &mut Counts) {
-        if let Some(absence) = &self.absence
-            && let Some(bounds) = absence.ended_by(frame.subscription, frame.payload.received_at_ns / 1_000_000)
-        {
-            (self.hole_ms, self.absence) = (Some(bounds), None);
-        }
+        let (subscription, received_at_ns) = (frame.subscription, frame.payload.received_at_ns);
         self.differences.take_in(side, &frame, now_ms);
-        counts.add(&self.merge.frame(frame, now_ms));
+        let observed = self.merge.frame(frame, now_ms);
+        counts.add(&observed);
+        if let Some(absence) = &mut self.absence {
+            absence.heard(side, subscription, received_at_ns / 1_000_000);
+            if matches!(observed, Observed::Fresh | Observed::Duplicate) {
+                absence.counts(subscription);
+            }
+        }
+    }
+
+    /// What the merge has noticed, and the bounds of what an absence has cost since the last call.
+    pub(crate) fn take_notices(&mut self) -> (Vec<Notice>, Option<(u64, u64)>) {
+        let notices = self.merge.take_notices();
+        let Some(absence) = &mut self.absence else { return (notices, None) };
+        for notice in &notices {
+            if let Notice::Aligned { subscription, .. } | Notice::AlignedByFiat { subscription, .. } = notice {
+                absence.counts(*subscription);
+            }
+        }
+        let hole_ms = absence.take_hole();
+        self.absence.take_if(|absence| absence.is_over());
+        (notices, hole_ms)
     }
 
     /// Takes in what the standby has said as far as its content is here now, and asks for what is missing.

@@ -421,10 +421,11 @@ impl Stream {
     /// Whatever the merge has noticed is told in the same step: a gap must be known before what follows it is written.
     pub(crate) fn take_notices(&mut self, now: Now) {
         if let Phase::Owning(owner) = &mut self.phase {
-            if let Some((from_ms, to_ms)) = owner.hole_ms.take().filter(|(from_ms, to_ms)| from_ms < to_ms) {
+            let (notices, hole_ms) = owner.take_notices();
+            if let Some((from_ms, to_ms)) = hole_ms {
                 self.account.gap(from_ms, to_ms, now);
             }
-            for notice in owner.merge.take_notices() {
+            for notice in notices {
                 self.account.notice(&notice, now);
             }
             for told in owner.order.iter_mut().flat_map(|order| order.news(now)) {

@@ -258,6 +258,31 @@ fn while_no_line_delivers_the_gap_goes_on() {
 }
 
 #[test]
+fn a_standby_whose_frames_are_never_written_does_not_end_the_gap() {
+    let frames = |from_ms: u64, until_ms: u64| {
+        let frame = |at_ms: u64| {
+            let payload = Bytes::from(format!("sent at {at_ms}"));
+            Frame { kind: FrameKind::Text, payload, received_at_ns: at_ms * 1_000_000 }
+        };
+        (from_ms..until_ms).step_by(10).map(frame).collect::<Vec<_>>()
+    };
+    let relayed =
+        |first_index, frames| usual::from_standby(StandbyMessage::Frames { subscription: 9, first_index, frames });
+    let mut rig = Rig::new();
+    rig.takes_over();
+    rig.at(3_000).opened(2_000);
+    usual::standby_connected(3, 5).into_iter().for_each(|input| rig.give(input));
+    rig.give(usual::from_standby(StandbyMessage::Subscription(Some(9))));
+    rig.at(3_500).give(relayed(1, frames(2_500, 3_500)));
+    // The own line speaks before the standby's is accepted, which is then matched with it.
+    rig.at(3_600).give(usual::fed(FeedEvent::Frames { subscription: LINE, frames: frames(3_500, 5_500) }));
+    rig.at(5_500).give(relayed(101, frames(3_500, 5_500)));
+    rig.give(usual::look());
+    assert!(rig.report().aligned);
+    assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 3_500)]);
+}
+
+#[test]
 fn a_line_that_was_down_before_the_owner_died_ends_the_gap_when_it_is_back() {
     let mut rig = Rig::new();
     rig.at(1_500).frame(LINE);
