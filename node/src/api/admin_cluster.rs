@@ -43,11 +43,8 @@ impl ClusterService for Admin {
         let (caller, _) = called(request)?;
         let reaches = |name: &str| caller.principal.reaches(name);
         let (scene, linearizable) = self.present_scene().await;
-        // Configurations could fill any message; GetConnector has them.
-        let connectors =
-            scene.state.connectors().values().filter(|connector| reaches(&connector.name)).map(|connector| {
-                admin::Connector { config: Default::default(), ..convert::connector(&scene, connector) }
-            });
+        let connectors = scene.state.connectors().values().filter(|connector| reaches(&connector.name));
+        let connectors = connectors.map(|connector| convert::without_config(&scene, connector));
         Ok(Response::new(admin::GetStatusResponse {
             cluster_id: scene.state.cluster_id().0.clone(),
             cluster_name: scene.state.cluster_name().to_owned(),

@@ -1,7 +1,10 @@
 //! From cluster state and reports to the messages of the admin API. Secrets end here: configurations leave redacted,
 //! URLs without user info and query. Pure.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
 
 use prost_types::Timestamp;
 use twinfeed_proto::admin;
@@ -17,9 +20,14 @@ use crate::model::{
 
 /// A connector with its status.
 pub(super) fn connector(scene: &Scene, connector: &Connector) -> admin::Connector {
+    admin::Connector { config: shown(&connector.config), ..without_config(scene, connector) }
+}
+
+/// For views of all connectors: configurations could fill any message, and to find their secrets costs more than all the rest.
+pub(super) fn without_config(scene: &Scene, connector: &Connector) -> admin::Connector {
     admin::Connector {
         name: connector.name.clone(),
-        config: shown(&connector.config),
+        config: HashMap::new(),
         target_state: target(connector.target).into(),
         status: Some(status(scene, connector)),
         etag: connector.revision.to_string(),
@@ -39,7 +47,7 @@ pub(super) fn proposed(name: &str, config: &Config, target_state: TargetState) -
     }
 }
 
-fn shown(config: &Config) -> std::collections::HashMap<String, String> {
+fn shown(config: &Config) -> HashMap<String, String> {
     redacted_config(config).into_iter().collect()
 }
 

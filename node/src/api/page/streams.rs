@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
-use twinfeed_proto::admin::{self, ConnectorState};
+use twinfeed_proto::admin::ConnectorState;
 
 use super::answers::{Head, Stream};
 use crate::{
@@ -167,10 +167,7 @@ impl Overview {
         }
         let (found, pages) = (streams.len(), streams.len().div_ceil(PAGE_ROWS).max(1));
         let page = wanted.page.min(pages - 1);
-        let row = |stream: &Judged<'_>| {
-            let shown = convert::connector(scene, stream.connector);
-            Stream::of(admin::Connector { config: Default::default(), ..shown })
-        };
+        let row = |stream: &Judged<'_>| Stream::of(convert::without_config(scene, stream.connector));
         let streams = streams.iter().skip(page * PAGE_ROWS).take(PAGE_ROWS).map(row).collect();
         Self { head, problems: cluster_problems(scene), totals, streams, found, page, pages }
     }
