@@ -11,7 +11,7 @@ use twinfeed_chaos::{
     run::{self, Settings},
     scenarios,
     story::Story,
-    verdict::Verdict,
+    verdict::{RunResult, Verdict},
 };
 
 /// What a debug build carries on two cores beside everything else.
@@ -20,26 +20,29 @@ const RATE: u64 = 2_000;
 /// Until one is valid.
 const RUNS_MAX: u64 = 3;
 
-/// Written by a story that needs all of the machine.
+/// Written by a run that needs all of the machine.
 static MACHINE: RwLock<()> = RwLock::new(());
-
-fn play_in_turn(story: &dyn Story) -> Result<(), Failed> {
-    if story.facts().needs_all {
-        let _alone = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
-        return play(story);
-    }
-    let _beside_another = MACHINE.read().unwrap_or_else(PoisonError::into_inner);
-    play(story)
-}
 
 fn play(story: &dyn Story) -> Result<(), Failed> {
     let runs = std::env::var("TWINFEED_RUNS").ok().and_then(|n| n.parse().ok()).unwrap_or(1);
     let mut lines = String::new();
-    let settings = Settings { runs, rate: RATE, ..Settings::default() };
-    let verdict = run::until_valid(story, &settings, RUNS_MAX, |result| {
+    let mut report = |result: &RunResult| {
         eprintln!("{}", result.line());
         lines.push_str(&result.line());
-    });
+        lines.push('\n');
+    };
+    let mut settings = Settings { runs, rate: RATE, ..Settings::default() };
+    let (mut verdict, mut runs_left) = (Verdict::Invalid, RUNS_MAX);
+    if !story.facts().needs_all {
+        let _beside_others = MACHINE.read().unwrap_or_else(PoisonError::into_inner);
+        verdict = run::run(story, &settings, &mut report);
+        (settings.seed, runs_left) = (settings.seed + 1, runs_left - 1);
+    }
+    // A stage that could not be set beside others was mostly short of processor time. A run that has failed is never repeated.
+    if verdict == Verdict::Invalid {
+        let _alone = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
+        verdict = run::until_valid(story, &settings, runs_left, report);
+    }
     if verdict == Verdict::Pass { Ok(()) } else { Err(lines.into()) }
 }
 
@@ -50,6 +53,6 @@ fn main() -> ExitCode {
     let mut stories: Vec<_> = scenarios::ALL.iter().filter(|story| !story.facts().rows.is_empty()).collect();
     // Those that need all of the machine last, so that nobody waits for them.
     stories.sort_by_key(|story| story.facts().needs_all);
-    let trials = stories.into_iter().map(|story| Trial::test(story.facts().name, || play_in_turn(*story))).collect();
+    let trials = stories.into_iter().map(|story| Trial::test(story.facts().name, || play(*story))).collect();
     libtest_mimic::run(&arguments, trials).exit_code()
 }

@@ -17,9 +17,7 @@ use super::{cluster::Cluster, process::wait_for};
 pub(super) const FAULTY_NODE: &str = "twinfeed-faulty";
 /// The build of it, beside the tests of a debug build and beside the binaries of a release: Cargo must unify the features
 /// of dependencies as it did for these, or all of them would be compiled again for the sake of one feature of tokio's.
-/// There are no examples; asking for them makes it count what tests need.
-const BUILD_DEBUG: &[&str] = &["--workspace", "--features", "twinfeed-node/faults", "--examples"];
-const BUILD_RELEASE: &[&str] = &["--workspace", "--features", "twinfeed-node/faults", "--release"];
+const BUILD: &[&str] = &["build", "--workspace", "--features", "twinfeed-node/faults", "--bin", FAULTY_NODE];
 /// A point on the way of every batch or takeover is met within this, also on a loaded machine.
 const HIT_MAX: Duration = Duration::from_secs(30);
 /// A signal to oneself is obeyed within this.
@@ -142,8 +140,8 @@ fn build() -> Result<()> {
     let profile = profile.with_context(|| format!("{} is in no target directory", me.display()))?;
     let target = profile.parent().context("a target directory")?;
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| env!("CARGO").into()));
-    let selection = if profile.ends_with("release") { BUILD_RELEASE } else { BUILD_DEBUG };
-    command.args(["build", "--locked", "--bin", FAULTY_NODE]).args(selection);
+    // There are no examples; asking for them makes Cargo count what tests need.
+    command.args(BUILD).arg("--locked").arg(if profile.ends_with("release") { "--release" } else { "--examples" });
     command.arg("--target-dir").arg(target).current_dir(env!("CARGO_MANIFEST_DIR"));
     // What Cargo tells a test about its package is none of a build's environment.
     for (name, _) in env::vars_os() {
@@ -159,5 +157,5 @@ fn build() -> Result<()> {
 
 /// How a person builds it.
 pub(super) fn build_command() -> String {
-    format!("cargo build -p twinfeed-node --features faults --bin {FAULTY_NODE}")
+    format!("cargo {}", BUILD.join(" "))
 }

@@ -24,6 +24,8 @@ pub(super) enum KafkaDown {
 
 const OUTAGE_MS: std::ops::RangeInclusive<u64> = 11_000..=15_000;
 const DRAINED_MAX: Duration = Duration::from_secs(30);
+/// A debug build that shares the machine with a broker that has just started says nothing about speed, here as of silences.
+const IS_TIMED: bool = !cfg!(debug_assertions);
 /// Events of one outage: interrupted, in trouble, recovered, and the comings and goings of the pair.
 const EVENTS_MAX: usize = 25;
 /// A quarter of a second of the feed: what is always on its way.
@@ -35,7 +37,7 @@ impl Story for KafkaDown {
             Self::Killed => Facts::new("kafka-killed", &[22], "kill -9 of the only broker, back after 11 to 15 s"),
             Self::Frozen => Facts::new("kafka-frozen", &[22], "SIGSTOP of the only broker for 11 to 15 s"),
         };
-        // How soon brokers are found again after a freeze depends on who asks first, and so on who else needs the machine.
+        // An owner that is short of processor time when Kafka wakes is rightly replaced.
         Facts { faults_per_stage: 3, needs_all: *self == Self::Frozen, ..facts }
     }
 
@@ -58,7 +60,7 @@ impl Story for KafkaDown {
         let took = back_at.elapsed();
         let worst = stage.seen.figures.entry("drained_ms_max".to_owned()).or_default();
         *worst = worst.max(took.as_millis() as f64);
-        if took > DRAINED_MAX {
+        if IS_TIMED && took > DRAINED_MAX {
             stage.found(format!("what waited was written only {took:?} after Kafka's return"));
         }
         if drained.owner != before.owner {

@@ -77,6 +77,14 @@ impl Story for Spill {
         if matches!(self, Self::KillAll) {
             stage.seen.excused.push((killed_at_ms - UNWRITTEN_MS_MAX, wall_ms()));
         }
+        // What is excused before a kill could be much of a short backlog.
+        let events = stage.cluster.admin.events()?;
+        let recovered = events.iter().filter(|event| event.kind == "spill.recovered" && event.epoch > backlog.epoch);
+        // Of several the largest: a move for balance may follow, and finds the rest.
+        let recovered = recovered.filter_map(|event| event.attributes.get("messages")?.parse().ok()).max().unwrap_or(0);
+        if !victims.is_empty() && recovered < backlog.unacked_records * 9 / 10 {
+            stage.found(format!("{recovered} of {} messages were taken from a disk", backlog.unacked_records));
+        }
         let figures = [
             ("spilled_mb", backlog.spilled_bytes as f64 / 1e6),
             ("memory_mb", memory / 1e6),

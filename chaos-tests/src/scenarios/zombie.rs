@@ -109,6 +109,9 @@ fn before_init(stage: &mut Stage, outlived: Duration) -> Result<()> {
     stage.fault(&format!("kill {}, stop {} before its init", roles.owner, roles.standby));
     stage.cluster.kill(&roles.owner)?;
     zombie.wait_hit(&mut stage.cluster)?;
+    // Word of its successor must not come before its init, and would wait in its sockets.
+    let network = stage.network()?;
+    let host = cut_off(&network, &roles.standby)?;
     // One of three is left: without a second there is no quorum to name another owner.
     stage.cluster.start_node(&roles.owner)?;
     let rightful = wait_for("an owner other than the zombie", TAKEN_OVER_MAX, || {
@@ -116,9 +119,7 @@ fn before_init(stage: &mut Stage, outlived: Duration) -> Result<()> {
         (rightful != roles.standby).then_some(rightful)
     })?;
     let_pass(outlived);
-    // Word of its successor must not come before its init, nor its successor's next init before it has written what it has.
-    let network = stage.network()?;
-    let host = cut_off(&network, &roles.standby)?;
+    // Its successor's next init must not come before it has written what it has.
     let (zombies, rightfuls) = (News::of(stage, &roles.standby), News::of(stage, &rightful));
     stage.cluster.pause(&rightful)?;
     zombie.release(&stage.cluster)?;

@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use crate::cluster::{Cluster, not_found, refusal, running, wsctl};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, FieldViolation, StatusExt};
+use twinfeed_chaos::port::Port;
 
 #[test]
 fn every_refusal_has_its_exit_code() {
@@ -82,7 +83,8 @@ fn a_taken_name_points_to_set() {
 fn the_next_endpoint_answers_when_one_refuses_the_connection() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
-    let closed = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port");
+    let port = Port::reserve().expect("a free port");
+    let closed = port.on_loopback();
     let ended = wsctl(&format!("{closed},{}", cluster.address), &["connector", "pause", "btc"]);
     assert_eq!((ended.code, ended.stdout.as_str()), (0, "connector/btc paused\n"), "{ended:?}");
 
