@@ -33,11 +33,11 @@ use twinfeed_writer::{OrderSettings, Settings, StreamId, WhenFull};
 
 use crate::feed::Feed;
 
-/// Waits for a condition, at most 30 s.
+/// Waits for a condition, at most a minute: a trial of rival lines that the twin has disturbed is repeated after 15 s.
 pub(crate) async fn wait_until(what: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while !condition() {
-        assert!(Instant::now() < deadline, "not {what} within 30 s");
+        assert!(Instant::now() < deadline, "not {what} within a minute");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -138,6 +138,8 @@ impl Twins {
             ("twinfeed.websocket.secondary.url", format!("ws://127.0.0.1:{}/{other}", self.feed.port)),
             ("kafka.topic", self.topic.clone()),
             ("websocket.reconnect.interval.ms", "500".to_owned()),
+            // Lines that end each other while a cold broker keeps the owner waiting would be half a minute apart by the time it listens.
+            ("websocket.reconnect.backoff.max.ms", "1000".to_owned()),
         ];
         let config = config.into_iter().map(|(k, v)| (k.to_owned(), v)).collect();
         let (spec, _) = ConnectorSpec::parse("prices", &config).expect("a valid configuration");
