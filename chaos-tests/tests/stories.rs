@@ -38,7 +38,7 @@ fn play(story: &dyn Story) -> Result<(), Failed> {
         verdict = run::run(story, &settings, &mut report);
         (settings.seed, runs_left) = (settings.seed + 1, runs_left - 1);
     }
-    // A stage that could not be set beside others was mostly short of processor time. A run that has failed is never repeated.
+    // A stage that could not be set beside others may have been short of processor time. A run that has failed is never repeated.
     if verdict == Verdict::Invalid {
         let _alone = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
         verdict = run::until_valid(story, &settings, runs_left, report);

@@ -24,8 +24,6 @@ pub(super) enum KafkaDown {
 
 const OUTAGE_MS: std::ops::RangeInclusive<u64> = 11_000..=15_000;
 const DRAINED_MAX: Duration = Duration::from_secs(30);
-/// A debug build that shares the machine with a broker that has just started says nothing about speed, here as of silences.
-const IS_TIMED: bool = !cfg!(debug_assertions);
 /// Events of one outage: interrupted, in trouble, recovered, and the comings and goings of the pair.
 const EVENTS_MAX: usize = 25;
 /// A quarter of a second of the feed: what is always on its way.
@@ -60,7 +58,7 @@ impl Story for KafkaDown {
         let took = back_at.elapsed();
         let worst = stage.seen.figures.entry("drained_ms_max".to_owned()).or_default();
         *worst = worst.max(took.as_millis() as f64);
-        if IS_TIMED && took > DRAINED_MAX {
+        if took > DRAINED_MAX {
             stage.found(format!("what waited was written only {took:?} after Kafka's return"));
         }
         if drained.owner != before.owner {

@@ -23,7 +23,7 @@ const BATCH: u64 = 20;
 const OWNERS: u32 = 30;
 /// One of them at least asks at the wrong moment.
 const READERS: usize = 16;
-/// For metadata, in one takeover: some twenty are usual.
+/// For metadata, in one takeover; it bounds the test.
 const QUESTIONS_MAX: u32 = 100;
 const FOUND_WITHIN: Duration = Duration::from_secs(20);
 /// A write takes about 3 ms: steps of this size meet every stage of it, the commit included.

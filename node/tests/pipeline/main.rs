@@ -133,7 +133,8 @@ async fn a_server_that_lets_in_one_line_at_a_time_gets_one_until_that_is_gone() 
     let stays_away = |report: WriterReport| {
         !report.subscription.connected && report.subscription.last_error.contains("twinfeed.redundancy=single")
     };
-    wait_until("told to stay away", || stays_away(twins.standby().report())).await;
+    // A trial that the twin has disturbed is repeated after 15 s.
+    twins::wait_within(Duration::from_secs(60), "told to stay away", || stays_away(twins.standby().report())).await;
     wait_until("the owner's line to hold", || twins.owner().report().subscription.connected).await;
     assert!(stays_away(twins.standby().report()));
     // It has a quarter of a minute to go, and is needed now.

@@ -33,11 +33,15 @@ use twinfeed_writer::{OrderSettings, Settings, StreamId, WhenFull};
 
 use crate::feed::Feed;
 
-/// Waits for a condition, at most a minute: a trial of rival lines that the twin has disturbed is repeated after 15 s.
+/// Waits for a condition, at most 30 s.
 pub(crate) async fn wait_until(what: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    wait_within(Duration::from_secs(30), what, condition).await;
+}
+
+pub(crate) async fn wait_within(limit: Duration, what: &str, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + limit;
     while !condition() {
-        assert!(Instant::now() < deadline, "not {what} within a minute");
+        assert!(Instant::now() < deadline, "not {what} within {limit:?}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
