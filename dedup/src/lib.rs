@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+mod accounting;
 mod alignment;
 mod bug;
 mod chain;
@@ -35,6 +36,7 @@ pub mod snapshot;
 mod watch;
 mod window;
 
+pub use accounting::{DiscardReason, FrameCounts};
 #[cfg(feature = "faults")]
 pub use bug::Bug;
 pub use fingerprint::{Fingerprint, FrameKind};

@@ -62,6 +62,12 @@ pub enum Input {
     Assume(Assigned),
     /// The stream belongs to this writer from here on. One of its name has left before.
     Join(Box<Settings>),
+    /// The stream may have been read before it joined, from `since_ms` (milliseconds since 1970) on: under another owner, in another
+    /// process, or before a pause. Sent right after [`Input::Join`]. If its topic holds no record, the gap is reported from then.
+    Resumes {
+        stream: StreamId,
+        since_ms: u64,
+    },
     /// It does not any more; its own connection brings nothing further. What an owner has of it is to be committed, unless it leaves
     /// `at_once`. [`Output::Left`] follows.
     Leave {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use twinfeed_dedup::MergeStatus;
+use twinfeed_dedup::{DiscardReason, FrameCounts, MergeStatus};
 
 use crate::{Epoch, NodeId, comparison::Comparison, frame::EndKind, meter::Histogram};
 
@@ -103,6 +103,9 @@ pub struct WriterReport {
     pub trouble: Option<String>,
     pub frames_received: u64,
     pub frames_deduplicated: u64,
+    /// Owner: frames that were neither written nor a duplicate.
+    #[serde(default, skip_serializing_if = "Discarded::is_empty")]
+    pub discarded: Discarded,
     pub records_committed: u64,
     pub records_per_second: f64,
     pub unacked_records: u64,
@@ -115,6 +118,38 @@ pub struct WriterReport {
     /// What only this node's own metrics show; it does not travel.
     #[serde(skip)]
     pub tally: OwnTally,
+}
+
+/// Discarded frames by [`DiscardReason`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(default)]
+pub struct Discarded {
+    pub preamble: u64,
+    pub passive: u64,
+    pub stuck: u64,
+}
+
+impl Discarded {
+    /// The label and the count of each reason.
+    pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
+        DiscardReason::ALL.map(DiscardReason::as_str).into_iter().zip([self.preamble, self.passive, self.stuck])
+    }
+
+    /// The sum over all reasons.
+    pub fn total(&self) -> u64 {
+        self.iter().map(|(_, count)| count).sum()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.total() == 0
+    }
+}
+
+impl From<&FrameCounts> for Discarded {
+    fn from(counts: &FrameCounts) -> Self {
+        let [preamble, passive, stuck] = counts.discarded;
+        Self { preamble, passive, stuck }
+    }
 }
 
 /// A [`Tally`] that takes no room until something is counted: it is most of a report, and every node holds the reports of all others.

@@ -53,6 +53,8 @@ pub(crate) struct Stream {
     sifting: Option<Box<Sifting>>,
     rivals: Rivals,
     away: Away,
+    /// Since when the stream may have been read, here or elsewhere, in milliseconds since 1970; `None` before its first start.
+    read_since_ms: Option<u64>,
     /// It is no part of its writer any more, as soon as nothing of it is under way.
     is_leaving: bool,
 }
@@ -86,6 +88,7 @@ impl Stream {
             sifting: None,
             rivals: Rivals::default(),
             away: Away::default(),
+            read_since_ms: None,
             is_leaving: false,
         }
     }
@@ -111,6 +114,10 @@ impl Stream {
         let Settings { since, node, identity, .. } = &mut self.settings;
         let (since, node, identity) = (settings.since.max(*since), std::mem::take(node), std::mem::take(identity));
         self.settings = Settings { since, node, identity, ..settings };
+    }
+
+    pub(crate) fn resumes(&mut self, since_ms: u64) {
+        self.read_since_ms = Some(since_ms);
     }
 
     /// Its records are made under another revision; nothing else of it has changed.

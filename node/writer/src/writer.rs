@@ -124,6 +124,7 @@ impl Writer {
         match input {
             Input::Assume(assigned) => self.assume(assigned, now),
             Input::Join(settings) => self.join(*settings, now),
+            Input::Resumes { stream, since_ms } => self.with(stream, now, |stream, _| stream.resumes(since_ms)),
             Input::Configure(settings) => self.configure(*settings, now),
             Input::Revise { stream, revision } => self.with(stream, now, |stream, _| stream.revise(revision)),
             Input::Leave { stream, at_once } => self.leave(stream, at_once, now),

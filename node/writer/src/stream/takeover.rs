@@ -28,7 +28,11 @@ impl Stream {
             Phase::Opening(opening) => {
                 // All is in memory, and is copied again as records if it has to wait on.
                 self.spill.keep(|_| false);
-                let hole = opening.hole(self.numbering.live(), found.last_received_at_ms, now.wall_ms());
+                let hole = opening.hole(
+                    self.numbering.live(),
+                    found.last_received_at_ms.or(self.read_since_ms),
+                    now.wall_ms(),
+                );
                 self.go_live(opening, (found, tail_records), hole, now);
             }
             Phase::Owning(mut owner) => {
