@@ -6,13 +6,13 @@
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
+use crate::Fingerprint;
 use crate::fingerprint::Folding;
-use crate::{Distinct, Fingerprint};
 
 /// Unique fingerprints that must agree on an offset.
-pub(crate) const VOTES_MIN: u32 = 3;
+const VOTES_MIN: usize = 3;
 /// Clean cuts that must agree on a place.
-pub(crate) const CLEAN_CUTS_MIN: u32 = 64;
+const CLEAN_CUTS_MIN: u32 = 64;
 /// An overlap equal position by position is believed from so many frames on, if the caller says that it lasts long enough.
 pub(crate) const EQUAL_FRAMES_MIN: usize = 8;
 /// Messages that only one of the two has: so many at least, and one in so many, or they would not keep the offset from holding.
@@ -40,60 +40,53 @@ struct Tally {
     position_in_ring: usize,
 }
 
-/// How often the running sum had one value, and after which newcomer frame it had it last.
+/// How often the running sum had one value, and at which newcomer frames it had it first and last.
 #[derive(Debug, Clone, Copy, Default)]
 struct Level {
     cuts: u32,
+    first: usize,
     last: usize,
 }
 
-/// Finds the latest clean cut, or `None` if there is not enough to be sure.
+/// Frames that both lists have, by the positions of the first and the last.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Run {
+    pub(crate) first: Cut,
+    pub(crate) last: Cut,
+    /// It has enough clean cuts to hold however the connections interleave. Otherwise it is equal position by position, and reaches the
+    /// end of one list.
+    pub(crate) is_sure: bool,
+}
+
+impl Run {
+    pub(crate) fn frames(&self) -> usize {
+        self.last.newcomer + 1 - self.first.newcomer
+    }
+}
+
+/// Finds the clean cut after the longest run that `counts`.
 ///
 /// The offset comes from a vote of the fingerprints that are unique on both sides. Then a running sum of fingerprints, newcomer minus
 /// ring, is taken along it: two positions with the same sum have the same multiset of frames between them on both sides, so
 /// where nothing crosses, the sum returns to one value. The most frequent value marks the clean cuts, however the two
-/// connections interleave; in-order feeds are clean everywhere. An overlap that is equal position by position may be believed
-/// with fewer frames: `is_enough` is asked with its positions in the newcomer.
-pub(crate) fn find_cut(
-    newcomer: &[Fingerprint],
-    ring: &[Fingerprint],
-    is_enough: impl Fn(Range<usize>) -> bool,
-) -> Option<Cut> {
-    let mut best: Option<(u32, Cut)> = None;
-    for offset in elect_offsets(newcomer, ring) {
+/// connections interleave; in-order feeds are clean everywhere.
+pub(crate) fn find_cut(newcomer: &[Fingerprint], ring: &[Fingerprint], counts: impl Fn(&Run) -> bool) -> Option<Cut> {
+    let mut best: Option<(usize, Run)> = None;
+    for (offset, votes) in elect_offsets(newcomer, ring) {
         let start = usize::try_from(-offset).unwrap_or(0);
         let end = newcomer.len().min(usize::try_from(ring.len() as i64 - offset).unwrap_or(0));
-        let Some((first, second)) = rank_levels(newcomer, ring, offset, start..end) else { continue };
-        let is_equal = second.cuts == 0;
+        let at = |position: usize| Cut { ring: ring_position(position, offset), newcomer: position };
+        let (first, second) = rank_levels(newcomer, ring, offset, start..end);
         let is_sure = first.cuts >= CLEAN_CUTS_MIN && u64::from(first.cuts) * 2 >= u64::from(second.cuts) * 3;
-        let is_believed =
-            is_sure || (is_equal && newcomer[start] == ring[ring_position(start, offset)] && is_enough(start..end));
-        if is_believed && best.is_none_or(|(cuts, _)| first.cuts > cuts) {
-            best = Some((first.cuts, Cut { ring: ring_position(first.last, offset), newcomer: first.last }));
-        }
+        let equal = (start..end).rev().take_while(|position| newcomer[*position] == ring[at(*position).ring]).last();
+        let equal = equal.filter(|from| votes.iter().filter(|vote| *vote >= from).count() >= VOTES_MIN);
+        let sure = is_sure.then(|| Run { first: at(first.first), last: at(first.last), is_sure });
+        let equal = equal.map(|from| Run { first: at(from), last: at(end - 1), is_sure: false });
+        let weight = |run: Run| (if run.is_sure { first.cuts as usize } else { run.frames() }, run);
+        let run = sure.into_iter().chain(equal).find(|run| counts(run)).map(weight);
+        best = best.into_iter().chain(run).min_by_key(|(weight, _)| std::cmp::Reverse(*weight));
     }
-    best.map(|(_, cut)| cut)
-}
-
-/// The same where messages may come only once. Their repeats are left out on both sides: a ring mostly has none, and each one in the
-/// newcomer would shift the offset.
-pub(crate) fn find_cut_of_firsts(
-    newcomer: &[Fingerprint],
-    ring: &[Fingerprint],
-    distinct: Distinct,
-    is_enough: impl Fn(Range<usize>) -> bool,
-) -> Option<Cut> {
-    if distinct == Distinct::None {
-        return find_cut(newcomer, ring, is_enough);
-    }
-    let [(in_newcomer, newcomer), (in_ring, ring)] = [newcomer, ring].map(|frames| -> (Vec<usize>, Vec<Fingerprint>) {
-        let mut seen: HashSet<Fingerprint, Folding> = HashSet::default();
-        frames.iter().copied().enumerate().filter(|(_, one)| !distinct.holds_for(*one) || seen.insert(*one)).unzip()
-    });
-    let behind = |positions: &[usize], firsts: usize| positions[..firsts].last().map_or(0, |last| last + 1);
-    let cut =
-        find_cut(&newcomer, &ring, |firsts| is_enough(in_newcomer[firsts.start]..behind(&in_newcomer, firsts.end)))?;
-    Some(Cut { ring: behind(&in_ring, cut.ring), newcomer: behind(&in_newcomer, cut.newcomer) })
+    best.map(|(_, Run { last, .. })| Cut { ring: last.ring + 1, newcomer: last.newcomer + 1 })
 }
 
 /// What two lists have in common where one of them leaves messages out.
@@ -102,57 +95,35 @@ pub(crate) struct LackingCut {
     pub(crate) cut: Cut,
     /// The first message in common, by its positions.
     pub(crate) first: Cut,
-    /// How many messages the newcomer leaves out, and how many the ring does: one of the two by far fewer, as far as
-    /// [`find_cut_of_lacking`] goes.
+    /// How many messages the newcomer leaves out, and how many the ring does.
     pub(crate) leaves_out: [usize; 2],
-    /// Messages that are unique on both sides.
-    common: usize,
 }
 
 impl LackingCut {
-    /// Whether one side has a good part of messages that the other leaves out, and hardly the other way round.
-    fn is_lopsided(&self) -> bool {
+    /// Whether one side has hardly any messages of its own, compared with the other.
+    pub(crate) fn is_lopsided(&self) -> bool {
         let [mine, theirs] = self.leaves_out;
-        let (more, fewer) = (mine.max(theirs), mine.min(theirs));
-        more >= LACKING_MIN && more * LACKING_ONE_IN >= self.common && fewer * LOPSIDED <= more
+        mine.min(theirs) * LOPSIDED <= mine.max(theirs)
     }
 }
 
-/// Finds a cut where one of the two leaves out messages that the other has, such as a channel of several. No offset holds for
+/// Finds a cut where one of the two, or each, leaves out messages that the other has, such as a channel of several. No offset holds for
 /// longer than until the next of these, so the messages that are unique on both sides are compared alone: they must be cut as
 /// cleanly. What one side alone has by then may be lacking, or only late on the other, at most by `interleave` messages: that is not
-/// decided here, and has to stay open.
-///
-/// Lines that each have messages of their own are not cut: they carry different bytes, and the union of both would have most
-/// messages twice.
+/// decided here, and has to stay open. `is_enough` is asked about a short run: its length, and its first and last position in the newcomer.
 pub(crate) fn find_cut_of_lacking(
     newcomer: &[Fingerprint],
     ring: &[Fingerprint],
     interleave: usize,
-    is_enough: impl Fn(Range<usize>) -> bool,
-) -> Option<LackingCut> {
-    cut_common(newcomer, ring, interleave, is_enough).filter(LackingCut::is_lopsided)
-}
-
-/// The same for what is left of a line: some of its frames went as soon as they were known to be in the ring, so it may leave out a few
-/// there, and none that the ring has not.
-pub(crate) fn find_cut_of_rest(rest: &[Fingerprint], ring: &[Fingerprint], interleave: usize) -> Option<LackingCut> {
-    cut_common(rest, ring, interleave, |_| true).filter(|found| found.leaves_out[1] == 0 || found.is_lopsided())
-}
-
-fn cut_common(
-    newcomer: &[Fingerprint],
-    ring: &[Fingerprint],
-    interleave: usize,
-    is_enough: impl Fn(Range<usize>) -> bool,
+    is_enough: impl Fn(usize, usize, usize) -> bool,
 ) -> Option<LackingCut> {
     let of_newcomer = common(newcomer, ring);
     let mut of_ring = of_newcomer.clone();
     of_ring.sort_unstable_by_key(|anchor| anchor.ring);
     let pick = |anchors: &[Cut]| -> Vec<Fingerprint> { anchors.iter().map(|anchor| ring[anchor.ring]).collect() };
-    let whole = |range: Range<usize>| of_newcomer[range.start].newcomer..of_newcomer[range.end - 1].newcomer + 1;
-    let found = find_cut(&pick(&of_newcomer), &pick(&of_ring), |range| {
-        range.len() >= EQUAL_FRAMES_MIN && is_enough(whole(range))
+    let found = find_cut(&pick(&of_newcomer), &pick(&of_ring), |run| {
+        let [first, last] = [run.first, run.last].map(|anchor| of_newcomer[anchor.newcomer].newcomer);
+        run.is_sure || is_enough(run.frames(), first, last)
     })?;
     let last_of_newcomer = of_newcomer.get(found.newcomer.checked_sub(1)?)?;
     let last_of_ring = of_ring.get(found.ring.checked_sub(1)?)?;
@@ -161,7 +132,12 @@ fn cut_common(
     // Nearer to the ends one side may have what is on its way to the other.
     let mine = alone(newcomer, first.newcomer + interleave..cut.newcomer.saturating_sub(interleave), ring);
     let theirs = alone(ring, first.ring + interleave..cut.ring.saturating_sub(interleave), newcomer);
-    Some(LackingCut { cut, first, leaves_out: [theirs, mine], common: of_newcomer.len() })
+    let more = mine.max(theirs);
+    (more >= LACKING_MIN && more * LACKING_ONE_IN >= of_newcomer.len()).then_some(LackingCut {
+        cut,
+        first,
+        leaves_out: [theirs, mine],
+    })
 }
 
 /// Which records of the topic a line will not deliver any more, though both begin at the same place: those that were written later than
@@ -223,7 +199,7 @@ fn alone(list: &[Fingerprint], range: Range<usize>, other: &[Fingerprint]) -> us
 }
 
 /// The positions of what is unique on both sides, in the newcomer's order.
-fn common(newcomer: &[Fingerprint], ring: &[Fingerprint]) -> Vec<Cut> {
+pub(crate) fn common(newcomer: &[Fingerprint], ring: &[Fingerprint]) -> Vec<Cut> {
     let unique = tallies(newcomer, ring).into_values().filter(|tally| tally.in_newcomer == 1 && tally.in_ring == 1);
     let mut anchors: Vec<Cut> =
         unique.map(|tally| Cut { newcomer: tally.position_in_newcomer, ring: tally.position_in_ring }).collect();
@@ -252,35 +228,29 @@ fn tallies(newcomer: &[Fingerprint], ring: &[Fingerprint]) -> HashMap<Fingerprin
     tallies
 }
 
-/// The offsets (ring position minus newcomer position) with enough votes, most votes first.
-fn elect_offsets(newcomer: &[Fingerprint], ring: &[Fingerprint]) -> Vec<i64> {
-    let mut votes: HashMap<i64, u32, Folding> = HashMap::default();
-    for tally in tallies(newcomer, ring).values().filter(|tally| tally.in_newcomer == 1 && tally.in_ring == 1) {
-        *votes.entry(tally.position_in_ring as i64 - tally.position_in_newcomer as i64).or_default() += 1;
+/// The offsets (ring position minus newcomer position) with enough votes, most votes first, and the newcomer's positions that voted.
+fn elect_offsets(newcomer: &[Fingerprint], ring: &[Fingerprint]) -> Vec<(i64, Vec<usize>)> {
+    let mut votes: HashMap<i64, Vec<usize>, Folding> = HashMap::default();
+    for anchor in common(newcomer, ring) {
+        votes.entry(anchor.ring as i64 - anchor.newcomer as i64).or_default().push(anchor.newcomer);
     }
-    let mut offsets: Vec<(u32, i64)> =
-        votes.into_iter().filter(|(_, count)| *count >= VOTES_MIN).map(|(offset, count)| (count, offset)).collect();
+    let mut offsets: Vec<_> = votes.into_iter().filter(|(_, votes)| votes.len() >= VOTES_MIN).collect();
     // The offset as second key makes the order independent of the map's.
-    offsets.sort_unstable_by(|a, b| b.cmp(a));
+    offsets.sort_unstable_by_key(|(offset, votes)| std::cmp::Reverse((votes.len(), *offset)));
     offsets.truncate(OFFSETS_MAX);
-    offsets.into_iter().map(|(_, offset)| offset).collect()
+    offsets
 }
 
 /// The two most frequent values of the running sum along an offset.
-fn rank_levels(
-    newcomer: &[Fingerprint],
-    ring: &[Fingerprint],
-    offset: i64,
-    overlap: Range<usize>,
-) -> Option<(Level, Level)> {
+fn rank_levels(newcomer: &[Fingerprint], ring: &[Fingerprint], offset: i64, overlap: Range<usize>) -> (Level, Level) {
     let mut levels: HashMap<u128, Level, Folding> = HashMap::default();
     let mut sum = 0_u128;
     for position in overlap {
         let past = ring[ring_position(position, offset)];
         sum = sum.wrapping_add(newcomer[position].as_u128()).wrapping_sub(past.as_u128());
-        let level = levels.entry(sum).or_default();
+        let level = levels.entry(sum).or_insert(Level { cuts: 0, first: position, last: position });
         level.cuts += 1;
-        level.last = position + 1;
+        level.last = position;
     }
     let (mut first, mut second) = (Level::default(), Level::default());
     for level in levels.into_values() {
@@ -291,7 +261,7 @@ fn rank_levels(
             second = level;
         }
     }
-    (first.cuts > 0).then_some((first, second))
+    (first, second)
 }
 
 #[cfg(test)]
@@ -335,13 +305,13 @@ mod tests {
 
     #[test]
     fn in_order_feeds_are_cut_at_the_end_of_the_overlap() {
-        let cut = find_cut(&feed(150..300), &feed(100..250), |_| false);
+        let cut = find_cut(&feed(150..300), &feed(100..250), |run| run.is_sure);
         assert_eq!(cut, Some(Cut { ring: 150, newcomer: 100 }));
     }
 
     #[test]
     fn repeats_do_not_move_the_cut() {
-        let cut = find_cut(&repetitive(5, 150, 400), &repetitive(5, 100, 350), |_| false);
+        let cut = find_cut(&repetitive(5, 150, 400), &repetitive(5, 100, 350), |run| run.is_sure);
         assert_eq!(cut, Some(Cut { ring: 250, newcomer: 200 }));
     }
 
@@ -352,8 +322,8 @@ mod tests {
         for position in (3..390).step_by(10) {
             late[position..=position + 5].rotate_left(1);
         }
-        let cut =
-            find_cut(&feed(late.iter().copied()), &feed(0..397), |_| false).expect("half of the places are clean");
+        let cut = find_cut(&feed(late.iter().copied()), &feed(0..397), |run| run.is_sure)
+            .expect("half of the places are clean");
         let before: std::collections::BTreeSet<u128> = late[..cut.newcomer].iter().copied().collect();
         assert!(before.into_iter().eq(0..cut.ring as u128), "{cut:?}");
         assert!(cut.ring > 380, "{cut:?}");
@@ -367,9 +337,9 @@ mod tests {
 
     #[test]
     fn a_channel_that_one_leaves_out_does_not_hide_the_place() {
-        let enough = |_: Range<usize>| false;
+        let enough = |_, _, _| false;
         let (whole, lacking) = (channels(150..453, true), channels(100..450, false));
-        assert_eq!(find_cut(&whole, &lacking, enough), None, "no offset holds");
+        assert_eq!(find_cut(&whole, &lacking, |run| run.is_sure), None, "no offset holds");
         let found = find_cut_of_lacking(&whole, &lacking, 16, enough).expect("most messages are common");
         // Number 449 is the last that both have.
         assert_eq!(found.cut, Cut { ring: lacking.len(), newcomer: 300 });
@@ -383,33 +353,21 @@ mod tests {
     #[test]
     fn two_that_differ_are_no_one_that_lacks() {
         let marked = |mark: u128| feed((0..600).map(|n| if n % 2 == 0 { n } else { n + mark }));
-        assert_eq!(find_cut_of_lacking(&marked(10_000), &marked(20_000), 16, |_| true), None);
+        let found = find_cut_of_lacking(&marked(10_000), &marked(20_000), 16, |_, _, _| true);
+        assert!(found.is_some_and(|found| !found.is_lopsided()));
         let same = feed(0..600);
         let ahead = feed(0..616);
-        assert_eq!(find_cut_of_lacking(&ahead, &same, 16, |_| true), None, "on its way");
+        assert_eq!(find_cut_of_lacking(&ahead, &same, 16, |_, _, _| true), None, "on its way");
         assert_eq!(
-            find_cut_of_lacking(&same, &same, 16, |_| true),
+            find_cut_of_lacking(&same, &same, 16, |_, _, _| true),
             None,
             "nothing is lacking: this is for the other way"
         );
     }
 
-    /// The frames of an ended line of which three were acknowledged one by one: no offset holds for 64 frames, and it does not lack enough
-    /// for another feed.
-    #[test]
-    fn the_rest_of_a_line_has_its_place() {
-        let rest = feed((150..250).filter(|n| ![151, 180, 215].contains(n)));
-        let ring = feed(0..240);
-        assert_eq!(find_cut(&rest, &ring, |_| false), None);
-        assert_eq!(find_cut_of_lacking(&rest, &ring, 16, |_| true), None);
-        assert_eq!(find_cut_of_rest(&rest, &ring, 16).map(|found| found.cut), Some(Cut { ring: 240, newcomer: 87 }));
-        let other = feed((150..250).map(|n| if n % 2 == 0 { n } else { n + 1_000 }));
-        assert_eq!(find_cut_of_rest(&other, &ring, 16), None, "half of it is not there");
-    }
-
     #[test]
     fn nothing_is_believed_without_enough() {
-        let is_enough = |overlap: Range<usize>| overlap.len() >= 10;
+        let is_enough = |run: &Run| run.frames() >= 10;
         assert_eq!(find_cut(&feed(10..19), &feed(0..19), is_enough), None, "nine equal frames");
         assert_eq!(find_cut(&feed(10..20), &feed(0..20), is_enough), Some(Cut { ring: 20, newcomer: 10 }));
         let mut unequal = feed(10..20);

@@ -15,4 +15,18 @@ pub enum Bug {
     ReleaseBeforeCommit,
     /// Every frame is fresh.
     DedupOff,
+    /// Rule 1: frames match however far apart they were received.
+    NoTimeBound,
+    /// Rule 2: a newcomer's frames from before the cut are written.
+    WriteBackwards,
+    /// Rule 2: the unmatched frames of an aligned subscription are written at once.
+    NoHolding,
+    /// Rule 3: a switch to an unaligned subscription reports no gap.
+    NoGaps,
+    /// Rule 3: silence on both connections proves nothing.
+    NoQuietCut,
+    /// Rule 4: a switch writes the newcomer's whole buffer.
+    WholeBuffer,
+    /// Rule 5: a number identifies a message, whatever its content.
+    NumberIsIdentity,
 }

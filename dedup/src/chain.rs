@@ -33,6 +33,15 @@ impl Chain {
         }
     }
 
+    /// The ordinals, newest first.
+    pub(crate) fn newest(&self) -> impl Iterator<Item = u64> {
+        let (one, many) = match self {
+            Self::One(ordinal) => (Some(ordinal), None),
+            Self::Many(repeats) => (None, Some(repeats.ordinals.iter().rev())),
+        };
+        one.into_iter().chain(many.into_iter().flatten()).copied()
+    }
+
     pub(crate) fn push(&mut self, ordinal: u64) {
         match self {
             Self::One(first) => {

@@ -4,31 +4,33 @@
 //! however long the alignment takes.
 
 use std::collections::VecDeque;
-use std::ops::Range;
 
-use crate::alignment::{EQUAL_FRAMES_MIN, VOTES_MIN};
-use crate::{Fingerprint, Frame, Options};
+use crate::evidence::{PREAMBLE_FRAMES_MAX, Sample};
+use crate::{Frame, Options};
 
-/// First attempt after so many frames, then at least so many between two.
-const ATTEMPT_FRAMES_FIRST: u64 = 8;
-const ATTEMPT_FRAMES_STEP: u64 = 4;
-/// However many frames it has received, it is looked at so often: its twin may have begun to deliver the same a moment ago.
-const ATTEMPT_MS_MAX: u64 = 5_000;
-/// An overlap equal position by position is believed if it lasted this long: longer than connections ever interleave
-/// differently.
-const EQUAL_LASTS_MS_MIN: u64 = 1_000;
+/// While either subscription delivers, an attempt is made after a quarter more frames, or after this time and one more frame.
+const ATTEMPT_FRAMES_MIN: u64 = 4;
+const ATTEMPT_MS_MIN: u64 = 100;
+/// Without a frame, an attempt is made this often: a silence is evidence too.
+const ATTEMPT_MS_IDLE: u64 = 250;
+/// An attempt is not repeated for time alone before a millisecond has passed for every so many buffered frames.
+const FRAMES_PER_MS: u64 = 4;
 /// Frames of the ring that are compared: this many, or four times the buffer if that is more.
 const COMPARED_FRAMES_MIN: usize = 400;
 
 #[derive(Debug)]
 pub(crate) struct Joining<P> {
-    frames: VecDeque<(u64, Frame<P>)>,
+    frames: VecDeque<(Sample, Frame<P>)>,
     bytes: usize,
     frames_max: usize,
     bytes_max: usize,
     received: u64,
     attempt_at: u64,
     attempted_ms: u64,
+    /// Frames of both subscriptions at the last attempt.
+    attempted_frames: u64,
+    /// The reference was found silent while this was its next index.
+    pub(crate) silent_reference: Option<u64>,
     /// Since when all attempts have found that one of the two leaves messages out.
     pub(crate) lacking_since_ms: Option<u64>,
     /// Since when no live reference has been there to align with.
@@ -47,7 +49,9 @@ impl<P> Joining<P> {
             frames_max: options.joining_frames_max,
             bytes_max: options.joining_bytes_max,
             received: 0,
-            attempt_at: ATTEMPT_FRAMES_FIRST,
+            attempt_at: ATTEMPT_FRAMES_MIN,
+            attempted_frames: 0,
+            silent_reference: None,
             attempted_ms: since_ms,
             lacking_since_ms: None,
             alone_since_ms: None,
@@ -56,28 +60,23 @@ impl<P> Joining<P> {
         }
     }
 
-    /// For a subscription that fell too far behind: what comes first is old.
-    pub(crate) fn lagging(self) -> Self {
-        Self { lags: true, ..self }
-    }
-
     /// Whether a frame has room without another one leaving. The first always has.
     pub(crate) fn has_room(&self, frame_bytes: usize) -> bool {
         self.frames.is_empty()
             || (self.frames.len() < self.frames_max && self.bytes.saturating_add(frame_bytes) <= self.bytes_max)
     }
 
-    pub(crate) fn push(&mut self, frame: Frame<P>, now_ms: u64) {
+    pub(crate) fn push(&mut self, sample: Sample, frame: Frame<P>) {
         self.bytes += frame.bytes;
-        self.frames.push_back((now_ms, frame));
+        self.frames.push_back((sample, frame));
         self.received += 1;
     }
 
-    /// Lets the oldest frame go; returns its index.
-    pub(crate) fn evict(&mut self) -> Option<u64> {
+    /// Removes the oldest frame.
+    pub(crate) fn evict(&mut self) -> Option<Frame<P>> {
         let (_, frame) = self.frames.pop_front()?;
         self.bytes -= frame.bytes;
-        Some(frame.index)
+        Some(frame)
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -99,29 +98,24 @@ impl<P> Joining<P> {
 
     /// When the oldest buffered frame arrived.
     pub(crate) fn first_ms(&self) -> Option<u64> {
-        self.frames.front().map(|(arrived_ms, _)| *arrived_ms)
+        self.frames.front().map(|(sample, _)| sample.at_ms)
     }
 
-    /// When the frame at a position of the buffer arrived.
-    pub(crate) fn arrived_ms(&self, position: usize) -> u64 {
-        self.frames[position].0
-    }
-
-    /// How long it has been delivering since a moment; `None` without a frame since then. A backlog that arrives at once
-    /// lasts for no time.
-    pub(crate) fn lasts_ms_since(&self, moment_ms: u64) -> Option<u64> {
-        let first = self.frames.partition_point(|(arrived_ms, _)| *arrived_ms <= moment_ms);
-        Some(self.frames.back()?.0.saturating_sub(self.frames.get(first)?.0))
-    }
-
-    pub(crate) fn is_attempt_due(&self, now_ms: u64) -> bool {
-        self.received >= self.attempt_at || now_ms >= self.attempted_ms.saturating_add(ATTEMPT_MS_MAX)
-    }
-
-    /// Plans the next attempt: a quarter more frames, or, once that takes longer, some seconds.
-    pub(crate) fn plan_attempt(&mut self, now_ms: u64) {
-        self.attempted_ms = now_ms;
-        self.attempt_at = self.received + ATTEMPT_FRAMES_STEP.max(self.received / 4);
+    /// Whether an attempt to align is due; if so, plans the next. `reference_frames` counts the other subscription's frames.
+    pub(crate) fn attempts(&mut self, reference_frames: u64, now_ms: u64) -> bool {
+        let frames = self.received + reference_frames;
+        let pause_ms = if frames == self.attempted_frames { ATTEMPT_MS_IDLE } else { ATTEMPT_MS_MIN };
+        let pause_ms = pause_ms.max(self.frames.len() as u64 / FRAMES_PER_MS);
+        // Subscriptions that started together are told from equal preambles while they are level.
+        let is_level = self.received == reference_frames
+            && frames != self.attempted_frames
+            && self.received <= PREAMBLE_FRAMES_MAX;
+        let is_due = is_level || self.received >= self.attempt_at || now_ms >= self.attempted_ms + pause_ms;
+        if is_due {
+            (self.attempted_ms, self.attempted_frames) = (now_ms, frames);
+            self.attempt_at = self.received + ATTEMPT_FRAMES_MIN.max(self.received / 4);
+        }
+        is_due
     }
 
     /// Frames of the ring's end that an attempt compares with.
@@ -129,24 +123,12 @@ impl<P> Joining<P> {
         COMPARED_FRAMES_MIN.max(4 * self.frames.len())
     }
 
-    pub(crate) fn fingerprints(&self) -> Vec<Fingerprint> {
-        self.frames.iter().map(|(_, frame)| frame.fingerprint).collect()
-    }
-
-    /// Whether an equal overlap lasted long enough to be believed early: what lets a slow feed align.
-    pub(crate) fn is_long_enough(&self, overlap: &Range<usize>) -> bool {
-        let lasts_ms = self.frames[overlap.end - 1].0.saturating_sub(self.frames[overlap.start].0);
-        overlap.len() >= EQUAL_FRAMES_MIN && lasts_ms >= EQUAL_LASTS_MS_MIN
-    }
-
-    /// Whether an equal overlap with a subscription that will not deliver any more may be believed: it must reach the
-    /// newcomer's first frame.
-    pub(crate) fn is_last_resort(overlap: &Range<usize>) -> bool {
-        overlap.start == 0 && overlap.len() > VOTES_MIN as usize
+    pub(crate) fn samples(&self) -> impl Iterator<Item = Sample> {
+        self.frames.iter().map(|(sample, _)| *sample)
     }
 
     /// Hands out the buffered frames, oldest first.
-    pub(crate) fn into_frames(self) -> VecDeque<(u64, Frame<P>)> {
+    pub(crate) fn into_frames(self) -> VecDeque<(Sample, Frame<P>)> {
         self.frames
     }
 }

@@ -2,10 +2,13 @@
 //!
 //! Plain state with small questions; the merge makes every decision.
 
-use crate::SubscriptionId;
+use std::collections::VecDeque;
+
 use crate::joining::Joining;
+use crate::probation::{Held, Probation};
 use crate::ring::Ring;
 use crate::slots::Slot;
+use crate::{Fingerprint, SubscriptionId};
 
 /// Whose subscription: one of the two lines of a stream, whatever connection it consists of at the moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -44,7 +47,15 @@ pub(crate) struct Member<P> {
     /// Its connection is up, as far as the caller has said.
     pub(crate) live: bool,
     pub(crate) last_frame_ms: u64,
+    pub(crate) opened_ms: u64,
+    /// Its last frame, and how many equal ones came right before that.
+    pub(crate) last: Option<Fingerprint>,
+    pub(crate) echoes: u32,
     pub(crate) stage: Stage<P>,
+    /// Set while it is aligned and follows the other subscription.
+    pub(crate) probation: Option<Probation>,
+    /// Its unmatched frames that are held back, oldest first.
+    pub(crate) held: VecDeque<Held<P>>,
 }
 
 #[derive(Debug)]
@@ -70,6 +81,27 @@ pub(crate) struct Ended {
 }
 
 impl<P> Member<P> {
+    pub(crate) fn new(id: SubscriptionId, stage: Stage<P>, now_ms: u64) -> Self {
+        let (probation, held) = (None, VecDeque::new());
+        Self {
+            id,
+            next_index: 1,
+            live: true,
+            last_frame_ms: now_ms,
+            opened_ms: now_ms,
+            last: None,
+            echoes: 0,
+            stage,
+            probation,
+            held,
+        }
+    }
+
+    /// Whether a held frame may still be written, so that later frames must not overtake it.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.held.back().is_some_and(|held| !held.is_passed)
+    }
+
     pub(crate) fn aligned(&self) -> Option<&Aligned> {
         match &self.stage {
             Stage::Aligned(aligned) => Some(aligned),

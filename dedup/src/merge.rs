@@ -1,30 +1,37 @@
 //! The owner's side: two subscriptions in, one stream of records out, and what the standby must be told.
 //!
 //! The pipeline's writer feeds frames and connection changes, drains batches and reports their commits; the relay carries
-//! the messages. `joins` decides when a newcomer counts, `comparison` which line lacks what the other has, `takeover` builds a
+//! the messages. `joins` aligns a newcomer, `switch` continues with one that cannot be aligned, `holding` holds back what may be a
+//! preamble, `expiry` forgets entries, `comparison` finds which line lacks what the other has, `takeover` builds a
 //! merge from what a standby retained, `outside` writes what no line has brought, `spill` lets a backlog leave memory.
 //! Nothing here waits, sends or looks at a clock.
 
 mod comparison;
+mod expiry;
+mod holding;
 mod joins;
 mod outside;
 mod spill;
+mod switch;
 mod takeover;
 
 use std::collections::VecDeque;
 
+pub use self::takeover::{Handover, Takeover};
 use crate::bug::Bug;
+use crate::evidence::Sample;
 use crate::joining::Joining;
 use crate::ledger::{Ledger, Standing};
 use crate::member::{Aligned, Ended, Member, Side, Stage};
 use crate::queue::{BatchLimits, Queue};
-use crate::ring::Ring;
+use crate::recurring::Recurring;
+use crate::ring::{Past, Ring};
 use crate::slots::SlotSet;
 use crate::watch::{Match, Sampler, Watch};
-use crate::window::{Sighting, Window};
+use crate::window::{Entry, Sighting, Window};
 use crate::{
-    Fingerprint, Frame, HeldBytes, Ignored, Notice, Observed, Options, Record, RecordId, Resolved, Shape,
-    SubscriptionId, ToStandby,
+    DiscardReason, Fingerprint, Frame, FrameCounts, HeldBytes, Ignored, Inspector, Notice, Observed, Options, Record,
+    RecordId, Resolved, Shape, SubscriptionId, ToStandby,
 };
 
 /// Notices kept for a caller that does not take them; the oldest go first.
@@ -45,7 +52,10 @@ pub struct Merge<P> {
     queue: Queue<P>,
     ledger: Ledger,
     watch: Watch,
-    shape_of: Option<fn(&P) -> Shape>,
+    inspector: Inspector<P>,
+    /// The kinds of the live stream.
+    kinds: Recurring,
+    counts: FrameCounts,
     sampler: Sampler,
     /// By [`Side::index`].
     members: [Option<Member<P>>; 2],
@@ -54,11 +64,12 @@ pub struct Merge<P> {
     standby_present: bool,
     /// No subscription has been announced in the life of the stream: the first one is aligned by definition.
     is_first: bool,
-    /// When an aligned subscription last delivered: where a gap begins.
-    last_aligned_frame_ms: Option<u64>,
-    /// By [`Side::index`]: it counts and says nothing, while the other one was accepted because of that. Whether it is behind or only
-    /// late is found in time; until it speaks it is no half of a redundant pair.
-    silent: [bool; 2],
+    /// The stream's first subscription, if it started under this owner.
+    first: Option<SubscriptionId>,
+    /// The end of coverage, where a gap begins: when an aligned subscription last delivered, or the first one connected.
+    covered_until_ms: Option<u64>,
+    /// The standby has been told that the entries before this ordinal have expired.
+    expired: u64,
     /// Frames that each subscription had delivered when the younger of the two was announced.
     met_at_frames: [u64; 2],
     /// When the window was last full before the span was over, and how long it had held its oldest entry.
@@ -78,15 +89,18 @@ impl<P> Merge<P> {
             now_ms: 0,
             queue: Queue::new(epoch),
             ledger: Ledger::default(),
-            shape_of: None,
+            inspector: Inspector::default(),
+            kinds: Recurring::default(),
+            counts: FrameCounts::default(),
             sampler: Sampler::default(),
             members: [None, None],
             ended: None,
             superseded: VecDeque::new(),
             standby_present: false,
             is_first: true,
-            last_aligned_frame_ms: None,
-            silent: [false; 2],
+            first: None,
+            covered_until_ms: None,
+            expired: 0,
             met_at_frames: [0; 2],
             span_cut: None,
             notices: VecDeque::new(),
@@ -96,7 +110,23 @@ impl<P> Merge<P> {
     /// Lends the merge a look at the kind of a message, [`Shape::of`] its bytes: what tells a silent channel, however slow, from
     /// what each connection says for itself. Only some messages of a quick feed are looked at.
     pub fn look_at_shapes(&mut self, shape_of: fn(&P) -> Shape) {
-        self.shape_of = Some(shape_of);
+        self.inspector.shape = shape_of;
+    }
+
+    /// Lends the merge a view into payloads, shapes included.
+    pub fn inspect(&mut self, inspector: Inspector<P>) {
+        self.inspector = inspector;
+    }
+
+    /// What has become of the frames received so far.
+    pub fn counts(&self) -> FrameCounts {
+        let pending = |member: &Member<P>| member.held.len() + member.joining().map_or(0, Joining::len);
+        FrameCounts { pending: self.members.iter().flatten().map(pending).sum::<usize>() as u64, ..self.counts }
+    }
+
+    /// Whether a message with this fingerprint is remembered.
+    pub fn knows(&self, fingerprint: Fingerprint) -> bool {
+        self.window.has(fingerprint)
     }
 
     /// Goes on under other options. Rings and buffers of subscriptions that are there keep the limits with which they began; the next
@@ -154,9 +184,9 @@ impl<P> Merge<P> {
         }
         member.next_index = frame.index + 1;
         member.last_frame_ms = now_ms;
-        if std::mem::take(&mut self.silent[side.index()]) {
-            self.watch.speaks(side, self.now_ms);
-        }
+        let is_echo = member.last.replace(frame.fingerprint) == Some(frame.fingerprint);
+        member.echoes = if is_echo { member.echoes.saturating_add(1) } else { 0 };
+        self.counts.received[side.index()] += 1;
         let observed = self.take_in(side, frame, now_ms);
         self.settle();
         self.retire();
@@ -168,13 +198,13 @@ impl<P> Merge<P> {
     pub fn is_copy(&mut self, subscription: SubscriptionId, fingerprint: Fingerprint) -> bool {
         let standby = self.members[Side::Standby.index()].as_ref().filter(|member| member.id == subscription);
         let Some(aligned) = standby.and_then(Member::aligned) else { return false };
-        !self.options.has(Bug::DedupOff) && self.window.find(aligned.slot, fingerprint).is_some()
+        !self.options.has(Bug::DedupOff) && self.window.find(aligned.slot, fingerprint, 0).is_some()
     }
 
     /// Whether the own line is expected to deliver what the standby's has delivered first.
     pub fn expects_own(&self) -> bool {
         let own = self.members[Side::Own.index()].as_ref();
-        own.is_some_and(Member::is_live_and_aligned) && !self.lacks(Side::Own)
+        own.is_some_and(Member::is_live_and_aligned) && !self.watch.is_behind(Side::Own)
     }
 
     /// The next index expected from a subscription: where the standby continues after a broken relay. `None` if it is unknown.
@@ -254,10 +284,13 @@ impl<P> Merge<P> {
 
     /// What is held in bytes, as the frames weigh.
     pub fn bytes(&self) -> HeldBytes {
+        let pending = |member: &Member<P>| {
+            member.joining().map_or(0, Joining::bytes) + member.held.iter().map(|held| held.frame.bytes).sum::<usize>()
+        };
         HeldBytes {
             ready: self.queue.ready_bytes(),
             in_flight: self.queue.in_flight_bytes(),
-            joining: self.members.iter().flatten().filter_map(Member::joining).map(Joining::bytes).sum(),
+            joining: self.members.iter().flatten().map(pending).sum(),
         }
     }
 
@@ -296,31 +329,35 @@ impl<P> Merge<P> {
             && self.superseded.iter().all(|(known, _)| *known != id)
         {
             self.supersede(side);
-            let stage = self.first_stage();
-            self.members[side.index()] =
-                Some(Member { id, next_index: 1, live: true, last_frame_ms: self.now_ms, stage });
+            let stage = self.first_stage(id);
+            self.members[side.index()] = Some(Member::new(id, stage, self.now_ms));
             self.count(self.now_ms);
             self.met_at_frames = Side::BOTH.map(|side| self.frames_of(side));
         }
-        self.silent[side.index()] = false;
+        self.settle_held(side, false);
         self.watch.forget(side);
         self.settle();
     }
 
-    fn first_stage(&mut self) -> Stage<P> {
+    fn first_stage(&mut self, id: SubscriptionId) -> Stage<P> {
         if !std::mem::take(&mut self.is_first) {
             return Stage::Joining(Joining::new(&self.options, self.now_ms));
         }
+        (self.first, self.covered_until_ms) = (Some(id), Some(self.now_ms));
         let slot = self.window.open_slot(self.now_ms);
-        Stage::Aligned(Aligned { slot, ring: Ring::new(&self.options, true), redundant_from: 0 })
+        Stage::Aligned(Aligned { slot, ring: Ring::new(&self.options), redundant_from: 0 })
     }
 
     /// Ends a side's subscription for good. Its ring stays as the last thing a newcomer can be compared with.
     fn supersede(&mut self, side: Side) {
-        self.rescue(side);
+        if !self.has_reference(side) && self.joining(side).is_some_and(|joining| joining.len() > 0) {
+            // Nothing else delivers its frames.
+            self.switch_to(side);
+        }
+        self.settle_held(side, true);
         if let Some(since_ms) = self.watch.lacking_alone_since_ms(side) {
             // What is accepted next without a match begins a gap there: this line was no proof that nothing is missing.
-            self.last_aligned_frame_ms = self.last_aligned_frame_ms.map(|last_ms| last_ms.min(since_ms));
+            self.covered_until_ms = self.covered_until_ms.map(|last_ms| last_ms.min(since_ms));
         }
         let Some(Member { id, next_index, last_frame_ms, stage, .. }) = self.members[side.index()].take() else {
             return;
@@ -336,13 +373,11 @@ impl<P> Merge<P> {
                 self.window.set_live(aligned.slot, false);
                 self.keep_ended(Ended { aligned, last_frame_ms });
             }
-            // The other subscription has delivered these: they are done when everything found so far is committed.
-            Stage::Joining(joining) if side == Side::Standby => {
+            Stage::Joining(joining) => {
                 for (_, frame) in joining.into_frames() {
-                    self.resolve_after_all(id, frame.index);
+                    self.discard(side, &frame, DiscardReason::Passive);
                 }
             }
-            Stage::Joining(_) => {}
         }
         self.count(last_frame_ms);
     }
@@ -357,75 +392,125 @@ impl<P> Merge<P> {
         }
     }
 
+    fn aligned_mut(&mut self, side: Side) -> Option<&mut Aligned> {
+        match &mut self.members[side.index()].as_mut()?.stage {
+            Stage::Aligned(aligned) => Some(aligned),
+            Stage::Joining(_) => None,
+        }
+    }
+
+    fn content_of(&self, frame: &Frame<P>) -> u64 {
+        if self.options.has(Bug::NumberIsIdentity) {
+            0
+        } else {
+            self.inspector.content_of(frame, self.options.distinct)
+        }
+    }
+
+    /// Matches the frame of an aligned subscription with an entry.
+    #[inline]
+    fn claim(&mut self, side: Side, frame: &Frame<P>) -> Option<Sighting> {
+        let slot = self.aligned_mut(side)?.slot;
+        let content = self.content_of(frame);
+        if self.options.has(Bug::DedupOff) {
+            None
+        } else {
+            self.window.claim(slot, frame.fingerprint, content, self.now_ms)
+        }
+    }
+
     /// One frame of a member, in its turn; it came at `at_ms`.
     #[inline]
     fn take_in(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
-        let Some(member) = &mut self.members[side.index()] else {
-            return Observed::Ignored(Ignored::UnknownSubscription);
-        };
-        let aligned = match &mut member.stage {
-            Stage::Aligned(aligned) => aligned,
-            Stage::Joining(joining) if joining.has_room(frame.bytes) => {
-                joining.push(frame, self.now_ms);
-                return Observed::Joining;
+        if self.joining(side).is_some() {
+            return self.buffer(side, frame, at_ms);
+        }
+        if let Some(sighting) = self.claim(side, &frame) {
+            if sighting.is_unique && !sighting.again {
+                self.pass_held(side, &frame);
             }
-            Stage::Joining(_) => return self.take_in_crowded(side, frame, at_ms),
-        };
-        // A newcomer's frames are taken in later than they came, some long after its end. What a line brings that lacks messages is no proof
-        // that nothing is missing by then.
-        if !self.watch.is_behind(side) {
-            self.last_aligned_frame_ms = self.last_aligned_frame_ms.max(Some(at_ms));
+            self.duplicate(side, &frame, sighting, at_ms);
+            return Observed::Duplicate;
         }
-        let observe = if self.options.has(Bug::DedupOff) { Window::append } else { Window::observe };
-        let record = self.queue.next_record();
-        let sighting = observe(&mut self.window, aligned.slot, frame.fingerprint, record, self.now_ms);
-        if !sighting.again {
-            aligned.ring.push(frame.fingerprint, sighting.ordinal, self.now_ms);
+        if self.confirm_held(side, &frame) {
+            return self.take_in(side, frame, at_ms);
         }
-        if side == Side::Standby {
-            let resolved = Resolved { subscription: frame.subscription, index: frame.index, record: sighting.record };
-            self.resolve_with_record(resolved);
-        }
-        if sighting.fresh {
-            if let Some(shape_of) = self.shape_of
-                && self.sampler.picks(frame.fingerprint.as_u128() as u64, self.now_ms)
-            {
-                self.window.note_shape(shape_of(&frame.payload));
+        let Some(frame) = self.hold(side, frame, at_ms) else { return Observed::Joining };
+        self.write_waiting(side, &frame);
+        self.write(side, frame, at_ms);
+        Observed::Fresh
+    }
+
+    /// Buffers the frame of a newcomer. Older frames make room if a reference delivers them; otherwise the newcomer is written.
+    #[cold]
+    #[inline(never)]
+    fn buffer(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
+        while self.joining(side).is_some_and(|joining| !joining.has_room(frame.bytes)) {
+            if !self.has_reference(side) {
+                self.switch_to(side);
+                return self.take_in(side, frame, at_ms);
             }
-            self.queue.push(frame, sighting.ordinal);
-            return Observed::Fresh;
+            if let Some(oldest) = self.joining_mut(side).and_then(Joining::evict) {
+                self.discard(side, &oldest, DiscardReason::Passive);
+            }
         }
-        let Sighting { ordinal, created_at_ms, shape, again, .. } = sighting;
+        let (content, shape) = (self.content_of(&frame), (self.inspector.shape)(&frame.payload));
+        let sample = Sample { fingerprint: frame.fingerprint, content, index: frame.index, at_ms, shape };
+        self.joining_mut(side).into_iter().zip([frame]).for_each(|(joining, frame)| joining.push(sample, frame));
+        Observed::Joining
+    }
+
+    /// Makes a record of the frame of an aligned subscription.
+    #[inline]
+    fn write(&mut self, side: Side, frame: Frame<P>, at_ms: u64) {
+        let Some(slot) = self.aligned_mut(side).map(|aligned| aligned.slot) else { return };
+        let mut entry = Entry::new(frame.fingerprint, self.queue.next_record(), self.now_ms, SlotSet::of(slot));
+        entry.content = self.content_of(&frame);
+        if self.sampler.picks(frame.fingerprint.as_u128() as u64, self.now_ms) {
+            entry.shape = (self.inspector.shape)(&frame.payload);
+            self.kinds.note(entry.shape, at_ms);
+        }
+        let ordinal = self.window.append(slot, entry);
+        self.delivered(side, &frame, Some(ordinal), entry.record, at_ms);
+        self.queue.push(frame, ordinal);
+        self.counts.accepted += 1;
+        if let Some(held) = self.take_held_copy(side.other(), &entry) {
+            self.release(side.other(), held.frame, held.at_ms);
+        }
+    }
+
+    #[inline]
+    fn duplicate(&mut self, side: Side, frame: &Frame<P>, sighting: Sighting, at_ms: u64) {
+        let Sighting { ordinal, record, created_at_ms, shape, again, .. } = sighting;
+        self.counts.duplicate[side.index()] += 1;
+        self.delivered(side, frame, (!again).then_some(ordinal), record, at_ms);
         if !again {
             let next = self.window.next_ordinal();
             self.watch.matched(Match { side, ordinal, next, created_at_ms, at_ms, shape });
         }
-        Observed::Duplicate
     }
 
-    #[cold]
-    #[inline(never)]
-    fn take_in_crowded(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
-        self.make_room(side, frame.bytes);
-        self.take_in(side, frame, at_ms)
+    /// Notes that a frame belongs to a record. `ordinal` is that of its entry, unless the subscription has delivered it before.
+    #[inline]
+    fn delivered(&mut self, side: Side, frame: &Frame<P>, ordinal: Option<u64>, record: RecordId, at_ms: u64) {
+        let Frame { subscription, index, fingerprint, .. } = *frame;
+        // A subscription that lacks messages is no coverage.
+        if !self.watch.is_behind(side) {
+            self.covered_until_ms = self.covered_until_ms.max(Some(at_ms));
+        }
+        if let Some((aligned, ordinal)) = self.aligned_mut(side).zip(ordinal) {
+            aligned.ring.push(Past { fingerprint, ordinal, index, at_ms });
+        }
+        if side == Side::Standby {
+            self.resolve_with_record(Resolved { subscription, index, record });
+        }
     }
 
-    /// Lets the oldest frames of a newcomer go for the next one. With a reference that delivers, they are copies; without
-    /// one they are all there is: the newcomer counts from now on.
-    fn make_room(&mut self, side: Side, frame_bytes: usize) {
-        while self.joining(side).is_some_and(|joining| !joining.has_room(frame_bytes)) {
-            if !self.has_reference(side) {
-                self.accept_now(side);
-                continue;
-            }
-            let Some(member) = &mut self.members[side.index()] else { return };
-            let subscription = member.id;
-            let Stage::Joining(joining) = &mut member.stage else { return };
-            if let Some(index) = joining.evict()
-                && side == Side::Standby
-            {
-                self.resolve_after_all(subscription, index);
-            }
+    /// Rule 5: a frame that is neither written nor a duplicate is counted by reason.
+    fn discard(&mut self, side: Side, frame: &Frame<P>, reason: DiscardReason) {
+        self.counts.discarded[reason as usize] += 1;
+        if side == Side::Standby {
+            self.resolve_after_all(frame.subscription, frame.index);
         }
     }
 
@@ -444,11 +529,6 @@ impl<P> Merge<P> {
         self.ledger.resolve_after(self.queue.assigned(), resolved);
     }
 
-    /// A live line with a place that is known to lack messages, or has said nothing beside one that speaks.
-    pub(in crate::merge) fn lacks(&self, side: Side) -> bool {
-        self.watch.is_behind(side) || self.silent[side.index()]
-    }
-
     /// Both lines count, but too few copies have come to say how late they usually are: a silent one would not be found yet.
     pub(in crate::merge) fn is_unmeasured(&self) -> bool {
         self.lines().is_some() && self.watch.is_unmeasured()
@@ -459,24 +539,19 @@ impl<P> Merge<P> {
         let member = self.members[Side::Standby.index()].as_ref().filter(|_| self.standby_present)?;
         let aligned = member.aligned().filter(|_| member.live);
         let is_covered = |aligned: &Aligned| aligned.redundant_from <= self.queue.committed();
-        // A line of the owner that may have begun before the standby's holds what nobody else has, until it has its place.
-        let may_begin_earlier =
-            self.joining(Side::Own).is_some() && aligned.is_some_and(|aligned| aligned.ring.is_whole());
-        // If the owner's has not spoken, all that there is came from the standby's.
-        let is_unproven = self.is_unmeasured() && !self.silent[Side::Own.index()];
-        let is_whole = !may_begin_earlier && !is_unproven && !self.lacks(Side::Standby);
+        let is_whole = !self.is_unmeasured()
+            && !self.watch.is_behind(Side::Standby)
+            && !self.subscriptions_differ()
+            && !self.is_resuming(member);
         let is_covered = aligned.is_some_and(is_covered);
         let (subscription, redundant) = (member.id, is_covered && is_whole);
         Some(Standing { subscription, aligned: aligned.is_some(), whole: is_covered, redundant })
     }
 
-    /// Whether messages may yet be written that are older than all that is in the topic: the second line of a new stream may have begun
-    /// before the first.
+    /// Whether messages may yet be written that are older than all that is in the topic: never.
+    #[deprecated(note = "the topic follows one subscription from its first frame, so this is always false")]
     pub fn may_write_earlier(&self) -> bool {
-        let lines = || Side::BOTH.into_iter().map(|side| self.members[side.index()].as_ref().and_then(Member::aligned));
-        let is_matched =
-            |line: Option<&Aligned>| line.is_some_and(|line| line.redundant_from <= self.queue.committed());
-        lines().flatten().any(|line| line.ring.is_whole()) && !lines().all(is_matched)
+        false
     }
 
     fn unseen_by_standby(&self, ordinal: u64) -> Option<(RecordId, Fingerprint)> {
@@ -484,69 +559,6 @@ impl<P> Merge<P> {
         let aligned = self.members[Side::Standby.index()].as_ref()?.aligned();
         let is_unknown = aligned.is_none_or(|aligned| self.window.is_unknown_to(aligned.slot, entry));
         is_unknown.then_some((entry.record, entry.fingerprint))
-    }
-
-    /// Forgets entries that nobody needs any more, and the oldest ones if there are too many.
-    fn retire(&mut self) {
-        let floor = self.rings_floor();
-        while let Some((ordinal, entry, missing)) = self.window.front() {
-            let (record, is_distinct) = (entry.record, self.options.distinct.holds_for(entry.fingerprint));
-            let is_committed = self.queue.is_committed(record);
-            let is_spent = is_committed && ordinal < floor && self.window.front_is_spent(self.now_ms);
-            let is_full = self.window.len() > self.options.entries_max;
-            if !is_spent {
-                if !is_full {
-                    return;
-                }
-                self.unalign_laggards(missing);
-            }
-            self.compare_front();
-            if is_committed && let Some(standby) = self.members[Side::Standby.index()].as_ref() {
-                let is_missing = standby.aligned().is_some_and(|aligned| missing.contains(aligned.slot));
-                let is_missing = is_missing || is_distinct;
-                if is_missing && self.standby_present {
-                    self.ledger.resolve(Resolved { subscription: standby.id, index: 0, record });
-                }
-            }
-            self.window.forget_front();
-        }
-    }
-
-    /// Entries from here on may be needed by a newcomer. What ended a span ago will not be compared with any more.
-    fn rings_floor(&mut self) -> u64 {
-        let oldest_ms = self.now_ms.saturating_sub(self.options.span_ms);
-        if let Some(ended) = self.ended.take_if(|ended| ended.last_frame_ms < oldest_ms) {
-            self.window.close_slot(ended.aligned.slot);
-        }
-        let members = self.members.iter().flatten().filter(|member| member.live || member.last_frame_ms >= oldest_ms);
-        let aligned = members.filter_map(Member::aligned).chain(self.ended.as_ref().map(|ended| &ended.aligned));
-        aligned.filter_map(|aligned| aligned.ring.floor()).min().unwrap_or(u64::MAX)
-    }
-
-    /// The window is full and the front entry must go: who still needs it, while the other subscription is past it,
-    /// starts over.
-    fn unalign_laggards(&mut self, missing: SlotSet) {
-        self.note_span_cut();
-        for side in Side::BOTH {
-            let slot_of = |side: Side| {
-                let member = self.members[side.index()].as_ref().filter(|member| member.live)?;
-                member.aligned().map(|aligned| aligned.slot)
-            };
-            let (Some(slot), Some(other)) = (slot_of(side), slot_of(side.other())) else { return };
-            if missing.contains(slot)
-                && !missing.contains(other)
-                && let Some(member) = &mut self.members[side.index()]
-            {
-                let joining = Joining::new(&self.options, self.now_ms).lagging();
-                member.stage = Stage::Joining(joining);
-                let subscription = member.id;
-                self.window.close_slot(slot);
-                self.watch.lost(side);
-                self.notify(Notice::AlignmentLost { subscription });
-                let proven_ms = self.window.front().map_or(self.now_ms, |(_, entry, _)| entry.created_at_ms);
-                self.count(proven_ms);
-            }
-        }
     }
 
     fn notify(&mut self, notice: Notice) {

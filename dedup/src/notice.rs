@@ -11,7 +11,7 @@ pub enum Observed {
     Fresh,
     /// The copy of a message that is known already.
     Duplicate,
-    /// Buffered: its subscription is not aligned yet. The frame may have completed the alignment.
+    /// Buffered: its subscription is not aligned, or not trusted yet to add messages. The frame may have completed the alignment.
     Joining,
     /// Not taken in.
     Ignored(Ignored),
@@ -117,7 +117,14 @@ pub enum Notice {
         /// When its own first frame arrived; never before `last_before_ms`.
         first_after_ms: u64,
     },
-    /// The window was full before an aligned subscription caught up: it has to align anew.
+    /// Precedes [`Notice::AlignedByFiat`] if the newcomer continues by receive time.
+    MayDuplicate {
+        /// The newcomer.
+        subscription: SubscriptionId,
+        /// At most so many of its frames are in the topic twice, provided that the skew is within half a second.
+        frames: u64,
+    },
+    /// An aligned subscription has to be aligned again: it fell behind the window, or did not deliver what the other did.
     AlignmentLost {
         /// The subscription that lags.
         subscription: SubscriptionId,

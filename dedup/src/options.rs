@@ -46,7 +46,8 @@ pub enum Distinct {
     /// None is known to: what a subscription brings twice is data.
     #[default]
     None,
-    /// Those that have a number ([`Identity::Numbered`](crate::Identity::Numbered)).
+    /// Those that have a number ([`Identity::Numbered`](crate::Identity::Numbered)). Frames of one subscription with the same number
+    /// and different content are different messages.
     Numbered,
     /// All, as each has an id.
     All,
@@ -60,6 +61,12 @@ impl Distinct {
             Self::Numbered => fingerprint.is_marked(),
             Self::All => true,
         }
+    }
+
+    /// Whether the message is recognised by a number, which several messages may share.
+    #[inline]
+    pub(crate) fn is_numbered(self, fingerprint: Fingerprint) -> bool {
+        self == Self::Numbered && fingerprint.is_marked()
     }
 }
 

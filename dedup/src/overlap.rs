@@ -1,64 +1,60 @@
-//! Where frames that no owner has placed overlap with the end of the topic. Takeovers ask, and the sieve.
+//! The overlap between the end of the topic and frames that no owner has aligned. Used by takeovers and by the sieve.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use crate::alignment::{CLEAN_CUTS_MIN, LackingCut, find_cut, find_cut_of_rest};
-use crate::joining::Joining;
-use crate::{Fingerprint, Frame, RecordId, TailRecord};
+use crate::evidence::{ASSUMED_SKEW_MS, Pair, Resume, Sample, continuation, resume};
+use crate::fingerprint::Folding;
+use crate::{Distinct, Fingerprint, Frame, RecordId, Shape, TailRecord};
 
-/// An overlap of more frames than this is found by its clean cuts.
-const NEAR_MAX: usize = CLEAN_CUTS_MIN as usize;
+/// Records beyond the number of frames that count as received at the end of the topic; the tail does not say when each was.
+pub(crate) const NEAR_RECORDS: usize = 64;
+/// Added to all times, so that the other records can be dated long before any frame.
+const LONG_AGO_MS: u64 = 3_600_000;
 
-/// What of the tail the frames of a subscription without a place may be matched with. Where it stands is not known, so the tail is
-/// what a newcomer is compared with: everything before the cut is settled, in the topic and among the frames.
-///
-/// `None` without a cut: the frames begin after the tail, or so shortly before its end that nothing can be told: see `settle_near`.
+/// How the frames of one subscription relate to the tail.
+#[derive(Debug)]
+pub(crate) enum Overlap {
+    /// Their position is proven: these records follow it, and the subscription may still deliver copies of them.
+    Aligned(BTreeSet<RecordId>),
+    /// They continue by receive time.
+    Timed(Resume),
+}
+
+/// Removes the frames that precede the end of the topic, whose last record was received at `written_ms`.
 pub(crate) fn overlap<P>(
     tail: &[TailRecord],
+    written_ms: u64,
     frames: &mut BTreeMap<u64, Frame<P>>,
-    interleave: usize,
-) -> Option<BTreeSet<RecordId>> {
-    let newcomer: Vec<Fingerprint> = frames.values().map(|frame| frame.fingerprint).collect();
-    let topic: Vec<Fingerprint> = tail.iter().map(|record| record.fingerprint).collect();
-    if let Some(cut) = find_cut(&newcomer, &topic, |overlap| Joining::<P>::is_last_resort(&overlap)) {
-        for _ in 0..cut.newcomer {
-            frames.pop_first();
-        }
-        return Some(tail[cut.ring..].iter().map(|record| record.id).collect());
+    distinct: Distinct,
+    received_ms: impl Fn(&P) -> u64,
+) -> Overlap {
+    let sample = |fingerprint, index, at_ms| Sample { fingerprint, content: 0, index, at_ms, shape: Shape::UNKNOWN };
+    let written_ms = written_ms.saturating_add(LONG_AGO_MS);
+    let at_ms = |frame: &Frame<P>| received_ms(&frame.payload).saturating_add(LONG_AGO_MS);
+    let newcomer: Vec<Sample> =
+        frames.values().map(|frame| sample(frame.fingerprint, frame.index, at_ms(frame))).collect();
+    let near = tail.len().saturating_sub(NEAR_RECORDS + newcomer.len());
+    // The tail has no contents, so a number further back may belong to an earlier count.
+    let (tail, near, span_ms, distinct) = match distinct {
+        Distinct::Numbered => (&tail[near..], 0, 2 * ASSUMED_SKEW_MS, Distinct::None),
+        other => (tail, near, u64::MAX, other),
+    };
+    let date = |(position, record): (usize, &TailRecord)| {
+        sample(record.fingerprint, record.index, if position < near { 0 } else { written_ms })
+    };
+    let topic: Vec<Sample> = tail.iter().enumerate().map(date).collect();
+    let is_concurrent = newcomer.first().is_some_and(|first| first.at_ms <= written_ms + ASSUMED_SKEW_MS);
+    let pair = Pair::new(&newcomer, &topic, distinct, span_ms, is_concurrent);
+    let mut positions = 0..;
+    if let Some(cut) = continuation(&pair) {
+        frames.retain(|_, _| positions.next() >= Some(cut.newcomer));
+        return Overlap::Aligned(tail[cut.ring..].iter().map(|record| record.id).collect());
     }
-    if let Some(LackingCut { cut, first, .. }) = find_cut_of_rest(&newcomer, &topic, interleave) {
-        let mut settled = times(&topic[first.ring.saturating_sub(interleave)..cut.ring]);
-        let before: Vec<u64> = frames.keys().take(cut.newcomer).copied().collect();
-        for (index, fingerprint) in before.into_iter().zip(newcomer) {
-            if let Some(times) = settled.get_mut(&fingerprint).filter(|times| **times > 0) {
-                *times -= 1;
-                frames.remove(&index);
-            }
-        }
-        return Some(tail[cut.ring..].iter().map(|record| record.id).collect());
-    }
-    settle_near(&topic, frames);
-    None
-}
-
-/// An overlap that is too short to be found: of the first frames those go whose payload the end of the tail holds once. No further
-/// ones, as a repeat would be taken for an older message, and be lost untold; what is doubled instead is told.
-fn settle_near<P>(topic: &[Fingerprint], frames: &mut BTreeMap<u64, Frame<P>>) {
-    let mut times = times(&topic[topic.len().saturating_sub(NEAR_MAX)..]);
-    let first: Vec<(u64, Fingerprint)> =
-        frames.iter().take(NEAR_MAX).map(|(index, frame)| (*index, frame.fingerprint)).collect();
-    for (index, fingerprint) in first {
-        if times.get(&fingerprint) == Some(&1) {
-            times.remove(&fingerprint);
-            frames.remove(&index);
-        }
-    }
-}
-
-fn times(fingerprints: &[Fingerprint]) -> BTreeMap<Fingerprint, u32> {
-    let mut times = BTreeMap::new();
-    for fingerprint in fingerprints {
-        *times.entry(*fingerprint).or_default() += 1;
-    }
-    times
+    let found = resume(&pair, written_ms, ASSUMED_SKEW_MS);
+    let known: HashSet<Fingerprint, Folding> = tail.iter().map(|record| record.fingerprint).collect();
+    frames.retain(|_, frame| {
+        let position = positions.next().unwrap_or(usize::MAX);
+        position >= found.from && (position >= found.replay_until || !known.contains(&frame.fingerprint))
+    });
+    Overlap::Timed(found)
 }

@@ -13,7 +13,9 @@ use self::place::{Place, Settled};
 pub use self::sieve::{Sieve, Sifted};
 use crate::bug::Bug;
 use crate::snapshot::{self, SnapshotError};
-use crate::{Ack, Distinct, Fingerprint, Frame, Options, Ranges, RecordId, Resolved, SubscriptionId, ToStandby};
+use crate::{
+    Ack, Distinct, Fingerprint, Frame, Inspector, Options, Ranges, RecordId, Resolved, SubscriptionId, ToStandby,
+};
 
 /// Earlier subscriptions of this node whose records are recognised in the topic's tail.
 const EARLIER_SUBSCRIPTIONS_MAX: usize = 64;
@@ -26,6 +28,7 @@ const EARLIER_SUBSCRIPTIONS_MAX: usize = 64;
 #[derive(Debug)]
 pub struct Retention<P> {
     options: Options,
+    inspector: Inspector<P>,
     /// The last subscription, live or ended.
     current: Option<Current>,
     /// Unresolved frames by index, per subscription, oldest subscription first.
@@ -79,7 +82,18 @@ struct Current {
     released_through: u64,
     /// Its recent frames, resolved or not, for the ring that the next newcomer aligns with; and to be remembered where nothing may come
     /// twice.
-    history: VecDeque<(u64, Fingerprint)>,
+    history: VecDeque<Received>,
+    /// When its first frame was received.
+    first_ms: Option<u64>,
+}
+
+/// What is remembered of a frame after it is resolved.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Received {
+    pub(crate) index: u64,
+    pub(crate) fingerprint: Fingerprint,
+    pub(crate) content: u64,
+    pub(crate) at_ms: u64,
 }
 
 /// A retention taken apart for a takeover.
@@ -92,6 +106,7 @@ pub(crate) struct Remains<P> {
     pub(crate) earlier: BTreeSet<SubscriptionId>,
     pub(crate) surplus: BTreeMap<RecordId, Fingerprint>,
     pub(crate) sifted: u64,
+    pub(crate) inspector: Inspector<P>,
 }
 
 /// The subscription that becomes the new owner's own.
@@ -100,7 +115,9 @@ pub(crate) struct RemainingSubscription {
     pub(crate) id: SubscriptionId,
     pub(crate) connected: bool,
     pub(crate) next_index: u64,
-    pub(crate) history: VecDeque<(u64, Fingerprint)>,
+    pub(crate) history: VecDeque<Received>,
+    pub(crate) first_ms: Option<u64>,
+    pub(crate) was_aligned: bool,
 }
 
 impl<P> Held<P> {
@@ -118,6 +135,7 @@ impl<P> Retention<P> {
     pub fn new(options: Options) -> Self {
         Self {
             options: options.bounded(),
+            inspector: Inspector::default(),
             current: None,
             held: VecDeque::new(),
             bytes: 0,
@@ -131,6 +149,11 @@ impl<P> Retention<P> {
             settled: Settled::default(),
             sifted: 0,
         }
+    }
+
+    /// Lends the retention, and the merge that takes it over, a view into payloads.
+    pub fn inspect(&mut self, inspector: Inspector<P>) {
+        self.inspector = inspector;
     }
 
     /// Goes on under other options.
@@ -153,6 +176,7 @@ impl<P> Retention<P> {
             next_index: 1,
             released_through: 0,
             history: VecDeque::new(),
+            first_ms: None,
         });
         (self.place, self.settled) = (None, Settled::default());
         self.held.push_back(Held::new(subscription));
@@ -200,13 +224,20 @@ impl<P> Retention<P> {
             return;
         }
         current.next_index = frame.index + 1;
-        let Options { distinct, entries_max, ring_frames_max, .. } = self.options;
-        // What it has delivered must not be written again, should a later connection repeat it.
-        if current.history.len() >= if distinct != Distinct::None { entries_max } else { ring_frames_max } {
-            current.history.pop_front();
+        let Options { distinct, entries_max, ring_frames_max, span_ms, .. } = self.options;
+        let (content, at_ms) =
+            (self.inspector.content_of(&frame, distinct), (self.inspector.received_ms)(&frame.payload));
+        current.first_ms.get_or_insert(at_ms);
+        // Where the server may send a message again, the whole span is remembered. Two leave at most, before the new one comes.
+        for _ in 0..2 {
+            let is_recent = current.history.front().is_some_and(|oldest| oldest.at_ms + span_ms >= at_ms);
+            if current.history.len()
+                >= if distinct != Distinct::None && is_recent { entries_max } else { ring_frames_max }
+            {
+                current.history.pop_front();
+            }
         }
-        // Only now: one above a power of two would double its room.
-        current.history.push_back((frame.index, frame.fingerprint));
+        current.history.push_back(Received { index: frame.index, fingerprint: frame.fingerprint, content, at_ms });
         if self.held.back().is_none_or(|held| held.id != frame.subscription) {
             let was_aligned = current.was_aligned;
             self.held.push_back(Held { was_aligned, ..Held::new(frame.subscription) });
@@ -238,11 +269,12 @@ impl<P> Retention<P> {
         let ack = self.in_force(ack);
         let speaks_of_current = self.subscription() == Some(ack.subscription);
         if let Some(current) = self.current.as_mut().filter(|_| speaks_of_current) {
-            current.was_aligned |= ack.aligned;
-            if let Some(held) = self.held.back_mut().filter(|held| held.id == ack.subscription) {
-                held.was_aligned |= ack.aligned;
-            }
+            // The alignment of a live subscription can be lost again; that of one that has ended cannot.
             let connected = current.connected;
+            current.was_aligned = ack.aligned || current.was_aligned && !connected;
+            if let Some(held) = self.held.back_mut().filter(|held| held.id == ack.subscription) {
+                held.was_aligned = current.was_aligned;
+            }
             self.aligned = ack.aligned && connected;
             self.redundant = ack.redundant && connected;
             self.surplus.extend(ack.unseen);
@@ -358,7 +390,13 @@ impl<P> Retention<P> {
     /// Whether it holds frames of a subscription that the owner has never aligned: what it acknowledged was said of other lines, and
     /// every recent record of the topic may be among them.
     pub fn has_unplaced(&self) -> bool {
-        self.held.iter().any(|held| !held.was_aligned && held.len() > 0)
+        let is_mute = self.current.as_ref().is_some_and(|current| !current.was_aligned && current.history.is_empty());
+        is_mute || self.held.iter().any(|held| !held.was_aligned && held.len() > 0)
+    }
+
+    /// The fingerprints of records in the topic that the subscription has not delivered.
+    pub fn surplus(&self) -> impl Iterator<Item = Fingerprint> {
+        self.surplus.values().copied()
     }
 
     /// Bytes retained, as the frames weigh.
@@ -414,13 +452,19 @@ impl<P> Retention<P> {
     /// Takes it apart for a takeover.
     pub(crate) fn into_remains(mut self) -> Remains<P> {
         let has_place = self.apply_place();
-        let current = self.current.map(|Current { id, connected, next_index, history, .. }| RemainingSubscription {
-            id,
-            connected,
-            next_index,
-            history,
-        });
+        let current =
+            self.current.map(|Current { id, connected, next_index, history, first_ms, was_aligned, .. }| {
+                RemainingSubscription { id, connected, next_index, history, first_ms, was_aligned }
+            });
         let earlier = self.earlier.into_iter().collect();
-        Remains { has_place, current, held: self.held, earlier, surplus: self.surplus, sifted: self.sifted }
+        Remains {
+            has_place,
+            current,
+            held: self.held,
+            earlier,
+            surplus: self.surplus,
+            sifted: self.sifted,
+            inspector: self.inspector,
+        }
     }
 }

@@ -11,6 +11,8 @@ use crate::{Fingerprint, Options};
 pub(crate) struct Past {
     pub(crate) fingerprint: Fingerprint,
     pub(crate) ordinal: u64,
+    /// Position within its subscription.
+    pub(crate) index: u64,
     pub(crate) at_ms: u64,
 }
 
@@ -22,40 +24,31 @@ pub(crate) struct Ring {
     lows: VecDeque<u64>,
     frames_max: usize,
     span_ms: u64,
-    /// It holds every frame since the stream's very first one.
-    whole: bool,
 }
 
 impl Ring {
-    /// `whole` only for the first subscription of a stream: nothing was in the topic before its first frame.
-    pub(crate) fn new(options: &Options, whole: bool) -> Self {
+    pub(crate) fn new(options: &Options) -> Self {
         Self {
             frames: VecDeque::new(),
             lows: VecDeque::new(),
             frames_max: options.ring_frames_max,
             span_ms: options.span_ms,
-            whole,
         }
     }
 
-    pub(crate) fn push(&mut self, fingerprint: Fingerprint, ordinal: u64, now_ms: u64) {
+    pub(crate) fn push(&mut self, past: Past) {
         // At most two leave per push: an old ring shrinks without a pause. They leave first: one above a power of two would double its room.
         for _ in 0..2 {
             let Some(front) = self.frames.front() else { break };
-            let is_old = front.at_ms.saturating_add(self.span_ms) < now_ms;
+            let is_old = front.at_ms.saturating_add(self.span_ms) < past.at_ms;
             if self.frames.len() >= self.frames_max || (is_old && self.frames.len() >= Options::RING_FRAMES_MIN) {
                 self.lows.pop_front_if(|low| *low == front.ordinal);
                 self.frames.pop_front();
-                self.whole = false;
             }
         }
-        self.frames.push_back(Past { fingerprint, ordinal, at_ms: now_ms });
-        while self.lows.pop_back_if(|low| *low > ordinal).is_some() {}
-        self.lows.push_back(ordinal);
-    }
-
-    pub(crate) fn is_whole(&self) -> bool {
-        self.whole
+        self.frames.push_back(past);
+        while self.lows.pop_back_if(|low| *low > past.ordinal).is_some() {}
+        self.lows.push_back(past.ordinal);
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -81,11 +74,11 @@ mod tests {
     #[test]
     fn the_floor_is_the_lowest_ordinal_at_every_moment() {
         let options = Options { ring_frames_max: Options::RING_FRAMES_MIN, ..Options::default() };
-        let mut ring = Ring::new(&options, true);
+        let mut ring = Ring::new(&options);
         let fingerprint = Fingerprint::of(FrameKind::Text, b"x");
         // Scattered without repetition: 7 and 1,000 have no common divisor.
         for step in 0..1_000 {
-            ring.push(fingerprint, step * 7 % 1_000, step);
+            ring.push(Past { fingerprint, ordinal: step * 7 % 1_000, index: step, at_ms: step });
             let lowest = ring.since(0).map(|past| past.ordinal).min();
             assert_eq!(ring.floor(), lowest, "after {step} steps");
         }

@@ -154,11 +154,6 @@ impl Watch {
         (self.from, self.next) = (from, from);
     }
 
-    /// A side that had been silent speaks again.
-    pub(crate) fn speaks(&mut self, side: Side, now_ms: u64) {
-        self.measured_from_ms[side.index()] = now_ms;
-    }
-
     /// The newcomer's frames from before its place was found have this much to say about the skew.
     pub(crate) fn usual_skew(&mut self, skew_ms: Option<u64>, now_ms: u64) {
         self.skew = Skew::of(self.skew.span_ms(), skew_ms, now_ms);
@@ -233,6 +228,31 @@ impl Watch {
         self.has_read_since(moment_ms.saturating_add(late_ms))
     }
 
+    /// The moment since which both subscriptions have been read for this long; `None` if they have not.
+    pub(crate) fn read_until_ms(&self, for_ms: u64) -> Option<u64> {
+        Some(self.clocks[0].counted_back(for_ms)?.min(self.clocks[1].counted_back(for_ms)?))
+    }
+
+    /// The same for one subscription.
+    pub(crate) fn side_read_until_ms(&self, side: Side, for_ms: u64) -> Option<u64> {
+        self.clocks[side.index()].counted_back(for_ms)
+    }
+
+    /// The age from which a message that has not come is missing.
+    pub(crate) fn late_ms(&self) -> u64 {
+        self.skew.late_ms()
+    }
+
+    /// Whether both subscriptions have delivered the same messages of this kind.
+    pub(crate) fn is_shared(&self, shape: Shape) -> bool {
+        shape == Shape::UNKNOWN || self.kinds.is_shared(shape)
+    }
+
+    /// Both subscriptions delivered a message of this kind before they were aligned.
+    pub(crate) fn note_shared(&mut self, shape: Shape) {
+        self.kinds.note_shared(shape);
+    }
+
     /// Whether the next look is due.
     pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         now_ms >= self.looked_at_ms.saturating_add(LOOK_EVERY_MS)
@@ -245,9 +265,7 @@ impl Watch {
 
     /// Entries made until then are older than the usual skew on both lines; `None` if there are none.
     pub(crate) fn ripe_until_ms(&self) -> Option<u64> {
-        let late_ms = self.skew.late_ms();
-        let [own, standby] = &self.clocks;
-        Some(own.counted_back(late_ms)?.min(standby.counted_back(late_ms)?))
+        self.read_until_ms(self.skew.late_ms())
     }
 
     /// Compares an entry, the next in order, that both lines have delivered and whose shape is not known.

@@ -8,6 +8,7 @@
 use std::collections::hash_map::Entry as Place;
 use std::collections::{HashMap, VecDeque};
 
+use crate::bug::Bug;
 use crate::chain::Chain;
 use crate::fingerprint::Folding;
 use crate::slots::{Slot, SlotSet};
@@ -16,6 +17,8 @@ use crate::{Distinct, Fingerprint, Options, RecordId, Shape, room};
 /// A fresh frame advances its subscription by the time since its last frame, but by no more than this share of the span: a
 /// stalled subscription that catches up has not progressed while it stalled.
 const STEP_SHARE: u64 = 100;
+/// Messages with one number among which a repeat is looked for.
+const SAME_NUMBER_MAX: usize = 64;
 
 /// One output record and who has seen it.
 #[derive(Debug, Clone, Copy)]
@@ -23,22 +26,15 @@ pub(crate) struct Entry {
     pub(crate) fingerprint: Fingerprint,
     pub(crate) record: RecordId,
     pub(crate) created_at_ms: u64,
+    /// Hash of the payload of a numbered message; 0 for other messages, and while it is not known.
+    pub(crate) content: u64,
     pub(crate) shape: Shape,
     pub(crate) seen: SlotSet,
 }
 
-/// Which entries a frame may be a copy of; where nothing may come twice, of whatever is remembered.
-#[derive(Debug, Clone, Copy)]
-struct Open {
-    slot: Slot,
-    oldest_ms: u64,
-    distinct: bool,
-}
-
-impl Open {
-    #[inline]
-    fn is(self, entry: &Entry) -> bool {
-        self.distinct || !entry.seen.contains(self.slot) && entry.created_at_ms >= self.oldest_ms
+impl Entry {
+    pub(crate) fn new(fingerprint: Fingerprint, record: RecordId, created_at_ms: u64, seen: SlotSet) -> Self {
+        Self { fingerprint, record, created_at_ms, content: 0, shape: Shape::UNKNOWN, seen }
     }
 }
 
@@ -49,14 +45,15 @@ struct Progress {
     last_frame_ms: u64,
 }
 
-/// What [`Window::observe`] found; `ordinal` is the entry's number for life.
+/// What [`Window::claim`] found; `ordinal` is the entry's number for life.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sighting {
     pub(crate) ordinal: u64,
     pub(crate) record: RecordId,
     pub(crate) created_at_ms: u64,
     pub(crate) shape: Shape,
-    pub(crate) fresh: bool,
+    /// No other entry has its fingerprint.
+    pub(crate) is_unique: bool,
     /// The slot had seen it before.
     pub(crate) again: bool,
 }
@@ -79,7 +76,7 @@ pub(crate) struct Window {
 impl Window {
     pub(crate) fn new(options: &Options) -> Self {
         Self {
-            span_ms: options.span_ms,
+            span_ms: if options.has(Bug::NoTimeBound) { u64::MAX / 4 } else { options.span_ms },
             distinct: options.distinct,
             entries: VecDeque::new(),
             base: 0,
@@ -128,12 +125,54 @@ impl Window {
         self.stale = self.stale.without(slot);
     }
 
-    /// What [`Window::observe`] would match a frame of `slot` with now.
-    pub(crate) fn find(&mut self, slot: Slot, fingerprint: Fingerprint) -> Option<&Entry> {
-        let (base, entries, open) = (self.base, &self.entries, self.open_to(slot, fingerprint));
+    /// Rule 1: the slot's subscription has been read up to this time, so entries expire for it even if it delivers nothing.
+    pub(crate) fn advance(&mut self, slot: Slot, at_ms: u64) {
+        let progress = &mut self.progress[slot.index()];
+        progress.at_ms = progress.at_ms.max(at_ms);
+    }
+
+    /// Entries made before this time match no frame of the slot.
+    pub(crate) fn oldest_ms(&self, slot: Slot) -> u64 {
+        self.progress[slot.index()].at_ms.saturating_sub(self.span_ms)
+    }
+
+    /// The entry that a frame of `slot` is a copy of, and whether its fingerprint is unique: the oldest one that the slot has not seen.
+    /// Where the server may send a message again, an equal entry that the slot has seen comes first.
+    #[inline]
+    pub(crate) fn find(&mut self, slot: Slot, fingerprint: Fingerprint, content: u64) -> Option<(u64, bool)> {
+        let (base, entries, oldest_ms) = (self.base, &self.entries, self.oldest_ms(slot));
+        let entry = |ordinal: u64| &entries[(ordinal - base) as usize];
         let chain = self.chains.get_mut(&fingerprint)?;
-        let ordinal = chain.first_match(slot, |ordinal| open.is(&entries[(ordinal - base) as usize]))?;
-        self.get(ordinal)
+        let is_open = |ordinal: u64, is_seen: bool| {
+            entry(ordinal).seen.contains(slot) == is_seen && entry(ordinal).created_at_ms >= oldest_ms
+        };
+        let is_sent_again = |ordinal: &u64| is_open(*ordinal, true) && entry(*ordinal).content == content;
+        let again =
+            self.distinct.holds_for(fingerprint).then(|| chain.newest().take(SAME_NUMBER_MAX).find(is_sent_again));
+        let ordinal = again.flatten().or_else(|| chain.first_match(slot, |ordinal| is_open(ordinal, false)))?;
+        Some((ordinal, matches!(chain, Chain::One(_))))
+    }
+
+    /// Marks the entry that [`Window::find`] returns as seen by `slot`.
+    #[inline]
+    pub(crate) fn claim(
+        &mut self,
+        slot: Slot,
+        fingerprint: Fingerprint,
+        content: u64,
+        now_ms: u64,
+    ) -> Option<Sighting> {
+        let (ordinal, is_unique) = self.find(slot, fingerprint, content)?;
+        let entry = &mut self.entries[(ordinal - self.base) as usize];
+        let again = entry.seen.contains(slot);
+        entry.seen = entry.seen.with(slot);
+        if entry.content == 0 {
+            entry.content = content;
+        }
+        let progress = &mut self.progress[slot.index()];
+        *progress = Progress { at_ms: progress.at_ms.max(entry.created_at_ms), last_frame_ms: now_ms };
+        let Entry { record, created_at_ms, shape, .. } = *entry;
+        Some(Sighting { ordinal, record, created_at_ms, shape, is_unique, again })
     }
 
     /// Whether an entry has this fingerprint.
@@ -141,54 +180,35 @@ impl Window {
         self.chains.contains_key(&fingerprint)
     }
 
-    fn open_to(&self, slot: Slot, fingerprint: Fingerprint) -> Open {
-        let oldest_ms = self.progress[slot.index()].at_ms.saturating_sub(self.span_ms);
-        Open { slot, oldest_ms, distinct: self.distinct.holds_for(fingerprint) }
+    /// Whether one of them has this content too.
+    pub(crate) fn has_equal(&self, fingerprint: Fingerprint, content: u64) -> bool {
+        let ordinals = self.chains.get(&fingerprint).into_iter().flat_map(Chain::newest).take(SAME_NUMBER_MAX);
+        ordinals.filter_map(|ordinal| self.get(ordinal)).any(|entry| entry.content == content)
     }
 
-    /// Matches a frame with the oldest entry of its fingerprint that `slot` has not seen, or makes a new entry
-    /// for `record`.
-    pub(crate) fn observe(&mut self, slot: Slot, fingerprint: Fingerprint, record: RecordId, now_ms: u64) -> Sighting {
-        let (ordinal, open) = (self.next_ordinal(), self.open_to(slot, fingerprint));
-        let progress = &mut self.progress[slot.index()];
-        match self.chains.entry(fingerprint) {
-            Place::Vacant(place) => {
-                place.insert(Chain::One(ordinal));
-            }
-            Place::Occupied(mut place) => {
-                let (base, entries) = (self.base, &mut self.entries);
-                let matches = |ordinal: u64| open.is(&entries[(ordinal - base) as usize]);
-                if let Some(ordinal) = place.get_mut().first_match(slot, matches) {
-                    let entry = &mut entries[(ordinal - base) as usize];
-                    let again = entry.seen.contains(slot);
-                    entry.seen = entry.seen.with(slot);
-                    progress.at_ms = progress.at_ms.max(entry.created_at_ms);
-                    progress.last_frame_ms = now_ms;
-                    let Entry { record, created_at_ms, shape, .. } = *entry;
-                    return Sighting { ordinal, record, created_at_ms, shape, fresh: false, again };
-                }
-                place.get_mut().push(ordinal);
-            }
-        }
+    /// Whether exactly one entry has this fingerprint.
+    pub(crate) fn is_unique(&self, fingerprint: Fingerprint) -> bool {
+        matches!(self.chains.get(&fingerprint), Some(Chain::One(_)))
+    }
+
+    /// Whether the slot's subscription has yet to deliver the newest entry.
+    #[inline]
+    pub(crate) fn is_lagging(&self, slot: Slot) -> bool {
+        self.entries.back().is_some_and(|entry| !entry.seen.contains(slot))
+    }
+
+    /// The entries, newest first.
+    pub(crate) fn newest(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().rev()
+    }
+
+    /// Adds the entry of a new message that `slot` has delivered; returns its ordinal.
+    #[inline]
+    pub(crate) fn append(&mut self, slot: Slot, entry: Entry) -> u64 {
+        let (progress, now_ms) = (&mut self.progress[slot.index()], entry.created_at_ms);
         let step_ms = now_ms.saturating_sub(progress.last_frame_ms).min(self.span_ms / STEP_SHARE);
-        *progress = Progress { at_ms: now_ms.min(progress.at_ms + step_ms), last_frame_ms: now_ms };
-        let (shape, seen) = (Shape::UNKNOWN, SlotSet::of(slot));
-        self.entries.push_back(Entry { fingerprint, record, created_at_ms: now_ms, shape, seen });
-        Sighting { ordinal, record, created_at_ms: now_ms, shape, fresh: true, again: false }
-    }
-
-    /// Notes the shape of the entry that was made last.
-    pub(crate) fn note_shape(&mut self, shape: Shape) {
-        if let Some(entry) = self.entries.back_mut() {
-            entry.shape = shape;
-        }
-    }
-
-    /// Makes a new entry of a frame, whatever there is to match it with.
-    pub(crate) fn append(&mut self, slot: Slot, fingerprint: Fingerprint, record: RecordId, now_ms: u64) -> Sighting {
-        let (shape, seen) = (Shape::UNKNOWN, SlotSet::of(slot));
-        let ordinal = self.insert(Entry { fingerprint, record, created_at_ms: now_ms, shape, seen });
-        Sighting { ordinal, record, created_at_ms: now_ms, shape, fresh: true, again: false }
+        *progress = Progress { at_ms: progress.at_ms.max(now_ms.min(progress.at_ms + step_ms)), last_frame_ms: now_ms };
+        self.insert(entry)
     }
 
     /// Adds an entry that no frame is matched for; returns its ordinal.
@@ -219,12 +239,14 @@ impl Window {
 
     /// What a node whose subscription has this slot has to be told of, to recognise it after a takeover.
     pub(crate) fn unknown_to(&self, slot: Slot) -> impl Iterator<Item = &Entry> {
-        self.entries.iter().filter(move |entry| self.is_unknown_to(slot, entry))
+        self.entries
+            .iter()
+            .filter(move |entry| self.is_unknown_to(slot, entry) && entry.created_at_ms >= self.oldest_ms(slot))
     }
 
     /// Where nothing may come twice, that is also what was there before it: a later connection may begin with it.
     pub(crate) fn is_unknown_to(&self, slot: Slot, entry: &Entry) -> bool {
-        self.distinct.holds_for(entry.fingerprint) || !entry.seen.contains(slot)
+        self.distinct == Distinct::All || !entry.seen.contains(slot)
     }
 
     pub(crate) fn len(&self) -> usize {

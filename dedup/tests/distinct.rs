@@ -59,7 +59,7 @@ fn a_line_lacks_nothing_of_what_came_before_it() {
         redundant_at_ms = redundant_at_ms.or(status.redundant.then_some(now_ms));
     }
     all.sort_unstable();
-    assert_eq!(all, (1..=200).filter(|n| *n != 3).collect::<Vec<_>>());
+    assert_eq!(all, (41..=200).collect::<Vec<_>>(), "the topic follows the first subscription");
     assert!(redundant_at_ms.is_some_and(|at_ms| at_ms < 2_000), "{redundant_at_ms:?}");
 }
 
@@ -145,8 +145,10 @@ fn what_was_found_elsewhere_is_written_once_whoever_brings_it_later() {
     let mut retention = Retention::new(options());
     retention.subscribed(STANDBY);
     let mut next = Merge::take_over(options(), 2, retention, tail, 30);
-    let observed = [(1, 2), (2, 3)].map(|(index, number)| next.frame(frame(STANDBY, index, number), 40));
-    assert_eq!(observed, [Observed::Duplicate, Observed::Fresh]);
+    for (index, number) in [(1, 2), (2, 3)] {
+        next.frame(frame(STANDBY, index, number), 40);
+    }
+    assert_eq!(written(&mut next, 1_000), [3]);
     let mut repeating = Merge::new(Options { distinct: Distinct::None, ..options() }, 1);
     repeating.own_subscription(Some(OWN), 0);
     assert!(!add(&mut repeating, 1), "it may be a repeat");

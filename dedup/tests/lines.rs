@@ -986,12 +986,14 @@ fn messages_of_one_line_alone_are_kept_for_showing() {
 }
 
 #[test]
-fn idle_lines_are_idle_until_something_comes() {
+fn idle_subscriptions_become_redundant_and_stay_so_when_something_comes() {
     let mut rig = Rig::new([0, 20]);
-    assert!(rig.merge.status().idle);
-    rig.run(10 * MINUTE, |_| {});
+    rig.run(3 * SECOND, |_| {});
     let status = rig.merge.status();
     assert!(status.idle && status.at_risk, "{status:?}");
+    rig.run(10 * MINUTE, |_| {});
+    let status = rig.merge.status();
+    assert!(status.redundant && !status.at_risk, "a silence on both connections aligns them: {status:?}");
     assert_eq!((status.own_frames, status.standby_frames), (0, 0));
     rig.assert_never_behind("idle");
     rig.run(SECOND, |rig| rig.every(500, |rig| rig.trade("ticker", BOTH)));

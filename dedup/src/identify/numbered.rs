@@ -27,6 +27,7 @@ pub struct Numbered {
     /// Pointers to what says which count a number belongs to.
     by: Vec<String>,
     names_previous: bool,
+    has_ranges: bool,
 }
 
 /// What a message stands for: the numbers between these two, which belong to it.
@@ -52,7 +53,12 @@ impl Numbered {
             Before::First(pointer) => (Some(pointer), false),
         };
         let fields = Fields::numbered((number, other), by)?;
-        Ok(Self { fields, by: by.iter().map(ToString::to_string).collect(), names_previous })
+        Ok(Self {
+            fields,
+            by: by.iter().map(ToString::to_string).collect(),
+            names_previous,
+            has_ranges: other.is_some(),
+        })
     }
 
     /// What the message stands for; `None` if it has no number.
@@ -77,6 +83,16 @@ impl Numbered {
         let Some(Place { channel, to, .. }) = self.place(payload) else {
             return self.fields.fingerprint_of_whole(kind, payload).marked(false);
         };
+        self.fingerprint_of(channel, to)
+    }
+
+    /// Whether a message may stand for several numbers.
+    pub fn has_ranges(&self) -> bool {
+        self.has_ranges
+    }
+
+    /// The fingerprint of the message whose last number is `to`.
+    pub fn fingerprint_of(&self, channel: u128, to: u64) -> Fingerprint {
         let mut name = [0; 24];
         name[..16].copy_from_slice(&channel.to_le_bytes());
         name[16..].copy_from_slice(&to.to_le_bytes());

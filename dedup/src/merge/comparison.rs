@@ -59,7 +59,7 @@ impl<P> Merge<P> {
             own_aligned,
             standby_aligned,
             redundant,
-            at_risk: !own_aligned || !redundant || self.lacks(Side::Own) || self.is_unmeasured(),
+            at_risk: !own_aligned || !redundant || self.watch.is_behind(Side::Own),
             own_behind_since_ms: self.watch.behind_since_ms(Side::Own),
             standby_behind_since_ms: self.watch.behind_since_ms(Side::Standby),
             own_alone: self.watch.alone(Side::Own, self.now_ms),
@@ -114,11 +114,21 @@ impl<P> Merge<P> {
             && let Some(ripe_ms) = self.watch.ripe_until_ms()
         {
             let mut ordinal = self.watch.next();
-            while let Some(entry) = self.window.get(ordinal).filter(|entry| entry.created_at_ms <= ripe_ms) {
-                compare(&mut self.watch, ordinal, entry, lines);
+            let is_on_probation = self.members.iter().flatten().any(|member| member.probation.is_some());
+            while let Some(entry) = self.window.get(ordinal).filter(|entry| entry.created_at_ms <= ripe_ms).copied() {
+                compare(&mut self.watch, ordinal, &entry, lines);
                 ordinal += 1;
+                if is_on_probation
+                    && let Some(side) = self.test_assumption(&entry, lines.map(|slot| !entry.seen.contains(slot)))
+                {
+                    self.unalign(side, false);
+                    self.end_probation(side.other());
+                    self.count(entry.created_at_ms);
+                    break;
+                }
             }
         }
+        self.review_differences();
         let delivered = Side::BOTH.map(|side| {
             let member = self.members[side.index()].as_ref().filter(|member| member.live)?;
             Some(Delivered { is_aligned: member.aligned().is_some(), frames: member.next_index - 1 })
@@ -126,6 +136,7 @@ impl<P> Merge<P> {
         for change in self.watch.look(delivered, self.now_ms) {
             self.tell(change);
         }
+        self.expire();
         // A batch that is long under way is no reason for the standby to believe what is no more.
         // Nor to keep a repeat of what is written: behind a long backlog it would not remember that any more.
         let has_repeats = self.options.distinct != Distinct::None && self.ledger.has_resolved();

@@ -4,7 +4,7 @@ use super::Merge;
 use crate::queue::NO_ENTRY;
 use crate::slots::SlotSet;
 use crate::window::Entry;
-use crate::{Fingerprint, Frame, Shape, SubscriptionId};
+use crate::{Fingerprint, Frame, SubscriptionId};
 
 impl<P> Merge<P> {
     /// Writes a message that was found elsewhere, unless it is known; returns whether it does. A line that brings it later brings a copy. Only
@@ -14,9 +14,8 @@ impl<P> Merge<P> {
         if !self.options.distinct.holds_for(fingerprint) || self.window.has(fingerprint) {
             return false;
         }
-        let (record, created_at_ms) = (self.queue.next_record(), self.now_ms);
-        let entry = Entry { fingerprint, record, created_at_ms, shape: Shape::UNKNOWN, seen: SlotSet::EMPTY };
-        let ordinal = self.window.insert(entry);
+        let ordinal =
+            self.window.insert(Entry::new(fingerprint, self.queue.next_record(), self.now_ms, SlotSet::EMPTY));
         self.push(fingerprint, bytes, payload, ordinal);
         true
     }

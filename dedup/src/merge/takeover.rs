@@ -8,14 +8,46 @@ use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use super::Merge;
 use crate::alignment::skipped;
 use crate::bug::Bug;
+use crate::evidence::{ASSUMED_SKEW_MS, SUBSCRIBE_MS};
 use crate::fingerprint::Folding;
+use crate::joining::Joining;
 use crate::member::{Aligned, Ended, Member, Side, Stage};
-use crate::overlap::overlap;
+use crate::overlap::{NEAR_RECORDS, Overlap, overlap};
 use crate::retention::{Held, RemainingSubscription, Remains};
-use crate::ring::Ring;
+use crate::ring::{Past, Ring};
 use crate::slots::{Slot, SlotSet};
-use crate::window::{Entry, Window};
-use crate::{Fingerprint, Frame, Options, RecordId, Retention, Shape, SubscriptionId, TailRecord};
+use crate::window::Entry;
+use crate::{DiscardReason, Distinct, Fingerprint, Frame, Options, RecordId, Retention, SubscriptionId, TailRecord};
+
+/// The times of a takeover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Takeover {
+    /// The present moment on the merge's clock.
+    pub now_ms: u64,
+    /// The same moment on the clock of [`Inspector::received_ms`](crate::Inspector).
+    pub wall_ms: u64,
+    /// When the topic's last record was received, on that clock; 0 if it is not known.
+    pub written_ms: u64,
+}
+
+impl Takeover {
+    /// A receive time on the merge's clock.
+    fn local_ms(self, received_ms: u64) -> u64 {
+        self.now_ms.saturating_sub(self.wall_ms.saturating_sub(received_ms))
+    }
+}
+
+/// How the frames that no owner had aligned continue the topic. Times are those of [`Inspector::received_ms`](crate::Inspector).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Handover {
+    /// The receive times between which frames were skipped or written without proof.
+    pub doubt_ms: Option<(u64, u64)>,
+    /// At most so many frames are written twice, provided that the skew is within half a second.
+    pub duplicates_max: u64,
+    /// The live subscription was subscribed before the topic ends, and received nothing near that end: there is no gap.
+    pub is_continuous: bool,
+}
 
 impl<P> Merge<P> {
     /// Becomes the owner with everything the standby retained. `tail` holds the records of the topic from the last acknowledged
@@ -28,12 +60,27 @@ impl<P> Merge<P> {
         tail: impl IntoIterator<Item = TailRecord>,
         now_ms: u64,
     ) -> Self {
+        Self::take_over_at(options, epoch, retention, tail, Takeover { now_ms, wall_ms: 0, written_ms: 0 }).0
+    }
+
+    /// The same with receive times, by which entries expire and frames that no owner had aligned continue the topic.
+    pub fn take_over_at(
+        options: Options,
+        epoch: u64,
+        retention: Retention<P>,
+        tail: impl IntoIterator<Item = TailRecord>,
+        times: Takeover,
+    ) -> (Self, Handover) {
         let mut merge = Self::new(options, epoch);
-        merge.advance(now_ms);
+        merge.advance(times.now_ms);
         // Something may be in the topic: a first subscription that comes only now is a newcomer.
         merge.is_first = false;
-        let Remains { has_place, current, mut held, earlier, mut surplus, sifted } = retention.into_remains();
+        let Remains { has_place, current, mut held, earlier, mut surplus, sifted, inspector } =
+            retention.into_remains();
+        merge.inspector = inspector;
         merge.queue.begin_with_spilled(sifted);
+        let frames = |held: &VecDeque<Held<P>>| held.iter().map(|held| held.frames.len() as u64).sum::<u64>();
+        merge.counts.received[0] = frames(&held);
         let mut mine: BTreeSet<SubscriptionId> = held.iter().map(|held| held.id).chain(earlier).collect();
         mine.extend(current.as_ref().map(|current| current.id));
         let known: BTreeSet<RecordId> = surplus.keys().copied().collect();
@@ -44,11 +91,9 @@ impl<P> Merge<P> {
             let line = held.iter().flat_map(|held| held.frames.values()).map(|frame| frame.fingerprint).collect();
             leave_out_skipped(line, &mut surplus, &mut tail, merge.options.interleave_frames_max);
         }
-        let mut places = Places::default();
-        for held in held.iter_mut().filter(|held| !held.was_aligned) {
-            let overlap = overlap(&tail, &mut held.frames, merge.options.interleave_frames_max);
-            places.overlaps.insert(held.id, overlap.unwrap_or_default());
-        }
+        let (mut places, handover) = merge.place_unaligned(&mut held, current.as_ref(), &tail, times.written_ms);
+        let placed = frames(&held);
+        merge.counts.discarded[DiscardReason::Passive as usize] = merge.counts.received[0] - placed;
         for (record, fingerprint) in surplus {
             merge.insert_known(record, fingerprint, SlotSet::EMPTY);
         }
@@ -66,34 +111,74 @@ impl<P> Merge<P> {
                     held.frames.remove(&record.index);
                 }
             } else if !known.contains(&record.id)
-                && (merge.options.distinct.holds_for(record.fingerprint)
-                    || !record.acknowledged
-                    || places.overlaps(record.id))
+                && (merge.options.distinct == Distinct::All || !record.acknowledged || places.overlaps(record.id))
             {
                 ordinal = Some(merge.insert_known(record.id, record.fingerprint, SlotSet::EMPTY));
                 places.acknowledged.extend(record.acknowledged.then_some(record.id));
             }
-            written.extend(is_mute.then_some((record.fingerprint, ordinal)));
+            written.extend(is_mute.then_some((record, ordinal)));
         }
-        merge.replay_held(current, held, &places);
+        merge.counts.duplicate[0] = placed - frames(&held);
+        merge.replay_held(current, held, &places, times);
         if !written.is_empty() {
-            merge.refer_to_topic(written);
+            merge.refer_to_topic(
+                written,
+                if times.written_ms == 0 { times.now_ms } else { times.local_ms(times.written_ms) },
+            );
         }
-        merge
+        (merge, handover)
+    }
+
+    /// Removes from the subscriptions that no owner had aligned what precedes the end of the topic.
+    fn place_unaligned(
+        &self,
+        held: &mut VecDeque<Held<P>>,
+        current: Option<&RemainingSubscription>,
+        tail: &[TailRecord],
+        written_ms: u64,
+    ) -> (Places, Handover) {
+        let (mut places, mut handover, received_ms) =
+            (Places::default(), Handover::default(), self.inspector.received_ms);
+        let written_ms = if self.options.has(Bug::WholeBuffer) { 0 } else { written_ms };
+        let is_only = held.len() == 1;
+        for held in held.iter_mut().filter(|held| !held.was_aligned) {
+            let times: Vec<u64> = held.frames.values().map(|frame| received_ms(&frame.payload)).collect();
+            let found = overlap(tail, written_ms, &mut held.frames, self.options.distinct, received_ms);
+            let (Some(first_ms), Some(last_ms)) = (times.first().copied(), times.last().copied()) else { continue };
+            let skipped_ms =
+                times[..times.len() - held.frames.len()].last().copied().unwrap_or(first_ms.min(written_ms));
+            let (open, from_ms) = match found {
+                Overlap::Aligned(open) => (open, first_ms),
+                Overlap::Timed(resume) => {
+                    let opened_ms =
+                        current.filter(|own| own.id == held.id && own.connected).and_then(|own| own.first_ms);
+                    let is_subscribed = opened_ms.is_some_and(|ms| ms + SUBSCRIBE_MS <= written_ms.min(last_ms));
+                    handover.is_continuous = is_only && is_subscribed && !resume.is_ambiguous;
+                    handover.duplicates_max += resume.duplicates_max;
+                    (BTreeSet::new(), first_ms.max(written_ms.saturating_sub(2 * ASSUMED_SKEW_MS)))
+                }
+            };
+            let (earliest_ms, latest_ms) = handover.doubt_ms.unwrap_or((from_ms, skipped_ms));
+            handover.doubt_ms = Some((earliest_ms.min(from_ms), latest_ms.max(skipped_ms)));
+            places.overlaps.insert(held.id, open);
+        }
+        (places, handover)
     }
 
     /// This node has no line, or one that has said nothing yet, so the standby's can be compared only with what is written: it may have brought
     /// all of that while this node was frozen. `written` has the entry of each record, where there is one.
-    fn refer_to_topic(&mut self, mut written: Vec<(Fingerprint, Option<u64>)>) {
-        written.drain(..written.len().saturating_sub(self.options.ring_frames_max));
+    fn refer_to_topic(&mut self, mut written: Vec<(TailRecord, Option<u64>)>, at_ms: u64) {
+        let records_max =
+            if self.options.distinct == Distinct::Numbered { NEAR_RECORDS } else { self.options.ring_frames_max };
+        written.drain(..written.len().saturating_sub(records_max));
         let slot = self.window.open_slot(self.now_ms);
         self.window.set_live(slot, false);
         let own = self.members[Side::Own.index()].as_ref().and_then(Member::aligned).map(|own| own.slot);
         let settled = own.map_or(SlotSet::EMPTY, SlotSet::of);
-        let mut ring = Ring::new(&self.options, false);
-        for (fingerprint, ordinal) in written {
+        let mut ring = Ring::new(&self.options);
+        for (TailRecord { fingerprint, index, .. }, ordinal) in written {
             let ordinal = ordinal.unwrap_or_else(|| self.insert_known(RecordId::UNKNOWN, fingerprint, settled));
-            ring.push(fingerprint, ordinal, self.now_ms);
+            ring.push(Past { fingerprint, ordinal, index, at_ms });
         }
         let known: HashSet<u64, Folding> = ring.since(0).map(|past| past.ordinal).collect();
         self.window.close_for(slot, |ordinal, _| known.contains(&ordinal));
@@ -101,7 +186,13 @@ impl<P> Merge<P> {
         self.ended = Some(Ended { aligned, last_frame_ms: self.now_ms });
     }
 
-    fn replay_held(&mut self, current: Option<RemainingSubscription>, held: VecDeque<Held<P>>, places: &Places) {
+    fn replay_held(
+        &mut self,
+        current: Option<RemainingSubscription>,
+        held: VecDeque<Held<P>>,
+        places: &Places,
+        times: Takeover,
+    ) {
         let current_id = current.as_ref().map(|current| current.id);
         let mut own = BTreeMap::new();
         for Held { id, frames, .. } in held {
@@ -111,49 +202,61 @@ impl<P> Merge<P> {
             }
             let slot = self.open_slot(id, places);
             for frame in frames.into_values() {
-                self.replay_one(slot, frame);
+                self.replay_one(slot, frame, times);
             }
             self.window.close_slot(slot);
         }
         if let Some(current) = current {
-            self.replay_own(current, own, places);
+            self.replay_own(current, own, places, times);
         }
     }
 
     /// A slot for a subscription of this node: what its frames can be no copies of is closed to it.
     fn open_slot(&mut self, subscription: SubscriptionId, places: &Places) -> Slot {
-        let slot = self.window.open_slot(self.now_ms);
+        let slot = self.window.open_slot(0);
         self.window.close_for(slot, |_, entry| !places.are_open_to(subscription, entry.record));
         slot
     }
 
-    fn replay_own(&mut self, current: RemainingSubscription, mut frames: BTreeMap<u64, Frame<P>>, places: &Places) {
-        let slot = self.open_slot(current.id, places);
-        let mut ring = Ring::new(&self.options, false);
-        let history_from = current.history.front().map_or(u64::MAX, |(index, _)| *index);
-        let recent = frames.split_off(&history_from);
-        for frame in frames.into_values() {
-            self.replay_one(slot, frame);
-        }
-        let mut recent = recent;
-        for (index, fingerprint) in current.history {
-            let ordinal = match recent.remove(&index) {
-                Some(frame) => self.replay_one(slot, frame),
-                // In the topic already: known, for the next newcomer's alignment.
-                None => self.insert_known(RecordId::UNKNOWN, fingerprint, SlotSet::of(slot)),
-            };
-            ring.push(fingerprint, ordinal, self.now_ms);
-        }
-        self.window.set_live(slot, current.connected);
+    fn replay_own(
+        &mut self,
+        current: RemainingSubscription,
+        mut frames: BTreeMap<u64, Frame<P>>,
+        places: &Places,
+        times: Takeover,
+    ) {
         // Should the connection be away now, a gap begins here at the latest.
-        self.last_aligned_frame_ms = Some(self.now_ms);
-        self.members[Side::Own.index()] = Some(Member {
-            id: current.id,
-            next_index: current.next_index,
-            live: current.connected,
-            last_frame_ms: self.now_ms,
-            stage: Stage::Aligned(Aligned { slot, ring, redundant_from: 0 }),
-        });
+        self.covered_until_ms = Some(self.now_ms);
+        if current.history.is_empty() && !current.was_aligned {
+            // Nothing shows where it stands, or that it is subscribed.
+            let member = Member::new(current.id, Stage::Joining(Joining::new(&self.options, self.now_ms)), self.now_ms);
+            self.members[Side::Own.index()] = Some(Member { live: current.connected, ..member });
+            return;
+        }
+        let slot = self.open_slot(current.id, places);
+        let mut ring = Ring::new(&self.options);
+        let mut recent = frames.split_off(&current.history.front().map_or(u64::MAX, |oldest| oldest.index));
+        for frame in frames.into_values() {
+            self.replay_one(slot, frame, times);
+        }
+        for received in current.history {
+            let (fingerprint, index, at_ms) = (received.fingerprint, received.index, times.local_ms(received.at_ms));
+            let ordinal = match recent.remove(&index) {
+                Some(frame) => self.replay_one(slot, frame, times),
+                // Resolved already: known, for the next newcomer's alignment and for a message that is sent again.
+                None => {
+                    let entry = Entry::new(fingerprint, self.name_unknown(RecordId::UNKNOWN), at_ms, SlotSet::of(slot));
+                    self.window.insert(Entry { content: received.content, ..entry })
+                }
+            };
+            ring.push(Past { fingerprint, ordinal, index, at_ms });
+        }
+        self.window.advance(slot, self.now_ms);
+        self.window.set_live(slot, current.connected);
+        let member = Member::new(current.id, Stage::Aligned(Aligned { slot, ring, redundant_from: 0 }), self.now_ms);
+        let opened_ms = current.first_ms.map_or(self.now_ms, |first_ms| times.local_ms(first_ms));
+        self.members[Side::Own.index()] =
+            Some(Member { next_index: current.next_index, live: current.connected, opened_ms, ..member });
         self.count(self.now_ms);
     }
 
@@ -161,27 +264,37 @@ impl<P> Merge<P> {
     /// topic. What may be missing began then, and not with the takeover. `None` for what is not known.
     pub fn delivered_until(&mut self, own_ms: Option<u64>, twins_ms: Option<u64>) {
         if let Some(last_ms) = own_ms.max(twins_ms).filter(|last_ms| *last_ms < self.now_ms) {
-            self.last_aligned_frame_ms = self.last_aligned_frame_ms.map(|_| last_ms);
+            self.covered_until_ms = self.covered_until_ms.map(|_| last_ms);
         }
         if let Some(twins_ms) = twins_ms {
             self.watch.alone_since(Side::Own, twins_ms);
         }
     }
 
-    fn replay_one(&mut self, slot: Slot, frame: Frame<P>) -> u64 {
-        let observe = if self.options.has(Bug::DedupOff) { Window::append } else { Window::observe };
-        let sighting = observe(&mut self.window, slot, frame.fingerprint, self.queue.next_record(), self.now_ms);
-        if sighting.fresh {
-            self.queue.push(frame, sighting.ordinal);
+    fn replay_one(&mut self, slot: Slot, frame: Frame<P>, times: Takeover) -> u64 {
+        let (content, at_ms) = (self.content_of(&frame), times.local_ms((self.inspector.received_ms)(&frame.payload)));
+        self.window.advance(slot, at_ms);
+        if !self.options.has(Bug::DedupOff)
+            && let Some(sighting) = self.window.claim(slot, frame.fingerprint, content, self.now_ms)
+        {
+            self.counts.duplicate[0] += 1;
+            return sighting.ordinal;
         }
-        sighting.ordinal
+        let entry = Entry::new(frame.fingerprint, self.queue.next_record(), at_ms, SlotSet::of(slot));
+        let ordinal = self.window.insert(Entry { content, ..entry });
+        self.counts.accepted += 1;
+        self.queue.push(frame, ordinal);
+        ordinal
     }
 
-    /// Adds an entry that is in the topic. Where the record is unknown, the entry gets a name that no other has.
+    /// Adds an entry that is in the topic.
     fn insert_known(&mut self, record: RecordId, fingerprint: Fingerprint, seen: SlotSet) -> u64 {
-        let record =
-            if record.epoch == 0 { RecordId { epoch: 0, sequence: self.window.next_ordinal() + 1 } } else { record };
-        self.window.insert(Entry { fingerprint, record, created_at_ms: self.now_ms, shape: Shape::UNKNOWN, seen })
+        self.window.insert(Entry::new(fingerprint, self.name_unknown(record), self.now_ms, seen))
+    }
+
+    /// Where the record of the next entry is unknown, it gets a name that no other has.
+    fn name_unknown(&self, record: RecordId) -> RecordId {
+        if record.epoch == 0 { RecordId { epoch: 0, sequence: self.window.next_ordinal() + 1 } } else { record }
     }
 }
 

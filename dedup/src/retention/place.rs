@@ -67,8 +67,8 @@ impl<P> Retention<P> {
             self.settled.frames.iter().chain(held.iter().flat_map(|held| held.frames.values())).collect();
         let fingerprints: Vec<Fingerprint> = line.iter().map(|frame| frame.fingerprint).collect();
         let written: Vec<Fingerprint> = topic.iter().map(|(_, fingerprint)| *fingerprint).collect();
-        let cut = find_cut(&fingerprints, &written, |overlap| {
-            overlap.len() >= EQUAL_FRAMES_MIN && lasts(line[overlap.start], line[overlap.end - 1])
+        let cut = find_cut(&fingerprints, &written, |run| {
+            run.is_sure || run.frames() >= EQUAL_FRAMES_MIN && lasts(line[run.first.newcomer], line[run.last.newcomer])
         })?;
         let last = line.get(cut.newcomer.checked_sub(1)?)?.index;
         let (before, after) = topic.split_at(cut.ring);
@@ -147,8 +147,8 @@ impl<P> Retention<P> {
             frames.insert(index, Frame { subscription: id, index, ..frame });
         }
         // Older ones are remembered without a number: nobody will ask for them.
-        for (index, _) in &mut current.history {
-            *index = numbers.get(index).copied().unwrap_or(0);
+        for received in &mut current.history {
+            received.index = numbers.get(&received.index).copied().unwrap_or(0);
         }
         (place.before, current.id) = (before, id);
         place.later.clear();

@@ -8,13 +8,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 
 use super::Retention;
 use crate::fingerprint::Folding;
-use crate::overlap::overlap;
-use crate::{Fingerprint, Frame, Options, Ranges, RecordId, SubscriptionId, TailRecord};
+use crate::overlap::{Overlap, overlap};
+use crate::{Distinct, Fingerprint, Frame, Options, Ranges, RecordId, SubscriptionId, TailRecord};
 
 /// The end of the topic is looked for among frames that were read so much before or after its last record, at most.
 const NEAR_MS: u64 = 10_000;
-/// Where it is not found, frames that are older by more than this were somebody else's to write, or to tell missing.
-const SKEW_MS_MAX: u64 = 2_000;
 
 /// Finds out what of a backlog is to be written. It changes nothing before [`Sieve::finish`], so it may be dropped at any time.
 #[derive(Debug)]
@@ -181,7 +179,7 @@ impl Sieve {
     }
 
     fn comes_again(&mut self, fingerprint: Fingerprint) -> bool {
-        if !self.options.distinct.holds_for(fingerprint) {
+        if self.options.distinct != Distinct::All {
             return false;
         }
         if !self.once.insert(fingerprint) {
@@ -230,13 +228,10 @@ impl Sieve {
         let positions: Vec<u64> = self.near.keys().copied().collect();
         let of_lines: Vec<TailRecord> =
             self.tail.iter().filter(|record| record.subscription != SubscriptionId::NONE).copied().collect();
-        let open = overlap(&of_lines, &mut self.near, self.options.interleave_frames_max);
-        match positions.iter().find(|position| !self.near.contains_key(position)).filter(|_| open.is_some()) {
-            // The tail is short: it cannot vouch for what comes before the first frame in common, and need not.
-            Some(first) => self.near = self.near.split_off(first),
-            None => self.near.retain(|_, frame| frame.payload.saturating_add(SKEW_MS_MAX) >= self.end_ms),
-        }
-        let open = open.unwrap_or_default();
+        let open = match overlap(&of_lines, self.end_ms, &mut self.near, self.options.distinct, |read_ms| *read_ms) {
+            Overlap::Aligned(open) => open,
+            Overlap::Timed(_) => BTreeSet::new(),
+        };
         let open = of_lines.iter().filter(|record| open.contains(&record.id));
         let mut open = Unmatched::of(open.map(|record| (record.id, record.fingerprint)));
         for position in positions {
@@ -251,9 +246,9 @@ impl Sieve {
 /// What may come only once, of what the line has delivered and the owner has resolved.
 fn released<P>(retention: &Retention<P>) -> impl Iterator<Item = Fingerprint> {
     retention.current.iter().flat_map(move |line| {
-        let once = line.history.iter().filter(|(_, fingerprint)| retention.options.distinct.holds_for(*fingerprint));
-        let released = once.filter(move |(index, _)| !retention.needs(line.id, &(*index..index + 1)));
-        released.map(|(_, fingerprint)| *fingerprint)
+        let once = line.history.iter().filter(|_| retention.options.distinct == Distinct::All);
+        let released = once.filter(move |frame| !retention.needs(line.id, &(frame.index..frame.index + 1)));
+        released.map(|frame| frame.fingerprint)
     })
 }
 
@@ -261,5 +256,5 @@ fn released<P>(retention: &Retention<P>) -> impl Iterator<Item = Fingerprint> {
 fn distinct<P>(retention: &Retention<P>, tail: &[TailRecord]) -> impl Iterator<Item = (RecordId, Fingerprint)> {
     let surplus = retention.surplus.iter().map(|(record, fingerprint)| (*record, *fingerprint));
     let known = surplus.chain(tail.iter().map(|record| (record.id, record.fingerprint)));
-    known.filter(|(_, fingerprint)| retention.options.distinct.holds_for(*fingerprint))
+    known.filter(|_| retention.options.distinct == Distinct::All)
 }

@@ -145,6 +145,15 @@ impl Kinds {
         self.whole.agree(messages);
     }
 
+    pub(crate) fn note_shared(&mut self, shape: Shape) {
+        let (position, _) = self.place(shape);
+        self.kinds[position].agree(1);
+    }
+
+    pub(crate) fn is_shared(&self, shape: Shape) -> bool {
+        self.kinds.iter().any(|kind| kind.shape == shape && kind.is_shared())
+    }
+
     fn count_novelty(&mut self, is_new: bool) {
         self.samples += 1;
         self.novel += u32::from(is_new);

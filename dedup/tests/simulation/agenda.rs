@@ -22,8 +22,9 @@ impl<E> Agenda<E> {
         self.events.insert((at_us, self.entered), event);
     }
 
-    /// The next event and its time.
-    pub(crate) fn pop(&mut self) -> Option<(u64, E)> {
-        self.events.pop_first().map(|((at_us, _), event)| (at_us, event))
+    /// The next event and its time, unless that is later than `until_us`.
+    pub(crate) fn pop_until(&mut self, until_us: u64) -> Option<(u64, E)> {
+        let first = self.events.first_entry().filter(|first| first.key().0 <= until_us)?;
+        Some((first.key().0, first.remove()))
     }
 }

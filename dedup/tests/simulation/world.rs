@@ -165,10 +165,7 @@ pub(crate) fn run(scenario: &Scenario, seed: u64) -> Outcome {
     let end_us = feed.last().map_or(0, |message| message.sent_us) + AFTERMATH_US;
     let mut world = World::new(scenario, prng, feed);
     world.start();
-    while let Some((at_us, event)) = world.agenda.pop() {
-        if at_us > end_us {
-            break;
-        }
+    while let Some((at_us, event)) = world.agenda.pop_until(end_us) {
         world.now_us = at_us;
         world.handle(event);
     }
@@ -317,7 +314,10 @@ impl<'a> World<'a> {
         let delay_us = self.prng.between_ms(1.0, SKEW_MS_MAX);
         let first_us = self.now_us + self.prng.between_ms(5.0, 30.0);
         let mut last_us = self.now_us;
-        self.covered_from_us = self.covered_from_us.min(first_us);
+        // The topic follows the first subscription from its first frame; what the second got earlier is discarded.
+        if self.subscriptions == 1 {
+            self.covered_from_us = first_us;
+        }
         let from = self.feed.partition_point(|message| message.sent_us < first_us);
         let sends_again = self.scenario.sends_again;
         // Not what is older than the span: it may be forgotten.

@@ -15,6 +15,7 @@ use twinfeed_dedup::{MergeStatus, Notice, Retention};
 use self::spill::Spilling;
 use crate::{
     Epoch,
+    coverage::Gap,
     differences::Differences,
     event::Event,
     frame::EndKind,
@@ -28,7 +29,7 @@ use crate::{
     settings::Settings,
     standby::Standby,
     summed::Summed,
-    words::{self, describe, same_but_for_figures, subscription},
+    words::{self, between, describe, same_but_for_figures, subscription},
 };
 
 /// A refusal that lasts this long is a failure. librdkafka itself waits 3 s for a topic that it has known.
@@ -202,16 +203,23 @@ impl Account {
         self.event("takeover.started", message, &[("redundant", redundant.to_string())], now);
     }
 
-    /// Messages between these two may be missing: read off the wire by the former owner, and by this node. Where they
-    /// overlap and could not be matched, messages of the overlap.
-    pub(crate) fn gap(&mut self, last_ms: u64, first_ms: u64, now: Now) {
-        let (from_ms, to_ms) = (last_ms.min(first_ms), last_ms.max(first_ms));
+    pub(crate) fn gap(&mut self, gap: Gap, now: Now) {
+        let Gap { from_ms, to_ms, duplicates_max, subscription } = gap;
         self.count_gap(now);
-        let text = format!(
-            "the stream was taken up without redundancy: messages between {from_ms} and {to_ms} (ms since 1970) may be \
-             missing, a few around them doubled"
+        let mut text = format!(
+            "no subscription is known to have covered the feed {}: messages may be missing",
+            between(from_ms, to_ms)
         );
-        self.event("gap", text, &bounds(from_ms, to_ms), now);
+        let mut attributes = Vec::from(bounds(from_ms, to_ms));
+        attributes.extend(subscription.map(|id| ("subscription", format!("{:016x}", id.0))));
+        if duplicates_max > 0 {
+            text += &format!(
+                "; the subscriptions could not be aligned, so at most {duplicates_max} messages are duplicated if their skew is within \
+                 500 ms; if copies differ in some fields, set twinfeed.dedup.mode=fields"
+            );
+            attributes.push(("duplicates_max", duplicates_max.to_string()));
+        }
+        self.event("gap", text, &attributes, now);
     }
 
     fn count_gap(&mut self, now: Now) {
@@ -410,16 +418,18 @@ impl Account {
         self.say_dropped(now);
         if let Some((records, from_ms, to_ms)) = self.oversize.due(now.ms()) {
             self.count_gap(now);
+            let when = between(from_ms, to_ms);
             let text = format!(
-                "{records} messages read between {from_ms} and {to_ms} (ms since 1970) are larger than Kafka takes and \
+                "{records} messages read {when} are larger than Kafka takes and \
                  were left out: raise max.message.bytes of the topic, or lower twinfeed.websocket.message.bytes.max"
             );
             let [from, to] = bounds(from_ms, to_ms);
             self.event("record.rejected", text, &[("records", records.to_string()), from, to], now);
         }
         if let Some((records, from_ms, to_ms)) = self.failed.due(now.ms()) {
+            let when = between(from_ms, to_ms);
             let text = format!(
-                "{records} messages read between {from_ms} and {to_ms} (ms since 1970) could not be transformed or converted, and {}",
+                "{records} messages read {when} could not be transformed or converted, and {}",
                 self.failed.first
             );
             let [from, to] = bounds(from_ms, to_ms);
@@ -428,21 +438,13 @@ impl Account {
     }
 
     pub(crate) fn notice(&mut self, notice: &Notice, now: Now) {
-        let wall = |at_ms: u64| now.wall_ms().saturating_sub(now.ms().saturating_sub(at_ms));
+        let wall = |at_ms: u64| now.wall_ms_at(at_ms);
         let (kind, message) = describe(notice, wall);
         let mut attributes: Vec<(&str, String)> =
             subscription(notice).map(|id| ("subscription", format!("{:016x}", id.0))).into_iter().collect();
-        let hole = match notice {
-            Notice::AlignedByFiat { last_before_ms: Some(before), first_after_ms, .. } => {
-                Some((*before, *first_after_ms))
-            }
-            Notice::Unproven { from_ms, to_ms, .. } => Some((*from_ms, *to_ms)),
-            _ => None,
-        };
-        if let Some((from_ms, to_ms)) = hole {
+        if let Notice::Unproven { from_ms, to_ms, .. } = notice {
             self.count_gap(now);
-            let (from, to) = (wall(from_ms), wall(to_ms));
-            attributes.extend(bounds(from.min(to), from.max(to)));
+            attributes.extend(bounds(wall(*from_ms), wall(*to_ms)));
         }
         self.event(kind, message, &attributes, now);
     }
@@ -495,6 +497,9 @@ impl Account {
         let lacks = match (status.own_behind_since_ms, status.standby_behind_since_ms) {
             (Some(_), _) => "the owner's line lacks what the standby's delivers",
             (None, Some(_)) => "the standby's line lacks what the owner's delivers",
+            (None, None) if status.own_aligned && status.standby_aligned && self.report.standby.is_some() => {
+                "each subscription has messages that the other lacks, or the standby's are not committed yet"
+            }
             (None, None) if !status.own_aligned => "the owner's line is down or not matched yet",
             (None, None) if self.report.standby.is_none() => "no standby relays its line",
             (None, None) => "the standby's line is down or not matched yet",

@@ -14,7 +14,7 @@ pub enum FrameKind {
 pub struct Frame {
     pub kind: FrameKind,
     pub payload: Bytes,
-    /// Wall clock at the read, nanoseconds since 1970. Informational: no decision rests on it.
+    /// Wall clock at the read, nanoseconds since 1970.
     pub received_at_ns: u64,
 }
 

@@ -7,9 +7,9 @@
 //! run this very code.
 #![forbid(unsafe_code)]
 
-mod absence;
 mod account;
 pub mod comparison;
+mod coverage;
 mod differences;
 mod entropy;
 pub mod event;

@@ -7,6 +7,7 @@
 mod backfill;
 mod channel;
 mod missing;
+mod standby;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry},
@@ -42,6 +43,8 @@ pub(crate) struct Order {
     ready: VecDeque<Frame<Payload>>,
     missing: Missing,
     backfill: Backfill,
+    /// When a standby last reviewed its holes.
+    reviewed_ms: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -66,6 +69,7 @@ impl Order {
             ready: VecDeque::new(),
             missing: Missing::default(),
             backfill: Backfill::default(),
+            reviewed_ms: 0,
         })
     }
 

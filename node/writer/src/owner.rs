@@ -5,18 +5,18 @@ mod stand_in;
 
 use std::sync::Arc;
 
-use twinfeed_dedup::{Identity, Merge, Notice, Observed, Record, Side, SubscriptionId, TailRecord};
+use twinfeed_dedup::{FrameCounts, Identity, Merge, Notice, Observed, Record, Side, SubscriptionId, TailRecord};
 
 use crate::{
     Epoch, NodeId, StreamId,
-    absence::Absence,
+    coverage::{Coverage, Gap},
     differences::Differences,
     frame::FrameKind,
     holdback::{HoldBack, Said, Wanted},
     order::Order,
     outbox::Outbox,
     payload::{self, Payload},
-    port::Offsets,
+    port::{Now, Offsets},
     record::OutRecord,
     relay::{OwnerMessage, StandbyMessage},
     settings::Settings,
@@ -27,7 +27,7 @@ use crate::{
 const STANDBY_SILENT_MAX_MS: u64 = 10_000;
 /// Between two questions whether the standby has sent all it has.
 const QUESTION_EVERY_MS: u64 = 200;
-/// The same while neither line has ever brought anything: a thousand streams that wait for their first message cost next to nothing.
+/// The same while both are aligned and neither has delivered: a thousand streams that wait for their first message cost next to nothing.
 const IDLE_QUESTION_EVERY_MS: u64 = 1_000;
 
 /// State of an owner between opening and losing its role.
@@ -43,7 +43,9 @@ pub(crate) struct Owner {
     pub(crate) in_flight: Arc<Vec<OutRecord>>,
     /// Largest payload that Kafka takes.
     pub(crate) payload_bytes_max: usize,
-    pub(crate) absence: Option<Absence>,
+    pub(crate) coverage: Coverage,
+    /// The merge's counters as they were last reported.
+    counted: FrameCounts,
     pub(crate) differences: Differences,
     standby: Option<Standby>,
     held_back: HoldBack,
@@ -109,23 +111,6 @@ impl std::fmt::Display for Missing {
     }
 }
 
-/// What the writer counts.
-#[derive(Debug, Default, Clone, Copy)]
-pub(crate) struct Counts {
-    pub(crate) fresh: u64,
-    pub(crate) duplicate: u64,
-}
-
-impl Counts {
-    fn add(&mut self, observed: &Observed) {
-        match observed {
-            Observed::Fresh => self.fresh += 1,
-            Observed::Duplicate => self.duplicate += 1,
-            _ => {}
-        }
-    }
-}
-
 impl Owner {
     /// An owner whose merge already holds what this node retained and what the topic's tail shows.
     pub(crate) fn new(
@@ -143,7 +128,8 @@ impl Owner {
             offsets,
             in_flight,
             payload_bytes_max,
-            absence: None,
+            coverage: Coverage::default(),
+            counted: FrameCounts::default(),
             differences: Differences::default(),
             standby: None,
             held_back: HoldBack::default(),
@@ -166,105 +152,105 @@ impl Owner {
     }
 
     /// What the own connection has brought waits for nothing any longer.
-    pub(crate) fn end_waits(&mut self, now_ms: u64) -> Counts {
-        let mut counts = Counts::default();
+    pub(crate) fn end_waits(&mut self, now_ms: u64) {
         if let Some(order) = &mut self.order {
             order.end_waits(now_ms);
         }
-        self.merge_in_turn(now_ms, &mut counts);
-        counts
+        self.merge_in_turn(now_ms);
     }
 
     /// The own connection came up, or ended.
-    pub(crate) fn own_subscription(&mut self, subscription: Option<SubscriptionId>, now_ms: u64) -> Counts {
-        let counts = self.end_waits(now_ms);
+    pub(crate) fn own_subscription(&mut self, subscription: Option<SubscriptionId>, now_ms: u64) {
+        self.end_waits(now_ms);
         self.own = subscription;
         self.merge.own_subscription(subscription, now_ms);
-        counts
     }
 
     /// Frames of the own line.
-    pub(crate) fn frames(
-        &mut self,
-        frames: impl Iterator<Item = twinfeed_dedup::Frame<Payload>>,
-        now_ms: u64,
-    ) -> Counts {
-        let mut counts = Counts::default();
+    pub(crate) fn frames(&mut self, frames: impl Iterator<Item = twinfeed_dedup::Frame<Payload>>, now_ms: u64) {
         for frame in frames {
             match &mut self.order {
                 Some(order) => order.push(frame, now_ms),
-                None => self.frame(Side::Own, frame, now_ms, &mut counts),
+                None => self.frame(Side::Own, frame, now_ms),
             }
         }
-        self.merge_in_turn(now_ms, &mut counts);
-        counts
+        self.release(now_ms);
     }
 
     /// Merges what the own line has brought as far as it is its turn.
-    fn merge_in_turn(&mut self, now_ms: u64, counts: &mut Counts) {
+    fn merge_in_turn(&mut self, now_ms: u64) {
         while let Some(mut frame) = self.order.as_mut().and_then(|order| order.next(now_ms)) {
             // To the merge a connection's frames are in order by definition.
             frame.index = self.merge.next_index(frame.subscription).unwrap_or(frame.index);
-            self.frame(Side::Own, frame, now_ms, counts);
+            self.frame(Side::Own, frame, now_ms);
         }
     }
 
-    fn frame(&mut self, side: Side, frame: twinfeed_dedup::Frame<Payload>, now_ms: u64, counts: &mut Counts) {
-        let (subscription, received_at_ns) = (frame.subscription, frame.payload.received_at_ns);
+    fn frame(&mut self, side: Side, frame: twinfeed_dedup::Frame<Payload>, now_ms: u64) {
+        let subscription = frame.subscription;
         self.differences.take_in(side, &frame, now_ms);
-        let observed = self.merge.frame(frame, now_ms);
-        counts.add(&observed);
-        if let Some(absence) = &mut self.absence {
-            absence.heard(side, subscription, received_at_ns / 1_000_000);
-            if matches!(observed, Observed::Fresh | Observed::Duplicate) {
-                absence.counts(subscription);
-            }
+        self.coverage.received(side, &frame);
+        if matches!(self.merge.frame(frame, now_ms), Observed::Fresh | Observed::Duplicate) {
+            self.coverage.written(subscription, 0);
         }
     }
 
-    /// What the merge has noticed, and the bounds of what an absence has cost since the last call.
-    pub(crate) fn take_notices(&mut self) -> (Vec<Notice>, Option<(u64, u64)>) {
-        let notices = self.merge.take_notices();
-        let Some(absence) = &mut self.absence else { return (notices, None) };
-        for notice in &notices {
-            if let Notice::Aligned { subscription, .. } | Notice::AlignedByFiat { subscription, .. } = notice {
-                absence.counts(*subscription);
+    /// The merge's counters at the last call, and now.
+    pub(crate) fn take_counts(&mut self) -> (FrameCounts, FrameCounts) {
+        let now = self.merge.counts();
+        (std::mem::replace(&mut self.counted, now), now)
+    }
+
+    /// What the merge has noticed since the last call, and the gap that has become known.
+    pub(crate) fn take_notices(&mut self, now: Now) -> (Vec<Notice>, Option<Gap>) {
+        let (mut notices, mut duplicates_max) = (self.merge.take_notices(), 0);
+        notices.retain(|notice| match *notice {
+            Notice::MayDuplicate { frames, .. } => {
+                duplicates_max = frames;
+                false
             }
-        }
-        let hole_ms = absence.take_hole();
-        self.absence.take_if(|absence| absence.is_over());
-        (notices, hole_ms)
+            Notice::AlignedByFiat { subscription, last_before_ms: Some(from_ms), first_after_ms } => {
+                let (from_ms, to_ms) =
+                    (self.coverage.received_by(now.wall_ms_at(from_ms)), now.wall_ms_at(first_after_ms));
+                self.coverage.open(Gap { from_ms, to_ms, duplicates_max, subscription: Some(subscription) }, None);
+                false
+            }
+            Notice::Aligned { subscription, .. } | Notice::AlignedByFiat { subscription, .. } => {
+                self.coverage.written(subscription, now.wall_ms());
+                true
+            }
+            _ => true,
+        });
+        (notices, self.coverage.take_gap(now.wall_ms()))
     }
 
     /// Takes in what the standby has said as far as its content is here now, and asks for what is missing.
-    pub(crate) fn release(&mut self, now_ms: u64) -> Counts {
-        let mut counts = Counts::default();
-        self.merge_in_turn(now_ms, &mut counts);
+    pub(crate) fn release(&mut self, now_ms: u64) {
+        self.merge_in_turn(now_ms);
         if self.held_back.is_empty() || self.stand_in_carries(now_ms) {
-            return counts;
+            return;
         }
         while let Some(said) = self.held_back.pop(&mut self.merge) {
-            self.take_in(said, now_ms, &mut counts);
+            self.take_in(said, now_ms);
         }
         let is_here = |fingerprint| self.order.as_ref().is_some_and(|order| order.holds(fingerprint));
         let wanted = self.held_back.wants(self.merge.expects_own(), is_here, now_ms);
         self.wanted = wanted.or(self.wanted);
-        counts
     }
 
     /// The standby's words count in the order in which it says them.
-    fn hear(&mut self, said: Said, now_ms: u64, counts: &mut Counts) {
+    fn hear(&mut self, said: Said, now_ms: u64) {
         let is_its_turn = self.held_back.is_empty() && !self.stand_in_carries(now_ms);
         if is_its_turn && HoldBack::is_complete(&said, &mut self.merge) {
-            self.take_in(said, now_ms, counts);
+            self.take_in(said, now_ms);
         } else {
             self.held_back.push(said, &self.merge, now_ms);
         }
     }
 
-    fn take_in(&mut self, said: Said, now_ms: u64, counts: &mut Counts) {
+    fn take_in(&mut self, said: Said, now_ms: u64) {
         match said {
-            Said::Frame(frame) => self.frame(Side::Standby, frame, now_ms, counts),
+            Said::Frame(frame) => self.frame(Side::Standby, frame, now_ms),
             Said::AllSent { .. } if self.has_stand_in => {}
             Said::AllSent { asked_at_ms } => self.merge.caught_up(Side::Standby, asked_at_ms),
             Said::Subscription(subscription) => {
@@ -326,7 +312,7 @@ impl Owner {
     }
 
     /// Acts on a message of the standby. After an error the session must end, and the standby starts over.
-    pub(crate) fn heard(&mut self, message: StandbyMessage, now_ms: u64, counts: &mut Counts) -> Result<(), Missing> {
+    pub(crate) fn heard(&mut self, message: StandbyMessage, now_ms: u64) -> Result<(), Missing> {
         let Some(standby) = self.standby.as_mut().filter(|standby| !standby.has_ended()) else {
             // What it was told by another owner, or by this one before the stream left and came again, is no more.
             self.greet_due = true;
@@ -338,17 +324,17 @@ impl Owner {
             StandbyMessage::ReceivedThrough(number) => standby.outbox.confirm(number),
             StandbyMessage::AllSent { asked_at_ms } => {
                 // Nobody can have been asked later than now.
-                self.hear(Said::AllSent { asked_at_ms: asked_at_ms.min(now_ms) }, now_ms, counts);
+                self.hear(Said::AllSent { asked_at_ms: asked_at_ms.min(now_ms) }, now_ms);
             }
             StandbyMessage::Subscription(subscription) => {
-                self.hear(Said::Subscription(subscription.map(SubscriptionId)), now_ms, counts);
+                self.hear(Said::Subscription(subscription.map(SubscriptionId)), now_ms);
             }
             StandbyMessage::Frames { subscription, first_index, frames } => {
                 let subscription = SubscriptionId(subscription);
                 self.misses_none_before(subscription, first_index)?;
                 for (frame, index) in frames.into_iter().zip(first_index..) {
                     let frame = payload::numbered(&self.identity, (subscription, index), frame);
-                    self.hear(Said::Frame(frame), now_ms, counts);
+                    self.hear(Said::Frame(frame), now_ms);
                 }
             }
             StandbyMessage::Digests { subscription, first_index, received_at_ns, fingerprints } => {
@@ -356,7 +342,7 @@ impl Owner {
                 self.misses_none_before(subscription, first_index)?;
                 for (index, fingerprint) in (first_index..).zip(fingerprints) {
                     let frame = payload::unsent(subscription, index, fingerprint, received_at_ns);
-                    self.hear(Said::Frame(frame), now_ms, counts);
+                    self.hear(Said::Frame(frame), now_ms);
                 }
             }
             StandbyMessage::Contents { subscription, first_index, frames } if frames.is_empty() => {
@@ -371,9 +357,7 @@ impl Owner {
                 }
             }
         }
-        let released = self.release(now_ms);
-        counts.fresh += released.fresh;
-        counts.duplicate += released.duplicate;
+        self.release(now_ms);
         Ok(())
     }
 
@@ -435,7 +419,7 @@ impl Owner {
             Arc::make_mut(&mut self.offsets).extend(next_offsets);
         }
         if let Some(trail) = &mut self.trail {
-            trail.committed(&self.in_flight, || !self.merge.may_write_earlier());
+            trail.committed(&self.in_flight);
         }
         self.merge.committed();
         std::mem::take(&mut self.in_flight)
@@ -487,7 +471,11 @@ impl Owner {
         }
         let is_due = |asked_at_ms| {
             let since_ms = now_ms.saturating_sub(asked_at_ms);
-            since_ms >= IDLE_QUESTION_EVERY_MS || (since_ms >= QUESTION_EVERY_MS && !self.merge.status().idle)
+            let is_idle = || {
+                let status = self.merge.status();
+                !status.at_risk && status.own_frames + status.standby_frames == 0
+            };
+            since_ms >= IDLE_QUESTION_EVERY_MS || (since_ms >= QUESTION_EVERY_MS && !is_idle())
         };
         if let Some(standby) = &mut self.standby
             && is_due(standby.asked_at_ms)

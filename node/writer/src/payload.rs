@@ -1,7 +1,8 @@
 //! What a frame carries through the merge, and how a numbered one is made of it.
 
 use bytes::Bytes;
-use twinfeed_dedup::{Fingerprint, Identity, SubscriptionId};
+use twinfeed_dedup::{Fingerprint, Identity, Inspector, Shape, SubscriptionId};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
     frame::{Frame, FrameKind},
@@ -24,6 +25,13 @@ impl Payload {
         !self.bytes.is_empty()
     }
 }
+
+/// How merge and retention read a payload.
+pub(crate) const INSPECTOR: Inspector<Payload> = Inspector {
+    shape: |payload| if payload.is_here() { Shape::of(&payload.bytes) } else { Shape::UNKNOWN },
+    content: |payload| if payload.is_here() { xxh3_64(&payload.bytes) } else { 0 },
+    received_ms: |payload| payload.received_at_ns / 1_000_000,
+};
 
 /// A frame of which only the fingerprint is known here.
 pub(crate) fn unsent(

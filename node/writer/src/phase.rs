@@ -1,8 +1,8 @@
 //! The phases of a stream on this node.
 
-use twinfeed_dedup::{Frame, Retention, SubscriptionId};
+use twinfeed_dedup::{Retention, SubscriptionId};
 
-use crate::{Epoch, owner::Owner, payload::Payload, port::TailFrom, standby::Standby};
+use crate::{Epoch, coverage::Gap, owner::Owner, payload::Payload, port::TailFrom, standby::Standby};
 
 /// What a stream is at a time; all streams of a writer are the same.
 #[derive(Debug)]
@@ -62,35 +62,15 @@ impl Opening {
         self.lost_at_ms.get_or_insert(wall_ms);
     }
 
-    /// What may have been lost until now, and whether it goes on: until a line delivers that is not known to lack messages. `live`
-    /// is the own one.
-    pub(crate) fn hole(
-        &self,
-        live: Option<SubscriptionId>,
-        last_received_at_ms: Option<u64>,
-        wall_ms: u64,
-    ) -> Option<Hole> {
-        let unmatched_ms = last_received_at_ms.filter(|_| !self.redundant).map(|last_ms| {
-            let oldest = self.retention.oldest_retained();
-            // An overlap that was not matched is part of it.
-            oldest.map_or(last_ms, |frame| last_ms.min(received_at_ms(frame)))
-        });
-        let from_ms = [unmatched_ms, self.lost_at_ms].into_iter().flatten().min()?;
-        let whole = live.filter(|id| self.lacking != Some(*id));
-        let first = whole.and_then(|id| self.retention.retained_from(id, 0).next());
-        let until_ms = first.map_or(wall_ms, received_at_ms).max(last_received_at_ms.unwrap_or(0));
-        Some(Hole { from_ms, until_ms, goes_on: first.is_none() })
+    /// The time that nothing is known to cover: from the last record, unless the standby was redundant, or from the loss of the own
+    /// connection. It lasts at least until the last record.
+    pub(crate) fn gap(&self, last_received_at_ms: Option<u64>, wall_ms: u64) -> Option<Gap> {
+        let unproven_ms = last_received_at_ms.filter(|_| !self.redundant);
+        let from_ms = unproven_ms.into_iter().chain(self.lost_at_ms).min()?;
+        Some(Gap {
+            from_ms: from_ms.min(wall_ms),
+            to_ms: last_received_at_ms.unwrap_or(0).max(from_ms),
+            ..Gap::default()
+        })
     }
-}
-
-/// A part of the stream that may be missing.
-#[derive(Debug)]
-pub(crate) struct Hole {
-    pub(crate) from_ms: u64,
-    pub(crate) until_ms: u64,
-    pub(crate) goes_on: bool,
-}
-
-fn received_at_ms(frame: &Frame<Payload>) -> u64 {
-    frame.payload.received_at_ns / 1_000_000
 }

@@ -24,7 +24,7 @@ pub type Offsets = BTreeMap<i32, i64>;
 pub struct Now {
     /// Microseconds on a clock that never runs backwards.
     pub us: u64,
-    /// Nanoseconds since 1970. No decision rests on it, but the timestamps of records do.
+    /// Nanoseconds since 1970. Timestamps of records rest on it, and a takeover by a subscription that is not aligned.
     pub wall_ns: u64,
 }
 
@@ -35,6 +35,16 @@ impl Now {
 
     pub(crate) fn wall_ms(self) -> u64 {
         self.wall_ns / 1_000_000
+    }
+
+    /// The wall-clock time of an earlier moment of the steady clock, in milliseconds.
+    pub(crate) fn wall_ms_at(self, steady_ms: u64) -> u64 {
+        self.wall_ms().saturating_sub(self.ms().saturating_sub(steady_ms))
+    }
+
+    /// The reverse.
+    pub(crate) fn ms_at(self, wall_ms: u64) -> u64 {
+        self.ms().saturating_sub(self.wall_ms().saturating_sub(wall_ms))
     }
 }
 

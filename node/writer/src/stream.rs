@@ -15,7 +15,7 @@ mod takeover;
 
 use std::sync::Arc;
 
-use twinfeed_dedup::{MergeStatus, Side};
+use twinfeed_dedup::{FrameCounts, MergeStatus, Side};
 
 use self::{limit::Limit, sifting::Sifting, spilling::Copying, stand_in::StandIn};
 use crate::{
@@ -25,7 +25,8 @@ use crate::{
     frame::FeedEvent,
     inbox::Inbox,
     numbering::Numbering,
-    owner::{Counts, Owner},
+    order::Order,
+    owner::Owner,
     phase::Phase,
     port::{Committed, Failure, LineSight, Message, Now, Remedy, Unwritten},
     record::OutRecord,
@@ -53,6 +54,8 @@ pub(crate) struct Stream {
     sifting: Option<Box<Sifting>>,
     rivals: Rivals,
     away: Away,
+    /// The sequence numbers of the own subscription while it is not the owner's: a takeover reports the holes that are still open.
+    numbers: Option<Order>,
     /// Since when the stream may have been read, here or elsewhere, in milliseconds since 1970; `None` before its first start.
     read_since_ms: Option<u64>,
     /// It is no part of its writer any more, as soon as nothing of it is under way.
@@ -88,6 +91,7 @@ impl Stream {
             sifting: None,
             rivals: Rivals::default(),
             away: Away::default(),
+            numbers: None,
             read_since_ms: None,
             is_leaving: false,
         }
@@ -159,6 +163,14 @@ impl Stream {
     pub(crate) fn merge_status(&self) -> Option<MergeStatus> {
         match &self.phase {
             Phase::Owning(owner) => Some(owner.merge.status()),
+            _ => None,
+        }
+    }
+
+    /// The frame counters of the merge while it owns one.
+    pub(crate) fn frame_counts(&self) -> Option<FrameCounts> {
+        match &self.phase {
+            Phase::Owning(owner) => Some(owner.merge.counts()),
             _ => None,
         }
     }
@@ -263,9 +275,13 @@ impl Stream {
                 self.rivals.own_began(now.ms());
                 self.account.subscription_opened(subscription, now);
                 match &mut self.phase {
-                    Phase::Standing(standby) => standby.subscribed(id),
+                    Phase::Standing(standby) => {
+                        standby.subscribed(id);
+                        // The owner's subscription covers the numbers between two connections.
+                        self.numbers = Order::of(&self.settings.identity, self.settings.order);
+                    }
                     Phase::Opening(opening) => opening.retention.subscribed(id),
-                    Phase::Owning(owner) => self.account.merged(owner.own_subscription(Some(id), now.ms())),
+                    Phase::Owning(owner) => owner.own_subscription(Some(id), now.ms()),
                     Phase::Deposed => {}
                 }
             }
@@ -284,15 +300,13 @@ impl Stream {
                 self.account.received(frames.len(), bytes, now);
                 let (numbering, identity) = (&mut self.numbering, &self.settings.identity);
                 let frames = frames.into_iter().filter_map(|frame| numbering.number(subscription, frame, identity));
-                match &mut self.phase {
-                    Phase::Standing(standby) => frames.for_each(|frame| standby.retention.frame(frame)),
-                    Phase::Opening(opening) => frames.for_each(|frame| opening.retention.frame(frame)),
-                    Phase::Owning(owner) => {
-                        let counts = owner.frames(frames, now.ms());
-                        self.account.merged(counts);
-                        self.account.merged_relayed(owner.release(now.ms()));
+                if let Phase::Owning(owner) = &mut self.phase {
+                    owner.frames(frames, now.ms());
+                } else if let Some(retention) = self.phase.retention() {
+                    for frame in frames {
+                        self.numbers.iter_mut().for_each(|numbers| numbers.observe(&frame.payload, now.ms()));
+                        retention.frame(frame);
                     }
-                    Phase::Deposed => {}
                 }
             }
         }
@@ -301,7 +315,7 @@ impl Stream {
     /// Nothing more will come.
     pub(crate) fn end_waits(&mut self, now: Now) {
         if let Phase::Owning(owner) = &mut self.phase {
-            self.account.merged(owner.end_waits(now.ms()));
+            owner.end_waits(now.ms());
         }
         self.complete_spill();
     }
@@ -311,7 +325,7 @@ impl Stream {
         match &mut self.phase {
             Phase::Standing(standby) => standby.disconnected(),
             Phase::Opening(opening) => opening.disconnected(now.wall_ms()),
-            Phase::Owning(owner) => self.account.merged(owner.own_subscription(None, now.ms())),
+            Phase::Owning(owner) => owner.own_subscription(None, now.ms()),
             Phase::Deposed => {}
         }
     }
@@ -328,13 +342,11 @@ impl Stream {
             }
             return true;
         }
-        let mut counts = Counts::default();
-        let heard = owner.heard(message, now.ms(), &mut counts);
+        let heard = owner.heard(message, now.ms());
         if let Err(missing) = heard {
             owner.forget_standby();
             self.account.relay_broken(&missing.to_string(), now);
         }
-        self.account.merged_relayed(counts);
         heard.is_ok() && !owner.holds_back_too_much()
     }
 
@@ -428,10 +440,9 @@ impl Stream {
     /// Whatever the merge has noticed is told in the same step: a gap must be known before what follows it is written.
     pub(crate) fn take_notices(&mut self, now: Now) {
         if let Phase::Owning(owner) = &mut self.phase {
-            let (notices, hole_ms) = owner.take_notices();
-            if let Some((from_ms, to_ms)) = hole_ms {
-                self.account.gap(from_ms, to_ms, now);
-            }
+            self.account.merged(owner.take_counts());
+            let (notices, gap) = owner.take_notices(now);
+            gap.into_iter().for_each(|gap| self.account.gap(gap, now));
             for notice in notices {
                 self.account.notice(&notice, now);
             }
@@ -456,7 +467,7 @@ impl Stream {
                 self.account.owning(owner, producing, now);
                 owner.look(now.ms());
                 wishes.tell_reserve = owner.trail.as_mut().is_some_and(|trail| trail.look(now.ms()));
-                self.account.merged_relayed(owner.release(now.ms()));
+                owner.release(now.ms());
                 self.account.differing(&mut owner.differences, now);
                 let twin = owner.standby_subscription().or(self.stand_in.subscription());
                 let report = self.account.report();
@@ -469,6 +480,9 @@ impl Stream {
                 wishes.ask_kafka = standby.look(read_through_ms, now.ms());
                 away_until_ms = standby.away_until_ms(now.ms());
                 self.account.standing(standby, now);
+                self.numbers
+                    .iter_mut()
+                    .for_each(|numbers| numbers.review(|| standby.retention.surplus().collect(), now.ms()));
             }
             Phase::Opening(opening) => self.account.opening(&opening.retention, now),
             Phase::Deposed => {}

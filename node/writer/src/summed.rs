@@ -2,7 +2,7 @@
 //! events of it.
 
 /// Drops of this long make one event.
-const SUMMED_MS: u64 = 10_000;
+pub(crate) const SUMMED_MS: u64 = 10_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Summed {

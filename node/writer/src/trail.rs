@@ -18,8 +18,6 @@ const TOLD_EVERY_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Trail {
-    /// The order of what was written first may not be that of the feed, and no line could be matched with it.
-    is_in_order: bool,
     records: VecDeque<(RecordId, Fingerprint)>,
     new: usize,
     told_at_ms: u64,
@@ -27,14 +25,8 @@ pub(crate) struct Trail {
 }
 
 impl Trail {
-    /// These are in the topic, closed by a marker. `is_in_order`: whether none of what was not cut with them can be older than all of it.
-    pub(crate) fn committed(&mut self, records: &[OutRecord], is_in_order: impl Fn() -> bool) {
-        if !self.is_in_order {
-            self.is_in_order = is_in_order();
-        }
-        if !self.is_in_order {
-            return;
-        }
+    /// These are in the topic, closed by a marker.
+    pub(crate) fn committed(&mut self, records: &[OutRecord]) {
         // What no line has brought is in none to be matched with.
         let brought =
             records[records.len().saturating_sub(RECORDS_MAX)..].iter().filter(|record| record.subscription != 0);

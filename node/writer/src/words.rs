@@ -4,6 +4,17 @@ use twinfeed_dedup::{Notice, Side, SubscriptionId};
 
 use crate::rivals::Verdict;
 
+/// A time in milliseconds since 1970 as RFC 3339.
+fn rfc3339(at_ms: u64) -> String {
+    let time = i64::try_from(at_ms).ok().and_then(|at_ms| jiff::Timestamp::from_millisecond(at_ms).ok());
+    format!("{:.3}", time.unwrap_or(jiff::Timestamp::MAX))
+}
+
+/// The bounds of a time span, for the text of an event.
+pub(crate) fn between(from_ms: u64, to_ms: u64) -> String {
+    format!("between {} and {}", rfc3339(from_ms), rfc3339(to_ms))
+}
+
 /// Error texts carry durations and counts, which differ with every attempt.
 pub(crate) fn same_but_for_figures(a: &str, b: &str) -> bool {
     let without =
@@ -42,28 +53,19 @@ pub(crate) fn subscription(notice: &Notice) -> Option<SubscriptionId> {
 /// An event's kind and text; `wall` turns the merge's times into milliseconds since 1970.
 pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static str, String) {
     match notice {
-        Notice::Aligned { subscription, after_frames } => (
-            "aligned",
-            format!("subscription {:016x} matched position by position after {after_frames} frames", subscription.0),
-        ),
+        Notice::Aligned { subscription, after_frames } => {
+            ("aligned", format!("subscription {:016x} is aligned after {after_frames} frames", subscription.0))
+        }
         Notice::AlignedByFiat { subscription, last_before_ms: None, .. } => {
             ("subscription.accepted", format!("subscription {:016x} is the first of this owner", subscription.0))
         }
-        Notice::AlignedByFiat { subscription, last_before_ms: Some(before), first_after_ms } => {
-            let (before, after) = (wall(*before), wall(*first_after_ms));
-            let (from_ms, to_ms) = (before.min(after), before.max(after));
-            (
-                "gap",
-                format!(
-                    "subscription {:016x} has nothing to be matched with: messages between {from_ms} and {to_ms} (ms \
-                     since 1970) may be missing, and whatever it brings later than its predecessor is doubled",
-                    subscription.0,
-                ),
-            )
-        }
-        Notice::AlignmentLost { subscription } => {
-            ("alignment.lost", format!("subscription {:016x} fell too far behind; it is aligned anew", subscription.0))
-        }
+        Notice::AlignmentLost { subscription } => (
+            "alignment.lost",
+            format!(
+                "subscription {:016x} did not keep up with the other one and has to be aligned again",
+                subscription.0
+            ),
+        ),
         Notice::FeedsDiffer { subscription, unmatched, messages } => (
             "feeds.differ",
             format!(
@@ -75,11 +77,11 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
         Notice::Behind { subscription, side, since_ms, lacks } => (
             "line.behind",
             format!(
-                "subscription {:016x} {} lacks {lacks} messages that its twin has delivered since {} (ms since 1970), though its \
+                "subscription {:016x} {} lacks {lacks} messages that its twin has delivered since {}, though its \
                  connection lives",
                 subscription.0,
                 whose(*side),
-                wall(*since_ms)
+                rfc3339(wall(*since_ms))
             ),
         ),
         Notice::CaughtUp { subscription, side, lasted_ms } => (
@@ -105,8 +107,9 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
 }
 
 fn unproven(subscription: SubscriptionId, side: Side, (from_ms, to_ms): (u64, u64)) -> String {
+    let when = between(from_ms, to_ms);
     format!(
-        "subscription {:016x} {} lacks messages, and nothing else was there between {from_ms} and {to_ms} (ms since 1970): what it \
+        "subscription {:016x} {} lacks messages, and nothing else was there {when}: what it \
          lacked then may be missing",
         subscription.0,
         whose(side)

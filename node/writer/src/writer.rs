@@ -16,7 +16,7 @@ mod writing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use twinfeed_dedup::MergeStatus;
+use twinfeed_dedup::{FrameCounts, MergeStatus};
 
 use self::{outsiders::Outsiders, turns::Turns};
 use crate::{
@@ -232,6 +232,11 @@ impl Writer {
     /// The state of a stream's merge while it owns one.
     pub fn merge_status(&self, stream: StreamId) -> Option<MergeStatus> {
         self.streams.get(&stream)?.merge_status()
+    }
+
+    /// What has become of the frames that a stream's merge has received, while it owns one.
+    pub fn frame_counts(&self, stream: StreamId) -> Option<FrameCounts> {
+        self.streams.get(&stream)?.frame_counts()
     }
 
     // --- streams ---------------------------------------------------------------------------------------------------

@@ -1,9 +1,10 @@
 //! What is counted of frames and records.
 
+use twinfeed_dedup::FrameCounts;
+
 use super::Account;
 use crate::{
     meter::{BATCH_RECORDS, LATENCY_SECONDS},
-    owner::Counts,
     port::{Committed, Now},
     record::OutRecord,
 };
@@ -23,19 +24,18 @@ impl Account {
         tally.last_received_at_ns = now.wall_ns;
     }
 
-    pub(crate) fn merged(&mut self, counts: Counts) {
-        self.merged_on(0, counts);
-    }
-
-    pub(crate) fn merged_relayed(&mut self, counts: Counts) {
-        self.report.frames_received += counts.fresh + counts.duplicate;
-        self.merged_on(1, counts);
-    }
-
-    fn merged_on(&mut self, side: usize, counts: Counts) {
-        self.report.frames_deduplicated += counts.duplicate;
-        self.report.tally.accepted += counts.fresh;
-        self.report.tally.deduplicated[side] += counts.duplicate;
+    /// Adds what the merge has counted between two readings. The own subscription's frames were counted when they were received.
+    pub(crate) fn merged(&mut self, (before, now): (FrameCounts, FrameCounts)) {
+        if before == now {
+            return;
+        }
+        self.report.frames_received += now.received[1] - before.received[1];
+        self.report.tally.accepted += now.accepted - before.accepted;
+        for side in 0..2 {
+            self.report.frames_deduplicated += now.duplicate[side] - before.duplicate[side];
+            self.report.tally.deduplicated[side] += now.duplicate[side] - before.duplicate[side];
+        }
+        self.report.discarded = (&now).into();
     }
 
     /// Latency ends with the answered commit; what is known from the tail alone has no such moment, and counts until now.

@@ -1,7 +1,7 @@
 //! What is told where the buffer is full: of a feed that is not read, and of messages that had to go.
 
 use super::{Account, bounds};
-use crate::{port::Now, report::DropReason};
+use crate::{port::Now, report::DropReason, words::between};
 
 impl Account {
     pub(crate) fn blocked(&mut self, is_blocked: bool, now: Now) {
@@ -47,19 +47,17 @@ impl Account {
 
     pub(super) fn say_dropped(&mut self, now: Now) {
         if let Some((messages, from_ms, to_ms)) = self.let_go.due(now.ms()) {
+            let when = between(from_ms, to_ms);
             let text = format!(
-                "the buffer limit was reached: {messages} messages that the owner has yet to write had to go here, read between {from_ms} \
-                 and {to_ms} (ms since 1970); they are lost only if the owner is before it has written them"
+                "the buffer limit was reached: {messages} messages that the owner has yet to write had to go here, read {when}; they are lost only if the owner is before it has written them"
             );
             let [from, to] = bounds(from_ms, to_ms);
             self.event("standby.full", text, &[("messages", messages.to_string()), from, to], now);
         }
         if let Some((dropped, from_ms, to_ms)) = self.dropped.due(now.ms()) {
             self.count_gap(now);
-            let text = format!(
-                "the buffer limit was reached: {dropped} waiting messages were dropped, read between \
-                 {from_ms} and {to_ms} (ms since 1970)"
-            );
+            let when = between(from_ms, to_ms);
+            let text = format!("the buffer limit was reached: {dropped} waiting messages were dropped, read {when}");
             let [from, to] = bounds(from_ms, to_ms);
             self.event("gap", text, &[("dropped", dropped.to_string()), from, to], now);
         }

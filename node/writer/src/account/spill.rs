@@ -1,7 +1,7 @@
 //! What is told of a stream's spill.
 
 use super::{Account, bounds};
-use crate::port::Now;
+use crate::{port::Now, words::between};
 
 /// A spill that was empty for so long has ended: under a load that Kafka just keeps up with, it comes and goes all the time.
 const ENDED_MS: u64 = 5_000;
@@ -54,9 +54,9 @@ impl Account {
         }
         self.count_gap(now);
         self.report.tally.gap_messages += messages;
+        let when = between(from_ms, to_ms);
         let text = format!(
-            "a file of the spill is damaged or gone: {messages} messages are lost, read between {from_ms} and {to_ms} (ms since \
-             1970); check the disk"
+            "a file of the spill is damaged or gone: {messages} messages are lost, read {when}; check the disk"
         );
         let [from, to] = bounds(from_ms, to_ms);
         self.event("gap", text, &[("dropped", messages.to_string()), from, to], now);

@@ -7,7 +7,7 @@ use std::{
 
 use twinfeed_dedup::{Numbered, Place};
 
-use crate::summed::Summed;
+use crate::{summed::Summed, words::between};
 
 /// Holes that are remembered, told or not; the oldest go first.
 const HOLES_MAX: usize = 4_096;
@@ -106,6 +106,19 @@ impl Missing {
         }
     }
 
+    /// The numbers of every hole.
+    pub(super) fn places(&self) -> impl Iterator<Item = Place> {
+        self.holes.iter().map(|((channel, from), hole)| Place { channel: *channel, from: *from, to: hole.to })
+    }
+
+    /// Forgets the holes found before this time, and anything that was to be reported: another node reports them.
+    pub(super) fn forget_before(&mut self, since_ms: u64) {
+        while let Some((_, key)) = self.untold.pop_front_if(|(found_ms, _)| *found_ms < since_ms) {
+            self.holes.remove(&key);
+        }
+        (self.lost, self.late) = Default::default();
+    }
+
     /// The channel counts anew: what is missing of it will not come any more.
     pub(super) fn end(&mut self, channel: u128) {
         while let Some(at) = self.untold.iter().position(|(_, (of, _))| *of == channel) {
@@ -173,8 +186,8 @@ impl Missing {
         let lost = self.lost.due(now_ms).map(|(count, numbers, read_ms)| Told {
             is_gap: true,
             text: format!(
-                "no line has brought these numbers of the feed: {numbers}; their messages were sent between {} and {} (ms since 1970)",
-                read_ms.0, read_ms.1
+                "no line has brought these numbers of the feed: {numbers}; their messages were sent {}",
+                between(read_ms.0, read_ms.1)
             ),
             numbers,
             count,

@@ -5,7 +5,7 @@
 
 use twinfeed_dedup::{Frame, Side, SubscriptionId};
 
-use super::{Counts, Owner};
+use super::Owner;
 use crate::payload::Payload;
 
 /// So long, or until so much waits, a standby's line is held back for an own line that is down. Then enough of both is there to match
@@ -42,12 +42,10 @@ impl Owner {
         }
     }
 
-    pub(crate) fn stand_in_frames(&mut self, frames: impl Iterator<Item = Frame<Payload>>, now_ms: u64) -> Counts {
-        let mut counts = Counts::default();
+    pub(crate) fn stand_in_frames(&mut self, frames: impl Iterator<Item = Frame<Payload>>, now_ms: u64) {
         if self.has_stand_in {
-            frames.for_each(|frame| self.frame(Side::Standby, frame, now_ms, &mut counts));
+            frames.for_each(|frame| self.frame(Side::Standby, frame, now_ms));
         }
-        counts
     }
 
     /// Everything that its connection had brought by then has been given to the merge.

@@ -7,7 +7,8 @@ use super::Stream;
 use crate::{
     Epoch,
     entropy::Entropy,
-    payload::Payload,
+    order::Order,
+    payload::{INSPECTOR, Payload},
     phase::{Opening, Phase},
     port::{Assigned, Now, Offsets, StreamPlan, TailFrom},
     report::Role,
@@ -95,7 +96,9 @@ impl Stream {
 
     fn fresh_retention(&mut self, entropy: &mut Entropy) -> Retention<Payload> {
         self.spill.orphan();
+        self.numbers = Order::of(&self.settings.identity, self.settings.order);
         let mut retention = Retention::new(self.settings.merge.clone());
+        retention.inspect(INSPECTOR);
         if let Some(id) = self.numbering.renew(entropy) {
             retention.subscribed(id);
         }

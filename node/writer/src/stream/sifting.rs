@@ -8,7 +8,8 @@ use twinfeed_dedup::{Sieve, Sifted, SubscriptionId};
 
 use super::Stream;
 use crate::{
-    phase::{Hole, Opening, Phase},
+    coverage::Gap,
+    phase::{Opening, Phase},
     port::{InTopic, Now},
     spill::{self, Holds, Spilled, UNWRITTEN_BYTES_MAX},
 };
@@ -107,12 +108,12 @@ impl Stream {
             unreachable!("only a stream that opens sifts");
         };
         let Sifting { sieve, found, tail_records, seen, began, left_from_ms, damaged } = *sifting;
-        let (live, last_ms) = (self.numbering.live(), found.last_received_at_ms.or(left_from_ms));
-        let hole = opening.hole(live, last_ms, now.wall_ms());
+        let (live, last_ms) =
+            (self.numbering.live(), found.last_received_at_ms.or(left_from_ms).or(self.read_since_ms));
+        let gap = opening.gap(last_ms, now.wall_ms());
         let sifted = sieve.finish(&mut opening.retention, |payload| payload.received_at_ns / 1_000_000);
         let began = began.filter(|(subscription, _)| live == Some(*subscription) && opening.lacking != live);
-        let until_ms = began.map(|(_, read_ms)| read_ms.max(last_ms.unwrap_or(0)));
-        let hole = hole.map(|hole| on_disk(hole, &sifted, until_ms));
+        let gap = gap.map(|gap| on_disk(gap, &sifted, began));
         let mut next = 1;
         for (segment, seen) in self.spill.segments.iter_mut().zip(seen) {
             let within = |kept: Range<u64>| kept.start - seen.start..kept.end - seen.start;
@@ -125,18 +126,16 @@ impl Stream {
         damaged.into_iter().for_each(|(missing, read_ms)| self.account.spill_damaged(missing, read_ms, now));
         self.account.sifted(sifted.kept.len(), now);
         opening.is_sifted = true;
-        self.go_live(opening, (found, tail_records), hole, now);
+        self.go_live(opening, (found, tail_records), gap, now);
         // A standby may have greeted meanwhile.
         self.ask_who();
     }
 }
 
-/// A hole as it is with what the disk has. `until_ms`: when the live line began, if that is there.
-fn on_disk(hole: Hole, sifted: &Sifted, until_ms: Option<u64>) -> Hole {
-    let doubt_from_ms = sifted.doubt_from_ms.map_or(hole.from_ms, |from_ms| from_ms.min(hole.from_ms));
-    Hole {
-        from_ms: sifted.whole_until_ms.unwrap_or(doubt_from_ms),
-        until_ms: until_ms.unwrap_or(hole.until_ms),
-        goes_on: hole.goes_on && until_ms.is_none(),
-    }
+/// A gap as it is with what the disk has. `began` is the live subscription and when it began, if that is on disk.
+fn on_disk(gap: Gap, sifted: &Sifted, began: Option<(SubscriptionId, u64)>) -> Gap {
+    let doubt_from_ms = sifted.doubt_from_ms.map_or(gap.from_ms, |from_ms| from_ms.min(gap.from_ms));
+    let from_ms = sifted.whole_until_ms.unwrap_or(doubt_from_ms);
+    let to_ms = began.map_or(gap.to_ms, |(_, read_ms)| read_ms.max(gap.to_ms));
+    Gap { from_ms, to_ms: to_ms.max(from_ms), subscription: began.map(|(id, _)| id), ..gap }
 }

@@ -67,8 +67,7 @@ impl Stream {
             FeedEvent::Frames { subscription, frames } => {
                 let (numbering, identity) = (&mut line.numbering, &self.settings.identity);
                 let frames = frames.into_iter().filter_map(|frame| numbering.number(subscription, frame, identity));
-                let counts = owner.stand_in_frames(frames, now.ms());
-                self.account.merged_relayed(counts);
+                owner.stand_in_frames(frames, now.ms());
             }
             FeedEvent::ConnectFailed { .. } | FeedEvent::GaveUp { .. } => {}
         }

@@ -1,14 +1,14 @@
 //! From an opened producer to a live owner, for one stream: a first start, a takeover, or a recovery of the same epoch. What the
 //! tail of the topic decides is decided here.
 
-use twinfeed_dedup::{Merge, Shape, TailRecord};
+use twinfeed_dedup::{Handover, Merge, Side, TailRecord, Takeover};
 
 use super::Stream;
 use crate::{
-    absence::Absence,
+    coverage::{Coverage, Gap},
     owner::Owner,
-    payload::Payload,
-    phase::{Hole, Opening, Phase},
+    payload::{INSPECTOR, Payload},
+    phase::{Opening, Phase},
     port::{InTopic, Now, TailFrom},
 };
 
@@ -28,12 +28,8 @@ impl Stream {
             Phase::Opening(opening) => {
                 // All is in memory, and is copied again as records if it has to wait on.
                 self.spill.keep(|_| false);
-                let hole = opening.hole(
-                    self.numbering.live(),
-                    found.last_received_at_ms.or(self.read_since_ms),
-                    now.wall_ms(),
-                );
-                self.go_live(opening, (found, tail_records), hole, now);
+                let gap = opening.gap(found.last_received_at_ms.or(self.read_since_ms), now.wall_ms());
+                self.go_live(opening, (found, tail_records), gap, now);
             }
             Phase::Owning(mut owner) => {
                 let InTopic { tail, offsets, payload_bytes_max, .. } = found;
@@ -55,54 +51,69 @@ impl Stream {
         }
     }
 
+    /// `gap` is what the opening knows to be uncovered; the frames that it retained may extend it, or prove that there is none.
     pub(super) fn go_live(
         &mut self,
         opening: Opening,
         (found, tail_records): (InTopic, usize),
-        hole: Option<Hole>,
+        gap: Option<Gap>,
         now: Now,
     ) {
         let InTopic { tail, offsets, last_received_at_ms, payload_bytes_max } = found;
-        let (epoch, lacking) = (opening.epoch, opening.lacking);
-        if let Some(hole) = &hole {
-            self.account.gap(hole.from_ms, hole.until_ms, now);
+        let (epoch, lacking, live) = (opening.epoch, opening.lacking, self.numbering.live());
+        let is_unbroken = opening.lost_at_ms.is_none() && lacking.is_none();
+        let mut coverage = Coverage::default();
+        // A subscription whose first frames are on disk has ended the gap there.
+        let on_disk = gap.and_then(|gap| gap.subscription);
+        let retained =
+            live.filter(|_| on_disk.is_none()).into_iter().flat_map(|id| opening.retention.retained_from(id, 0));
+        let is_heard = retained.map(|frame| coverage.received(Side::Own, frame)).count() > 0 || on_disk.is_some();
+        let heard_ms = opening.heard_ms;
+        let other_ms = last_received_at_ms.map(|at_ms| now.ms_at(at_ms));
+        // The topic's times are of another node's clock, and it cannot have received anything long after it was last heard.
+        let written_ms = last_received_at_ms
+            .map(|at_ms| heard_ms.map_or(at_ms, |ms| at_ms.min(now.wall_ms_at(ms + UNWRITTEN_MS_MAX))));
+        let (mut merge, handover) = self.merge(opening, tail, written_ms.unwrap_or(0), now);
+        let other_ms = other_ms.or(heard_ms.map(|heard_ms| heard_ms.saturating_sub(UNWRITTEN_MS_MAX)));
+        merge.delivered_until(self.account.last_received_at_ms().map(|at_ms| now.ms_at(at_ms)), other_ms);
+        if let Some(gap) = gap.filter(|_| !(handover.is_continuous && is_unbroken)) {
+            let (from_ms, to_ms) = handover.doubt_ms.unwrap_or((gap.from_ms, gap.to_ms));
+            let subscription = live.filter(|id| is_heard && lacking != Some(*id));
+            let (from_ms, to_ms) = (from_ms.min(gap.from_ms), to_ms.max(gap.to_ms));
+            let to_ms = if subscription.is_some() { to_ms } else { to_ms.max(now.wall_ms()) };
+            coverage.open(Gap { from_ms, to_ms, duplicates_max: handover.duplicates_max, subscription }, lacking);
         }
-        let steady = |wall_ms: u64| now.ms().saturating_sub(now.wall_ms().saturating_sub(wall_ms));
-        let heard_ms = opening.heard_ms.map(|heard_ms| heard_ms.saturating_sub(UNWRITTEN_MS_MAX));
-        let twins_ms = last_received_at_ms.map(steady).or(heard_ms);
-        let mut merge = self.merge(opening, tail, now);
-        merge.delivered_until(self.account.last_received_at_ms().map(steady), twins_ms);
         let mut owner = Owner::new((epoch, &self.settings), merge, offsets, payload_bytes_max);
-        // The merge has seen neither the end of the former line nor what it delivered last: it tells no gap here.
-        owner.absence = hole.filter(|hole| hole.goes_on).map(|hole| Absence::new(hole.until_ms, lacking));
-        owner.own_subscription(self.numbering.live(), now.ms());
+        (owner.coverage, owner.order) = (coverage, self.numbers.take());
+        if let Some(order) = &mut owner.order {
+            order.configure(self.settings.order);
+            order.fill_known(|fingerprint| owner.merge.knows(fingerprint));
+        }
+        owner.own_subscription(live, now.ms());
+        owner.coverage.take_gap(now.wall_ms()).into_iter().for_each(|gap| self.account.gap(gap, now));
         self.account.live(epoch, (tail_records, owner.merge.status().ready_records), now);
         self.phase = Phase::Owning(Box::new(owner));
     }
 
-    /// A first start takes nothing over: its subscription is the beginning of the stream, so frames that a standby got
-    /// before it are known to be new. After a takeover they are not.
-    fn merge(&self, opened: Opening, tail: Vec<TailRecord>, now: Now) -> Merge<Payload> {
+    /// A first start takes nothing over: its subscription is the beginning of the stream.
+    fn merge(&self, opened: Opening, tail: Vec<TailRecord>, written_ms: u64, now: Now) -> (Merge<Payload>, Handover) {
         let (options, now_ms) = (self.settings.merge.clone(), now.ms());
         let Opening { epoch, retention, tail_from, is_sifted, .. } = opened;
         if is_sifted || !matches!(tail_from, TailFrom::End) {
-            let mut merge = Merge::take_over(options, epoch.0, *retention, tail, now_ms);
-            merge.look_at_shapes(shape);
-            return merge;
+            let times = Takeover { now_ms, wall_ms: now.wall_ms(), written_ms };
+            return Merge::take_over_at(options, epoch.0, *retention, tail, times);
         }
         let mut merge = Merge::new(options, epoch.0);
-        merge.look_at_shapes(shape);
+        merge.inspect(INSPECTOR);
         let mut current = None;
         for frame in retention.into_retained() {
+            // At their receive times, by which a preamble is told from the live stream.
+            let at_ms = now.ms_at((INSPECTOR.received_ms)(&frame.payload));
             if current.replace(frame.subscription) != Some(frame.subscription) {
-                merge.own_subscription(current, now_ms);
+                merge.own_subscription(current, at_ms);
             }
-            merge.frame(frame, now_ms);
+            merge.frame(frame, at_ms);
         }
-        merge
+        (merge, Handover::default())
     }
-}
-
-fn shape(payload: &Payload) -> Shape {
-    Shape::of(&payload.bytes)
 }

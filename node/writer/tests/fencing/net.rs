@@ -236,7 +236,7 @@ impl Net {
     }
 
     pub(crate) fn next(&mut self, end_us: u64) -> Option<Event> {
-        let (at_us, event) = self.agenda.pop()?;
+        let (at_us, event) = self.agenda.pop_until(u64::MAX)?;
         self.now_us = at_us;
         (at_us <= end_us).then_some(event)
     }

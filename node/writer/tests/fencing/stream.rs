@@ -4,7 +4,7 @@
 //! bytes then.
 
 use bytes::Bytes;
-use twinfeed_dedup::{Fields, FrameKind, Identity};
+use twinfeed_dedup::{Fields, Fingerprint, FrameKind, Identity};
 
 use super::feed::{Message, make_feed};
 use super::plan::{Content, NODES, Plan};
@@ -17,8 +17,8 @@ pub(crate) struct Stream {
     payloads: Vec<Bytes>,
     is_marked: bool,
     pub(crate) skews_us: [u64; NODES],
-    /// When its first line was connected.
-    pub(crate) covered_from_us: u64,
+    /// When its first subscriptions were connected, one for each node that reads it. The topic starts with one of them.
+    pub(crate) starts_us: Vec<u64>,
     /// A line of its owner or standby has read its last message. A gap that goes on beyond it cannot be told.
     pub(crate) is_read_to_end: bool,
     /// Frames that their connections deliver late: socket, moment of the feed, position.
@@ -38,9 +38,9 @@ impl Stream {
                 }
             };
             let skews_us = [0; NODES].map(|_| prng.between_ms(1.0, SKEW_MS_MAX));
-            let (is_marked, covered_from_us, is_read_to_end) = (plan.is_marked, u64::MAX, false);
+            let (is_marked, starts_us, is_read_to_end) = (plan.is_marked, Vec::new(), false);
             let late = Vec::new();
-            streams.push(Self { feed, payloads, is_marked, skews_us, covered_from_us, is_read_to_end, late });
+            streams.push(Self { feed, payloads, is_marked, skews_us, starts_us, is_read_to_end, late });
         }
         streams
     }
@@ -68,6 +68,13 @@ impl Stream {
         let mut due: Vec<_> = self.late.extract_if(.., |late| late.0 == socket && late.1 < sent_us).collect();
         due.sort_unstable();
         due.into_iter().map(|(_, _, position)| position).collect()
+    }
+
+    /// Whether a message with this content was sent before all first subscriptions were connected, so that it may precede the topic.
+    pub(crate) fn may_precede_start(&self, fingerprint: Fingerprint) -> bool {
+        let mut early =
+            self.feed.iter().take_while(|message| self.starts_us.last().is_some_and(|us| message.sent_us < *us));
+        early.any(|message| message.fingerprint == fingerprint)
     }
 
     pub(crate) fn ends_us(&self) -> u64 {

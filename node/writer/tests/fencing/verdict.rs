@@ -115,7 +115,9 @@ fn judge_stream(
     (is_reported, is_plain): (bool, bool),
 ) -> Vec<String> {
     let mut violations = journal.violations.clone();
-    let covered_from_us = if is_reported { 0 } else { stream.covered_from_us };
+    let is_start = |from_us: &u64| balance(topic, &stream.feed, *from_us).0.is_none();
+    let start_us = stream.starts_us.iter().copied().find(is_start).or(stream.starts_us.last().copied());
+    let covered_from_us = if is_reported { 0 } else { start_us.unwrap_or(u64::MAX) };
     if !is_reported {
         violations.extend(balance(topic, &stream.feed, covered_from_us).0);
         readings.iter().for_each(|reading| order(reading, &mut violations));

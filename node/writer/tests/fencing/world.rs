@@ -8,7 +8,7 @@ mod lines;
 
 use std::collections::BTreeMap;
 
-use twinfeed_dedup::{Resolved, ToStandby};
+use twinfeed_dedup::{RecordId, Resolved, ToStandby};
 use twinfeed_writer::relay::OwnerMessage;
 
 use super::broker::{Broker, Later, PartitionNo, Request, Trouble};
@@ -299,7 +299,10 @@ impl World {
         for resolved in ack.resolved.iter().filter(|resolved| resolved.index > 0) {
             let frames = journal.frames.get(&resolved.subscription);
             let Some(fingerprint) = frames.and_then(|frames| frames.get(&resolved.index)) else { continue };
+            let is_discarded =
+                resolved.record == RecordId::UNKNOWN && self.streams[stream].may_precede_start(*fingerprint);
             if journal.aligned.contains(&resolved.subscription)
+                && !is_discarded
                 && !self.broker.holds(identity(stream), resolved.record, *fingerprint)
             {
                 early.push(*resolved);

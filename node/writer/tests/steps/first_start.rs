@@ -66,7 +66,7 @@ impl Rig {
 }
 
 #[test]
-fn what_only_the_owners_earlier_line_had_is_in_the_topic_before_a_standby_counts_as_redundant() {
+fn what_the_owner_received_before_the_first_record_is_discarded_and_counted() {
     let mut rig = Rig::new();
     rig.give(Input::Assume(Assigned::Owner { epoch: Epoch(1) }));
     let (tail, offsets) = (Vec::new(), BTreeMap::new());
@@ -78,12 +78,9 @@ fn what_only_the_owners_earlier_line_had_is_in_the_topic_before_a_standby_counts
     assert_eq!(rig.commits(), (BOTH - EARLIER) as usize);
     rig.give(usual::fed(FeedEvent::Opened { subscription: 1, connect_ms: 1 }));
     rig.give(usual::fed(FeedEvent::Frames { subscription: 1, frames: frames(0..1) }));
-    rig.give(usual::look());
-    assert_eq!(rig.says_redundant(), Some(false), "nobody knows yet what else the owner's line brings");
     rig.give(usual::fed(FeedEvent::Frames { subscription: 1, frames: frames(1..BOTH) }));
-    rig.give(usual::look());
-    assert_ne!(rig.says_redundant(), Some(true), "the owner alone has the first messages");
-    assert_eq!(rig.commits(), EARLIER as usize);
+    assert_eq!(rig.commits(), 0);
+    assert_eq!(rig.writer.report(usual::STREAM).map(|report| report.discarded.preamble), Some(EARLIER));
     rig.give(usual::look());
     assert_eq!(rig.says_redundant(), Some(true));
 }

@@ -24,7 +24,9 @@ impl World {
         }
         writer.connected(number, socket, &mut self.net);
         let stream = &mut self.streams[number];
-        stream.covered_from_us = stream.covered_from_us.min(first_us);
+        if stream.starts_us.len() < 2 + usize::from(self.plan.is_triple) {
+            stream.starts_us.push(first_us);
+        }
         let position = stream.feed.partition_point(|message| message.sent_us < first_us);
         self.plan_frame((actor, number), socket, position);
     }

@@ -1,0 +1,301 @@
+//! Alignment evidence: what the fingerprints and receive times of two subscriptions prove about their positions in the feed.
+//!
+//! Pure functions over two lists of samples. `alignment` finds runs of equal frames; this module decides which runs count.
+//! [`live_cut`] aligns a newcomer with a subscription that is delivering, [`resume`] with one that has stopped or with the topic.
+
+use std::collections::{HashMap, HashSet};
+
+use crate::alignment::{Cut, EQUAL_FRAMES_MIN, Run, common, find_cut};
+use crate::fingerprint::Folding;
+use crate::{Distinct, Fingerprint, Shape};
+
+/// A connection that has been open this long is assumed to be subscribed, unless its frames show otherwise.
+pub(crate) const SUBSCRIBE_MS: u64 = 4_000;
+/// The skew assumed between two subscriptions that cannot be aligned.
+pub(crate) const ASSUMED_SKEW_MS: u64 = 500;
+/// A short run counts if it lasted this long: longer than connections ever interleave differently.
+const RUN_MS_MIN: u64 = 1_000;
+/// A preamble has at most this many frames, and sends a burst within this time.
+pub(crate) const PREAMBLE_FRAMES_MAX: u64 = 256;
+const BURST_MS: u64 = 100;
+/// Anchors needed beside a live reference, and the frames that they may span: a busier feed has enough clean cuts.
+const ANCHORS_MIN: usize = 3;
+const ANCHORED_FRAMES_MAX: usize = 128;
+/// Equal frames needed beside a reference that has stopped.
+const RESUME_FRAMES_MIN: usize = 4;
+/// A single anchor counts only if its two copies were received this close together.
+const ANCHOR_SKEW_MS_MAX: u64 = 2_000;
+/// The reference's last frames that are searched for near the switch time.
+const PHASE_FRAMES_MAX: usize = 32;
+
+/// One frame as alignment sees it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sample {
+    pub(crate) fingerprint: Fingerprint,
+    /// Hash of the payload of a numbered message, otherwise 0.
+    pub(crate) content: u64,
+    /// Position within its own subscription, from 1.
+    pub(crate) index: u64,
+    pub(crate) at_ms: u64,
+    pub(crate) shape: Shape,
+}
+
+/// One side of a comparison, without the frames that the server sent twice.
+#[derive(Debug, Default)]
+struct List {
+    keys: Vec<Fingerprint>,
+    samples: Vec<Sample>,
+    /// Position of each sample in the caller's list.
+    positions: Vec<usize>,
+}
+
+impl List {
+    fn new(samples: &[Sample], distinct: Distinct, key_of: impl Fn(&Sample) -> Fingerprint) -> Self {
+        let (mut list, mut seen) = (Self::default(), HashSet::<Fingerprint, Folding>::default());
+        for (position, sample) in samples.iter().enumerate() {
+            let key = key_of(sample);
+            if !distinct.holds_for(sample.fingerprint) || seen.insert(key) {
+                list.keys.push(key);
+                list.samples.push(*sample);
+                list.positions.push(position);
+            }
+        }
+        list
+    }
+
+    /// The caller's position after the first `len` samples.
+    fn end_of(&self, len: usize) -> usize {
+        self.positions[..len].last().map_or(0, |last| last + 1)
+    }
+}
+
+/// The frames of a newcomer and of its reference.
+#[derive(Debug)]
+pub(crate) struct Pair {
+    newcomer: List,
+    reference: List,
+    /// Two frames further apart than this are not copies, except in a replay.
+    span_ms: u64,
+    /// The newcomer was connected while the reference was delivering.
+    is_concurrent: bool,
+}
+
+impl Pair {
+    /// Numbered messages are compared by number and content, because numbers restart. They are compared by number alone only if
+    /// concurrent connections share no content: the server then marks each copy.
+    pub(crate) fn new(
+        newcomer: &[Sample],
+        reference: &[Sample],
+        distinct: Distinct,
+        span_ms: u64,
+        is_concurrent: bool,
+    ) -> Self {
+        let with_content =
+            |sample: &Sample| Fingerprint::from_u128(sample.fingerprint.as_u128() ^ u128::from(sample.content) << 64);
+        let by_number = distinct == Distinct::Numbered && is_concurrent && {
+            let known: HashSet<Fingerprint, Folding> = reference.iter().map(with_content).collect();
+            !newcomer.iter().any(|sample| sample.content != 0 && known.contains(&with_content(sample)))
+        };
+        let key_of = |sample: &Sample| if by_number { sample.fingerprint } else { with_content(sample) };
+        let [newcomer, reference] = [newcomer, reference].map(|samples| List::new(samples, distinct, key_of));
+        Self { newcomer, reference, span_ms, is_concurrent }
+    }
+
+    /// The two frames at a position.
+    fn at(&self, position: Cut) -> (&Sample, &Sample) {
+        (&self.newcomer.samples[position.newcomer], &self.reference.samples[position.ring])
+    }
+
+    /// By how much the newcomer's copy came later.
+    fn lag_ms(&self, position: Cut) -> i64 {
+        let (newcomer, reference) = self.at(position);
+        newcomer.at_ms as i64 - reference.at_ms as i64
+    }
+
+    fn lasts_ms(&self, first: Cut, last: Cut) -> u64 {
+        self.at(last).0.at_ms.saturating_sub(self.at(first).0.at_ms)
+    }
+
+    fn is_newest(&self, position: Cut) -> bool {
+        position.ring + 1 == self.reference.keys.len()
+    }
+
+    /// Rule 1: copies are received within the span of each other, unless a replay reaches the newest message.
+    fn is_timely(&self, last: Cut) -> bool {
+        self.is_newest(last) || self.lag_ms(last).unsigned_abs() <= self.span_ms
+    }
+
+    /// Both frames are equally far from the start of their connections, so they may be equal preambles and not one event.
+    fn may_be_preamble(&self, position: Cut) -> bool {
+        let (newcomer, reference) = self.at(position);
+        newcomer.index.abs_diff(reference.index) <= 2 && reference.index <= PREAMBLE_FRAMES_MAX
+    }
+
+    /// Whether matching frames from `first` to `last` show the newcomer's position in the live stream.
+    fn shows_position(&self, first: Cut, last: Cut, is_long: bool) -> bool {
+        let lasts_ms = self.lasts_ms(first, last);
+        let goes_on = is_long && lasts_ms >= BURST_MS && last.newcomer + 1 == self.newcomer.keys.len();
+        !self.may_be_preamble(last) || lasts_ms >= SUBSCRIBE_MS || goes_on
+    }
+
+    /// The cut after a matching frame, in the caller's positions.
+    fn cut_after(&self, last: Cut) -> Cut {
+        Cut { ring: self.reference.end_of(last.ring + 1), newcomer: self.newcomer.end_of(last.newcomer + 1) }
+    }
+
+    /// The last frame of a run of equal frames that `counts`.
+    fn run(&self, counts: impl Fn(&Run) -> bool) -> Option<Cut> {
+        let cut = find_cut(&self.newcomer.keys, &self.reference.keys, counts)?;
+        Some(Cut { ring: cut.ring - 1, newcomer: cut.newcomer - 1 })
+    }
+
+    /// Frames that occur once on each side, newest first, as far back as both sides have them in the same order.
+    fn anchors(&self, keep: impl Fn(Cut) -> bool) -> Vec<Cut> {
+        let mut anchors: Vec<Cut> = Vec::new();
+        for anchor in common(&self.newcomer.keys, &self.reference.keys).into_iter().rev().filter(|a| keep(*a)) {
+            if anchors.last().is_some_and(|later| later.ring < anchor.ring) {
+                break;
+            }
+            anchors.push(anchor);
+        }
+        anchors
+    }
+
+    /// Whether the frames between two anchors differ by no more than control messages: few, as many on each side, and of no kind that
+    /// `is_shared` by the two subscriptions.
+    fn differs_by_control(&self, first: Cut, last: Cut, is_shared: impl Fn(Shape) -> bool) -> bool {
+        let mut balance: HashMap<Fingerprint, (i64, Shape), Folding> = HashMap::default();
+        for (list, range, step) in
+            [(&self.newcomer, first.newcomer..last.newcomer, 1), (&self.reference, first.ring..last.ring, -1)]
+        {
+            for position in range {
+                balance.entry(list.keys[position]).or_insert((0, list.samples[position].shape)).0 += step;
+            }
+        }
+        let only = |sign: i64| balance.values().map(|(count, _)| (count * sign).max(0).unsigned_abs()).sum::<u64>();
+        let (newcomer, reference) = (only(1), only(-1));
+        let is_few =
+            newcomer.abs_diff(reference) <= 1 && newcomer.max(reference) <= self.lasts_ms(first, last) / 1_000 + 1;
+        is_few && (newcomer == reference || balance.values().all(|(count, shape)| *count == 0 || !is_shared(*shape)))
+    }
+}
+
+/// Finds the newcomer's position beside a reference that is delivering; `None` until there is enough evidence.
+pub(crate) fn live_cut(pair: &Pair, is_shared: impl Fn(Shape) -> bool) -> Option<Cut> {
+    let counts = |first: Cut, last: Cut, is_long: bool| {
+        pair.is_timely(last) && (pair.is_newest(last) || pair.shows_position(first, last, is_long))
+    };
+    let by_run = pair.run(|run| {
+        let is_enough = run.frames() >= EQUAL_FRAMES_MIN && pair.lasts_ms(run.first, run.last) >= RUN_MS_MIN;
+        (run.is_sure || is_enough) && counts(run.first, run.last, run.is_sure)
+    });
+    let by_anchors = || {
+        let anchors = pair.anchors(|anchor| pair.lag_ms(anchor).unsigned_abs() <= pair.span_ms);
+        let last = *anchors.first()?;
+        let steady = anchors.into_iter().take_while(|a| pair.lag_ms(*a).abs_diff(pair.lag_ms(last)) <= RUN_MS_MIN);
+        let mut firsts = steady.skip(ANCHORS_MIN - 1).filter(|first| pair.lasts_ms(*first, last) >= RUN_MS_MIN);
+        let first = firsts.find(|first| counts(*first, last, false))?;
+        (last.newcomer - first.newcomer <= ANCHORED_FRAMES_MAX && pair.differs_by_control(first, last, &is_shared))
+            .then_some(last)
+    };
+    by_run.or_else(by_anchors).map(|last| pair.cut_after(last))
+}
+
+/// Finds the position of a newcomer that provably continues a reference that has stopped.
+pub(crate) fn continuation(pair: &Pair) -> Option<Cut> {
+    let by_run = pair.run(|run| {
+        let is_enough = run.is_sure || run.frames() >= RESUME_FRAMES_MIN;
+        let is_level = pair.is_concurrent && run.is_sure && pair.is_newest(run.last);
+        is_enough && pair.is_timely(run.last) && (is_level || pair.shows_position(run.first, run.last, run.is_sure))
+    });
+    let by_anchors = || {
+        let anchors = pair.anchors(|anchor| pair.lag_ms(anchor).unsigned_abs() <= ANCHOR_SKEW_MS_MAX);
+        let (last, first) = (*anchors.first()?, *anchors.get(1)?);
+        let is_run = pair.differs_by_control(first, last, |_| false)
+            && pair.lag_ms(first).abs_diff(pair.lag_ms(last)) <= BURST_MS;
+        (pair.is_concurrent && is_run && pair.shows_position(first, last, false)).then_some(last)
+    };
+    by_run.or_else(by_anchors).map(|last| pair.cut_after(last))
+}
+
+/// Where to continue in the frames of a newcomer whose position is not proven.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Resume {
+    /// The frames before this position precede the reference's last frame, and are not written.
+    pub(crate) from: usize,
+    /// Before this position, the frames that the reference has are a replay. The others are written.
+    pub(crate) replay_until: usize,
+    /// At most so many of the frames that are written are duplicates, provided that the skew is no more than was assumed.
+    pub(crate) duplicates_max: u64,
+    /// The newcomer received frames so close to the switch that they may have been skipped or written twice.
+    pub(crate) is_ambiguous: bool,
+}
+
+/// Rule 4: continues from the receive time of the reference's last frame, less the skew. Whatever matches moves that point forward.
+pub(crate) fn resume(pair: &Pair, last_ms: u64, skew_ms: u64) -> Resume {
+    let Pair { newcomer, reference, .. } = pair;
+    let until = |at_ms: u64| newcomer.samples.partition_point(|sample| sample.at_ms < at_ms);
+    let (earliest, latest) = (until(last_ms.saturating_sub(skew_ms)), until(last_ms.saturating_add(skew_ms + 1)));
+    let near =
+        pair.anchors(|anchor| anchor.newcomer < latest && pair.lag_ms(anchor).unsigned_abs() <= ANCHOR_SKEW_MS_MAX);
+    let anchored = near.first().filter(|_| pair.is_concurrent).map_or(0, |anchor| anchor.newcomer + 1);
+    let ending = &reference.keys[reference.keys.len().saturating_sub(PHASE_FRAMES_MAX)..];
+    let in_phase = |end: &usize| ending.len() >= EQUAL_FRAMES_MIN && newcomer.keys[..*end].ends_with(ending);
+    let from = (earliest..=latest).find(in_phase).unwrap_or(earliest).max(anchored);
+    // The later half of the overlap may not have been received yet.
+    let expected = (2 * (until(last_ms + 1) - earliest) + earliest).max(latest);
+    Resume {
+        from: newcomer.end_of(from),
+        replay_until: replay(pair).map_or(0, |last| pair.cut_after(last).newcomer),
+        duplicates_max: if pair.is_concurrent { expected.saturating_sub(from) as u64 } else { 0 },
+        is_ambiguous: earliest < latest,
+    }
+}
+
+/// The last frame of a replay: a burst that repeats the reference's latest messages of a kind, in order, up to the newest one.
+fn replay(pair: &Pair) -> Option<Cut> {
+    let by_run = pair.run(|run| run.frames() >= ANCHORS_MIN && pair.is_newest(run.last));
+    by_run.or_else(|| {
+        let anchors = pair.anchors(|_| true);
+        let (last, first) = (*anchors.first()?, *anchors.get(ANCHORS_MIN - 1)?);
+        let shape = pair.at(last).1.shape;
+        let later = &pair.reference.samples[last.ring + 1..];
+        let is_newest = later.iter().all(|sample| sample.shape != shape && sample.shape != Shape::UNKNOWN);
+        (is_newest && pair.lasts_ms(first, last) < RUN_MS_MIN).then_some(last)
+    })
+}
+
+/// Silence on both connections that makes a clean cut: longer than their skew is assumed to be.
+pub(crate) const SILENCE_MS: u64 = 1_500;
+/// Control messages of one connection are at least this far apart.
+const CONTROL_EVERY_MS_MIN: u64 = 900;
+
+/// Rule 3 for a quiet feed: whether both connections have delivered nothing but control messages since `silent_from_ms`, and the
+/// newcomer has the reference's last message if it was subscribed by then. `opened_ms` is when the newcomer connected.
+pub(crate) fn is_quiet(newcomer: &[Sample], reference: &[Sample], opened_ms: u64, silent_from_ms: u64) -> bool {
+    let beside = &reference[reference.partition_point(|sample| sample.at_ms < opened_ms)..];
+    // Each connection sends the kind by itself: always the same bytes, or never the bytes of the other.
+    let is_control = |shape: Shape| {
+        let [own, other] = [newcomer, beside].map(|list| list.iter().filter(|s| s.shape == shape).collect::<Vec<_>>());
+        let is_slow = |list: &[&Sample]| {
+            let is_spaced = list.windows(2).all(|two| two[1].at_ms >= two[0].at_ms + CONTROL_EVERY_MS_MIN);
+            is_spaced && list.first().is_some_and(|first| first.at_ms < silent_from_ms)
+        };
+        let fingerprints: HashSet<Fingerprint, Folding> = own.iter().chain(&other).map(|s| s.fingerprint).collect();
+        let is_own = fingerprints.len() == 1 || fingerprints.len() == own.len() + other.len();
+        shape != Shape::UNKNOWN && is_slow(&own) && is_slow(&other) && is_own
+    };
+    let last_message = |list: &[Sample]| {
+        let mut control = Vec::new();
+        list.iter().rev().copied().find(|sample| {
+            let is_known = control.contains(&sample.shape);
+            control.extend((!is_known && is_control(sample.shape)).then_some(sample.shape));
+            !control.contains(&sample.shape)
+        })
+    };
+    let (own, other) = (last_message(newcomer), last_message(beside));
+    let is_shared = |last: Sample| {
+        last.at_ms + SILENCE_MS < opened_ms + SUBSCRIBE_MS || newcomer.iter().any(|s| s.fingerprint == last.fingerprint)
+    };
+    own.iter().chain(&other).all(|last| last.at_ms < silent_from_ms) && other.is_none_or(is_shared)
+}

@@ -1,0 +1,82 @@
+//! Expiry of window entries (rule 1): by time for each subscription and for the standby's surplus, and when the window is full.
+
+use super::Merge;
+use crate::member::{Member, Side};
+use crate::slots::SlotSet;
+use crate::{Resolved, SubscriptionId};
+
+impl<P> Merge<P> {
+    /// Moves each subscription's horizon with the time for which it has been read. One that is behind may still deliver a backlog.
+    pub(super) fn expire(&mut self) {
+        let span_ms = self.options.span_ms;
+        for side in Side::BOTH.into_iter().filter(|side| !self.watch.is_behind(*side)) {
+            let aligned = self.members[side.index()].as_ref().and_then(Member::aligned);
+            if let Some((aligned, read_ms)) = aligned.zip(self.watch.side_read_until_ms(side, span_ms)) {
+                self.window.advance(aligned.slot, read_ms + span_ms);
+            }
+        }
+        let standby = self.members[Side::Standby.index()].as_ref().and_then(Member::aligned);
+        let Some(oldest_ms) = standby.map(|aligned| self.window.oldest_ms(aligned.slot)) else { return };
+        self.expired = self.expired.max(self.window.front().map_or(0, |(ordinal, ..)| ordinal));
+        while self
+            .window
+            .get(self.expired)
+            .is_some_and(|e| e.created_at_ms < oldest_ms && self.queue.is_committed(e.record))
+        {
+            self.remove_from_surplus(self.expired);
+        }
+    }
+
+    /// Tells the standby, once, that no frame can be a copy of this entry any more.
+    fn remove_from_surplus(&mut self, ordinal: u64) {
+        let standby =
+            self.members[Side::Standby.index()].as_ref().filter(|_| self.standby_present && ordinal >= self.expired);
+        let standby: Option<(SubscriptionId, _)> = standby.and_then(|member| Some((member.id, member.aligned()?.slot)));
+        if let Some(((subscription, slot), entry)) = standby.zip(self.window.get(ordinal))
+            && self.window.is_unknown_to(slot, entry)
+        {
+            self.ledger.resolve(Resolved { subscription, index: 0, record: entry.record });
+        }
+        self.expired = self.expired.max(ordinal + 1);
+    }
+
+    /// Forgets entries that nobody needs any more, and the oldest ones if there are too many.
+    pub(super) fn retire(&mut self) {
+        let floor = self.rings_floor();
+        while let Some((ordinal, entry, missing)) = self.window.front() {
+            let is_committed = self.queue.is_committed(entry.record);
+            if !(is_committed && ordinal < floor && self.window.front_is_spent(self.now_ms)) {
+                if self.window.len() <= self.options.entries_max {
+                    return;
+                }
+                self.unalign_laggards(missing);
+            }
+            self.compare_front();
+            if is_committed {
+                self.remove_from_surplus(ordinal);
+            }
+            self.window.forget_front();
+        }
+    }
+
+    /// Entries from here on may be needed by a newcomer. A ring that ended a span ago needs none: it only recognises a replay.
+    fn rings_floor(&self) -> u64 {
+        let oldest_ms = self.now_ms.saturating_sub(self.options.span_ms);
+        let members = self.members.iter().flatten().filter(|member| member.live || member.last_frame_ms >= oldest_ms);
+        let ended = self.ended.as_ref().filter(|ended| ended.last_frame_ms >= oldest_ms);
+        let aligned = members.filter_map(Member::aligned).chain(ended.map(|ended| &ended.aligned));
+        aligned.filter_map(|aligned| aligned.ring.floor()).min().unwrap_or(u64::MAX)
+    }
+
+    /// The window is full and the front entry must go: a subscription that still needs it, while the other is past it, starts over.
+    fn unalign_laggards(&mut self, missing: SlotSet) {
+        self.note_span_cut();
+        let Some(slots) = self.lines() else { return };
+        let lags =
+            |side: &Side| missing.contains(slots[side.index()]) && !missing.contains(slots[side.other().index()]);
+        if let Some(side) = Side::BOTH.into_iter().find(lags) {
+            self.unalign(side, true);
+            self.count(self.window.front().map_or(self.now_ms, |(_, entry, _)| entry.created_at_ms));
+        }
+    }
+}

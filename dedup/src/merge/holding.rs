@@ -1,0 +1,317 @@
+//! Holding back the unmatched frames of an aligned subscription while the other one carries the stream (rule 2).
+//!
+//! A subscription on probation may still be in its preamble, and one that repeats old messages may be stuck. Such a frame becomes a
+//! duplicate when the other subscription delivers it. Otherwise it is written or discarded here.
+
+use std::collections::BTreeSet;
+
+use super::Merge;
+use crate::bug::Bug;
+use crate::member::{Member, Side};
+use crate::probation::{Failed, Held, Trust};
+use crate::window::Entry;
+use crate::{DiscardReason, Frame, Shape};
+
+/// How long the other subscription may deliver a message out of order, and how close two differing copies of a message are.
+const REORDER_MS: u64 = 250;
+/// The usual time by which a message is overtaken on a connection that interleaves differently.
+const OVERTAKEN_MS: u64 = 20;
+/// Subscriptions that differed are trusted again after this long without a difference.
+const AGREED_MS: u64 = 5_000;
+/// A run of repeats is a replay if this many of them had come only once.
+const REPLAY_FRAMES_MIN: usize = 3;
+/// A recurring payload is suspect when a subscription has delivered it this often in a row.
+const ECHOES_MIN: u32 = 16;
+
+/// The decision on a held frame.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Wait,
+    Write,
+    Discard(DiscardReason),
+}
+
+impl<P> Merge<P> {
+    /// Whether the other subscription can be relied on to deliver what this one has.
+    fn other_carries(&self, side: Side) -> bool {
+        let other = self.members[side.other().index()].as_ref();
+        other.is_some_and(Member::is_live_and_aligned) && !self.watch.is_behind(side.other())
+    }
+
+    /// Whether the subscription lacks the other one's newest messages.
+    #[inline]
+    fn lags(&self, side: Side) -> bool {
+        let aligned = self.members[side.index()].as_ref().and_then(Member::aligned);
+        let other = self.members[side.other().index()].as_ref();
+        let is_other_ahead =
+            other.and_then(|other| other.held.back()).is_some_and(|held| !held.is_passed && !held.is_known);
+        aligned.is_some_and(|aligned| self.window.is_lagging(aligned.slot))
+            || is_other_ahead
+            || self.watch.is_behind(side)
+    }
+
+    /// Writes the repeats that a subscription has followed with a new message, unless that is a control message: they were real.
+    #[inline]
+    pub(super) fn write_waiting(&mut self, side: Side, next: &Frame<P>) {
+        let is_waiting = |merge: &Self| merge.members[side.index()].as_ref().is_some_and(Member::is_waiting);
+        let is_control = || !self.watch.is_shared((self.inspector.shape)(&next.payload)) && !self.kinds.is_free_form();
+        if !is_waiting(self) || self.lags(side) && self.other_carries(side) && is_control() {
+            return;
+        }
+        while let Some(member) = self.members[side.index()].as_mut().filter(|member| member.is_waiting()) {
+            let first = member.held.iter().position(|held| !held.is_passed).and_then(|first| member.held.remove(first));
+            first.into_iter().for_each(|held| self.release(side, held.frame, held.at_ms));
+        }
+    }
+
+    /// Holds an unmatched frame back if there is a reason to; otherwise returns it.
+    #[inline]
+    pub(super) fn hold(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Option<Frame<P>> {
+        let member = self.members[side.index()].as_mut()?;
+        let is_young = at_ms < member.opened_ms + self.options.span_ms;
+        member.probation.take_if(|on| matches!(on.trust, Trust::Matched) && !is_young && member.held.is_empty());
+        let member = self.members[side.index()].as_ref()?;
+        let trust = member.probation.as_ref().map(|on| &on.trust);
+        let is_passive = trust.is_some_and(|trust| !matches!(trust, Trust::Matched));
+        let is_guarded = is_passive || trust.is_some() && is_young;
+        let may_be_stuck = member.echoes > 0 || member.is_waiting() || self.lags(side);
+        if !is_guarded && !may_be_stuck || !self.other_carries(side) || self.options.has(Bug::NoHolding) {
+            return Some(frame);
+        }
+        let other = self.members[side.other().index()].as_ref()?;
+        // A payload that recurs is ordinary data, unless the subscription delivers nothing else.
+        let last = member.held.back().filter(|last| last.frame.fingerprint == frame.fingerprint && member.echoes > 0);
+        let echoes_held = last.is_some_and(|last| last.is_repeat || !last.is_known);
+        let is_known = echoes_held || self.window.has_equal(frame.fingerprint, self.content_of(&frame));
+        let is_suspect = || self.window.is_unique(frame.fingerprint) || member.echoes >= ECHOES_MIN && self.lags(side);
+        let (is_repeat, other_index) = (is_known && (echoes_held || is_suspect()), other.next_index);
+        let is_confirmed = other.held.iter().any(|held| !held.is_passed && held.frame.fingerprint == frame.fingerprint);
+        if !is_guarded && (!is_repeat || is_confirmed && other.probation.is_some()) {
+            return Some(frame);
+        }
+        let shape = (self.inspector.shape)(&frame.payload);
+        let is_live = self.is_live(shape);
+        let member = self.members[side.index()].as_mut()?;
+        let is_live = member.probation.as_mut().is_some_and(|on| {
+            on.kinds.note(shape, at_ms);
+            is_live || on.kinds.contains(shape)
+        });
+        if is_live && !is_repeat && !is_passive && !member.is_waiting() {
+            return Some(frame);
+        }
+        member.held.push_back(Held { frame, at_ms, shape, is_known, is_repeat, is_passed: false, other_index });
+        None
+    }
+
+    /// Writes the other side's oldest waiting frame if this frame is its copy: a message that both have delivered is real.
+    #[inline]
+    pub(super) fn confirm_held(&mut self, side: Side, frame: &Frame<P>) -> bool {
+        let Some(other) = self.members[side.other().index()].as_mut().filter(|other| other.probation.is_none()) else {
+            return false;
+        };
+        let first = other
+            .held
+            .iter()
+            .position(|held| !held.is_passed)
+            .filter(|first| other.held[*first].frame.fingerprint == frame.fingerprint);
+        let Some(held) = first.and_then(|first| other.held.remove(first)) else { return false };
+        self.release(side.other(), held.frame, held.at_ms);
+        true
+    }
+
+    /// Writes a held frame, unless it is a message that the server has sent again.
+    pub(super) fn release(&mut self, side: Side, frame: Frame<P>, at_ms: u64) {
+        match self.claim(side, &frame) {
+            Some(sighting) => self.duplicate(side, &frame, sighting, at_ms),
+            None => self.write(side, frame, at_ms),
+        }
+    }
+
+    /// Whether a message of this kind has a place in the feed's order; a control message has none.
+    fn is_live(&self, shape: Shape) -> bool {
+        self.watch.is_shared(shape) || self.kinds.contains(shape)
+    }
+
+    /// The subscription has delivered a copy of a unique message, so its held frames precede what has been written.
+    #[inline]
+    pub(super) fn pass_held(&mut self, side: Side, copy: &Frame<P>) {
+        let is_waiting = self.members[side.index()].as_ref().is_some_and(Member::is_waiting);
+        if is_waiting
+            && self.is_live((self.inspector.shape)(&copy.payload))
+            && let Some(member) = &mut self.members[side.index()]
+        {
+            member.held.iter_mut().rev().take_while(|held| !held.is_passed).for_each(|held| held.is_passed = true);
+        }
+    }
+
+    /// Takes the held frame that is a copy of the message just written for the other side.
+    pub(super) fn take_held_copy(&mut self, side: Side, entry: &Entry) -> Option<Held<P>> {
+        let held = &self.members[side.index()].as_ref()?.held;
+        let position = held.iter().position(|held| held.frame.fingerprint == entry.fingerprint)?;
+        let is_live = !held[position].is_known && self.is_live(held[position].shape);
+        let held = &mut self.members[side.index()].as_mut()?.held;
+        if is_live {
+            held.range_mut(..position).for_each(|held| held.is_passed = true);
+        }
+        held.remove(position)
+    }
+
+    /// Decides on the held frames that are due, oldest first; with `is_final`, on all of them.
+    pub(super) fn settle_held(&mut self, side: Side, is_final: bool) {
+        let mut replay_until = None;
+        while let Some(member) = self.members[side.index()].as_ref().filter(|member| !member.held.is_empty()) {
+            let is_final = is_final || !member.live || member.held.len() > self.options.joining_frames_max;
+            let fate = match &member.probation {
+                Some(_) => self.fate_on_probation(side, member, is_final, &mut replay_until),
+                None => self.fate_of_repeat(side, member, is_final),
+            };
+            let member = self.members[side.index()].as_mut().filter(|_| fate != Fate::Wait);
+            let Some(Held { frame, at_ms, shape, .. }) = member.and_then(|member| member.held.pop_front()) else {
+                return;
+            };
+            let Fate::Discard(reason) = fate else {
+                self.release(side, frame, at_ms);
+                continue;
+            };
+            self.discard(side, &frame, reason);
+            if let Some(on) = self.members[side.index()].as_mut().and_then(|member| member.probation.as_mut()) {
+                on.differed_ms = at_ms;
+                if let Trust::Assumed(balance) = &mut on.trust {
+                    balance.discarded(shape);
+                }
+            }
+        }
+    }
+
+    /// A repeat is real unless its subscription lacks the other's newer messages and turns out to be behind.
+    fn fate_of_repeat(&self, side: Side, member: &Member<P>, is_final: bool) -> Fate {
+        let held = &member.held[0];
+        let other = self.members[side.other().index()].as_ref();
+        let lags = self.lags(side) || other.is_some_and(|other| other.next_index > held.other_index + 1);
+        let goes_on = member.held.iter().any(|later| !later.is_known && self.watch.is_shared(later.shape));
+        let is_due = |wait_ms: u64| is_final || self.now_ms >= held.at_ms + wait_ms;
+        if !self.other_carries(side) || held.is_passed || goes_on {
+            Fate::Write
+        } else if self.watch.is_behind(side) {
+            if is_due(self.watch.late_ms()) { Fate::Discard(DiscardReason::Stuck) } else { Fate::Wait }
+        } else if is_due(if lags { 2 * self.options.span_ms } else { self.watch.late_ms() }) {
+            Fate::Write
+        } else {
+            Fate::Wait
+        }
+    }
+
+    fn fate_on_probation(
+        &self,
+        side: Side,
+        member: &Member<P>,
+        is_final: bool,
+        replay_until: &mut Option<u64>,
+    ) -> Fate {
+        let (held, Some(on)) = (&member.held[0], &member.probation) else { return Fate::Write };
+        let recurs = |held: &Held<P>| self.is_live(held.shape) || on.kinds.contains(held.shape);
+        let is_young = held.at_ms < member.opened_ms + self.options.span_ms;
+        let reason = if is_young && !matches!(on.trust, Trust::Differs) {
+            DiscardReason::Preamble
+        } else {
+            DiscardReason::Passive
+        };
+        let (age_ms, carries) = (self.now_ms.saturating_sub(held.at_ms), self.other_carries(side));
+        let is_live = !held.is_repeat && recurs(held);
+        if held.is_passed {
+            let other_ms = self.members[side.other().index()].as_ref().map_or(u64::MAX, |other| other.last_frame_ms);
+            return match on.trust {
+                Trust::Matched if is_live || !is_young => Fate::Write,
+                // The other subscription ended before it could deliver the message out of order.
+                _ if !carries && other_ms < held.at_ms + OVERTAKEN_MS => Fate::Write,
+                _ if age_ms < REORDER_MS && !is_final => Fate::Wait,
+                _ => Fate::Discard(reason),
+            };
+        }
+        if !carries {
+            // A subscription that lags may be about to pass the frame.
+            return if self.lags(side) && age_ms < REORDER_MS && !is_final { Fate::Wait } else { Fate::Write };
+        }
+        if held.is_repeat && self.watch.is_behind(side) {
+            return self.fate_of_repeat(side, member, is_final);
+        }
+        if self.watch.ripe_until_ms().is_none_or(|ripe_ms| ripe_ms < held.at_ms) {
+            // The other subscription's node is not being heard from, or there is no more time to wait for it.
+            return if is_final || age_ms >= 2 * self.watch.late_ms() { Fate::Write } else { Fate::Wait };
+        }
+        let waiting = || member.held.iter().filter(|held| !held.is_passed);
+        let replay_until = *replay_until.get_or_insert_with(|| {
+            let repeats = || waiting().take_while(|held| held.is_known || !recurs(held));
+            let is_replay = repeats()
+                .filter(|held| self.window.is_unique(held.frame.fingerprint))
+                .map(|held| held.frame.fingerprint);
+            let is_replay = is_replay.collect::<BTreeSet<_>>().len() >= REPLAY_FRAMES_MIN;
+            repeats().last().filter(|_| is_replay).map_or(0, |last| last.frame.index)
+        });
+        let is_alone = || !recurs(held) && !waiting().any(|held| !held.is_known && recurs(held));
+        if is_young && (held.frame.index <= replay_until || is_alone()) {
+            Fate::Discard(reason)
+        } else if !matches!(on.trust, Trust::Matched) && self.has_counterpart(member, held) {
+            Fate::Discard(DiscardReason::Passive)
+        } else if held.is_repeat {
+            self.fate_of_repeat(side, member, is_final)
+        } else {
+            Fate::Write
+        }
+    }
+
+    /// Whether the other subscription has delivered a message of the same kind at the same time, which this one has not.
+    fn has_counterpart(&self, member: &Member<P>, held: &Held<P>) -> bool {
+        let Some(slot) = member.aligned().map(|aligned| aligned.slot) else { return false };
+        let recent = self.window.newest().take_while(|entry| entry.created_at_ms + REORDER_MS >= held.at_ms);
+        let mut near = recent.filter(|entry| entry.created_at_ms <= held.at_ms + REORDER_MS);
+        near.any(|entry| !entry.seen.contains(slot) && [held.shape, Shape::UNKNOWN].contains(&entry.shape))
+    }
+
+    /// The subscription leads from here on.
+    pub(super) fn end_probation(&mut self, side: Side) {
+        self.settle_held(side, true);
+        if let Some(member) = &mut self.members[side.index()] {
+            member.probation = None;
+        }
+    }
+
+    /// Tests an assumed alignment against an entry that both subscriptions have had time to deliver. Returns the side that has failed.
+    pub(super) fn test_assumption(&mut self, entry: &Entry, lacks: [bool; 2]) -> Option<Side> {
+        let is_unique = self.window.is_unique(entry.fingerprint);
+        Side::BOTH.into_iter().find_map(|side| {
+            let member = self.members[side.index()].as_mut()?;
+            let on = member.probation.as_mut()?;
+            let Trust::Assumed(balance) = &mut on.trust else { return None };
+            // Equal control messages come on both, each at its own time.
+            let counts = is_unique || member.last_frame_ms < on.differed_ms;
+            let step = match (lacks[side.index()], lacks[side.other().index()]) {
+                (false, false) if is_unique => {
+                    on.trust = Trust::Matched;
+                    return None;
+                }
+                (true, false) if counts => 1,
+                (false, true) if counts => -1,
+                _ => return None,
+            };
+            let failed = balance.count(entry.shape, step, entry.created_at_ms)?;
+            Some(if failed == Failed::Follower { side } else { side.other() })
+        })
+    }
+
+    /// Whether each subscription delivers messages that the other lacks, so that neither can replace the other.
+    pub(super) fn subscriptions_differ(&self) -> bool {
+        let on_probation = self.members.iter().flatten().filter_map(|member| member.probation.as_ref());
+        self.lines().is_some() && on_probation.into_iter().any(|on| matches!(on.trust, Trust::Differs))
+    }
+
+    /// Ends the passive state of a subscription that has stopped differing.
+    pub(super) fn review_differences(&mut self) {
+        let now_ms = self.now_ms;
+        for on in self.members.iter_mut().flatten().filter_map(|member| member.probation.as_mut()) {
+            if matches!(on.trust, Trust::Differs) && now_ms >= on.differed_ms + AGREED_MS {
+                on.trust = Trust::Matched;
+            }
+        }
+    }
+}

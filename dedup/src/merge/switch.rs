@@ -1,0 +1,198 @@
+//! Switching to a newcomer that could not be aligned, because the subscription that was being written has ended or is silent.
+//!
+//! Only one of two unaligned subscriptions is ever written (rule 4). The newcomer continues from the receive time of the last
+//! written frame, and a gap is reported unless time proves continuity (rule 3).
+
+use std::collections::{HashMap, HashSet};
+
+use super::Merge;
+use super::joins::{Comparison, Source};
+use crate::bug::Bug;
+use crate::evidence::{ASSUMED_SKEW_MS, Resume, SUBSCRIBE_MS, Sample, resume};
+use crate::fingerprint::Folding;
+use crate::joining::Joining;
+use crate::member::{Member, Side, Stage};
+use crate::recurring::Recurring;
+use crate::ring::Past;
+use crate::{DiscardReason, Fingerprint, Notice};
+
+/// A reference is given half as long again as its longest recent pause to answer, but no more than this.
+const PATIENCE_MS_MAX: u64 = 60_000;
+/// A newcomer with this many frames is past its welcome.
+const BUSY_FRAMES: usize = 64;
+
+impl<P> Merge<P> {
+    /// Whether the other subscription is live and delivers what the newcomer delivers, or is expected to.
+    pub(super) fn has_reference(&self, side: Side) -> bool {
+        let Some(other) = self.members[side.other().index()].as_ref() else { return false };
+        let is_silent = self.joining(side).is_some_and(|joining| joining.silent_reference == Some(other.next_index));
+        other.is_live_and_aligned() && !is_silent && !self.options.has(Bug::NoAlignment)
+    }
+
+    /// The newcomer's frames since the reference's last one that no preamble explains.
+    pub(super) fn unanswered(&self, side: Side, with: &Comparison<'_>) -> Vec<Sample> {
+        let [Some(member), Some(other)] = [side, side.other()].map(|side| self.members[side.index()].as_ref()) else {
+            return Vec::new();
+        };
+        let later = &with.newcomer[with.newcomer.partition_point(|sample| sample.at_ms <= other.last_frame_ms)..];
+        let known: HashSet<Fingerprint, Folding> = with.reference.iter().map(|sample| sample.fingerprint).collect();
+        let mut own = Recurring::default();
+        later.iter().for_each(|sample| own.note(sample.shape, sample.at_ms));
+        let is_live = |sample: &&Sample| {
+            let recurs = self.kinds.contains(sample.shape) || own.contains(sample.shape);
+            sample.at_ms >= member.opened_ms + self.options.span_ms || recurs && !known.contains(&sample.fingerprint)
+        };
+        later.iter().filter(is_live).copied().collect()
+    }
+
+    /// Notes that the reference is silent although the feed is not. That holds until its next frame.
+    pub(super) fn check_reference(&mut self, side: Side) {
+        let Some(other) = self.members[side.other().index()].as_ref().filter(|other| other.live) else { return };
+        let (next_index, silence_ms) = (other.next_index, self.options.reference_silence_ms_max);
+        if self.now_ms < other.last_frame_ms + silence_ms {
+            return;
+        }
+        let Some(with) = self.compare_with(side, Source::Other) else { return };
+        let unanswered = self.unanswered(side, &with);
+        let (Some(first), Some(last)) = (unanswered.first(), unanswered.last()) else { return };
+        let pause_ms = with.reference.windows(2).map(|two| two[1].at_ms.saturating_sub(two[0].at_ms)).max();
+        let patience_ms = (pause_ms.unwrap_or(0) * 3 / 2).min(PATIENCE_MS_MAX).max(silence_ms);
+        let is_overdue = self.watch.read_until_ms(patience_ms).is_some_and(|read_ms| read_ms >= first.at_ms);
+        if (last.at_ms >= first.at_ms + silence_ms || is_overdue)
+            && let Some(joining) = self.joining_mut(side)
+        {
+            joining.silent_reference = Some(next_index);
+        }
+    }
+
+    /// A newcomer without a reference waits for its first live message, and then a moment longer: it may begin with a replay.
+    pub(super) fn is_switch_due(&mut self, side: Side) -> bool {
+        let (now_ms, has_reference) = (self.now_ms, self.has_reference(side));
+        let has_past = self.ended.is_some() || self.aligned_mut(side.other()).is_some();
+        let Some(Member { stage: Stage::Joining(joining), live, opened_ms, .. }) = &mut self.members[side.index()]
+        else {
+            return false;
+        };
+        let is_subscribed = *live && now_ms >= *opened_ms + SUBSCRIBE_MS;
+        if has_reference || joining.len() == 0 && !is_subscribed {
+            joining.alone_since_ms = None;
+            return false;
+        }
+        if !has_past || self.options.has(Bug::NoAlignment) {
+            return true;
+        }
+        let is_started =
+            !*live || is_subscribed || joining.len() >= BUSY_FRAMES || joining.silent_reference.is_some() || {
+                let mut own = Recurring::default();
+                joining.samples().any(|sample| {
+                    own.note(sample.shape, sample.at_ms);
+                    self.kinds.contains(sample.shape) || own.contains(sample.shape)
+                })
+            };
+        // What a subscription that fell behind delivers first has been written: the end of its backlog is worth waiting for.
+        let wait_ms = if joining.lags { self.options.span_ms } else { self.options.fiat_wait_ms };
+        is_started && now_ms >= joining.alone_since_ms.get_or_insert(now_ms).saturating_add(wait_ms)
+    }
+
+    /// Makes the newcomer the subscription that is written.
+    pub(super) fn switch_to(&mut self, side: Side) {
+        if let Some(alignment) = self.find_continuation(side).filter(|_| !self.options.has(Bug::NoAlignment)) {
+            return self.align(side, alignment);
+        }
+        let (found, known) = self.find_resume(side);
+        let notices = self.switch_notices(side, found);
+        let is_silent = self.members[side.other().index()].as_ref().is_some_and(Member::is_live_and_aligned);
+        let first_ms = self.joining(side).and_then(Joining::first_ms).unwrap_or(self.now_ms);
+        if is_silent {
+            self.unalign(side.other(), false);
+        }
+        let slot = self.window.open_slot(first_ms);
+        self.window.close_for(slot, |_, _| true);
+        let Some((_, _, joining)) = self.seat(side, slot, self.window.next_ordinal()) else { return };
+        notices.into_iter().for_each(|notice| self.notify(notice));
+        self.watch.usual_skew(None, self.now_ms);
+        self.count(first_ms);
+        let mut frames = Vec::new();
+        for (position, (sample, frame)) in joining.into_frames().into_iter().enumerate() {
+            match known.get(&frame.fingerprint) {
+                _ if position < found.from => self.discard(side, &frame, DiscardReason::Passive),
+                Some(past) if position < found.replay_until => {
+                    self.copy_before_cut(side, &frame, Past { index: frame.index, at_ms: sample.at_ms, ..*past });
+                }
+                _ => frames.push((sample, frame)),
+            }
+        }
+        self.replay(side, frames);
+    }
+
+    /// Compares the newcomer with the subscription that delivered last. Also returns that one's frames, for a replay.
+    fn find_resume(&self, side: Side) -> (Resume, HashMap<Fingerprint, Past, Folding>) {
+        let references = [Source::Other, Source::Ended].into_iter().filter_map(|of| self.compare_with(side, of));
+        let latest = references.filter_map(|with| Some((with.reference.last()?.at_ms, with))).max_by_key(|(ms, _)| *ms);
+        let is_off = self.options.has(Bug::NoAlignment) || self.options.has(Bug::WholeBuffer);
+        let Some((last_ms, with)) = latest.filter(|_| !is_off) else { return Default::default() };
+        let known = with.frames().map(|past| (past.fingerprint, *past)).collect();
+        (resume(&with.pair, last_ms, ASSUMED_SKEW_MS), known)
+    }
+
+    /// Rule 3: a gap from the end of coverage to the newcomer's first frame, unless the newcomer was subscribed before coverage ended
+    /// and received nothing near the switch.
+    fn switch_notices(&self, side: Side, found: Resume) -> Vec<Notice> {
+        let Some((member, joining)) = self.members[side.index()].as_ref().zip(self.joining(side)) else {
+            return Vec::new();
+        };
+        let (subscription, first_ms) = (member.id, joining.first_ms().unwrap_or(self.now_ms));
+        let covered_ms = self.covered_until_ms.filter(|_| !self.is_starting(side));
+        let subscribed_ms = member.opened_ms + SUBSCRIBE_MS;
+        let is_proven = covered_ms.is_some_and(|ms| subscribed_ms <= ms) && subscribed_ms <= member.last_frame_ms;
+        if is_proven && !found.is_ambiguous && !joining.lags
+            || self.options.has(Bug::NoAlignment)
+            || self.options.has(Bug::NoGaps)
+        {
+            return vec![Notice::Aligned { subscription, after_frames: joining.received() }];
+        }
+        let skipped_ms = joining.samples().take(found.from.max(found.replay_until)).last().map(|sample| sample.at_ms);
+        let (last_before_ms, first_after_ms) = match covered_ms {
+            Some(ms) if first_ms <= ms => (Some(ms.saturating_sub(2 * ASSUMED_SKEW_MS).max(first_ms)), ms),
+            other => (other, first_ms),
+        };
+        let first_after_ms = first_after_ms.max(skipped_ms.unwrap_or(0));
+        let duplicates = Notice::MayDuplicate { subscription, frames: found.duplicates_max };
+        let gap = Notice::AlignedByFiat { subscription, last_before_ms, first_after_ms };
+        (found.duplicates_max > 0).then_some(duplicates).into_iter().chain([gap]).collect()
+    }
+
+    /// The stream's first subscription is still waiting for its first live message, so there is no coverage that could end.
+    fn is_starting(&self, side: Side) -> bool {
+        let first =
+            self.members[side.other().index()].as_ref().filter(|other| Some(other.id) == self.first && other.live);
+        let with = first.and_then(|_| self.compare_with(side, Source::Other));
+        with.zip(first).is_some_and(|(with, first)| {
+            let live = self.unanswered(side, &with);
+            let is_early = live.first().is_some_and(|sample| sample.at_ms < first.opened_ms + self.options.span_ms);
+            is_early && with.reference.iter().all(|own| live.iter().all(|sample| sample.shape != own.shape))
+        })
+    }
+
+    /// Whether the subscription that was switched to may still be in its preamble, so that the end of the gap before it is not known.
+    pub(super) fn is_resuming(&self, member: &Member<P>) -> bool {
+        let is_early = self.now_ms < member.opened_ms + SUBSCRIBE_MS && member.next_index <= BUSY_FRAMES as u64;
+        is_early && self.lines().is_none() && self.first != Some(member.id)
+    }
+
+    /// Makes an aligned subscription a newcomer again. `lags`: its next frames are a backlog.
+    pub(super) fn unalign(&mut self, side: Side, lags: bool) {
+        let mut joining = Joining::new(&self.options, self.now_ms);
+        joining.lags = lags;
+        let Some(member) = &mut self.members[side.index()] else { return };
+        let Stage::Aligned(aligned) = std::mem::replace(&mut member.stage, Stage::Joining(joining)) else { return };
+        let (subscription, held) = (member.id, std::mem::take(&mut member.held));
+        member.probation = None;
+        self.window.close_slot(aligned.slot);
+        self.watch.lost(side);
+        self.notify(Notice::AlignmentLost { subscription });
+        for held in held {
+            self.take_in(side, held.frame, held.at_ms);
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! The state of a subscription that is aligned but not trusted yet to add messages of its own, and of the frames held back from it.
+
+use crate::recurring::Recurring;
+use crate::{Frame, Shape};
+
+/// An assumed alignment is given up when one side has delivered this many more messages of a kind than the other.
+const IMBALANCE_MAX: i32 = 3;
+/// It is also given up when this many unmatched messages come within this time: control messages are slower.
+const UNMATCHED_MAX: u32 = 6;
+const UNMATCHED_WITHIN_MS: u64 = 2_000;
+/// Kinds whose balance is kept.
+const KINDS_MAX: usize = 16;
+
+/// What an alignment rests on.
+#[derive(Debug)]
+pub(crate) enum Trust {
+    /// Matching messages. The subscription is passive only while its preamble may last.
+    Matched,
+    /// A silence on both connections. The subscription is passive until a message has come on both.
+    Assumed(Balance),
+    /// Matching messages among many that each subscription has for itself. It is passive for as long as that lasts.
+    Differs,
+}
+
+impl Trust {
+    pub(crate) fn assumed() -> Self {
+        Self::Assumed(Balance::default())
+    }
+}
+
+/// The unmatched messages of two subscriptions since their alignment was assumed.
+#[derive(Debug, Default)]
+pub(crate) struct Balance {
+    /// Per kind: the leader's messages minus the follower's.
+    kinds: Vec<(Shape, i32)>,
+    /// When the current burst began, and its messages.
+    burst: (u64, u32),
+}
+
+/// Which of the two subscriptions an assumed alignment has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Failed {
+    Leader,
+    Follower,
+}
+
+impl Balance {
+    fn position(&mut self, shape: Shape) -> usize {
+        self.kinds.iter().position(|(kind, _)| *kind == shape).unwrap_or_else(|| {
+            self.kinds.push((shape, 0));
+            self.kinds.len() - 1
+        })
+    }
+
+    /// A discarded frame of the follower offsets one of the leader. A burst of them, as in a preamble, says nothing about the leader.
+    pub(crate) fn discarded(&mut self, shape: Shape) {
+        if self.kinds.len() < KINDS_MAX {
+            let position = self.position(shape);
+            self.kinds[position].1 -= i32::from(self.kinds[position].1 >= 0);
+        }
+    }
+
+    /// Counts a message that only the leader has delivered (`step` 1) or only the follower (`step` -1).
+    pub(crate) fn count(&mut self, shape: Shape, step: i32, at_ms: u64) -> Option<Failed> {
+        let position = self.position(shape);
+        self.kinds[position].1 += step;
+        self.burst =
+            if at_ms >= self.burst.0 + UNMATCHED_WITHIN_MS { (at_ms, 1) } else { (self.burst.0, self.burst.1 + 1) };
+        match self.kinds[position].1 {
+            balance if balance <= -IMBALANCE_MAX => Some(Failed::Leader),
+            balance if balance >= IMBALANCE_MAX => Some(Failed::Follower),
+            _ => (self.burst.1 >= UNMATCHED_MAX || self.kinds.len() > KINDS_MAX).then_some(Failed::Follower),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Probation {
+    pub(crate) trust: Trust,
+    /// The kinds of the frames that were held back.
+    pub(crate) kinds: Recurring,
+    /// When the subscription was aligned, or last had a frame discarded.
+    pub(crate) differed_ms: u64,
+}
+
+impl Probation {
+    pub(crate) fn new(trust: Trust, now_ms: u64) -> Self {
+        Self { trust, kinds: Recurring::default(), differed_ms: now_ms }
+    }
+}
+
+/// A frame that matched no entry, and waits for the other subscription to deliver it.
+#[derive(Debug)]
+pub(crate) struct Held<P> {
+    pub(crate) frame: Frame<P>,
+    pub(crate) at_ms: u64,
+    pub(crate) shape: Shape,
+    /// It equals an earlier message.
+    pub(crate) is_known: bool,
+    /// That message is no recurring payload, so this may be a replay or a stuck connection.
+    pub(crate) is_repeat: bool,
+    /// Both subscriptions have delivered a later message, so writing it would go backwards.
+    pub(crate) is_passed: bool,
+    /// The next index of the other subscription when it was held back.
+    pub(crate) other_index: u64,
+}

@@ -1,0 +1,157 @@
+//! Gap bounds (rule 3): a gap lasts from the end of coverage until the subscription that is written next is known to be live.
+//!
+//! A preamble is not coverage: a connection may send a welcome seconds before its subscription takes effect. The gap is reported as soon
+//! as anything is known, ahead of the records that follow it, and extended by further events if the subscription turns out to have gone
+//! live later. Times are milliseconds since 1970. Pure.
+
+use twinfeed_dedup::{Frame, Shape, Side, SubscriptionId};
+
+use crate::payload::Payload;
+
+/// A subscription that has delivered this many frames is live.
+const STARTUP_FRAMES: u64 = 32;
+/// One that has delivered fewer is assumed to be live after this time, unless a new kind of message comes before the second limit.
+const SUBSCRIBE_MS: u64 = 4_000;
+const STARTUP_MS_MAX: u64 = 30_000;
+/// More frames than this within the first limit, all of one kind, are no heartbeats.
+const CONTROL_FRAMES_MAX: u64 = 5;
+/// A relay that is away for longer is given up.
+const RELAY_MS_MAX: u64 = 10_000;
+/// A second extension, and every later one, reaches this far beyond its frame, so that many new kinds make few events.
+const EXTENSION_MS: u64 = 1_000;
+
+/// A time in which messages may be missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Gap {
+    pub(crate) from_ms: u64,
+    pub(crate) to_ms: u64,
+    /// At most so many messages around it are written twice, where the subscriptions overlapped without being aligned.
+    pub(crate) duplicates_max: u64,
+    /// The subscription that is written after it, if it is known.
+    pub(crate) subscription: Option<SubscriptionId>,
+}
+
+/// The first frames of a subscription.
+#[derive(Debug)]
+struct Startup {
+    id: SubscriptionId,
+    first_ms: u64,
+    last_ms: u64,
+    /// The index of the latest frame.
+    frames: u64,
+    kinds: Vec<Shape>,
+    /// When the latest new kind of message came. The live stream is one of the kinds, so it began no later.
+    live_ms: u64,
+}
+
+/// A gap whose end may still move.
+#[derive(Debug)]
+struct OpenGap {
+    /// The part that has not been reported; empty if it ends where it begins.
+    rest: Gap,
+    /// Lacks what the former owner's subscription delivered, so its frames end nothing.
+    lacking: Option<SubscriptionId>,
+    /// Some subscription has delivered a frame.
+    is_answered: bool,
+    events: u32,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Coverage {
+    /// The latest subscription of each side.
+    startups: [Option<Startup>; 2],
+    /// When the subscription before it received its last frame.
+    ended_ms: [u64; 2],
+    gap: Option<OpenGap>,
+}
+
+impl Coverage {
+    /// Coverage ended at `gap.from_ms`, and has not resumed before `gap.to_ms`.
+    pub(crate) fn open(&mut self, mut gap: Gap, lacking: Option<SubscriptionId>) {
+        let mut events = 0;
+        let goes_on = |open: &OpenGap| {
+            [None, gap.subscription].contains(&open.rest.subscription)
+                || open.rest.from_ms < open.rest.to_ms
+                || open.events == 0
+        };
+        if let Some(open) = self.gap.take().filter(goes_on) {
+            (gap.from_ms, gap.to_ms, events) = (open.rest.from_ms, gap.to_ms.max(open.rest.to_ms), open.events);
+        }
+        let subscription = gap.subscription.take();
+        self.gap = Some(OpenGap { rest: gap, lacking, is_answered: false, events });
+        subscription.into_iter().for_each(|id| self.written(id, gap.to_ms));
+    }
+
+    /// When the last frame was received that reached the merge by `merged_ms`: a relayed frame reaches it later.
+    pub(crate) fn received_by(&self, merged_ms: u64) -> u64 {
+        let last = self.startups.iter().flatten().map(|startup| startup.last_ms).chain(self.ended_ms);
+        last.filter(|at_ms| (merged_ms.saturating_sub(RELAY_MS_MAX).max(1)..=merged_ms).contains(at_ms))
+            .max()
+            .unwrap_or(merged_ms)
+    }
+
+    /// Called with every frame that goes to the merge.
+    #[inline]
+    pub(crate) fn received(&mut self, side: Side, frame: &Frame<Payload>) {
+        let startup = &mut self.startups[side as usize];
+        let (id, at_ms) = (frame.subscription, frame.payload.received_at_ns / 1_000_000);
+        if let Some(ended) = startup.take_if(|known| known.id != id) {
+            self.ended_ms[side as usize] = ended.last_ms;
+        }
+        let startup = startup.get_or_insert_with(|| Startup {
+            id,
+            first_ms: at_ms,
+            last_ms: at_ms,
+            frames: 0,
+            kinds: Vec::new(),
+            live_ms: at_ms,
+        });
+        (startup.frames, startup.last_ms) = (frame.index, at_ms);
+        if frame.index <= STARTUP_FRAMES && at_ms <= startup.first_ms + STARTUP_MS_MAX && frame.payload.is_here() {
+            let shape = Shape::of(&frame.payload.bytes);
+            if !startup.kinds.contains(&shape) {
+                startup.kinds.push(shape);
+                startup.live_ms = at_ms;
+            }
+        }
+        if let Some(gap) = self.gap.as_mut().filter(|gap| !gap.is_answered && gap.lacking != Some(id)) {
+            (gap.rest.to_ms, gap.is_answered) = (gap.rest.to_ms.max(startup.first_ms), true);
+        }
+    }
+
+    /// This subscription is being written. If it has delivered nothing, it is known to be subscribed at `now_ms`.
+    #[inline]
+    pub(crate) fn written(&mut self, id: SubscriptionId, now_ms: u64) {
+        let Some(gap) = self.gap.as_mut().filter(|gap| gap.rest.subscription.is_none() && gap.lacking != Some(id))
+        else {
+            return;
+        };
+        (gap.rest.subscription, gap.is_answered) = (Some(id), true);
+        if !self.startups.iter().flatten().any(|startup| startup.id == id) {
+            gap.rest.to_ms = gap.rest.to_ms.max(now_ms);
+        }
+    }
+
+    /// The part of the gap that has become known since the last call.
+    pub(crate) fn take_gap(&mut self, now_ms: u64) -> Option<Gap> {
+        let open = self.gap.as_mut()?;
+        let startup = self.startups.iter().flatten().find(|startup| Some(startup.id) == open.rest.subscription);
+        let mut is_over = open.rest.subscription.is_some();
+        if let Some(startup) = startup {
+            let is_busy = startup.frames >= STARTUP_FRAMES;
+            let is_uniform = startup.frames > CONTROL_FRAMES_MAX && startup.kinds.len() <= 1;
+            let subscribed_ms =
+                Some(startup.first_ms + SUBSCRIBE_MS).filter(|ms| *ms <= now_ms && !is_busy && !is_uniform);
+            if startup.live_ms > open.rest.to_ms {
+                open.rest.to_ms = startup.live_ms + if open.events > 1 { EXTENSION_MS } else { 0 };
+            }
+            open.rest.to_ms = open.rest.to_ms.max(subscribed_ms.unwrap_or(0));
+            is_over = is_busy || now_ms > startup.first_ms + STARTUP_MS_MAX;
+        }
+        let gap = open.rest;
+        let is_news = open.events == 0 || gap.from_ms < gap.to_ms;
+        (open.rest.from_ms, open.rest.duplicates_max, open.events) = (gap.to_ms, 0, open.events + u32::from(is_news));
+        self.gap.take_if(|_| is_over);
+        is_news.then_some(gap)
+    }
+}

@@ -1,0 +1,168 @@
+//! The simulated WebSocket server: one live stream, and a preamble and control messages for each connection.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::prng::Prng;
+
+/// What the live messages look like.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Content {
+    /// Trades, of which this share repeats one of three payloads.
+    Trades { repeats: f64 },
+    /// Order-book updates; each connection starts with a snapshot.
+    Book,
+    /// Numbered trades that restart from 1 after `reset_after`; with `tickers`, each is followed by a ticker with its number.
+    Numbered { reset_after: u64, tickers: bool },
+    /// Three payloads in turn, which cannot be aligned.
+    Cycle,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Heartbeats {
+    None,
+    /// Each has the connection's id and a counter.
+    Unique {
+        every_ms: u64,
+    },
+    Equal {
+        every_ms: u64,
+    },
+}
+
+/// The traits of a feed.
+#[derive(Debug, Clone)]
+pub(crate) struct Feed {
+    pub(crate) content: Content,
+    /// Time between two live messages; 0 for none but those that a test sends.
+    pub(crate) interval_us: u64,
+    /// Intervals are random, with bursts and long silences.
+    pub(crate) is_irregular: bool,
+    pub(crate) has_welcome: bool,
+    pub(crate) acks: usize,
+    /// Each connection starts with this many of the latest messages.
+    pub(crate) replay: usize,
+    pub(crate) heartbeats: Heartbeats,
+    /// From the opening of a connection until its subscription takes effect.
+    pub(crate) subscribe_ms: u64,
+    /// From the server to each node.
+    pub(crate) latency_ms: [u64; 2],
+}
+
+impl Feed {
+    /// Unique trades at a fixed rate, and nothing else.
+    pub(crate) fn plain(per_second: f64) -> Self {
+        Self {
+            content: Content::Trades { repeats: 0.0 },
+            interval_us: if per_second > 0.0 { (1e6 / per_second) as u64 } else { 0 },
+            is_irregular: false,
+            has_welcome: false,
+            acks: 0,
+            replay: 0,
+            heartbeats: Heartbeats::None,
+            subscribe_ms: 5,
+            latency_ms: [2, 9],
+        }
+    }
+}
+
+/// How a connection misbehaves while it stays open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Health {
+    Good,
+    /// It delivers no live messages.
+    Silent,
+    /// It delivers the message at this position instead of each new one.
+    Stuck(usize),
+}
+
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub(crate) node: usize,
+    pub(crate) is_subscribed: bool,
+    pub(crate) health: Health,
+    /// Frames arrive in order: none before this time.
+    pub(crate) last_arrival_us: u64,
+}
+
+/// A live message. Each has an allocation of its own, by which the oracle recognises it in the topic.
+#[derive(Debug)]
+pub(crate) struct Message {
+    pub(crate) sent_us: u64,
+    pub(crate) payload: Bytes,
+}
+
+#[derive(Debug)]
+pub(crate) struct Server {
+    pub(crate) feed: Feed,
+    pub(crate) sent: Vec<Message>,
+    /// By socket.
+    pub(crate) connections: BTreeMap<u64, Connection>,
+    /// The last sequence number.
+    pub(crate) number: u64,
+    burst: u32,
+}
+
+impl Server {
+    pub(crate) fn new(feed: Feed) -> Self {
+        Self { feed, sent: Vec::new(), connections: BTreeMap::new(), number: 0, burst: 0 }
+    }
+
+    /// The payloads of the next event of the live stream.
+    pub(crate) fn next_event(&mut self, prng: &mut Prng) -> Vec<String> {
+        let id = self.sent.len() + 1;
+        let trade = |id: usize| format!(r#"{{"type":"trade","id":{id}}}"#);
+        match self.feed.content {
+            Content::Trades { repeats } if prng.chance(repeats) => vec![trade(900_000_000 + prng.below(3))],
+            Content::Trades { .. } => vec![trade(id)],
+            Content::Cycle => vec![trade(id % 3)],
+            Content::Book => vec![format!(r#"{{"type":"update","id":{id}}}"#)],
+            Content::Numbered { reset_after, tickers } => {
+                self.number = self.number % reset_after + 1;
+                let kinds = ["trade"].into_iter().chain(tickers.then_some("ticker"));
+                kinds.map(|kind| format!(r#"{{"type":"{kind}","n":{},"id":{id}}}"#, self.number)).collect()
+            }
+        }
+    }
+
+    /// The time until the event after that.
+    pub(crate) fn next_interval_us(&mut self, prng: &mut Prng) -> u64 {
+        let Feed { interval_us, is_irregular, .. } = self.feed;
+        if !is_irregular {
+            return interval_us;
+        }
+        if self.burst > 0 {
+            self.burst -= 1;
+            return 20;
+        }
+        self.burst = if prng.chance(0.02) { prng.below(20) as u32 } else { 0 };
+        // About one long silence in half a minute of a busy feed.
+        let is_silent = prng.chance((interval_us as f64 / 30e6).min(0.03));
+        if is_silent { prng.between_ms(5_000.0, 40_000.0) } else { prng.exponential_ms(interval_us as f64 / 1e3) }
+    }
+
+    pub(crate) fn welcome(&self, socket: u64) -> Option<Bytes> {
+        self.feed.has_welcome.then(|| format!(r#"{{"type":"welcome","connection":{socket}}}"#).into())
+    }
+
+    /// What a connection gets when its subscription takes effect.
+    pub(crate) fn preamble(&self) -> Vec<Bytes> {
+        let acks = (0..self.feed.acks).map(|ack| format!(r#"{{"type":"subscribed","channel":{ack}}}"#).into());
+        let snapshot = (self.feed.content == Content::Book)
+            .then(|| format!(r#"{{"type":"snapshot","id":{}}}"#, self.sent.len()).into());
+        let replay = self.sent[self.sent.len().saturating_sub(self.feed.replay)..].iter();
+        acks.chain(snapshot).chain(replay.map(|message| message.payload.clone())).collect()
+    }
+
+    /// A heartbeat, and the time until the next in milliseconds.
+    pub(crate) fn heartbeat(&self, socket: u64, now_us: u64) -> Option<(Bytes, u64)> {
+        match self.feed.heartbeats {
+            Heartbeats::None => None,
+            Heartbeats::Equal { every_ms } => Some((Bytes::from_static(br#"{"type":"heartbeat"}"#), every_ms)),
+            Heartbeats::Unique { every_ms } => {
+                Some((format!(r#"{{"type":"heartbeat","connection":{socket},"at":{now_us}}}"#).into(), every_ms))
+            }
+        }
+    }
+}
