@@ -111,13 +111,17 @@ impl LackingCut {
 /// longer than until the next of these, so the messages that are unique on both sides are compared alone: they must be cut as
 /// cleanly. What one side alone has by then may be lacking, or only late on the other, at most by `interleave` messages: that is not
 /// decided here, and has to stay open. `is_enough` is asked about a short run: its length, and its first and last position in the newcomer.
+/// The comparison starts at the first common message that `is_steady` beside the last: an equal acknowledgement is not.
 pub(crate) fn find_cut_of_lacking(
     newcomer: &[Fingerprint],
     ring: &[Fingerprint],
     interleave: usize,
     is_enough: impl Fn(usize, usize, usize) -> bool,
+    is_steady: impl Fn(Cut, Cut) -> bool,
 ) -> Option<LackingCut> {
-    let of_newcomer = common(newcomer, ring);
+    let mut of_newcomer = common(newcomer, ring);
+    let last = *of_newcomer.last()?;
+    of_newcomer.drain(..of_newcomer.iter().position(|anchor| is_steady(*anchor, last))?);
     let mut of_ring = of_newcomer.clone();
     of_ring.sort_unstable_by_key(|anchor| anchor.ring);
     let pick = |anchors: &[Cut]| -> Vec<Fingerprint> { anchors.iter().map(|anchor| ring[anchor.ring]).collect() };
@@ -340,11 +344,11 @@ mod tests {
         let enough = |_, _, _| false;
         let (whole, lacking) = (channels(150..453, true), channels(100..450, false));
         assert_eq!(find_cut(&whole, &lacking, |run| run.is_sure), None, "no offset holds");
-        let found = find_cut_of_lacking(&whole, &lacking, 16, enough).expect("most messages are common");
+        let found = find_cut_of_lacking(&whole, &lacking, 16, enough, |_, _| true).expect("most messages are common");
         // Number 449 is the last that both have.
         assert_eq!(found.cut, Cut { ring: lacking.len(), newcomer: 300 });
         let (lacking, whole) = (channels(150..453, false), channels(100..450, true));
-        let found = find_cut_of_lacking(&lacking, &whole, 16, enough).expect("the other way round");
+        let found = find_cut_of_lacking(&lacking, &whole, 16, enough, |_, _| true).expect("the other way round");
         assert_eq!(whole[found.cut.ring - 1], lacking[found.cut.newcomer - 1]);
         assert_eq!(found.cut.ring, 350);
     }
@@ -353,13 +357,13 @@ mod tests {
     #[test]
     fn two_that_differ_are_no_one_that_lacks() {
         let marked = |mark: u128| feed((0..600).map(|n| if n % 2 == 0 { n } else { n + mark }));
-        let found = find_cut_of_lacking(&marked(10_000), &marked(20_000), 16, |_, _, _| true);
+        let found = find_cut_of_lacking(&marked(10_000), &marked(20_000), 16, |_, _, _| true, |_, _| true);
         assert!(found.is_some_and(|found| !found.is_lopsided()));
         let same = feed(0..600);
         let ahead = feed(0..616);
-        assert_eq!(find_cut_of_lacking(&ahead, &same, 16, |_, _, _| true), None, "on its way");
+        assert_eq!(find_cut_of_lacking(&ahead, &same, 16, |_, _, _| true, |_, _| true), None, "on its way");
         assert_eq!(
-            find_cut_of_lacking(&same, &same, 16, |_, _, _| true),
+            find_cut_of_lacking(&same, &same, 16, |_, _, _| true, |_, _| true),
             None,
             "nothing is lacking: this is for the other way"
         );

@@ -14,7 +14,7 @@ pub(crate) const SUBSCRIBE_MS: u64 = 4_000;
 /// The skew assumed between two subscriptions that cannot be aligned.
 pub(crate) const ASSUMED_SKEW_MS: u64 = 500;
 /// A short run counts if it lasted this long: longer than connections ever interleave differently.
-const RUN_MS_MIN: u64 = 1_000;
+pub(crate) const RUN_MS_MIN: u64 = 1_000;
 /// A preamble has at most this many frames, and sends a burst within this time.
 pub(crate) const PREAMBLE_FRAMES_MAX: u64 = 256;
 const BURST_MS: u64 = 100;

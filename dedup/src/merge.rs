@@ -6,6 +6,7 @@
 //! merge from what a standby retained, `outside` writes what no line has brought, `spill` lets a backlog leave memory.
 //! Nothing here waits, sends or looks at a clock.
 
+mod channels;
 mod comparison;
 mod expiry;
 mod holding;
@@ -14,6 +15,7 @@ mod outside;
 mod spill;
 mod switch;
 mod takeover;
+mod trust;
 
 use std::collections::VecDeque;
 
@@ -436,7 +438,7 @@ impl<P> Merge<P> {
             return self.take_in(side, frame, at_ms);
         }
         let Some(frame) = self.hold(side, frame, at_ms) else { return Observed::Joining };
-        self.write_waiting(side, &frame);
+        self.write_waiting(side);
         self.write(side, frame, at_ms);
         Observed::Fresh
     }

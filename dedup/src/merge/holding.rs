@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::Merge;
 use crate::bug::Bug;
 use crate::member::{Member, Side};
-use crate::probation::{Failed, Held, Trust};
+use crate::probation::{Held, Trust};
 use crate::window::Entry;
 use crate::{DiscardReason, Frame, Shape};
 
@@ -16,12 +16,12 @@ use crate::{DiscardReason, Frame, Shape};
 const REORDER_MS: u64 = 250;
 /// The usual time by which a message is overtaken on a connection that interleaves differently.
 const OVERTAKEN_MS: u64 = 20;
-/// Subscriptions that differed are trusted again after this long without a difference.
-const AGREED_MS: u64 = 5_000;
 /// A run of repeats is a replay if this many of them had come only once.
 const REPLAY_FRAMES_MIN: usize = 3;
 /// A recurring payload is suspect when a subscription has delivered it this often in a row.
 const ECHOES_MIN: u32 = 16;
+/// The oldest held frames among which a copy is looked for; a later one is matched when it is released.
+const SEARCHED_MAX: usize = 1_024;
 
 /// The decision on a held frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,14 +50,9 @@ impl<P> Merge<P> {
             || self.watch.is_behind(side)
     }
 
-    /// Writes the repeats that a subscription has followed with a new message, unless that is a control message: they were real.
+    /// Writes the frames that a subscription has followed with a new message: they were real.
     #[inline]
-    pub(super) fn write_waiting(&mut self, side: Side, next: &Frame<P>) {
-        let is_waiting = |merge: &Self| merge.members[side.index()].as_ref().is_some_and(Member::is_waiting);
-        let is_control = || !self.watch.is_shared((self.inspector.shape)(&next.payload)) && !self.kinds.is_free_form();
-        if !is_waiting(self) || self.lags(side) && self.other_carries(side) && is_control() {
-            return;
-        }
+    pub(super) fn write_waiting(&mut self, side: Side) {
         while let Some(member) = self.members[side.index()].as_mut().filter(|member| member.is_waiting()) {
             let first = member.held.iter().position(|held| !held.is_passed).and_then(|first| member.held.remove(first));
             first.into_iter().for_each(|held| self.release(side, held.frame, held.at_ms));
@@ -85,11 +80,22 @@ impl<P> Merge<P> {
         let is_known = echoes_held || self.window.has_equal(frame.fingerprint, self.content_of(&frame));
         let is_suspect = || self.window.is_unique(frame.fingerprint) || member.echoes >= ECHOES_MIN && self.lags(side);
         let (is_repeat, other_index) = (is_known && (echoes_held || is_suspect()), other.next_index);
-        let is_confirmed = other.held.iter().any(|held| !held.is_passed && held.frame.fingerprint == frame.fingerprint);
-        if !is_guarded && (!is_repeat || is_confirmed && other.probation.is_some()) {
+        let is_confirmed = || {
+            other
+                .held
+                .iter()
+                .take(SEARCHED_MAX)
+                .any(|held| !held.is_passed && held.frame.fingerprint == frame.fingerprint)
+        };
+        let may_queue = member.is_waiting() && self.lags(side);
+        if !is_guarded && (!is_repeat && !may_queue || other.probation.is_some() && is_confirmed()) {
             return Some(frame);
         }
         let shape = (self.inspector.shape)(&frame.payload);
+        // Only a new message of the live stream shows that a subscription is not stuck; a control message waits its turn.
+        if !is_guarded && !is_known && (self.watch.is_shared(shape) || self.kinds.is_free_form()) {
+            return Some(frame);
+        }
         let is_live = self.is_live(shape);
         let member = self.members[side.index()].as_mut()?;
         let is_live = member.probation.as_mut().is_some_and(|on| {
@@ -147,7 +153,7 @@ impl<P> Merge<P> {
     /// Takes the held frame that is a copy of the message just written for the other side.
     pub(super) fn take_held_copy(&mut self, side: Side, entry: &Entry) -> Option<Held<P>> {
         let held = &self.members[side.index()].as_ref()?.held;
-        let position = held.iter().position(|held| held.frame.fingerprint == entry.fingerprint)?;
+        let position = held.iter().take(SEARCHED_MAX).position(|held| held.frame.fingerprint == entry.fingerprint)?;
         let is_live = !held[position].is_known && self.is_live(held[position].shape);
         let held = &mut self.members[side.index()].as_mut()?.held;
         if is_live {
@@ -160,7 +166,9 @@ impl<P> Merge<P> {
     pub(super) fn settle_held(&mut self, side: Side, is_final: bool) {
         let mut replay_until = None;
         while let Some(member) = self.members[side.index()].as_ref().filter(|member| !member.held.is_empty()) {
-            let is_final = is_final || !member.live || member.held.len() > self.options.joining_frames_max;
+            let bytes = member.held.back().map_or(0, |held| held.frame.bytes).saturating_mul(member.held.len() - 1);
+            let is_full = member.held.len() > self.options.joining_frames_max || bytes > self.options.joining_bytes_max;
+            let is_final = is_final || !member.live || is_full;
             let fate = match &member.probation {
                 Some(_) => self.fate_on_probation(side, member, is_final, &mut replay_until),
                 None => self.fate_of_repeat(side, member, is_final),
@@ -188,9 +196,9 @@ impl<P> Merge<P> {
         let held = &member.held[0];
         let other = self.members[side.other().index()].as_ref();
         let lags = self.lags(side) || other.is_some_and(|other| other.next_index > held.other_index + 1);
-        let goes_on = member.held.iter().any(|later| !later.is_known && self.watch.is_shared(later.shape));
+        let goes_on = member.held.back().is_some_and(|later| !later.is_known && self.watch.is_shared(later.shape));
         let is_due = |wait_ms: u64| is_final || self.now_ms >= held.at_ms + wait_ms;
-        if !self.other_carries(side) || held.is_passed || goes_on {
+        if !self.other_carries(side) || held.is_passed || goes_on || !held.is_repeat {
             Fate::Write
         } else if self.watch.is_behind(side) {
             if is_due(self.watch.late_ms()) { Fate::Discard(DiscardReason::Stuck) } else { Fate::Wait }
@@ -273,45 +281,6 @@ impl<P> Merge<P> {
         self.settle_held(side, true);
         if let Some(member) = &mut self.members[side.index()] {
             member.probation = None;
-        }
-    }
-
-    /// Tests an assumed alignment against an entry that both subscriptions have had time to deliver. Returns the side that has failed.
-    pub(super) fn test_assumption(&mut self, entry: &Entry, lacks: [bool; 2]) -> Option<Side> {
-        let is_unique = self.window.is_unique(entry.fingerprint);
-        Side::BOTH.into_iter().find_map(|side| {
-            let member = self.members[side.index()].as_mut()?;
-            let on = member.probation.as_mut()?;
-            let Trust::Assumed(balance) = &mut on.trust else { return None };
-            // Equal control messages come on both, each at its own time.
-            let counts = is_unique || member.last_frame_ms < on.differed_ms;
-            let step = match (lacks[side.index()], lacks[side.other().index()]) {
-                (false, false) if is_unique => {
-                    on.trust = Trust::Matched;
-                    return None;
-                }
-                (true, false) if counts => 1,
-                (false, true) if counts => -1,
-                _ => return None,
-            };
-            let failed = balance.count(entry.shape, step, entry.created_at_ms)?;
-            Some(if failed == Failed::Follower { side } else { side.other() })
-        })
-    }
-
-    /// Whether each subscription delivers messages that the other lacks, so that neither can replace the other.
-    pub(super) fn subscriptions_differ(&self) -> bool {
-        let on_probation = self.members.iter().flatten().filter_map(|member| member.probation.as_ref());
-        self.lines().is_some() && on_probation.into_iter().any(|on| matches!(on.trust, Trust::Differs))
-    }
-
-    /// Ends the passive state of a subscription that has stopped differing.
-    pub(super) fn review_differences(&mut self) {
-        let now_ms = self.now_ms;
-        for on in self.members.iter_mut().flatten().filter_map(|member| member.probation.as_mut()) {
-            if matches!(on.trust, Trust::Differs) && now_ms >= on.differed_ms + AGREED_MS {
-                on.trust = Trust::Matched;
-            }
         }
     }
 }

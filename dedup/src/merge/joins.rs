@@ -8,18 +8,17 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use smallvec::SmallVec;
 
 use super::Merge;
-use crate::alignment::{Cut, EQUAL_FRAMES_MIN, LackingCut, find_cut_of_lacking};
+use crate::alignment::Cut;
 use crate::bug::Bug;
 use crate::evidence::{Pair, SILENCE_MS, SUBSCRIBE_MS, Sample, continuation, is_quiet, live_cut};
 use crate::fingerprint::Folding;
 use crate::joining::Joining;
 use crate::member::{Aligned, Member, Side, Stage};
 use crate::probation::{Probation, Trust};
-use crate::recurring::Recurring;
 use crate::ring::{Past, Ring};
 use crate::slots::Slot;
 use crate::watch::Behind;
-use crate::{DiscardReason, Fingerprint, Frame, Notice, RecordId, Resolved, Shape, snapshot};
+use crate::{DiscardReason, Fingerprint, Frame, Notice, RecordId, Resolved, Shape, SubscriptionId, snapshot};
 
 /// The newcomer's latest frames from which the skew is estimated: earlier ones may have come with a backlog.
 const SKEWS_MAX: usize = 16;
@@ -36,18 +35,18 @@ pub(super) enum Source {
 /// A newcomer's position, and what the reference has around it.
 pub(super) struct Alignment {
     /// The newcomer's first frame after the cut.
-    cut: usize,
+    pub(super) cut: usize,
     /// The reference's slot.
-    slot: Slot,
+    pub(super) slot: Slot,
     /// Entries that the newcomer has yet to deliver.
-    open: HashSet<u64, Folding>,
+    pub(super) open: HashSet<u64, Folding>,
     /// The reference's frames before the cut, by fingerprint: the newcomer's frames before the cut may be copies of them.
-    pool: HashMap<Fingerprint, SmallVec<[Past; 2]>, Folding>,
+    pub(super) pool: HashMap<Fingerprint, SmallVec<[Past; 2]>, Folding>,
     /// Messages before the cut that are written all the same, because they belong to a channel that the reference lacks.
-    missing: HashSet<Fingerprint, Folding>,
+    pub(super) missing: HashSet<Fingerprint, Folding>,
     /// The side that lacks a channel, and how many of its messages.
-    lacking: Option<(Side, u64)>,
-    trust: Trust,
+    pub(super) lacking: Option<(Side, u64)>,
+    pub(super) trust: Trust,
 }
 
 impl Alignment {
@@ -140,28 +139,6 @@ impl<P> Merge<P> {
             && self.unanswered(side, with).iter().all(|sample| !self.watch.is_shared(sample.shape));
         let end = Cut { ring: with.reference.len(), newcomer: with.newcomer.len() };
         is_aligned.then(|| Alignment { trust: Trust::assumed(), ..with.at(end) })
-    }
-
-    /// Aligns two subscriptions on their common messages where one of them, or each, has a channel of its own. In a backlog, or behind a
-    /// process that was frozen, the missing messages may only be late, so the difference has to last.
-    fn find_lacking_cut(&mut self, side: Side) -> Option<Alignment> {
-        let with = self.compare_with(side, Source::Other)?;
-        let [newcomer, ring] = [&with.newcomer, &with.reference].map(|list| list.iter().map(|s| s.fingerprint));
-        let (newcomer, ring): (Vec<_>, Vec<_>) = (newcomer.collect(), ring.collect());
-        let at_ms = |position: usize| with.newcomer[position].at_ms;
-        let lasts = |frames: usize, first: usize, last: usize| {
-            frames >= EQUAL_FRAMES_MIN && at_ms(last) >= at_ms(first) + 1_000
-        };
-        let found = find_cut_of_lacking(&newcomer, &ring, self.options.interleave_frames_max, lasts);
-        let seen = found.map(|LackingCut { first, .. }| (at_ms(first.newcomer), with.reference[first.ring].at_ms));
-        let alignment = found.and_then(|found| lacking_alignment(side, &with, found));
-        // The buffer of a quick feed holds less than that time, so the first sighting counts.
-        let joining = self.joining_mut(side)?;
-        let since_ms = seen.map(|(arrived_ms, _)| *joining.lacking_since_ms.get_or_insert(arrived_ms));
-        joining.lacking_since_ms = since_ms;
-        alignment.filter(|_| {
-            seen.zip(since_ms).is_some_and(|((a, b), since)| self.watch.has_matched_since(since, a.abs_diff(b)))
-        })
     }
 
     pub(super) fn compare_with(&self, side: Side, source: Source) -> Option<Comparison<'_>> {
@@ -270,7 +247,7 @@ impl<P> Merge<P> {
         side: Side,
         slot: Slot,
         compared_from: u64,
-    ) -> Option<(crate::SubscriptionId, u64, Joining<P>)> {
+    ) -> Option<(SubscriptionId, u64, Joining<P>)> {
         self.end_probation(side.other());
         let aligned = Aligned { slot, ring: Ring::new(&self.options), redundant_from: u64::MAX };
         let member = self.members[side.index()].as_mut()?;
@@ -300,29 +277,4 @@ impl<P> Merge<P> {
             aligned.redundant_from = found;
         }
     }
-}
-
-/// `None` if the newcomer's extra messages do not recur: they are a preamble then, and no channel that the reference lacks.
-fn lacking_alignment(side: Side, with: &Comparison<'_>, found: LackingCut) -> Option<Alignment> {
-    let LackingCut { cut, first, leaves_out: [newcomer_lacks, reference_lacks], .. } = found;
-    let [in_newcomer, in_reference]: [HashSet<Fingerprint, Folding>; 2] =
-        [&with.newcomer, &with.reference].map(|list| list.iter().map(|sample| sample.fingerprint).collect());
-    let mut alignment = with.at(cut);
-    // What the reference alone has may only be late on the newcomer.
-    let between = with.aligned.ring.since(with.skipped + first.ring).take(cut.ring - first.ring);
-    alignment.open.extend(between.filter(|past| !in_newcomer.contains(&past.fingerprint)).map(|past| past.ordinal));
-    if !found.is_lopsided() {
-        return Some(Alignment { trust: Trust::Differs, ..alignment });
-    }
-    if newcomer_lacks > reference_lacks {
-        return Some(Alignment { lacking: Some((side, newcomer_lacks as u64)), ..alignment });
-    }
-    let extra =
-        || with.newcomer[first.newcomer..cut.newcomer].iter().filter(|s| !in_reference.contains(&s.fingerprint));
-    let mut kinds = Recurring::default();
-    extra().for_each(|sample| kinds.note(sample.shape, sample.at_ms));
-    alignment.missing =
-        extra().filter(|sample| kinds.contains(sample.shape)).map(|sample| sample.fingerprint).collect();
-    (!alignment.missing.is_empty())
-        .then_some(Alignment { lacking: Some((side.other(), reference_lacks as u64)), ..alignment })
 }

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use twinfeed_dedup::{Fingerprint, Identity, Inspector, Shape, SubscriptionId};
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
     frame::{Frame, FrameKind},
@@ -28,8 +27,8 @@ impl Payload {
 
 /// How merge and retention read a payload.
 pub(crate) const INSPECTOR: Inspector<Payload> = Inspector {
+    bytes: |payload| &payload.bytes,
     shape: |payload| if payload.is_here() { Shape::of(&payload.bytes) } else { Shape::UNKNOWN },
-    content: |payload| if payload.is_here() { xxh3_64(&payload.bytes) } else { 0 },
     received_ms: |payload| payload.received_at_ns / 1_000_000,
 };
 

@@ -236,6 +236,14 @@ impl Cluster {
         }
     }
 
+    /// Sends a message that is not part of the judged stream to one node.
+    pub(crate) fn send_to(&mut self, node: usize, payload: &str) {
+        self.nodes[node]
+            .socket
+            .into_iter()
+            .for_each(|socket| self.transmit(socket, Bytes::copy_from_slice(payload.as_bytes())));
+    }
+
     pub(crate) fn send(&mut self, payload: &str) {
         self.server
             .sent

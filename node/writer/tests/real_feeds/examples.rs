@@ -274,3 +274,31 @@ fn an_idle_stream_moves_without_a_gap() {
         assert_exact(&mut cluster);
     }
 }
+
+#[test]
+fn a_symbol_that_one_subscription_adds_starts_with_its_snapshot() {
+    for removes_one in [false, true] {
+        let mut cluster = redundant(Feed { content: Content::Book, ..Feed::plain(50.0) }, -100);
+        cluster.run_ms(12_000);
+        cluster.disconnect(1);
+        cluster.run_ms(210);
+        cluster.send_to(1, r#"{"type":"snapshot","symbol":"ETH","id":0}"#);
+        for id in 1..=100 {
+            cluster.run_ms(40);
+            cluster.send_to(1, &format!(r#"{{"type":"update","symbol":"ETH","id":{id}}}"#));
+            if removes_one {
+                cluster.send_to(0, &format!(r#"{{"type":"update","symbol":"SOL","id":{id}}}"#));
+            }
+        }
+        assert!(cluster.report(0).is_some_and(|report| report.aligned));
+        cluster.disconnect(0);
+        let verdict = finish(&mut cluster);
+        assert_eq!(Verdict { gaps: 0, ..verdict }, Verdict::default());
+        let added = cluster
+            .topic
+            .iter()
+            .filter_map(|record| str::from_utf8(&record.payload).ok()?.split_once(r#""ETH","id":"#));
+        let ids: Vec<_> = added.map(|(_, id)| id.trim_end_matches('}').parse::<u32>().expect("a number")).collect();
+        assert_eq!(ids, (0..=100).collect::<Vec<_>>(), "{removes_one}");
+    }
+}

@@ -233,8 +233,18 @@ fn a_line_that_delivers_ends_the_gap_with_its_first_message() {
     rig.at(3_000).frame(LINE);
     rig.takes_over();
     rig.at(3_100).opened(2_000);
-    rig.at(9_000).frame(LINE);
+    (1..=10).for_each(|n| rig.at(3_100 + n * 500).frame(LINE));
     assert_eq!(rig.gaps(), [(2_000, 3_000)]);
+}
+
+#[test]
+fn a_first_message_that_stays_alone_may_be_a_welcome_so_the_gap_is_extended() {
+    let mut rig = Rig::new();
+    rig.at(3_000).frame(LINE);
+    rig.takes_over();
+    rig.at(3_100).opened(2_000);
+    rig.at(9_000).frame(LINE);
+    assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 7_000)]);
 }
 
 #[test]
@@ -344,8 +354,8 @@ fn the_gap_of_a_line_that_was_silent_unnoticed_begins_before_the_takeover() {
         rig.give(usual::from_standby(StandbyMessage::Frames { subscription: 9, first_index: n + 1, frames }));
         rig.give(usual::look());
     }
-    // Heard half a second before the takeover, so all but the last second of the former owner's is in the topic.
-    assert_eq!(rig.gaps(), [(5_500, 7_600)]);
+    // The gap begins at the last frame that was received while the former owner was certainly writing.
+    assert_eq!(rig.gaps(), [(5_000, 7_600)]);
 }
 
 #[test]

@@ -1,0 +1,108 @@
+//! Alignment of two subscriptions of which one, or each, has a channel that the other lacks: after a change of the subscription
+//! messages, or when a server stops sending one channel on a connection.
+
+use std::collections::{HashMap, HashSet};
+
+use super::Merge;
+use super::joins::{Alignment, Comparison, Source};
+use crate::alignment::{Cut, EQUAL_FRAMES_MIN, LackingCut, find_cut_of_lacking};
+use crate::evidence::{ASSUMED_SKEW_MS, RUN_MS_MIN, Sample};
+use crate::fingerprint::Folding;
+use crate::probation::Trust;
+use crate::recurring::Recurring;
+use crate::{Fingerprint, Side};
+
+/// Bytes at the start of a payload in which the name of its channel is looked for.
+const NAME_BYTES_MAX: usize = 256;
+
+type Fingerprints = HashSet<Fingerprint, Folding>;
+
+impl<P> Merge<P> {
+    /// Aligns on the common messages. In a backlog, or behind a process that was frozen, the missing messages may only be late, so
+    /// the difference has to last.
+    pub(super) fn find_lacking_cut(&mut self, side: Side) -> Option<Alignment> {
+        let with = self.compare_with(side, Source::Other)?;
+        let [newcomer, ring]: [Vec<_>; 2] =
+            [&with.newcomer, &with.reference].map(|list| list.iter().map(|s| s.fingerprint).collect());
+        let at_ms = |position: usize| with.newcomer[position].at_ms;
+        let lag_ms = |at: Cut| at_ms(at.newcomer) as i64 - with.reference[at.ring].at_ms as i64;
+        let lasts = |frames: usize, first: usize, last: usize| {
+            frames >= EQUAL_FRAMES_MIN && at_ms(last) >= at_ms(first) + RUN_MS_MIN
+        };
+        let is_steady = |anchor: Cut, last: Cut| lag_ms(anchor).abs_diff(lag_ms(last)) <= ASSUMED_SKEW_MS;
+        let found = find_cut_of_lacking(&newcomer, &ring, self.options.interleave_frames_max, lasts, is_steady);
+        // The buffer of a quick feed holds less than that time, so the first sighting counts.
+        let since_ms = found.map(|found| {
+            self.joining(side).and_then(|joining| joining.lacking_since_ms).unwrap_or(at_ms(found.first.newcomer))
+        });
+        let has_lasted = |(found, since_ms): &(LackingCut, u64)| {
+            self.watch.has_matched_since(*since_ms, lag_ms(found.first).unsigned_abs())
+        };
+        let alignment =
+            found.zip(since_ms).filter(has_lasted).and_then(|(found, _)| self.alignment_at(side, &with, found));
+        self.joining_mut(side)?.lacking_since_ms = since_ms;
+        alignment
+    }
+
+    /// `None` if the newcomer's extra messages do not recur: they are a preamble then, and no channel that the reference lacks.
+    fn alignment_at(&self, side: Side, with: &Comparison<'_>, found: LackingCut) -> Option<Alignment> {
+        let LackingCut { cut, first, leaves_out: [newcomer_lacks, reference_lacks] } = found;
+        let [in_newcomer, in_reference]: [Fingerprints; 2] =
+            [&with.newcomer, &with.reference].map(|list| list.iter().map(|sample| sample.fingerprint).collect());
+        let mut alignment = with.at(cut);
+        // What the reference alone has may only be late on the newcomer.
+        let between = with.frames().take(cut.ring).skip(first.ring);
+        alignment.open.extend(between.filter(|past| !in_newcomer.contains(&past.fingerprint)).map(|past| past.ordinal));
+        if found.is_lopsided() && newcomer_lacks > reference_lacks {
+            return Some(Alignment { lacking: Some((side, newcomer_lacks as u64)), ..alignment });
+        }
+        let extra = recurring_extras(&with.newcomer[first.newcomer..cut.newcomer], &in_reference);
+        if found.is_lopsided() {
+            alignment.lacking = Some((side.other(), reference_lacks as u64));
+        } else {
+            let theirs = recurring_extras(&with.reference[first.ring..cut.ring], &in_newcomer);
+            let shapes: Vec<_> = theirs.iter().map(|sample| sample.shape).collect();
+            // Messages of the same kind on each side may be copies with different bytes.
+            if theirs.is_empty() || extra.iter().any(|sample| shapes.contains(&sample.shape)) {
+                return Some(Alignment { trust: Trust::Differs, ..alignment });
+            }
+        }
+        alignment.missing =
+            self.of_extra_channels(side, extra.iter().map(|sample| sample.fingerprint).collect(), &in_reference);
+        (!extra.is_empty()).then_some(alignment)
+    }
+
+    /// Adds to the `extra` messages the newcomer's other frames of the same channels, such as the snapshot of a symbol that was added.
+    /// A channel is recognised by a word that recurs in its messages and is in none that the reference has too.
+    fn of_extra_channels(&self, side: Side, mut extra: Fingerprints, in_reference: &Fingerprints) -> Fingerprints {
+        let frames = || self.joining(side).into_iter().flat_map(|joining| joining.newest(usize::MAX));
+        let mut names: HashMap<&[u8], u32> = HashMap::new();
+        for frame in frames().filter(|frame| extra.contains(&frame.fingerprint)) {
+            words((self.inspector.bytes)(&frame.payload)).for_each(|word| *names.entry(word).or_default() += 1);
+        }
+        names.retain(|_, count| *count > 1);
+        for frame in frames().filter(|frame| in_reference.contains(&frame.fingerprint)) {
+            words((self.inspector.bytes)(&frame.payload)).for_each(|word| _ = names.remove(word));
+        }
+        let named =
+            frames().filter(|frame| words((self.inspector.bytes)(&frame.payload)).any(|word| names.contains_key(word)));
+        extra.extend(named.map(|frame| frame.fingerprint));
+        extra
+    }
+}
+
+/// The frames that the other subscription does not have, of kinds that keep coming.
+fn recurring_extras(samples: &[Sample], in_other: &Fingerprints) -> Vec<Sample> {
+    let mut extra: Vec<Sample> =
+        samples.iter().filter(|sample| !in_other.contains(&sample.fingerprint)).copied().collect();
+    let mut kinds = Recurring::default();
+    extra.iter().for_each(|sample| kinds.note(sample.shape, sample.at_ms));
+    extra.retain(|sample| kinds.contains(sample.shape));
+    extra
+}
+
+/// The runs of letters and digits that hold a letter.
+fn words(payload: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let runs = payload[..payload.len().min(NAME_BYTES_MAX)].split(|byte| !byte.is_ascii_alphanumeric());
+    runs.filter(|run| run.iter().any(u8::is_ascii_alphabetic))
+}

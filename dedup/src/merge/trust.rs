@@ -1,0 +1,50 @@
+//! Changes of the trust in an alignment: one that was assumed is confirmed or given up, and subscriptions that differed agree again.
+
+use super::Merge;
+use crate::Side;
+use crate::probation::{Failed, Trust};
+use crate::window::Entry;
+
+/// Subscriptions that differed are trusted again after this long without a difference.
+const AGREED_MS: u64 = 5_000;
+
+impl<P> Merge<P> {
+    /// Tests an assumed alignment against an entry that both subscriptions have had time to deliver. Returns the side that has failed.
+    pub(super) fn test_assumption(&mut self, entry: &Entry, lacks: [bool; 2]) -> Option<Side> {
+        let is_unique = self.window.is_unique(entry.fingerprint);
+        Side::BOTH.into_iter().find_map(|side| {
+            let member = self.members[side.index()].as_mut()?;
+            let on = member.probation.as_mut()?;
+            let Trust::Assumed(balance) = &mut on.trust else { return None };
+            // Equal control messages come on both, each at its own time.
+            let counts = is_unique || member.last_frame_ms < on.differed_ms;
+            let step = match (lacks[side.index()], lacks[side.other().index()]) {
+                (false, false) if is_unique => {
+                    on.trust = Trust::Matched;
+                    return None;
+                }
+                (true, false) if counts => 1,
+                (false, true) if counts => -1,
+                _ => return None,
+            };
+            let failed = balance.count(entry.shape, step, entry.created_at_ms)?;
+            Some(if failed == Failed::Follower { side } else { side.other() })
+        })
+    }
+
+    /// Whether each subscription delivers messages that the other lacks, so that neither can replace the other.
+    pub(super) fn subscriptions_differ(&self) -> bool {
+        let on_probation = self.members.iter().flatten().filter_map(|member| member.probation.as_ref());
+        self.lines().is_some() && on_probation.into_iter().any(|on| matches!(on.trust, Trust::Differs))
+    }
+
+    /// Ends the passive state of a subscription that has stopped differing.
+    pub(super) fn review_differences(&mut self) {
+        let now_ms = self.now_ms;
+        for on in self.members.iter_mut().flatten().filter_map(|member| member.probation.as_mut()) {
+            if matches!(on.trust, Trust::Differs) && now_ms >= on.differed_ms + AGREED_MS {
+                on.trust = Trust::Matched;
+            }
+        }
+    }
+}
