@@ -28,7 +28,7 @@ clippy:
 # All tests; those of Kafka start a broker of their own, see docs/testing.md
 test:
     cargo test --workspace
-    cargo test --workspace --features twinfeed-dedup/faults --test takeover_simulation each_
+    cargo test --workspace --features twinfeed-writer/faults --test takeover_simulation --test real_feeds each_
 
 # Only the rules of the house: levels, sizes, the single spawner
 layering:
