@@ -362,7 +362,7 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
         Kind::Text,
         None,
         "With twinfeed.dedup.mode=sequence: JSON pointer to the number of a message, such as /sequence or /data/u. Numbers have to be the feed's, \
-         not a connection's: what has one number is one message. A message without one is compared byte for byte.",
+         not a connection's: it identifies a message across connections. A message without one is compared byte for byte.",
     ),
     key(
         DEDUP_SEQUENCE_BY,
