@@ -17,7 +17,7 @@ pub(crate) const ASSUMED_SKEW_MS: u64 = 500;
 pub(crate) const RUN_MS_MIN: u64 = 1_000;
 /// A preamble has at most this many frames, and sends a burst within this time.
 pub(crate) const PREAMBLE_FRAMES_MAX: u64 = 256;
-const BURST_MS: u64 = 100;
+pub(crate) const BURST_MS: u64 = 100;
 /// Anchors needed beside a live reference, and the frames that they may span: a busier feed has enough clean cuts.
 const ANCHORS_MIN: usize = 3;
 const ANCHORED_FRAMES_MAX: usize = 128;

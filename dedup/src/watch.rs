@@ -233,9 +233,9 @@ impl Watch {
         Some(self.clocks[0].counted_back(for_ms)?.min(self.clocks[1].counted_back(for_ms)?))
     }
 
-    /// The same for one subscription.
-    pub(crate) fn side_read_until_ms(&self, side: Side, for_ms: u64) -> Option<u64> {
-        self.clocks[side.index()].counted_back(for_ms)
+    /// The time by which entries expire for one subscription: it stands still while the subscription is not being read.
+    pub(crate) fn read_ms(&self, side: Side, span_ms: u64) -> Option<u64> {
+        self.clocks[side.index()].read_ms(span_ms)
     }
 
     /// The age from which a message that has not come is missing.

@@ -180,10 +180,12 @@ impl Window {
         self.chains.contains_key(&fingerprint)
     }
 
-    /// Whether one of them has this content too.
-    pub(crate) fn has_equal(&self, fingerprint: Fingerprint, content: u64) -> bool {
+    /// Whether one of them has this content too, and was made at `since_ms` or later.
+    pub(crate) fn has_equal(&self, fingerprint: Fingerprint, content: u64, since_ms: u64) -> bool {
         let ordinals = self.chains.get(&fingerprint).into_iter().flat_map(Chain::newest).take(SAME_NUMBER_MAX);
-        ordinals.filter_map(|ordinal| self.get(ordinal)).any(|entry| entry.content == content)
+        ordinals
+            .filter_map(|ordinal| self.get(ordinal))
+            .any(|entry| entry.content == content && entry.created_at_ms >= since_ms)
     }
 
     /// Whether exactly one entry has this fingerprint.

@@ -11,8 +11,8 @@ impl<P> Merge<P> {
         let span_ms = self.options.span_ms;
         for side in Side::BOTH.into_iter().filter(|side| !self.watch.is_behind(*side)) {
             let aligned = self.members[side.index()].as_ref().and_then(Member::aligned);
-            if let Some((aligned, read_ms)) = aligned.zip(self.watch.side_read_until_ms(side, span_ms)) {
-                self.window.advance(aligned.slot, read_ms + span_ms);
+            if let Some((aligned, read_ms)) = aligned.zip(self.watch.read_ms(side, span_ms)) {
+                self.window.advance(aligned.slot, read_ms);
             }
         }
         let standby = self.members[Side::Standby.index()].as_ref().and_then(Member::aligned);

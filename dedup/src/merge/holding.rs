@@ -77,18 +77,14 @@ impl<P> Merge<P> {
         // A payload that recurs is ordinary data, unless the subscription delivers nothing else.
         let last = member.held.back().filter(|last| last.frame.fingerprint == frame.fingerprint && member.echoes > 0);
         let echoes_held = last.is_some_and(|last| last.is_repeat || !last.is_known);
-        let is_known = echoes_held || self.window.has_equal(frame.fingerprint, self.content_of(&frame));
+        // Rule 1: a message that equals one from before the window is new, unless it may be part of a replay or of a loop.
+        let may_be_old = is_young || member.echoes > 0 || member.is_waiting();
+        let since_ms = if may_be_old { 0 } else { at_ms.saturating_sub(self.options.span_ms) };
+        let is_known = echoes_held || self.window.has_equal(frame.fingerprint, self.content_of(&frame), since_ms);
         let is_suspect = || self.window.is_unique(frame.fingerprint) || member.echoes >= ECHOES_MIN && self.lags(side);
         let (is_repeat, other_index) = (is_known && (echoes_held || is_suspect()), other.next_index);
-        let is_confirmed = || {
-            other
-                .held
-                .iter()
-                .take(SEARCHED_MAX)
-                .any(|held| !held.is_passed && held.frame.fingerprint == frame.fingerprint)
-        };
         let may_queue = member.is_waiting() && self.lags(side);
-        if !is_guarded && (!is_repeat && !may_queue || other.probation.is_some() && is_confirmed()) {
+        if !is_guarded && (!is_repeat && !may_queue || self.is_confirmed(side, &frame)) {
             return Some(frame);
         }
         let shape = (self.inspector.shape)(&frame.payload);
@@ -107,6 +103,13 @@ impl<P> Merge<P> {
         }
         member.held.push_back(Held { frame, at_ms, shape, is_known, is_repeat, is_passed: false, other_index });
         None
+    }
+
+    /// Whether the other subscription, which is on probation, has delivered this frame too.
+    fn is_confirmed(&self, side: Side, frame: &Frame<P>) -> bool {
+        let other = self.members[side.other().index()].as_ref().filter(|other| other.probation.is_some());
+        let mut held = other.into_iter().flat_map(|other| other.held.iter().take(SEARCHED_MAX));
+        held.any(|held| !held.is_passed && held.frame.fingerprint == frame.fingerprint)
     }
 
     /// Writes the other side's oldest waiting frame if this frame is its copy: a message that both have delivered is real.
@@ -141,12 +144,20 @@ impl<P> Merge<P> {
     /// The subscription has delivered a copy of a unique message, so its held frames precede what has been written.
     #[inline]
     pub(super) fn pass_held(&mut self, side: Side, copy: &Frame<P>) {
-        let is_waiting = self.members[side.index()].as_ref().is_some_and(Member::is_waiting);
-        if is_waiting
-            && self.is_live((self.inspector.shape)(&copy.payload))
-            && let Some(member) = &mut self.members[side.index()]
-        {
-            member.held.iter_mut().rev().take_while(|held| !held.is_passed).for_each(|held| held.is_passed = true);
+        if let Some(member) = self.members[side.index()].as_ref().filter(|member| member.is_waiting()) {
+            self.pass_before(side, member.held.len(), (self.inspector.shape)(&copy.payload));
+        }
+    }
+
+    /// Marks the held frames before `position` as passed by a message of this kind, if that has a place in the feed's order.
+    fn pass_before(&mut self, side: Side, position: usize, shape: Shape) {
+        let is_live = self.is_live(shape);
+        let Some(member) = self.members[side.index()].as_mut().filter(|_| is_live) else { return };
+        // A stuck subscription may still deliver heartbeats, which say nothing about its repeats.
+        let last = member.held.range(..position).next_back();
+        if member.probation.is_some() || !last.is_some_and(|last| last.is_repeat && last.shape != shape) {
+            let waiting = member.held.range_mut(..position).rev().take_while(|held| !held.is_passed);
+            waiting.for_each(|held| held.is_passed = true);
         }
     }
 
@@ -154,12 +165,10 @@ impl<P> Merge<P> {
     pub(super) fn take_held_copy(&mut self, side: Side, entry: &Entry) -> Option<Held<P>> {
         let held = &self.members[side.index()].as_ref()?.held;
         let position = held.iter().take(SEARCHED_MAX).position(|held| held.frame.fingerprint == entry.fingerprint)?;
-        let is_live = !held[position].is_known && self.is_live(held[position].shape);
-        let held = &mut self.members[side.index()].as_mut()?.held;
-        if is_live {
-            held.range_mut(..position).for_each(|held| held.is_passed = true);
+        if !held[position].is_known {
+            self.pass_before(side, position, held[position].shape);
         }
-        held.remove(position)
+        self.members[side.index()].as_mut()?.held.remove(position)
     }
 
     /// Decides on the held frames that are due, oldest first; with `is_final`, on all of them.
@@ -198,7 +207,8 @@ impl<P> Merge<P> {
         let lags = self.lags(side) || other.is_some_and(|other| other.next_index > held.other_index + 1);
         let goes_on = member.held.back().is_some_and(|later| !later.is_known && self.watch.is_shared(later.shape));
         let is_due = |wait_ms: u64| is_final || self.now_ms >= held.at_ms + wait_ms;
-        if !self.other_carries(side) || held.is_passed || goes_on || !held.is_repeat {
+        let is_real = held.is_passed || goes_on || !held.is_repeat;
+        if !self.other_carries(side) || is_real || member.probation.is_none() && self.is_confirmed(side, &held.frame) {
             Fate::Write
         } else if self.watch.is_behind(side) {
             if is_due(self.watch.late_ms()) { Fate::Discard(DiscardReason::Stuck) } else { Fate::Wait }

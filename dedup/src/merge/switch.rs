@@ -8,13 +8,13 @@ use std::collections::{HashMap, HashSet};
 use super::Merge;
 use super::joins::{Comparison, Source};
 use crate::bug::Bug;
-use crate::evidence::{ASSUMED_SKEW_MS, Resume, SUBSCRIBE_MS, Sample, resume};
+use crate::evidence::{ASSUMED_SKEW_MS, BURST_MS, PREAMBLE_FRAMES_MAX, Resume, SUBSCRIBE_MS, Sample, resume};
 use crate::fingerprint::Folding;
 use crate::joining::Joining;
 use crate::member::{Member, Side, Stage};
 use crate::recurring::Recurring;
 use crate::ring::Past;
-use crate::{DiscardReason, Fingerprint, Notice};
+use crate::{DiscardReason, Fingerprint, Notice, Shape};
 
 /// A reference is given half as long again as its longest recent pause to answer, but no more than this.
 const PATIENCE_MS_MAX: u64 = 60_000;
@@ -38,11 +38,24 @@ impl<P> Merge<P> {
         let known: HashSet<Fingerprint, Folding> = with.reference.iter().map(|sample| sample.fingerprint).collect();
         let mut own = Recurring::default();
         later.iter().for_each(|sample| own.note(sample.shape, sample.at_ms));
-        let is_live = |sample: &&Sample| {
-            let recurs = self.kinds.contains(sample.shape) || own.contains(sample.shape);
-            sample.at_ms >= member.opened_ms + self.options.span_ms || recurs && !known.contains(&sample.fingerprint)
+        // A replay may reach further back than the reference's frames: it is the burst that ends with the newest of their kind.
+        let newest = |shape: Shape| with.reference.iter().rev().find(|sample| sample.shape == shape);
+        let replay_end = later.iter().take(PREAMBLE_FRAMES_MAX as usize).position(|sample| {
+            known.contains(&sample.fingerprint)
+                && self.kinds.contains(sample.shape)
+                && newest(sample.shape).is_some_and(|newest| newest.fingerprint == sample.fingerprint)
+        });
+        let is_replayed = |position: usize, sample: &Sample| {
+            replay_end.is_some_and(|end| {
+                position < end && sample.shape == later[end].shape && sample.at_ms + BURST_MS >= later[end].at_ms
+            })
         };
-        later.iter().filter(is_live).copied().collect()
+        let is_live = |(position, sample): &(usize, &Sample)| {
+            let recurs = self.kinds.contains(sample.shape) || own.contains(sample.shape);
+            sample.at_ms >= member.opened_ms + self.options.span_ms
+                || recurs && !known.contains(&sample.fingerprint) && !is_replayed(*position, sample)
+        };
+        later.iter().enumerate().filter(is_live).map(|(_, sample)| *sample).collect()
     }
 
     /// Notes that the reference is silent although the feed is not. That holds until its next frame.

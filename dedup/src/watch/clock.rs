@@ -73,6 +73,12 @@ impl Clock {
         Some(self.marks[before].at_ms + (stood_at_ms - self.marks[before].counted_ms))
     }
 
+    /// The present moment less the time that has not counted of the last `span_ms`, or since the clock was started.
+    pub(crate) fn read_ms(&self, span_ms: u64) -> Option<u64> {
+        let counted_ms = self.now.counted_ms.checked_sub(self.marks.front()?.counted_ms + STEP_MS_MAX)?.min(span_ms);
+        Some(self.counted_back(counted_ms)? + counted_ms)
+    }
+
     /// How much time has counted since a moment.
     pub(crate) fn counted_since(&self, moment_ms: u64) -> u64 {
         let after = self.marks.partition_point(|mark| mark.at_ms <= moment_ms);

@@ -53,6 +53,8 @@ struct OpenGap {
     lacking: Option<SubscriptionId>,
     /// Some subscription has delivered a frame.
     is_answered: bool,
+    /// The subscription that is written is past its preamble. If it ends before that, it has covered nothing.
+    is_live: bool,
     events: u32,
 }
 
@@ -70,7 +72,8 @@ impl Coverage {
     pub(crate) fn open(&mut self, mut gap: Gap, lacking: Option<SubscriptionId>) {
         let mut events = 0;
         let goes_on = |open: &OpenGap| {
-            [None, gap.subscription].contains(&open.rest.subscription)
+            !open.is_live
+                || open.rest.subscription == gap.subscription
                 || open.rest.from_ms < open.rest.to_ms
                 || open.events == 0
         };
@@ -78,7 +81,7 @@ impl Coverage {
             (gap.from_ms, gap.to_ms, events) = (open.rest.from_ms, gap.to_ms.max(open.rest.to_ms), open.events);
         }
         let subscription = gap.subscription.take();
-        self.gap = Some(OpenGap { rest: gap, lacking, is_answered: false, events });
+        self.gap = Some(OpenGap { rest: gap, lacking, is_answered: false, is_live: false, events });
         subscription.into_iter().for_each(|id| self.written(id, gap.to_ms));
     }
 
@@ -146,6 +149,7 @@ impl Coverage {
                 open.rest.to_ms = startup.live_ms + if open.events > 1 { EXTENSION_MS } else { 0 };
             }
             open.rest.to_ms = open.rest.to_ms.max(subscribed_ms.unwrap_or(0));
+            open.is_live = is_busy || is_uniform || subscribed_ms.is_some();
             is_over = is_busy || now_ms > startup.first_ms + STARTUP_MS_MAX;
         }
         let gap = open.rest;

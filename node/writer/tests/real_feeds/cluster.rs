@@ -126,7 +126,7 @@ impl Cluster {
     pub(crate) fn start(&mut self, node: usize) {
         let mut merge = self.options.clone();
         let mut identity = Identity::Content;
-        if let Content::Numbered { .. } = self.server.feed.content {
+        if let Content::Numbered { .. } | Content::Recounted { .. } = self.server.feed.content {
             identity = Identity::Numbered(Numbered::new("/n", Before::Nothing, &[]).expect("a pointer").into());
             merge.distinct = Distinct::Numbered;
         }

@@ -94,6 +94,20 @@ fn numbers_that_restart_after_a_silence_are_new_messages_even_with_equal_content
 }
 
 #[test]
+fn old_numbers_expire_also_while_the_standby_keeps_reconnecting() {
+    let mut cluster = Cluster::new(numbered(0.0, 30, false), 1);
+    cluster.create(0);
+    for _ in 0..2 {
+        for _ in 0..4 {
+            cluster.run_ms(6_000);
+            cluster.restart_standby();
+        }
+        (1..=30).for_each(|number| cluster.send(&format!(r#"{{"n":{number}}}"#)));
+    }
+    assert_exact(&mut cluster);
+}
+
+#[test]
 fn an_equal_ack_says_nothing_about_the_position() {
     let mut cluster = Cluster::new(Feed { acks: 1, ..Feed::plain(0.0) }, 1);
     cluster.create(0);

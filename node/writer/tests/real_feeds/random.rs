@@ -30,15 +30,19 @@ fn draw_feed(prng: &mut Prng) -> Feed {
         1..8 => 1_000.0,
         _ => pick(prng, &[1.0 / 30.0, 0.125, 0.5, 1.0, 3.0, 10.0, 20.0, 50.0, 120.0]),
     };
-    let content = match prng.below(8) {
+    let content = match prng.below(9) {
         0..3 => Content::Trades { repeats: pick(prng, &[0.0, 0.1, 0.3]) },
         3..6 => Content::Book,
-        // A count lasts longer than the dedup window.
+        // A count, with the silence after it, lasts longer than the dedup window.
+        8 if prng.chance(0.5) => Content::Recounted { reset_after: pick(prng, &[30, 300]), silence_ms: 15_000 },
+        8 => Content::Recounted { reset_after: 30.max((30.0 * per_second) as u64), silence_ms: 0 },
         _ => Content::Numbered {
             reset_after: pick(prng, &[30, 300, 10_000]).max((15.0 * per_second) as u64),
             tickers: prng.chance(0.3),
         },
     };
+    // A replay of one count, shortly before the same bytes of the next, cannot be told from a message that is sent again.
+    let has_replay = matches!(content, Content::Trades { .. } | Content::Numbered { .. });
     let every_ms = pick(prng, &[1_000, 5_000, 30_000]);
     let latency_ms_max = pick(prng, &[5, 50, 300]);
     Feed {
@@ -46,7 +50,7 @@ fn draw_feed(prng: &mut Prng) -> Feed {
         is_irregular: prng.chance(0.7),
         has_welcome: prng.chance(0.5),
         acks: pick(prng, &[0, 1, 4, 12]),
-        replay: if content == Content::Book { 0 } else { pick(prng, &[0, 0, 5, 30, 100]) },
+        replay: if has_replay { pick(prng, &[0, 0, 5, 30, 100]) } else { 0 },
         heartbeats: pick(
             prng,
             &[Heartbeats::None, Heartbeats::None, Heartbeats::Unique { every_ms }, Heartbeats::Equal { every_ms }],
@@ -98,17 +102,20 @@ fn run(seed: u64, is_rough: bool, options: &Options) -> Run {
 }
 
 fn inject(cluster: &mut Cluster, prng: &mut Prng, is_rough: bool) {
+    let Feed { content, interval_us, is_irregular, .. } = cluster.server.feed;
+    // Only on a steady feed is a silent subscription noticed within a known time.
+    let is_steady = interval_us <= 100_000 && !is_irregular && !matches!(content, Content::Recounted { .. });
     match prng.below(if is_rough { 11 } else { 8 }) {
         0..3 => cluster.kill_owner(),
         3 => cluster.fail_over(),
         4 => cluster.restart_standby(),
         5 => cluster.break_relay(),
-        6 if !is_rough && cluster.server.feed.interval_us <= 100_000 && !cluster.server.feed.is_irregular => {
+        6 if !is_rough && is_steady => {
             // A subscription that lacks messages right after it was alone is not trusted for that time either, which is a gap.
             cluster.run_ms(5_000);
             let stuck = Health::Stuck(cluster.server.sent.len().saturating_sub(1));
             // The bytes cannot tell a connection that is stuck on a recurring payload from real repeats.
-            let recurs = matches!(cluster.server.feed.content, Content::Trades { repeats } if repeats > 0.0);
+            let recurs = matches!(content, Content::Trades { repeats } if repeats > 0.0);
             cluster
                 .set_health(prng.below(2), if recurs { Health::Silent } else { pick(prng, &[Health::Silent, stuck]) });
             // Until it has been noticed, the stream is redundant only in name.

@@ -15,6 +15,8 @@ pub(crate) enum Content {
     Book,
     /// Numbered trades that restart from 1 after `reset_after`; with `tickers`, each is followed by a ticker with its number.
     Numbered { reset_after: u64, tickers: bool },
+    /// Numbered trades that restart from 1 with the same bytes, after `reset_after` and a silence.
+    Recounted { reset_after: u64, silence_ms: u64 },
     /// Three payloads in turn, which cannot be aligned.
     Cycle,
 }
@@ -123,12 +125,21 @@ impl Server {
                 let kinds = ["trade"].into_iter().chain(tickers.then_some("ticker"));
                 kinds.map(|kind| format!(r#"{{"type":"{kind}","n":{},"id":{id}}}"#, self.number)).collect()
             }
+            Content::Recounted { reset_after, .. } => {
+                self.number = self.number % reset_after + 1;
+                vec![format!(r#"{{"type":"trade","n":{}}}"#, self.number)]
+            }
         }
     }
 
     /// The time until the event after that.
     pub(crate) fn next_interval_us(&mut self, prng: &mut Prng) -> u64 {
-        let Feed { interval_us, is_irregular, .. } = self.feed;
+        let Feed { content, interval_us, is_irregular, .. } = self.feed;
+        if let Content::Recounted { reset_after, silence_ms } = content
+            && self.number == reset_after
+        {
+            return interval_us + silence_ms * 1_000;
+        }
         if !is_irregular {
             return interval_us;
         }
