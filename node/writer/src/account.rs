@@ -507,10 +507,11 @@ impl Account {
         format!("{lacks}: a fault of the other would lose data until both keep up again")
     }
 
-    /// What has failed for good is for an operator: another node would meet the same. So it would with a stream that is set apart, and
-    /// the others would have to move with it.
+    /// A stream that is refused, or has failed, does not count as stalled: another node would be refused too, and the takeover would
+    /// leave only one copy of the backlog. Neither does one that is set apart from others, which would have to move with it.
     fn stalled(&mut self, waiting: bool, now: Now) {
-        let is_own_fault = self.report.failed.is_some() || self.apart == Apart::FromOthers;
+        let is_refused = self.is_apart() && self.refused_since_ms.is_some();
+        let is_own_fault = is_refused || self.report.failed.is_some() || self.apart == Apart::FromOthers;
         self.report.stalled_ms = self.stall.look(waiting && !is_own_fault, now.ms());
     }
 

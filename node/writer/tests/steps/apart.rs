@@ -176,3 +176,19 @@ fn a_stream_without_others_is_tried_again_soon() {
     house.give(usual::written(1));
     assert_eq!((&house.report(STREAM).failed, house.told("writer.recovered").len()), (&None, 1));
 }
+
+/// The coordinator replaces an owner that stalls. That helps if Kafka is unreachable, but not if the records are refused.
+#[test]
+fn a_refused_stream_does_not_stall_even_before_it_counts_as_failed() {
+    let stalled_ms = |remedy| {
+        let mut house = House::new();
+        house.frames(STREAM, 2);
+        assert_eq!(house.cut_streams(), [STREAM]);
+        house.refused(&[STREAM], true, remedy);
+        house.looks_for(2_500, || Ok(nothing()));
+        assert_eq!(house.report(STREAM).failed, None);
+        house.report(STREAM).stalled_ms
+    };
+    assert!(stalled_ms(Remedy::Wait) > 2_000);
+    assert_eq!(stalled_ms(Remedy::Operator), 0);
+}
