@@ -418,9 +418,9 @@ impl Stream {
         }
     }
 
-    /// A standby in reserve listens from here on.
+    /// A standby in reserve listens from here on. A dual stream has one only while its standby is replaced, so its trail starts now.
     pub(crate) fn reserve_connected(&mut self) {
-        self.owner().and_then(|owner| owner.trail.as_mut()).into_iter().for_each(Trail::begin);
+        self.owner().map(|owner| owner.trail.get_or_insert_default()).into_iter().for_each(Trail::begin);
     }
 
     /// The next message for that one.
