@@ -180,6 +180,11 @@ impl Account {
         self.settle_failure();
     }
 
+    pub(crate) fn retarget(&mut self, topic: &str) {
+        self.report.tally.topic = topic.into();
+        self.untouched.topic = topic.into();
+    }
+
     pub(crate) fn revise(&mut self, revision: u64) {
         self.report.revision = revision;
     }

@@ -93,6 +93,12 @@ pub enum Input {
         stream: StreamId,
         revision: u64,
     },
+    /// The stream's records go to another topic from now on. An owner writes nothing of the stream until that topic has been
+    /// looked up ([`Output::Find`]). Must not be given while a write is in flight.
+    Retarget {
+        stream: StreamId,
+        topic: String,
+    },
     /// Of the stream's own subscription.
     Fed {
         stream: StreamId,

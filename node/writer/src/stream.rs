@@ -130,6 +130,11 @@ impl Stream {
         self.account.revise(revision);
     }
 
+    pub(crate) fn retarget(&mut self, topic: String) {
+        self.account.retarget(&topic);
+        self.settings.topic = topic;
+    }
+
     pub(crate) fn topic(&self) -> &str {
         &self.settings.topic
     }

@@ -38,6 +38,16 @@ impl Writer {
         self.look_at_intervals();
     }
 
+    /// A lookup of the former topic that is still under way does not count.
+    pub(super) fn retarget(&mut self, id: StreamId, topic: String, now: Now) {
+        if matches!(self.stage, Stage::Opening(_) | Stage::Owning(_)) && self.streams.contains_key(&id) {
+            self.outsiders.remove(id);
+            self.outsiders.expect(id);
+        }
+        self.with(id, now, |stream, _| stream.retarget(topic));
+        self.find(now);
+    }
+
     pub(super) fn leave(&mut self, id: StreamId, at_once: bool, now: Now) {
         if at_once {
             self.remove(id);

@@ -192,3 +192,19 @@ fn a_refused_stream_does_not_stall_even_before_it_counts_as_failed() {
     assert!(stalled_ms(Remedy::Wait) > 2_000);
     assert_eq!(stalled_ms(Remedy::Operator), 0);
 }
+
+#[test]
+fn a_stream_with_a_new_topic_waits_for_the_lookup_and_the_others_do_not() {
+    let mut house = writing();
+    house.written();
+    house.frames(STREAM, 1);
+    house.frames(COMER, 2);
+    house.give(Input::Retarget { stream: COMER, topic: "next".to_owned() });
+    assert_eq!(house.asked(|output| matches!(output, Output::Find(_))), 1);
+    assert_eq!(house.cut_streams(), [STREAM]);
+    house.written();
+    house.give(Input::Found(Opened { streams: vec![(COMER, Ok(nothing()))] }));
+    let written: Vec<(u64, u64)> = house.cut().iter().map(|record| (record.stream, record.sequence)).collect();
+    assert_eq!(written, [(COMER.0, 4), (COMER.0, 5)]);
+    assert_eq!((&*house.report(COMER).tally.topic, house.openings()), ("next", 0));
+}
