@@ -194,6 +194,22 @@ impl Target {
         (number < 0).then(|| self.named(number))?.map(|place| place.topic)
     }
 
+    /// This target, extended by the topics that the stream wrote to as `former`.
+    pub fn including(&self, former: &Self) -> Self {
+        let topics = self.others.iter().chain([&former.topic]).chain(former.others.iter());
+        let others: BTreeSet<String> = topics.filter(|topic| **topic != self.topic).cloned().collect();
+        Self { others: others.into_iter().collect(), ..self.clone() }
+    }
+
+    /// This target's number for the partition that `former` calls `number`; `None` if `former` has no such topic.
+    pub fn renumbered(&self, former: &Self, number: i32) -> Option<i32> {
+        // The numbers of dated topics depend on their names alone.
+        if number < 0 {
+            return Some(number);
+        }
+        former.named(number).map(|place| self.number_of(&place.topic, place.partition))
+    }
+
     /// Refuses topics that acks could not tell apart.
     pub fn check(&self) -> Result<(), String> {
         let mut seen = std::collections::BTreeMap::new();

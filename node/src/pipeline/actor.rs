@@ -146,6 +146,7 @@ impl Actor {
                 result = poll(&mut self.opening) => self.opened(result),
                 Some((tails, found)) = self.finding.next() => {
                     self.tails = tails.map(|tails| (tails, Instant::now()));
+                    self.members.looked_up(&found);
                     self.step(Input::Found(found));
                     self.find();
                 }
@@ -161,6 +162,7 @@ impl Actor {
                     self.reserve.take_if(|_| matches!(relayed, Relayed::Ended));
                 }
             }
+            self.retarget();
             let now = self.now();
             speak(&mut self.reserve, &mut self.writer, now);
             if self.speak_at.is_none_or(|at| at <= Instant::now()) {
@@ -198,6 +200,11 @@ impl Actor {
             Command::Join(stream) => {
                 if let Some(stream) = self.members.arrives(*stream) {
                     self.join(stream);
+                }
+            }
+            Command::Resumes { stream, since_ms } => {
+                if self.members.resumes(stream, since_ms) {
+                    self.step(Input::Resumes { stream, since_ms });
                 }
             }
             Command::Configure(stream) => self.configure(*stream),
@@ -245,6 +252,16 @@ impl Actor {
         self.members.publish_one(id, &self.writer);
     }
 
+    /// Switches streams to their new topics between two writes. Must run before the next cut.
+    fn retarget(&mut self) {
+        while self.writing.is_none()
+            && let Some((stream, topic)) = self.members.next_retargeted()
+        {
+            self.step(Input::Retarget { stream, topic });
+            self.aim();
+        }
+    }
+
     /// What waits for a takeover is connected to where the streams write.
     fn aim(&self) {
         if let Some(warm) = &self.warm {
@@ -270,8 +287,9 @@ impl Actor {
             Output::Left(stream) => {
                 self.lines.disconnect(stream);
                 self.spilled.left(stream);
-                if let Some(next) = self.members.left(stream) {
+                if let Some((next, since_ms)) = self.members.left(stream) {
                     self.join(next);
+                    since_ms.into_iter().for_each(|since_ms| self.step(Input::Resumes { stream, since_ms }));
                 }
                 self.aim();
             }
@@ -371,6 +389,7 @@ impl Actor {
     fn opened(&mut self, result: Result<opening::Opened, opening::Error>) {
         let result = result.map_err(|error| error.into_writers()).map(|opened| {
             (self.producer, self.tails) = (Some(opened.producer), Some((opened.tails, Instant::now())));
+            self.members.looked_up(&opened.facts);
             opened.facts
         });
         self.step(Input::Opened(result));
@@ -520,6 +539,7 @@ impl Actor {
                 () = cut.at(cut_at) => self.step(Input::Cut),
                 () = tokio::time::sleep_until(deadline.into()) => break,
             }
+            self.retarget();
         }
         self.act(Output::Close);
     }

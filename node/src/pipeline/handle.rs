@@ -19,6 +19,7 @@ const COMMANDS_MAX: usize = 64;
 pub(super) enum Command {
     Assume(Role),
     Join(Box<StreamOptions>),
+    Resumes { stream: StreamId, since_ms: u64 },
     Configure(Box<StreamOptions>),
     Convert(Box<StreamOptions>),
     Leave(StreamId),
@@ -44,12 +45,17 @@ impl WriterHandle {
         self.tell(Command::Join(Box::new(stream))).await;
     }
 
+    /// The stream that joined last under this id may have been read before, from `since_ms` (milliseconds since 1970) on.
+    pub async fn resumes(&self, stream: StreamId, since_ms: u64) {
+        self.tell(Command::Resumes { stream, since_ms }).await;
+    }
+
     /// A stream goes on under these, with a new connection.
     pub async fn configure(&self, stream: StreamOptions) {
         self.tell(Command::Configure(Box::new(stream))).await;
     }
 
-    /// The same where only its recipe is another one: the connection stays.
+    /// The same where only its recipe or its topic changes: the connection stays.
     pub async fn convert(&self, stream: StreamOptions) {
         self.tell(Command::Convert(Box::new(stream))).await;
     }

@@ -7,9 +7,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use twinfeed_writer::{Assigned, StreamPlan, Writer, record::OutRecord};
+use twinfeed_writer::{Assigned, Opened, Remedy, StreamPlan, Writer, record::OutRecord};
 
-use super::{options::StreamOptions, tails::Asked};
+use super::{options::StreamOptions, tails::Asked, topic_change};
 use crate::{
     feed,
     kafka::{Accounts, Batch, Conversion, Target},
@@ -29,14 +29,18 @@ const TOGETHER_MS_PER_STREAM: u64 = 2;
 pub(super) struct Members {
     pub(super) role: Assigned,
     streams: BTreeMap<StreamId, Box<Member>>,
-    /// Streams that come once one of the same id has left.
-    arriving: BTreeMap<StreamId, StreamOptions>,
+    /// Streams that come once one of the same id has left, and since when they may have been read.
+    arriving: BTreeMap<StreamId, (StreamOptions, Option<u64>)>,
+    /// Streams whose topic has changed and has not been looked up since.
+    retargeted: BTreeSet<StreamId>,
     looks: u32,
 }
 
 struct Member {
     options: StreamOptions,
     target: Arc<Target>,
+    /// Where it wrote before the last change of its topic.
+    former_target: Option<Arc<Target>>,
     accounts: Accounts,
     /// Until when it may commit what it has; it is leaving.
     leaves_by: Option<Instant>,
@@ -46,7 +50,7 @@ struct Member {
 
 impl Members {
     pub(super) fn new(role: Assigned) -> Self {
-        Self { role, streams: BTreeMap::new(), arriving: BTreeMap::new(), looks: 0 }
+        Self { role, streams: BTreeMap::new(), arriving: BTreeMap::new(), retargeted: BTreeSet::new(), looks: 0 }
     }
 
     // --- coming and going ------------------------------------------------------------------------------------------
@@ -55,7 +59,7 @@ impl Members {
     pub(super) fn arrives(&mut self, stream: StreamOptions) -> Option<StreamOptions> {
         let id = stream.settings.stream;
         if self.streams.contains_key(&id) {
-            self.arriving.insert(id, stream);
+            self.arriving.insert(id, (stream, None));
             return None;
         }
         Some(stream)
@@ -63,19 +67,31 @@ impl Members {
 
     pub(super) fn joined(&mut self, options: StreamOptions) {
         let (id, target) = (options.settings.stream, Arc::new(options.target.clone()));
-        let accounts = self.streams.remove(&id).map(|former| former.accounts).unwrap_or_default();
-        let member = Member { target, accounts, options, leaves_by: None, is_touched: true };
+        let (accounts, former_target) = match self.streams.remove(&id) {
+            Some(before) if before.target.topic != target.topic => {
+                self.retargeted.insert(id);
+                (before.accounts, Some(before.target))
+            }
+            Some(before) => (before.accounts, before.former_target),
+            None => Default::default(),
+        };
+        let member = Member { target, former_target, accounts, options, leaves_by: None, is_touched: true };
         self.streams.insert(id, Box::new(member));
     }
 
     /// Gives the stream back if one of its id is there and stays.
     pub(super) fn reconfigured(&mut self, stream: StreamOptions) -> Option<StreamOptions> {
         let id = stream.settings.stream;
-        if let Some(arriving) = self.arriving.get_mut(&id) {
+        if let Some((arriving, _)) = self.arriving.get_mut(&id) {
             *arriving = stream;
             return None;
         }
         self.streams.get(&id).is_some_and(|member| member.leaves_by.is_none()).then_some(stream)
+    }
+
+    /// False: the stream has yet to join, and the time is kept until then.
+    pub(super) fn resumes(&mut self, id: StreamId, since_ms: u64) -> bool {
+        self.arriving.get_mut(&id).map(|(_, known)| *known = Some(since_ms)).is_none()
     }
 
     /// False: it is not there, or is leaving already.
@@ -92,7 +108,7 @@ impl Members {
     }
 
     /// Returns who was waiting for it.
-    pub(super) fn left(&mut self, id: StreamId) -> Option<StreamOptions> {
+    pub(super) fn left(&mut self, id: StreamId) -> Option<(StreamOptions, Option<u64>)> {
         self.streams.remove(&id);
         self.arriving.remove(&id)
     }
@@ -105,25 +121,52 @@ impl Members {
 
     // --- where they write ------------------------------------------------------------------------------------------
 
+    /// With former ones: a new topic does not exist until the owner switches to it, and a standby has to show before then that it
+    /// reaches Kafka.
     pub(super) fn targets(&self) -> Vec<Target> {
-        self.streams.values().map(|member| member.options.target.clone()).collect()
+        let targets = self.streams.values().flat_map(|member| member.former_target.iter().chain([&member.target]));
+        targets.map(|target| Target::clone(target)).collect()
     }
 
     pub(super) fn asked(&self, plans: Vec<StreamPlan>) -> Vec<Asked> {
-        let asked = |plan: StreamPlan| {
-            let options = &self.streams.get(&plan.stream)?.options;
-            let mut target = options.target.clone();
+        let asked = |mut plan: StreamPlan| {
+            let Member { options, former_target, .. } = self.streams.get(&plan.stream)?.as_ref();
+            let both = topic_change::translate(&mut plan.tail_from, &options.target, former_target.as_deref());
+            let new_target = both.is_some().then(|| options.target.clone());
+            let mut target = both.unwrap_or_else(|| options.target.clone());
             // Until a moment ago its records may have had keys, and be anywhere.
             target.by_key |= plan.tail_from.offsets().is_some_and(|known| known.len() > 1);
             Some(Asked {
                 plan,
                 target,
+                new_target,
                 creation: options.creation.clone(),
                 calendar: options.calendar.clone(),
                 dated_to_read: BTreeSet::new(),
             })
         };
         plans.into_iter().filter_map(asked).collect()
+    }
+
+    /// Notes the results of a lookup, which may have begun before a topic changed.
+    pub(super) fn looked_up(&mut self, found: &Opened) {
+        for (id, result) in &found.streams {
+            let Some(member) = self.streams.get_mut(id) else { continue };
+            match result {
+                Ok(facts) if !topic_change::is_labelled(&facts.offsets, &member.target.topic) => {
+                    self.retargeted.insert(*id);
+                }
+                // Kafka may refuse the former topic, and that may be why the topic was changed.
+                Err(failure) if failure.remedy == Remedy::Operator => member.former_target = None,
+                Ok(_) | Err(_) => {}
+            }
+        }
+    }
+
+    /// The next stream whose new topic has to be looked up, and that topic.
+    pub(super) fn next_retargeted(&mut self) -> Option<(StreamId, String)> {
+        std::iter::from_fn(|| self.retargeted.pop_first())
+            .find_map(|id| Some((id, self.streams.get(&id)?.target.topic.clone())))
     }
 
     pub(super) fn batches(&self, records: Vec<Arc<Vec<OutRecord>>>) -> Vec<Batch> {

@@ -17,6 +17,7 @@ mod pending;
 mod relayed;
 mod spilled;
 mod tails;
+mod topic_change;
 
 pub use handle::{WriterHandle, start};
 pub use opening::{Confirm, ConfirmError};

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
 use twinfeed_writer::{Failure, InTopic, Offsets, Opened, Remedy, StreamPlan, TailFrom};
 
-use super::{dated::Dated, failure};
+use super::{dated::Dated, failure, topic_change};
 use crate::{
     clock::wall_ms,
     faults::{self, Bug},
@@ -21,7 +21,10 @@ const RECENT_RECORDS: usize = 10_000;
 /// A stream whose topic is to be looked at.
 pub(super) struct Asked {
     pub(super) plan: StreamPlan,
+    /// What is read.
     pub(super) target: kafka::Target,
+    /// Where the stream writes from now on, if `target` also includes the topics from before a change of `kafka.topic`.
+    pub(super) new_target: Option<kafka::Target>,
     pub(super) creation: kafka::TopicCreation,
     pub(super) calendar: Option<Arc<Calendar>>,
     /// [`Dated::read`], once [`create`] has seen to it.
@@ -35,6 +38,11 @@ impl Asked {
             (self.dated_to_read, self.target.dated) = (read, Some(Arc::new(known)));
         }
         Ok(())
+    }
+
+    /// Whether the stream is known to have written to its present topic.
+    fn has_written(&self) -> bool {
+        self.new_target.is_none() && self.plan.tail_from.offsets().is_some_and(|known| !known.is_empty())
     }
 
     /// Whether copies of what this node holds may be in this partition.
@@ -156,11 +164,11 @@ impl Tails {
 /// Creates the topics of streams that have never written, where they are missing and may be created. One that is gone later was
 /// deleted by somebody, who should hear of it. Names those that follow the time.
 pub(super) async fn create(kafka: &kafka::Options, mut streams: Vec<Asked>) -> (Vec<Asked>, Vec<Found<()>>) {
-    let new = streams.iter().filter(|asked| !has_written(&asked.plan));
+    let new = streams.iter().filter(|asked| !asked.has_written());
     let wanted = new.map(|asked| (asked.target.topic.clone(), asked.creation.clone())).collect();
     let topics = kafka::ensure_topics(kafka, wanted).await;
     let created = |asked: &Asked| match topics.get(&asked.target.topic) {
-        Some(topic) if !has_written(&asked.plan) => topic.clone().map(drop),
+        Some(topic) if !asked.has_written() => topic.clone().map(drop),
         _ => Ok(()),
     };
     let mut created: Vec<Found<()>> = streams.iter().map(created).collect();
@@ -170,16 +178,9 @@ pub(super) async fn create(kafka: &kafka::Options, mut streams: Vec<Asked>) -> (
     (streams, created)
 }
 
-fn has_written(plan: &StreamPlan) -> bool {
-    match &plan.tail_from {
-        TailFrom::Offsets(known) | TailFrom::Recent(known) => !known.is_empty(),
-        TailFrom::End => false,
-    }
-}
-
 fn gone(asked: &Asked, error: kafka::Error) -> kafka::Error {
     match error {
-        kafka::Error::TopicMissing { topic, .. } if has_written(&asked.plan) => {
+        kafka::Error::TopicMissing { topic, .. } if asked.has_written() => {
             kafka::Error::TopicMissing { topic, why: "is gone, though this stream has written to it".to_owned() }
         }
         error => error,
@@ -231,9 +232,15 @@ impl Read {
             tracing::error!(%topic, stream = asked.target.stream, "writer.tail_incomplete");
         }
         let named = |record| tail_record(record, &asked.plan.tail_from, &self.offsets);
+        let tail = tail.records.into_iter().map(named).collect();
+        let mut offsets = self.offsets;
+        if let Some(new) = &asked.new_target {
+            offsets.retain(|number, _| new.renumbered(new, *number).is_some());
+        }
+        topic_change::label(&mut offsets, topic);
         InTopic {
-            tail: tail.records.into_iter().map(named).collect(),
-            offsets: self.offsets,
+            tail,
+            offsets,
             last_received_at_ms: (self.received_at_ns > 0).then_some(self.received_at_ns / 1_000_000),
             payload_bytes_max,
         }

@@ -4,6 +4,7 @@
 //! relay sessions. It owns the running writers and publishes their reports. It decides nothing about assignments.
 
 mod gather;
+mod history;
 mod rest;
 mod running;
 mod spills;
@@ -20,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use twinfeed_wire::Traffic;
 
 pub use self::start::Settings;
-use self::{rest::Rests, running::Running};
+use self::{history::History, rest::Rests, running::Running};
 use crate::{
     control::{self, RoleChange, RoleSpec},
     model::{
@@ -49,6 +50,7 @@ pub struct Worker {
     /// nobody else waits for that: a takeover of another stream must not be held up by a drain.
     stopping: BTreeMap<WriterId, TaskHandle>,
     rests: Rests,
+    history: History,
     /// Of the relay sessions that this node has opened.
     relayed: Arc<Traffic>,
     links: relay::Links,
@@ -79,6 +81,7 @@ impl Worker {
             running: BTreeMap::new(),
             stopping: BTreeMap::new(),
             rests: Rests::default(),
+            history: History::default(),
             relayed,
             epoch_at_start: None,
             born: Instant::now(),
@@ -139,7 +142,7 @@ impl Worker {
             return;
         }
         let state = self.raft.state().borrow().clone();
-        self.epoch_at_start.get_or_insert(state.epoch_at(log_index));
+        self.history.note(&state, *self.epoch_at_start.get_or_insert(state.epoch_at(log_index)));
         let specs: BTreeMap<WriterId, RoleSpec> =
             self.running.iter().map(|(id, running)| (id.clone(), running.spec.clone())).collect();
         for change in control::diff(&state, self.me, &specs) {
@@ -167,7 +170,9 @@ impl Worker {
             match start::writer(&self.settings, &self.raft, &self.spawner, &state, writer).await {
                 Ok(options) => {
                     let make = start::streams(&self.settings, &state, &spec);
-                    Running::start(options, spec.clone(), make, &self.spawner)
+                    let running = Running::start(options, spec.clone(), make, &self.spawner);
+                    running.resume_all(&self.history).await;
+                    running
                 }
                 Err(why) => Running::failed(writer, spec, &why),
             }
@@ -193,7 +198,7 @@ impl Worker {
         let is_other_session = session(&running.spec) != session(&spec);
         let changes = !has_forgotten && {
             let make = start::streams(&self.settings, &state, &spec);
-            running.change(spec.clone(), make).await
+            running.change(spec.clone(), make, &self.history).await
         };
         if !changes {
             self.stop(writer);

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use tokio::sync::{mpsc, watch};
 
+use super::history::History;
 use crate::{
     control::{RoleSpec, StreamSpec},
     kafka,
@@ -138,30 +139,60 @@ impl Running {
     // --- changes ---------------------------------------------------------------------------------------------------
 
     /// Takes on another role, epoch, peer or other streams; false when nothing runs that could, so it has to be started.
-    pub(super) async fn change(&mut self, to: RoleSpec, make: impl Fn(&str, &StreamSpec) -> Made) -> bool {
+    pub(super) async fn change(
+        &mut self,
+        to: RoleSpec,
+        make: impl Fn(&str, &StreamSpec) -> Made,
+        history: &History,
+    ) -> bool {
         let Life::Writer { handle, .. } = &self.life else { return false };
-        // The role first: a takeover waits for nothing else.
-        if role(&self.spec) != role(&to) {
+        let handle = handle.clone();
+        let from = std::mem::replace(&mut self.spec, to.clone());
+        let keeps_line = |before: &StreamSpec, now: &StreamSpec| (before.since, before.lines) == (now.since, now.lines);
+        // A takeover must know the topic that the former owner may have switched to. It waits for nothing else.
+        for (name, stream) in &to.streams {
+            if from.streams.get(name).is_some_and(|before| before != stream && keeps_line(before, stream)) {
+                self.configure(name, stream, (make(name, stream), true)).await;
+            }
+        }
+        if role(&from) != role(&to) {
+            self.resume_all(history).await;
             handle.assume(role(&to)).await;
         }
-        let from = std::mem::replace(&mut self.spec, to.clone());
         for name in from.streams.keys().filter(|name| !to.streams.contains_key(*name)) {
             self.leave(name).await;
         }
         for (name, stream) in &to.streams {
             match from.streams.get(name) {
-                Some(before) if before == stream => {}
+                Some(before) if before == stream => continue,
+                Some(before) if keeps_line(before, stream) => {}
                 Some(before) if before.since == stream.since => {
-                    let keeps_line = before.lines == stream.lines;
-                    self.configure(name, stream, (make(name, stream), keeps_line)).await;
+                    self.configure(name, stream, (make(name, stream), false)).await;
                 }
                 _ => {
                     self.leave(name).await;
                     self.join(name, stream, make(name, stream)).await;
                 }
             }
+            self.resume(name, history).await;
         }
         true
+    }
+
+    /// Tells the writer which of its streams have run before.
+    pub(super) async fn resume_all(&self, history: &History) {
+        for name in self.streams.keys() {
+            self.resume(name, history).await;
+        }
+    }
+
+    async fn resume(&self, name: &str, history: &History) {
+        if let (Some(Stream::Runs { id, .. }), Life::Writer { handle, .. }) = (self.streams.get(name), &self.life)
+            && let Some(stream) = self.spec.streams.get(name)
+            && let Some(since_ms) = history.read_since_ms(name, self.spec.epoch.max(stream.since))
+        {
+            handle.resumes(*id, since_ms).await;
+        }
     }
 
     async fn join(&mut self, name: &str, spec: &StreamSpec, made: Made) {

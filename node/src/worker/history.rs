@@ -1,0 +1,120 @@
+//! Which streams have run before their present epoch. One that has reports a gap when it starts, even if its topic is empty; one
+//! that starts for the first time does not. The cluster state does not record this, so `worker` notes what it sees. Pure.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    control::State,
+    model::{
+        connector::{Connector, TargetState},
+        ids::Epoch,
+    },
+};
+
+/// The first start of a stream, as far as this process has seen it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum FirstStart {
+    NotYet,
+    At(Epoch),
+    /// It may have been before this process first saw the connector.
+    Unseen,
+}
+
+#[derive(Debug)]
+struct Known {
+    created: Epoch,
+    created_at_ms: u64,
+    first_start: FirstStart,
+}
+
+/// By connector.
+#[derive(Debug, Default)]
+pub(super) struct History(BTreeMap<String, Known>);
+
+impl History {
+    /// `epoch_at_start`: that of the last log entry from before this process started.
+    pub(super) fn note(&mut self, state: &State, epoch_at_start: Epoch) {
+        self.0.retain(|name, known| state.connectors().get(name).is_some_and(|now| now.created == known.created));
+        for (name, connector) in state.connectors() {
+            let known = match self.0.get_mut(name) {
+                Some(known) => known,
+                None => self.0.entry(name.clone()).or_insert(Known::new(connector, epoch_at_start)),
+            };
+            if known.first_start == FirstStart::NotYet
+                && connector.target == TargetState::Running
+                && let Some(now) = state.writers().get(&connector.writer).and_then(|writer| writer.assignment.as_ref())
+            {
+                known.first_start = FirstStart::At(connector.epoch(now));
+            }
+        }
+    }
+
+    /// From when on the stream may have been read before `epoch`, in milliseconds since 1970; `None` at its first start.
+    pub(super) fn read_since_ms(&self, connector: &str, epoch: Epoch) -> Option<u64> {
+        let known = self.0.get(connector)?;
+        let has_run = match known.first_start {
+            FirstStart::NotYet => false,
+            FirstStart::At(first) => first < epoch,
+            FirstStart::Unseen => true,
+        };
+        has_run.then_some(known.created_at_ms)
+    }
+}
+
+impl Known {
+    fn new(connector: &Connector, epoch_at_start: Epoch) -> Self {
+        let Connector { created, created_at_ms, reopened, target, .. } = *connector;
+        let is_new = reopened == created && (target != TargetState::Running || created > epoch_at_start);
+        Self { created, created_at_ms, first_start: if is_new { FirstStart::NotYet } else { FirstStart::Unseen } }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{
+        command::{Command, Proposal},
+        connector::{Config, NodeRecord},
+        ids::WriterId,
+    };
+
+    /// After each command, whether the stream has run before. The process sees the states from entry `started_at` on.
+    fn has_run(target: TargetState, later: Vec<Command>, started_at: u64) -> Vec<bool> {
+        let writer = WriterId("c".to_owned());
+        let first = [
+            Command::PutNode { node: NodeRecord { id: 1, name: "n1".to_owned(), ..NodeRecord::default() } },
+            Command::CreateConnector { name: "c".to_owned(), config: Config::new(), target },
+            Command::Assign { writer, expected_epoch: Epoch(0), expected_standby: None, owner: Some(1), standby: None },
+        ];
+        let (mut state, mut history, mut answers) = (State::default(), History::default(), Vec::new());
+        for (index, command) in (1..).zip(first.into_iter().chain(later)) {
+            state.apply(index, &Proposal { request_id: String::new(), asked: 0, proposed_at_ms: index * 10, command });
+            if index >= started_at {
+                history.note(&state, Epoch(started_at));
+            }
+            if let Some(now) = state.writers().values().find_map(|writer| writer.assignment.as_ref()) {
+                let since_ms = history.read_since_ms("c", state.connectors()["c"].epoch(now));
+                assert!(since_ms.is_none_or(|since_ms| since_ms == 20), "from its creation on");
+                answers.push(since_ms.is_some());
+            }
+        }
+        answers
+    }
+
+    fn aim(target: TargetState) -> Command {
+        Command::SetTarget { name: "c".to_owned(), target }
+    }
+
+    #[test]
+    fn every_start_but_the_first_resumes_a_stream() {
+        let (running, paused) = (TargetState::Running, TargetState::Paused);
+        let new_epoch = || vec![Command::NewEpoch { writer: WriterId("c".to_owned()), expected_epoch: Epoch(3) }];
+        assert_eq!(has_run(running, new_epoch(), 0), [false, true]);
+        assert_eq!(has_run(running, new_epoch(), 3), [true, true], "after a restart of the node");
+        assert_eq!(has_run(running, vec![aim(paused), aim(running)], 0), [false, true, true]);
+        for started_at in [0, 3] {
+            let later = vec![aim(running), aim(paused), aim(running)];
+            assert_eq!(has_run(paused, later, started_at), [false, false, true, true], "created paused");
+        }
+    }
+}
