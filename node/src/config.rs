@@ -74,6 +74,8 @@ pub struct Cluster {
     pub election_min: Duration,
     pub election_max: Duration,
     pub dead_after: Duration,
+    /// Whether this node, while it leads, moves writers for balance.
+    pub rebalance: bool,
 }
 
 /// A node of the first start.
@@ -296,6 +298,7 @@ fn build(checker: &mut Checker<'_>) -> NodeConfig {
             election_min: checker.duration("cluster.election_min"),
             election_max: checker.duration("cluster.election_max"),
             dead_after: checker.duration("cluster.dead_after"),
+            rebalance: checker.text("cluster.rebalance") == "true",
         },
         listen: Listen {
             internal: checker.text("listen.internal"),

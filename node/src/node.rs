@@ -238,6 +238,7 @@ async fn start(
         spawner.clone(),
         emit.clone(),
     );
+    let coordinator = coordinator.rebalancing(config.cluster.rebalance);
     let (suspect, suspects) = mpsc::channel(SUSPECTS_MAX);
     let keys = keep_credentials((config, credentials), &emit, spawner);
     let settings = settings(config, emit, spills);

@@ -234,6 +234,11 @@ const OF_A_NODE: &[Shown] = &[
         "src/coordinator/health.rs::silence_counts_even_while_the_process_answers_probes",
         "SILENT_MAX_MS",
     ),
+    (
+        "cluster.rebalance",
+        "src/coordinator/balance.rs::nothing_is_moved_when_rebalancing_is_off",
+        "Balance::new(false)",
+    ),
     ("listen.internal", LISTENER, "internal"),
     ("listen.admin", LISTENER, "admin"),
     ("listen.http", LISTENER, "http"),

@@ -77,7 +77,7 @@ const fn milliseconds(min: u64, max: u64) -> Shape {
 pub(super) const TLS_MODES: [&str; 3] = ["off", "optional", "required"];
 
 /// All keys, in the order of the documentation.
-pub(super) const KEYS: [Key; 49] = [
+pub(super) const KEYS: [Key; 50] = [
     Key {
         path: "name",
         shape: Shape::Name,
@@ -137,6 +137,12 @@ pub(super) const KEYS: [Key; 49] = [
         shape: milliseconds(300, 60_000),
         default: "1500ms",
         doc: "Silence after which the standbys of a node's streams take over, those that hold everything. At least three heartbeats. After twice as long the node is taken for dead: another gets its places, and a standby takes over with what it has. A node whose connections are reset and that refuses a probe is dead at once. One whose streams stand still while its process lives falls silent after 5 s.",
+    },
+    Key {
+        path: "cluster.rebalance",
+        shape: Shape::OneOf(&["true", "false"]),
+        default: "true",
+        doc: "Whether writers are moved to even out the load after restarts and when a node joins. The leader's value applies, so set it on every node. Takeovers, drains and failovers do not depend on it.",
     },
     Key {
         path: "listen.internal",

@@ -95,9 +95,11 @@ pub fn role(state: &State, me: NodeId, id: &WriterId) -> Option<RoleSpec> {
     let writer = state.writers().get(id)?;
     let assignment = writer.assignment.as_ref()?;
     let is_reserve = assignment.reserve == Some(me);
+    // The reserve of a writer that wants no third subscription is about to replace the standby, and reads what that one reads.
+    let is_next_standby = is_reserve && state.reads(writer) != Redundancy::Triple;
     let (role, peer, line) = if assignment.owner == me {
         (Role::Owner, assignment.standby, assignment.owner_line)
-    } else if assignment.standby == Some(me) {
+    } else if assignment.standby == Some(me) || is_next_standby {
         (Role::Standby, Some(assignment.owner), assignment.owner_line.other())
     } else if is_reserve {
         (Role::Standby, Some(assignment.owner), assignment.owner_line)
@@ -109,6 +111,7 @@ pub fn role(state: &State, me: NodeId, id: &WriterId) -> Option<RoleSpec> {
     let running = connectors.filter(|connector| {
         let is_read = match role {
             Role::Owner => true,
+            Role::Standby if is_next_standby => connector.config.redundancy() != Redundancy::Single,
             Role::Standby if is_reserve => connector.config.redundancy() == Redundancy::Triple,
             Role::Standby => state.is_read_at_standby(writer, connector),
         };

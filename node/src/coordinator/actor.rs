@@ -18,7 +18,9 @@ use super::{
     changes::{ToldView, ViewChange},
     damping::Damping,
     facts::{self, Reports},
+    handover::{Cluster, Handovers, Need, Step},
     health::Health,
+    idle::IdleStreams,
     patience::Patience,
     rounds::Rounds,
     stagger::Stagger,
@@ -92,6 +94,8 @@ pub struct Coordinator {
     damping: Damping,
     changeovers: Changeovers,
     balance: Balance,
+    handovers: Handovers,
+    idle: IdleStreams,
     patience: Patience,
     stagger: Stagger,
     backlogs: Backlogs,
@@ -129,6 +133,8 @@ pub fn coordinator(
         damping: Damping::default(),
         changeovers: Changeovers::default(),
         balance: Balance::default(),
+        handovers: Handovers::default(),
+        idle: IdleStreams::default(),
         patience: Patience::default(),
         stagger: Stagger::default(),
         backlogs: Backlogs::default(),
@@ -141,6 +147,12 @@ pub fn coordinator(
 }
 
 impl Coordinator {
+    /// Whether it moves writers for balance while its node leads; by default it does.
+    #[must_use]
+    pub fn rebalancing(self, is_on: bool) -> Self {
+        Self { balance: Balance::new(is_on), ..self }
+    }
+
     /// Runs until it is dropped.
     pub async fn run(mut self) {
         let mut tick = tokio::time::interval(TICK);
@@ -203,6 +215,7 @@ impl Coordinator {
             self.damping.clear();
             self.changeovers.clear();
             self.balance.clear();
+            (self.handovers, self.idle) = Default::default();
             self.patience.clear();
             self.backlogs = Backlogs::inherit(self.followed.borrow().clone());
             for node in self.health.lead(members, self.now_ms()) {
@@ -256,12 +269,12 @@ impl Coordinator {
         let nodes = facts::nodes(&state, &self.reports, self.raft.node_id(), |id| self.health.liveness(id, now_ms));
         let mut writers = facts::writers(&state, &self.reports, |writer| self.damping.holds(writer, now_ms));
         self.patience.judge(&mut writers, now_ms);
+        self.idle.judge((&state, &self.reports), &mut writers, now_ms);
         self.await_backlogs(&state, &mut writers, now_ms);
         let is_calm = self.balance.is_calm(&nodes, &writers, now_ms) && self.damping.is_calm(now_ms);
-        let mut is_settled = !self.place(&state, &nodes, &writers, now_ms).await;
-        for Reserve { writer, epoch, node } in control::reserves(&nodes, &writers).into_iter().filter(|_| is_settled) {
-            self.propose(Command::Reserve { writer, expected_epoch: epoch, node }).await;
-        }
+        self.handovers.begin_round();
+        let is_placed = !self.place(&state, &nodes, &writers, now_ms).await;
+        let mut is_settled = is_placed;
         let restarted = facts::restarted_owners(&state, &self.reports, |id| self.health.liveness(id, now_ms));
         for (writer, epoch) in restarted {
             is_settled = false;
@@ -286,19 +299,30 @@ impl Coordinator {
         }
         if !is_settled {
             self.rounds.want();
-        } else if is_calm {
-            self.even_out(&state, &nodes, &writers).await;
+        }
+        self.even_out(&state, (&nodes, &writers), is_settled && is_calm && self.handovers.is_empty()).await;
+        if is_placed {
+            let reserves = control::reserves(&nodes, &writers).into_iter();
+            for reserve in reserves.filter(|reserve| !self.handovers.involves(&reserve.writer)) {
+                self.propose(reserve_command(reserve)).await;
+            }
         }
     }
 
-    /// Proposes the assignments that differ from what placement wants; whether there are any.
+    /// Proposes the next step for each writer that placement wants elsewhere; whether there is any.
     async fn place(&mut self, state: &State, nodes: &[NodeFacts], writers: &[WriterFacts], now_ms: u64) -> bool {
-        let change = |(to, facts): (Placement, _)| {
-            let writer = state.writers().get(&to.writer).filter(|writer| differs(writer, to.owner, to.standby))?;
-            Some((facts, to.owner, assign(writer, to)))
-        };
-        let changes: Vec<_> =
-            owners_first(control::solve(nodes, writers), writers).into_iter().filter_map(change).collect();
+        let cluster = Cluster { state, reports: &self.reports, nodes };
+        let (mut changes, mut reserves) = (Vec::new(), Vec::new());
+        for (to, facts) in owners_first(control::solve(nodes, writers), writers) {
+            let Some(writer) = state.writers().get(&to.writer).filter(|w| differs(w, to.owner, to.standby)) else {
+                continue;
+            };
+            match self.handovers.step(&cluster, (facts, to), Need::Required, now_ms) {
+                Step::Assign(to) => changes.push((facts, to.owner, assign(writer, to))),
+                Step::Reserve(reserve) => reserves.push(reserve_command(reserve)),
+                Step::Wait | Step::Abandon => {}
+            }
+        }
         self.stagger.plan(nodes, changes.iter().map(|(facts, ..)| *facts), now_ms);
         let due: Vec<_> = changes.iter().filter(|(facts, ..)| self.stagger.is_due(&facts.id, now_ms)).collect();
         for together in due.chunks(PROPOSALS_MAX) {
@@ -307,7 +331,10 @@ impl Coordinator {
                 self.tell_move(facts, *owner, now_ms);
             }
         }
-        !changes.is_empty()
+        for together in reserves.chunks(PROPOSALS_MAX) {
+            join_all(together.iter().map(|command| self.propose(command.clone()))).await;
+        }
+        !changes.is_empty() || !reserves.is_empty()
     }
 
     fn await_backlogs(&mut self, state: &State, writers: &mut [WriterFacts], now_ms: u64) {
@@ -321,16 +348,31 @@ impl Coordinator {
         }
     }
 
-    /// Moves one writer for balance, if it is time for that.
-    async fn even_out(&mut self, state: &State, nodes: &[NodeFacts], writers: &[WriterFacts]) {
-        let Some(step) = self.balance.next(nodes, writers, self.now_ms()) else { return };
+    /// Takes the next step of a move for balance, if it is time for that.
+    async fn even_out(&mut self, state: &State, (nodes, writers): (&[NodeFacts], &[WriterFacts]), may_move: bool) {
+        let now_ms = self.now_ms();
+        let Some(to) = self.balance.next((nodes, writers), may_move, now_ms) else { return };
+        let facts = writers.iter().find(|facts| facts.id == to.writer);
+        let Some((writer, facts)) = state.writers().get(&to.writer).zip(facts) else { return };
         let name = |id| state.nodes().get(&id).map_or_else(|| format!("node {id}"), |node| node.name.clone());
-        let reason = balance::reason(&step, writers, self.raft.node_id(), name);
-        let Some(writer) = state.writers().get(&step.writer) else { return };
-        if self.propose(assign(writer, step)).await
-            && let Some((connector, reason)) = writer.connectors.first().zip(reason)
-        {
-            self.event_of(connector, "writer.moved", reason);
+        let reason = balance::reason(&to, writers, self.raft.node_id(), name);
+        let cluster = Cluster { state, reports: &self.reports, nodes };
+        match self.handovers.step(&cluster, (facts, to), Need::Optional, now_ms) {
+            Step::Assign(to) => {
+                let is_done = self.propose(assign(writer, to)).await;
+                self.balance.assigned(self.now_ms());
+                if let Some((connector, reason)) = writer.connectors.first().zip(reason).filter(|_| is_done) {
+                    self.event_of(connector, "writer.moved", reason);
+                }
+            }
+            Step::Reserve(reserve) => {
+                self.propose(reserve_command(reserve)).await;
+            }
+            Step::Wait => {}
+            Step::Abandon => {
+                tracing::info!(writer = %facts.id, "coordinator.move_postponed");
+                self.balance.postpone(&facts.id, now_ms);
+            }
         }
     }
 
@@ -426,6 +468,10 @@ fn assign(writer: &Writer, Placement { writer: id, owner, standby }: Placement) 
     let (expected_epoch, expected_standby) =
         (now.map(|now| now.epoch).unwrap_or_default(), now.and_then(|now| now.standby));
     Command::Assign { writer: id, expected_epoch, expected_standby, owner, standby }
+}
+
+fn reserve_command(Reserve { writer, epoch, node }: Reserve) -> Command {
+    Command::Reserve { writer, expected_epoch: epoch, node }
 }
 
 fn differs(writer: &Writer, owner: Option<NodeId>, standby: Option<NodeId>) -> bool {

@@ -19,6 +19,17 @@ const AT_RISK_ONE_OF: usize = 32;
 /// Above the time until reports speak of what was moved last. Looking costs as much as placing all writers.
 const APART_MS: u64 = 1_000;
 
+/// The first pause of a writer whose standby could not be replaced; it doubles. The cause may be a server that closes one connection
+/// when a third arrives, so attempts must become rare.
+const POSTPONED_MS_MIN: u64 = 60_000;
+const POSTPONED_MS_MAX: u64 = 86_400_000;
+
+#[derive(Debug, Clone, Copy)]
+struct Postponed {
+    for_ms: u64,
+    until_ms: u64,
+}
+
 /// What has happened lately.
 #[derive(Debug, Default)]
 pub(super) struct Balance {
@@ -30,9 +41,18 @@ pub(super) struct Balance {
     /// The one that was moved last, until it is redundant again: without that, there is no next one, ever.
     moved: Option<WriterId>,
     looked_at_ms: u64,
+    /// The step that has been chosen and not yet assigned, and the assignment that it starts from.
+    pending: Option<(Placement, (NodeId, Option<NodeId>))>,
+    postponed: BTreeMap<WriterId, Postponed>,
+    is_off: bool,
 }
 
 impl Balance {
+    /// `cluster.rebalance`.
+    pub(super) fn new(is_on: bool) -> Self {
+        Self { is_off: !is_on, ..Self::default() }
+    }
+
     /// Takes note of what is the matter. True when that is nothing new.
     pub(super) fn is_calm(&mut self, nodes: &[NodeFacts], writers: &[WriterFacts], now_ms: u64) -> bool {
         let nodes: Vec<NodeId> = nodes.iter().filter(|node| node.takes_work()).map(|node| node.id).collect();
@@ -48,20 +68,52 @@ impl Balance {
         self.moved.is_none() && is_well && now_ms >= self.since_ms + CALM_MS
     }
 
-    /// The next step, in a cluster that is calm and has nothing else to do.
-    pub(super) fn next(&mut self, nodes: &[NodeFacts], writers: &[WriterFacts], now_ms: u64) -> Option<Placement> {
-        if now_ms < self.looked_at_ms + APART_MS {
+    /// The step to work on: the same one in every round until it is assigned or abandoned. `may_move`: the cluster is calm and has
+    /// nothing else to do.
+    pub(super) fn next(
+        &mut self,
+        (nodes, writers): (&[NodeFacts], &[WriterFacts]),
+        may_move: bool,
+        now_ms: u64,
+    ) -> Option<Placement> {
+        let facts = |step: &Placement| writers.iter().find(|writer| writer.id == step.writer);
+        let roles = |writer: &WriterFacts| writer.assignment.as_ref().map(|now| (now.owner, now.standby));
+        if let Some((step, from)) = self.pending.take() {
+            let writer = facts(&step).filter(|writer| roles(writer) == Some(from))?;
+            if !writer.harmless {
+                self.postpone(&step.writer, now_ms);
+            }
+            self.pending = (may_move && writer.harmless).then(|| (step.clone(), from));
+            return self.pending.is_some().then_some(step);
+        }
+        if self.is_off || !may_move || now_ms < self.looked_at_ms + APART_MS {
             return None;
         }
         self.looked_at_ms = now_ms;
-        let step = even_out(nodes, writers)?;
-        self.moved = Some(step.writer.clone());
+        self.postponed.retain(|_, postponed| now_ms < postponed.until_ms + POSTPONED_MS_MAX);
+        let is_postponed = |id| self.postponed.get(id).is_some_and(|postponed| now_ms < postponed.until_ms);
+        let free = writers.iter().map(|w| WriterFacts { harmless: w.harmless && !is_postponed(&w.id), ..w.clone() });
+        let step = even_out(nodes, &free.collect::<Vec<_>>())?;
+        self.pending = Some((step.clone(), roles(facts(&step)?)?));
         Some(step)
+    }
+
+    /// The pending step is in effect.
+    pub(super) fn assigned(&mut self, now_ms: u64) {
+        (self.moved, self.looked_at_ms) = (self.pending.take().map(|(step, _)| step.writer), now_ms);
+    }
+
+    /// Abandons the writer's step, and leaves the writer alone for a while.
+    pub(super) fn postpone(&mut self, writer: &WriterId, now_ms: u64) {
+        let for_ms =
+            self.postponed.get(writer).map_or(POSTPONED_MS_MIN, |last| (2 * last.for_ms).min(POSTPONED_MS_MAX));
+        self.postponed.insert(writer.clone(), Postponed { for_ms, until_ms: now_ms + for_ms });
+        self.pending = None;
     }
 
     /// What a former leadership saw says nothing any more.
     pub(super) fn clear(&mut self) {
-        *self = Self::default();
+        *self = Self::new(!self.is_off);
     }
 }
 
@@ -108,6 +160,41 @@ mod tests {
         assert_eq!(is_calm(1, 24), [false, false, true]);
         assert_eq!(is_calm(2, 64), [true, true, true]);
         assert_eq!(is_calm(3, 64), [false, false, true]);
+    }
+
+    /// Two writers on nodes 1 and 2, of which the second may be moved, and an empty node 3.
+    fn uneven() -> (Vec<NodeFacts>, [WriterFacts; 2]) {
+        let (state, reports) = scene(|_, _| {});
+        let mut nodes = facts::nodes(&state, &reports, 1, |_| crate::control::Liveness::Up);
+        nodes.push(NodeFacts { id: 3, ..nodes[1].clone() });
+        let one = facts::writers(&state, &reports, |_| false).remove(0);
+        let fixed = WriterFacts { id: WriterId("fixed".to_owned()), harmless: false, ..one.clone() };
+        (nodes, [fixed, WriterFacts { harmless: true, ..one }])
+    }
+
+    #[test]
+    fn nothing_is_moved_when_rebalancing_is_off() {
+        let (nodes, writers) = uneven();
+        let moves = |mut balance: Balance| {
+            balance.clear();
+            balance.next((&nodes, &writers), true, APART_MS).is_some()
+        };
+        assert!(moves(Balance::new(true)) && !moves(Balance::new(false)));
+    }
+
+    #[test]
+    fn a_step_is_abandoned_when_its_stream_is_at_risk_and_tried_again_less_and_less_often() {
+        let (nodes, mut writers) = uneven();
+        let (mut balance, mut attempts) = (Balance::default(), Vec::new());
+        for now_ms in (APART_MS..8 * POSTPONED_MS_MIN).step_by(APART_MS as usize) {
+            let Some(step) = balance.next((&nodes, &writers), true, now_ms) else { continue };
+            attempts.push(now_ms / POSTPONED_MS_MIN);
+            assert_eq!(balance.next((&nodes, &writers), true, now_ms), Some(step), "it stays the same");
+            writers[1].harmless = false;
+            assert_eq!(balance.next((&nodes, &writers), true, now_ms), None);
+            writers[1].harmless = true;
+        }
+        assert_eq!(attempts, [0, 1, 3, 7]);
     }
 
     #[test]

@@ -2,17 +2,26 @@
 //! until the standby, redundant again, carries the stream meanwhile. Nobody changes places, and no other stream of the writer
 //! notices. Pure.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use super::facts::{Pair, Reports, pairs, stalls};
-use crate::{control::State, model::report::WriterReport};
+use super::facts::{Pair, Reports, is_warm, pairs};
+use crate::{
+    control::State,
+    model::{connector::Connector, ids::NodeId, report::WriterReport},
+};
 
-/// An owner whose standby delivers under the new configuration and is not redundant by then is reopened, and its standby with it:
-/// the two do not read the same any more, so there is nothing that waiting could save.
+/// Two subscriptions that differ in their channels align, and may never be redundant. `aligned` counts once it has lasted so long,
+/// as the owner's report may still describe the standby's former connection. Below the default `behind` timeout of 5 s, after which
+/// the subscription that lacks a channel is reconnected.
+const ALIGNED_MS_MIN: u64 = 2_000;
+/// Subscriptions that have each delivered so many messages and are not aligned after so long have nothing in common: both are
+/// reopened, as waiting would save nothing.
+const UNMATCHED_FRAMES_MIN: u64 = 32;
 const UNMATCHED_MS_MAX: u64 = 15_000;
-/// Fewer frames than this may be too few to match subscriptions by, which wants 64 good ones at most. A configuration that
-/// connects and brings nothing never gets there, which is right: it would silence the stream.
-pub(super) const UNMATCHED_FRAMES_MIN: u64 = 512;
+/// The same on a slower feed, which needs longer to show what they have in common.
+const UNMATCHED_SLOWLY_MS_MAX: u64 = 45_000;
+/// So many messages may be a server's greeting.
+const GREETING_FRAMES_MAX: u64 = 2;
 
 /// An owner that may take up what waits for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,49 +32,98 @@ pub(super) struct Due {
     pub(super) anew: bool,
 }
 
-/// Since when each connector could have changed over, by the revision that it waits for.
+/// The changeovers that wait, by connector.
 #[derive(Debug, Default)]
 pub(super) struct Changeovers {
-    since_ms: BTreeMap<String, (u64, u64)>,
+    waits: BTreeMap<String, Wait>,
+    /// That of the last round, which has the configuration from before an update.
+    previous: Option<Arc<State>>,
+}
+
+#[derive(Debug, Default)]
+struct Wait {
+    revision: u64,
+    standby: Option<NodeId>,
+    /// The subscription messages have changed, or this leader has not seen the owner's configuration.
+    may_resubscribe: bool,
+    aligned_since_ms: Option<u64>,
+    /// For how long both have worked. It adds up, as a subscription that seems to be behind is reconnected again and again.
+    worked_ms: u64,
+    worked_at_ms: Option<u64>,
+    /// The owner's records and the standby's frames when both first worked.
+    first_counts: Option<(u64, u64)>,
 }
 
 impl Changeovers {
-    pub(super) fn due(&mut self, state: &State, reports: &Reports, now_ms: u64) -> Vec<Due> {
+    pub(super) fn due(&mut self, state: &Arc<State>, reports: &Reports, now_ms: u64) -> Vec<Due> {
         // One that was told so is about to do it.
         let waits = |pair: &Pair<'_>| pair.is_outdated() && pair.connector.taken_up < pair.connector.revision;
-        let waiting: Vec<Pair<'_>> = pairs(state, reports).filter(waits).collect();
-        self.since_ms.retain(|name, (revision, _)| {
-            waiting.iter().any(|pair| pair.connector.name == *name && pair.connector.revision == *revision)
-        });
-        let due = waiting.iter().filter_map(|pair| {
-            // One that does not reach Kafka with the new configuration would deliver nothing.
-            let delivers = |standby: &WriterReport| standby.subscription.connected && standby.kafka_connected;
-            let carries = pair.is_redundant() && pair.present_standby().is_some_and(delivers) || mends(pair);
+        let (mut before, mut due) = (std::mem::take(&mut self.waits), Vec::new());
+        for pair in pairs(state, reports).filter(waits) {
             let (connector, revision) = (pair.connector.name.clone(), pair.connector.revision);
-            (carries || self.is_lost(pair, now_ms)).then_some(Due { connector, revision, anew: !carries })
-        });
-        due.collect()
+            let standby = pair.assignment.standby;
+            let mut wait = match before.remove(&connector) {
+                Some(wait) if (wait.revision, wait.standby) == (revision, standby) => wait,
+                earlier => {
+                    let may_resubscribe = self.may_resubscribe(pair.connector, earlier.as_ref());
+                    Wait { revision, standby, may_resubscribe, ..Wait::default() }
+                }
+            };
+            let carries = wait.standby_carries(&pair, now_ms) || mends(&pair);
+            if carries || wait.is_in_vain(&pair, now_ms) {
+                due.push(Due { connector: connector.clone(), revision, anew: !carries });
+            }
+            self.waits.insert(connector, wait);
+        }
+        self.previous = Some(Arc::clone(state));
+        due
+    }
+
+    fn may_resubscribe(&self, connector: &Connector, earlier: Option<&Wait>) -> bool {
+        let previous = self.previous.as_ref().and_then(|state| state.connectors().get(&connector.name));
+        previous.is_none_or(|previous| {
+            let was_waiting = previous.taken_up < previous.revision;
+            !previous.config.subscribes_like(&connector.config)
+                || (was_waiting && earlier.is_none_or(|earlier| earlier.may_resubscribe))
+        })
+    }
+
+    /// What a former leadership saw says nothing any more.
+    pub(super) fn clear(&mut self) {
+        *self = Self::default();
+    }
+}
+
+impl Wait {
+    /// Whether the standby's subscription delivers all that is still wanted while the owner's is reopened.
+    fn standby_carries(&mut self, pair: &Pair<'_>, now_ms: u64) -> bool {
+        let is_aligned = |owner: &WriterReport| owner.aligned && owner.standby == pair.assignment.standby;
+        let is_aligned = both_work(pair) && pair.owner.is_some_and(is_aligned);
+        self.aligned_since_ms = is_aligned.then(|| self.aligned_since_ms.unwrap_or(now_ms));
+        let stays_aligned = self.aligned_since_ms.is_some_and(|since_ms| now_ms >= since_ms + ALIGNED_MS_MIN);
+        (pair.is_redundant() && standby_works(pair)) || (self.may_resubscribe && stays_aligned)
     }
 
     /// Whether waiting is of no use.
-    fn is_lost(&mut self, pair: &Pair<'_>, now_ms: u64) -> bool {
+    fn is_in_vain(&mut self, pair: &Pair<'_>, now_ms: u64) -> bool {
         // Nothing is left to interrupt or to forget, and the new configuration may be what mends it.
         let is_idle = |owner: &WriterReport| !owner.delivering && owner.unacked_records + owner.retained_frames == 0;
         if pair.owner.is_some_and(|owner| owner.failed.is_some() && is_idle(owner)) {
             return true;
         }
-        let (name, revision) = (&pair.connector.name, pair.connector.revision);
-        if !is_unmatched(pair) {
-            self.since_ms.remove(name);
-            return false;
-        }
-        let (_, since_ms) = *self.since_ms.entry(name.clone()).or_insert((revision, now_ms));
-        now_ms.saturating_sub(since_ms) >= UNMATCHED_MS_MAX
-    }
-
-    /// What a former leadership saw says nothing any more.
-    pub(super) fn clear(&mut self) {
-        self.since_ms.clear();
+        let worked_at_ms = self.worked_at_ms.take();
+        let Some((owner, standby)) = pair.owner.zip(pair.standby).filter(|_| both_work(pair)) else { return false };
+        self.worked_ms += worked_at_ms.map_or(0, |at_ms| now_ms - at_ms);
+        self.worked_at_ms = Some(now_ms);
+        let first = *self.first_counts.get_or_insert((owner.records_committed, standby.frames_received));
+        let records = owner.records_committed.saturating_sub(first.0);
+        let frames = standby.frames_received.saturating_sub(first.1);
+        // A new channel may be quiet. The same subscription on a silent connection would silence the stream.
+        let would_silence = !self.may_resubscribe && frames <= GREETING_FRAMES_MAX && records > GREETING_FRAMES_MAX;
+        let is_busy = records.min(frames) >= UNMATCHED_FRAMES_MIN;
+        let is_about_to_carry = self.may_resubscribe && self.aligned_since_ms.is_some();
+        let ms_max = if is_busy { UNMATCHED_MS_MAX } else { UNMATCHED_SLOWLY_MS_MAX };
+        self.worked_ms >= ms_max && !would_silence && !is_about_to_carry
     }
 }
 
@@ -76,16 +134,15 @@ fn mends(pair: &Pair<'_>) -> bool {
     pair.owner.is_some_and(has_failed) && pair.present_standby().is_some_and(reads)
 }
 
+/// One that does not reach Kafka with the new configuration would deliver nothing.
+fn standby_works(pair: &Pair<'_>) -> bool {
+    pair.present_standby().is_some_and(|standby| standby.subscription.connected && is_warm(standby))
+}
+
 /// Whether both work, each under its configuration, which is when waiting for a match has an end. An owner that does not
-/// commit holds what would be forgotten; a standby that lacks its feed, messages or Kafka is the best reason to leave the
-/// owner alone.
-fn is_unmatched(pair: &Pair<'_>) -> bool {
-    let commits = |owner: &WriterReport| owner.delivering && !stalls(owner);
-    let works = |standby: &WriterReport| {
-        let reads = standby.subscription.connected && standby.frames_received >= UNMATCHED_FRAMES_MIN;
-        reads && standby.kafka_connected
-    };
-    pair.owner.is_some_and(commits) && pair.present_standby().is_some_and(works)
+/// commit holds what would be forgotten; a standby that lacks its feed or Kafka is the best reason to leave the owner alone.
+fn both_work(pair: &Pair<'_>) -> bool {
+    pair.delivers() && standby_works(pair)
 }
 
 #[cfg(test)]
@@ -97,6 +154,7 @@ mod tests {
         },
         *,
     };
+    use crate::model::command::{Command, Proposal};
 
     /// What is due of the one connector: nothing, or whether both begin anew.
     fn due(change: impl Fn(&mut WriterReport, &mut WriterReport)) -> Option<bool> {
@@ -105,7 +163,7 @@ mod tests {
             owner.delivering = true;
             change(owner, standby);
         });
-        let due = Changeovers::default().due(&state, &reports, 0).pop()?;
+        let due = Changeovers::default().due(&Arc::new(state), &reports, 0).pop()?;
         assert_eq!((due.connector.as_str(), due.revision), ("prices", NEWEST));
         Some(due.anew)
     }
@@ -117,6 +175,10 @@ mod tests {
         assert_eq!(due(|owner, _| owner.revision = 0), None, "a node that does not say what it runs");
         assert_eq!(due(|_, standby| standby.revision = 1), None, "the standby has not taken it up yet");
         assert_eq!(due(|_, standby| standby.kafka_connected = false), None, "it could not deliver");
+        let idle = |_: &mut WriterReport, standby: &mut WriterReport| {
+            (standby.kafka_connected, standby.frames_received) = (false, 0);
+        };
+        assert_eq!(due(idle), Some(false), "it connects to Kafka with its first message");
         assert_eq!(due(|owner, _| owner.redundant = false), None);
         assert_eq!(due(|_, standby| standby.redundant = false), None, "the owner speaks of its former line");
         assert_eq!(due(|owner, _| owner.standby = Some(3)), None, "the owner speaks of a former standby");
@@ -142,16 +204,88 @@ mod tests {
         assert_eq!(due(no_line), None);
     }
 
+    /// After how many seconds a changeover without redundancy is due, and whether it reopens both. The update has changed `key`;
+    /// `change` gets the seconds since then.
+    fn first_due(key: &str, change: impl Fn(&mut WriterReport, &mut WriterReport, u64)) -> Option<(u64, bool)> {
+        let mut changeovers = Changeovers::default();
+        let (mut state, _) = scene(|_, _| {});
+        let mut apply = |index, command| {
+            state.apply(index, &Proposal { request_id: String::new(), asked: 0, proposed_at_ms: 0, command });
+            Arc::new(state.clone())
+        };
+        let name = "prices".to_owned();
+        let before = apply(7, Command::TakeUp { name: name.clone(), revision: NEWEST, anew: false });
+        assert_eq!(changeovers.due(&before, &Reports::new(), 0), []);
+        let mut config = before.connectors()[&name].config.clone();
+        config.insert(key.to_owned(), "other".to_owned());
+        let after = apply(
+            8,
+            Command::UpdateConnector { name, config, expected_revision: 0, rolls_from: NEWEST, keeps_lines: false },
+        );
+        (0..600).find_map(|seconds| {
+            let (_, reports) = scene(|owner, standby| {
+                outdated(owner, standby);
+                (owner.delivering, owner.redundant, standby.revision) = (true, false, 8);
+                change(owner, standby, seconds);
+            });
+            Some((seconds, changeovers.due(&after, &reports, seconds * 1_000).pop()?.anew))
+        })
+    }
+
+    const SUBSCRIPTION: &str = "websocket.subscription.message";
+    const URL: &str = "websocket.url";
+
+    /// Messages a minute of the owner's and of the standby's subscription.
+    fn at_rates(own: u64, other: u64) -> impl Fn(&mut WriterReport, &mut WriterReport, u64) {
+        move |owner, standby, seconds| {
+            (owner.records_committed, standby.frames_received) = (own * seconds / 60, other * seconds / 60);
+        }
+    }
+
+    #[test]
+    fn subscriptions_with_channels_in_common_change_over_once_they_stay_aligned() {
+        let aligned = |owner: &mut WriterReport, standby: &mut WriterReport, seconds| {
+            at_rates(600, 600)(owner, standby, seconds);
+            // At first the report describes the former connection.
+            owner.aligned = seconds == 0 || seconds >= 14;
+        };
+        assert_eq!(first_due(SUBSCRIPTION, aligned), Some((16, false)));
+        assert_eq!(first_due(URL, aligned), Some((15, true)), "with the same channels it has to be redundant");
+    }
+
+    #[test]
+    fn subscriptions_with_nothing_in_common_are_reopened_in_bounded_time_at_any_rate() {
+        assert_eq!(first_due(SUBSCRIPTION, at_rates(600, 600)), Some((15, true)));
+        for (own, other) in [(6, 6), (600, 2), (600, 0), (0, 600), (0, 0)] {
+            assert_eq!(first_due(SUBSCRIPTION, at_rates(own, other)), Some((45, true)), "{own} and {other}");
+        }
+        let reconnecting = |owner: &mut WriterReport, standby: &mut WriterReport, seconds| {
+            at_rates(600, 600)(owner, standby, seconds);
+            standby.subscription.connected = seconds % 6 != 5;
+        };
+        assert_eq!(first_due(SUBSCRIPTION, reconnecting), Some((21, true)));
+    }
+
+    #[test]
+    fn a_url_that_connects_and_stays_silent_never_replaces_one_that_delivers() {
+        assert_eq!(first_due(URL, at_rates(600, 0)), None);
+        assert_eq!(first_due(URL, at_rates(6, 6)), Some((45, true)));
+    }
+
     #[test]
     fn changeovers_reopen_only_what_cannot_be_interrupted_or_will_never_match() {
         let due_at = |now_ms: &[u64], change: &dyn Fn(&mut WriterReport, &mut WriterReport)| {
-            let (state, reports) = scene(|owner, standby| {
-                outdated(owner, standby);
-                owner.delivering = true;
-                change(owner, standby);
-            });
             let mut changeovers = Changeovers::default();
-            now_ms.iter().map(|now_ms| changeovers.due(&state, &reports, *now_ms).len()).collect::<Vec<_>>()
+            let due = |now_ms: &u64| {
+                let (state, reports) = scene(|owner, standby| {
+                    outdated(owner, standby);
+                    (owner.delivering, owner.records_committed) = (true, *now_ms);
+                    standby.frames_received += now_ms;
+                    change(owner, standby);
+                });
+                changeovers.due(&Arc::new(state), &reports, *now_ms).len()
+            };
+            now_ms.iter().map(due).collect::<Vec<_>>()
         };
         let times = [0, UNMATCHED_MS_MAX - 1, UNMATCHED_MS_MAX];
         assert_eq!(due_at(&times, &|owner, _| owner.redundant = false), [0, 0, 1], "they never match");

@@ -166,6 +166,7 @@ fn decisive(report: &WriterReport) -> impl PartialEq + '_ {
         trouble,
         frames_received: _,
         frames_deduplicated: _,
+        discarded: _,
         records_committed: _,
         records_per_second: _,
         unacked_records,

@@ -202,6 +202,7 @@ impl Local {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             page: self.page.clone(),
             leaving: *self.leaving.borrow(),
+            make_before_break: true,
             term: status.term,
             last_log_index: status.last_log_index,
             applied_index: status.applied_index,

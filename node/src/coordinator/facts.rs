@@ -92,28 +92,30 @@ impl<'a> Pair<'a> {
         owner.redundant && owner.standby == self.assignment.standby && standby.redundant
     }
 
+    /// Redundant, and the owner's own subscription keeps up too: either one can be closed or lost.
+    pub(super) fn is_covered(&self) -> bool {
+        self.is_redundant() && self.owner.is_some_and(|owner| owner.covered)
+    }
+
     /// It could take over without a pause as well: what would make one is that its producer has yet to connect. While the owner
     /// writes nothing, or the feed is silent, there is nothing that a move would interrupt.
     fn is_at_hand(&self) -> bool {
-        !self.delivers()
-            || self.is_idle()
-            || self.is_quiet()
-            || self.standby.is_some_and(|standby| standby.kafka_connected)
+        !self.delivers() || self.is_idle() || self.is_quiet() || self.standby.is_some_and(is_warm)
     }
 
-    fn delivers(&self) -> bool {
+    pub(super) fn delivers(&self) -> bool {
         self.owner.is_some_and(|owner| owner.delivering && !stalls(owner))
     }
 
     /// Nothing has come yet on either line, and both are up: there is nothing that a move or a fault could lose. It may stay so for
     /// days, and must not keep a node from being drained.
-    fn is_idle(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         self.present_standby().is_some()
             && self.owner.is_some_and(|owner| owner.lines.idle && owner.standby == self.assignment.standby)
     }
 
     /// Neither line brings anything, and nothing waits: there is nothing that a move could lose.
-    fn is_quiet(&self) -> bool {
+    pub(super) fn is_quiet(&self) -> bool {
         let is_quiet = |report: &WriterReport| {
             !report.subscription.connected && report.unacked_records + report.retained_frames == 0
         };
@@ -123,6 +125,11 @@ impl<'a> Pair<'a> {
     fn is_unmatchable(&self) -> bool {
         self.owner.is_some_and(|owner| owner.lines.unmatched_ms >= UNMATCHED_MS_MAX)
     }
+}
+
+/// Whether a standby has reached Kafka, or has had no reason to try: it connects when it receives its first message.
+pub(super) fn is_warm(standby: &WriterReport) -> bool {
+    standby.kafka_connected || standby.frames_received == 0
 }
 
 /// Every running connector that is assigned.
@@ -188,8 +195,8 @@ fn writer_facts(state: &State, reports: &Reports, (id, writer): (&WriterId, &Wri
         // A crash is never held.
         hold: owners().next().is_some() && !needs_epoch,
         harmless: twice().count() == pairs.len()
-            && pairs.iter().all(|pair| is_safe(pair) && pair.delivers() && pair.is_at_hand()),
-        at_risk: twice().any(|pair| !is_safe(pair)),
+            && pairs.iter().all(|pair| (pair.is_covered() || pair.is_quiet()) && pair.delivers() && pair.is_at_hand()),
+        at_risk: twice().any(|pair| !(pair.is_covered() || pair.is_idle() || pair.is_quiet())),
     }
 }
 
@@ -230,7 +237,7 @@ pub(super) fn restarted_owners(
 
 #[cfg(test)]
 pub(super) mod tests {
-    use super::{super::changeover::UNMATCHED_FRAMES_MIN, *};
+    use super::*;
     use crate::model::{
         command::{Command, Proposal},
         connector::{Config, NodeRecord},
@@ -287,6 +294,7 @@ pub(super) mod tests {
         change(&mut owner, &mut standby);
         let node = |id, report| NodeReport {
             id,
+            make_before_break: true,
             streams: [("prices".to_owned(), Arc::new(report))].into(),
             ..NodeReport::default()
         };
@@ -313,7 +321,7 @@ pub(super) mod tests {
     pub(in crate::coordinator) fn outdated(owner: &mut WriterReport, standby: &mut WriterReport) {
         (owner.revision, owner.standby, owner.redundant) = (1, Some(STANDBY), true);
         (standby.revision, standby.redundant, standby.kafka_connected) = (NEWEST, true, true);
-        standby.frames_received = UNMATCHED_FRAMES_MIN;
+        (owner.covered, standby.frames_received) = (true, 1_000);
     }
 
     #[test]
@@ -395,7 +403,8 @@ pub(super) mod tests {
         let never_spoke = |owner: &mut WriterReport, _: &mut WriterReport| {
             (owner.redundant, owner.lines.idle) = (false, true);
         };
-        assert_eq!(facts(never_spoke), (true, false));
+        assert_eq!(facts(never_spoke), (false, false), "a move before it is redundant would report a gap");
+        assert_eq!(facts(|owner, _| owner.covered = false), (false, true), "only the standby's subscription delivers");
     }
 
     #[test]

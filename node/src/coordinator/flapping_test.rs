@@ -69,6 +69,7 @@ impl Cluster {
             subscription: SubscriptionReport { connected: true, ..SubscriptionReport::default() },
             standby: now.standby,
             redundant,
+            covered: redundant,
             kafka_connected: true,
             delivering: true,
             ..WriterReport::default()
@@ -123,10 +124,8 @@ impl Cluster {
             moved.extend(owner.filter(|_| owner != placement.owner).map(|_| facts.id.clone()));
             self.assign(facts, placement, now_ms);
         }
-        if is_settled
-            && is_calm
-            && let Some(step) = self.balance.next(&nodes, &writers, now_ms)
-        {
+        if let Some(step) = self.balance.next((&nodes, &writers), is_settled && is_calm, now_ms) {
+            self.balance.assigned(now_ms);
             let facts = writers.iter().find(|facts| facts.id == step.writer).expect("one of them");
             moved.extend(facts.assignment.iter().filter(|now| Some(now.owner) != step.owner).map(|_| facts.id.clone()));
             self.assign(facts, step, now_ms);

@@ -3,7 +3,7 @@
 //! Every node keeps one `client` stream to the leader; `server` feeds them to the `actor`, which runs on every node and
 //! decides only while its node leads; `leave` is a node's way out. `health` (who is up), `facts` (what placement is told),
 //! `damping` (how long a moved stream stays), `changeover` (new configurations), `balance` (moves that can
-//! wait) and `changes` (what is new in a report) are
+//! wait), `handover` (make before break), `idle` (moves of idle streams) and `changes` (what is new in a report) are
 //! pure. The same streams carry events from log to log: both ends say up to where they have heard, and tell what the other
 //! lacks, so an event needs nobody's memory to arrive but that of one node that has it.
 //! Taking a healthy owner for dead costs one takeover and no data where its standby holds everything, because Kafka fences;
@@ -19,7 +19,9 @@ mod damping;
 mod facts;
 #[cfg(test)]
 mod flapping_test;
+mod handover;
 mod health;
+mod idle;
 mod leave;
 mod patience;
 mod pieces;

@@ -67,6 +67,7 @@ fn stream() -> WriterReport {
         trouble: Some(text("trouble")),
         frames_received: 10,
         frames_deduplicated: 11,
+        discarded: Default::default(),
         records_committed: 12,
         records_per_second: 13.5,
         unacked_records: 14,
@@ -86,6 +87,7 @@ fn report_and_bulletin_are_golden() {
         version: "0.1.0".to_owned(),
         page: "http://127.0.0.1:8083/ui/".to_owned(),
         leaving: true,
+        make_before_break: false,
         term: 2,
         last_log_index: 3,
         applied_index: 4,
@@ -121,4 +123,12 @@ fn report_and_bulletin_are_golden() {
     let told: Told = serde_json::from_str(golden[0]).unwrap();
     let bulletin: Bulletin = serde_json::from_str(golden[1]).unwrap();
     assert_eq!([serde_json::to_string(&told).unwrap(), serde_json::to_string(&bulletin).unwrap()], written);
+}
+
+#[test]
+fn make_before_break_is_sent_under_its_name_and_is_false_when_absent() {
+    let report = NodeReport { make_before_break: true, ..NodeReport::default() };
+    let mut sent = serde_json::to_value(&report).unwrap();
+    assert_eq!(sent.as_object_mut().unwrap().remove("make_before_break"), Some(true.into()));
+    assert_eq!(serde_json::from_value::<NodeReport>(sent).unwrap(), NodeReport::default());
 }

@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::{
     ids::{Epoch, NodeId, WriterId},
     redaction::redacted_config,
-    spec_keys::{KAFKA_TOPIC, PRODUCER_OVERRIDE_PREFIX, REDUNDANCY, WRITER},
+    spec_keys::{
+        KAFKA_TOPIC, PRODUCER_OVERRIDE_PREFIX, REDUNDANCY, SUBSCRIPTION_MESSAGE, SUBSCRIPTION_MESSAGES, WRITER,
+    },
     version::Speaks,
 };
 
@@ -39,6 +41,11 @@ impl Config {
     /// Where its records go, unless a transform sends them elsewhere.
     pub fn topic(&self) -> Option<&String> {
         self.get(KAFKA_TOPIC)
+    }
+
+    /// Whether both send the same subscription messages.
+    pub fn subscribes_like(&self, other: &Self) -> bool {
+        [SUBSCRIPTION_MESSAGE, SUBSCRIPTION_MESSAGES].into_iter().all(|key| self.get(key) == other.get(key))
     }
 
     /// Whether the connector needs a producer that no other connector uses.

@@ -26,6 +26,10 @@ pub struct NodeReport {
     /// On its way out: as good as draining.
     #[serde(default)]
     pub leaving: bool,
+    /// The node can change the topic or the subscription messages of a running stream, and read a dual stream as its reserve. An older
+    /// release omits the field, and also drops it from what it relays as the leader.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub make_before_break: bool,
     pub term: u64,
     pub last_log_index: u64,
     pub applied_index: u64,

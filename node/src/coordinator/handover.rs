@@ -1,0 +1,169 @@
+//! Makes a planned change of placement make-before-break: a node that is to replace a live standby first reads the feed as the
+//! writer's reserve, and the standby is closed only when that node can stand in for it (docs/adr/0017). `actor` passes every change
+//! through here; one that answers a fault passes unchanged. Pure: time is an argument.
+
+use std::collections::BTreeMap;
+
+use super::facts::{Pair, Reports, pairs_of};
+use crate::{
+    control::{Liveness, NodeFacts, Placement, Reserve, State, WriterFacts},
+    model::{
+        connector::{Assignment, Redundancy},
+        ids::{NodeId, WriterId},
+    },
+};
+
+/// Connecting, subscribing and finding a position in the topic take two or three seconds.
+const WAIT_MS_MAX: u64 = 10_000;
+/// A stopping node waits ten seconds in all, and may have had to give up its role as owner first.
+const STOPPING_WAIT_MS_MAX: u64 = 6_000;
+/// A feed with fewer records a second writes too few in that time to find a position by.
+const SLOW_PER_SECOND: f64 = 2.0;
+/// On such a feed it is enough that both have been connected for so long: the new one has all that the old one could still deliver.
+const OVERLAP_MS: u64 = 3_000;
+
+/// What the leader knows in one round.
+pub(super) struct Cluster<'a> {
+    pub(super) state: &'a State,
+    pub(super) reports: &'a Reports,
+    pub(super) nodes: &'a [NodeFacts],
+}
+
+/// What happens to a change whose new standby does not get ready.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Need {
+    /// A drain, a stop or a failover: it is made anyway.
+    Required,
+    /// For balance: it is abandoned.
+    Optional,
+}
+
+/// What to do next about a change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Step {
+    Assign(Placement),
+    Reserve(Reserve),
+    Wait,
+    Abandon,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Handover {
+    to: Option<NodeId>,
+    since_ms: u64,
+    /// Since when all subscriptions of the reserve have been connected.
+    connected_since_ms: Option<u64>,
+}
+
+/// The replacements of standbys that are under way. One that is not asked about in a round is forgotten.
+#[derive(Debug, Default)]
+pub(super) struct Handovers {
+    last_round: BTreeMap<WriterId, Handover>,
+    this_round: BTreeMap<WriterId, Handover>,
+}
+
+impl Handovers {
+    pub(super) fn begin_round(&mut self) {
+        self.last_round = std::mem::take(&mut self.this_round);
+    }
+
+    /// Whether this round needs the writer's reserve as it is.
+    pub(super) fn involves(&self, writer: &WriterId) -> bool {
+        self.this_round.contains_key(writer)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.this_round.is_empty()
+    }
+
+    /// The next step towards `to`.
+    pub(super) fn step(
+        &mut self,
+        cluster: &Cluster<'_>,
+        (writer, to): (&WriterFacts, Placement),
+        need: Need,
+        now_ms: u64,
+    ) -> Step {
+        let Some((now, standby)) = cluster.live_pair(writer) else { return Step::Assign(to) };
+        let streams = cluster.streams(&writer.id);
+        if streams.is_empty() || to.standby == Some(standby) || to.standby == Some(now.owner) {
+            return Step::Assign(to);
+        }
+        let is_supported = to.standby.is_some_and(|next| cluster.supports(next) && cluster.supports(now.owner));
+        if to.owner != Some(now.owner) {
+            let reads_already = to.standby == now.reserve && writer.redundancy == Redundancy::Triple;
+            let is_planned = to.owner == Some(standby) && writer.owner_delivers != Some(false);
+            // Changing places closes no connection. The former owner is replaced next, like any standby.
+            let standby = if is_planned && is_supported && !reads_already { Some(now.owner) } else { to.standby };
+            return Step::Assign(Placement { standby, ..to });
+        }
+        if !is_supported && need == Need::Optional {
+            return Step::Abandon;
+        }
+        let known = self.last_round.get(&writer.id).filter(|known| known.to == to.standby).copied();
+        let mut handover = known.unwrap_or(Handover { to: to.standby, since_ms: now_ms, connected_since_ms: None });
+        let is_reserve = is_supported && now.reserve == to.standby;
+        let is_connected = is_reserve && streams.iter().all(|pair| reserve_reads(pair) || pair.is_quiet());
+        handover.connected_since_ms = is_connected.then(|| handover.connected_since_ms.unwrap_or(now_ms));
+        let overlap_ms = handover.connected_since_ms.map(|since_ms| now_ms - since_ms);
+        let is_ready = overlap_ms.is_some_and(|overlap_ms| streams.iter().all(|pair| is_ready(pair, overlap_ms)));
+        let is_overdue = !is_supported || now_ms >= handover.since_ms + cluster.wait_ms_max(standby);
+        if !is_ready && is_overdue && need == Need::Optional {
+            return Step::Abandon;
+        }
+        self.this_round.insert(writer.id.clone(), handover);
+        let would_interrupt = |pair: &Pair<'_>| only_standby_delivers(pair) && !(is_reserve && reserve_reads(pair));
+        if is_ready || (is_overdue && !streams.iter().any(would_interrupt)) {
+            Step::Assign(to)
+        } else if is_supported && !is_reserve {
+            Step::Reserve(Reserve { writer: to.writer, epoch: now.epoch, node: to.standby })
+        } else {
+            Step::Wait
+        }
+    }
+}
+
+impl Cluster<'_> {
+    /// Assignment and standby of a writer that wants two subscriptions and has two nodes that are up.
+    fn live_pair<'a>(&self, writer: &'a WriterFacts) -> Option<(&'a Assignment, NodeId)> {
+        let is_up = |id| self.nodes.iter().any(|node| node.id == id && node.liveness == Liveness::Up);
+        let now = writer.assignment.as_ref().filter(|_| writer.running && writer.redundancy != Redundancy::Single)?;
+        Some((now, now.standby.filter(|standby| is_up(*standby) && is_up(now.owner))?))
+    }
+
+    /// Those of a writer that want more than one subscription.
+    fn streams(&self, writer: &WriterId) -> Vec<Pair<'_>> {
+        let pairs = self.state.writers().get(writer).into_iter().flat_map(|w| pairs_of(self.state, self.reports, w));
+        pairs.filter(|pair| pair.connector.config.redundancy() != Redundancy::Single).collect()
+    }
+
+    fn supports(&self, node: NodeId) -> bool {
+        self.reports.get(&node).is_some_and(|report| report.make_before_break)
+    }
+
+    fn wait_ms_max(&self, standby: NodeId) -> u64 {
+        let is_stopping = self.reports.get(&standby).is_some_and(|report| report.leaving);
+        if is_stopping { STOPPING_WAIT_MS_MAX } else { WAIT_MS_MAX }
+    }
+}
+
+fn reserve_reads(pair: &Pair<'_>) -> bool {
+    pair.reserve.is_some_and(|reserve| reserve.subscription.connected)
+}
+
+/// Whether the stream is not at risk, and stays so without its present standby.
+fn is_ready(pair: &Pair<'_>, overlap_ms: u64) -> bool {
+    let has_position = pair.reserve.is_some_and(|reserve| reserve.redundant);
+    let is_slow = pair.owner.is_some_and(|owner| owner.records_per_second < SLOW_PER_SECOND);
+    let is_safe = pair.delivers() && (pair.is_covered() || pair.is_idle());
+    pair.is_quiet() || (is_safe && (has_position || (is_slow && overlap_ms >= OVERLAP_MS)))
+}
+
+fn only_standby_delivers(pair: &Pair<'_>) -> bool {
+    pair.standby.is_some_and(|standby| standby.subscription.connected)
+        && pair.owner.is_some_and(|owner| !owner.subscription.connected)
+}
+
+#[cfg(test)]
+#[path = "handover_test.rs"]
+mod tests;

@@ -1,0 +1,65 @@
+//! How long a planned move waits for an idle stream to become redundant. A takeover without redundancy reports a gap even if the
+//! feed sent nothing. The owner calls two silent subscriptions redundant after a few seconds; one of an older release never does, and
+//! that must not block a drain. Called by `actor`. Pure: time is an argument.
+
+use std::collections::BTreeMap;
+
+use super::facts::{Reports, pairs};
+use crate::{
+    control::{State, WriterFacts},
+    model::ids::{Epoch, NodeId},
+};
+
+/// Twice what the owner needs, and well below the ten seconds that a stopping node waits.
+const WAIT_MS_MAX: u64 = 6_000;
+
+/// By connector, epoch and standby: since when the stream has been idle and not redundant.
+#[derive(Debug, Default)]
+pub(super) struct IdleStreams {
+    since_ms: BTreeMap<(String, Epoch, Option<NodeId>), u64>,
+}
+
+impl IdleStreams {
+    /// Holds back planned moves of the writers with such a stream. `writers` are in the order of their ids.
+    pub(super) fn judge(&mut self, (state, reports): (&State, &Reports), writers: &mut [WriterFacts], now_ms: u64) {
+        let before = std::mem::take(&mut self.since_ms);
+        for pair in pairs(state, reports).filter(|pair| pair.is_idle() && !pair.is_redundant()) {
+            let key = (pair.connector.name.clone(), pair.connector.epoch(pair.assignment), pair.assignment.standby);
+            let since_ms = before.get(&key).copied().unwrap_or(now_ms);
+            self.since_ms.insert(key, since_ms);
+            if now_ms < since_ms + WAIT_MS_MAX
+                && let Ok(position) = writers.binary_search_by(|writer| writer.id.cmp(&pair.connector.writer))
+            {
+                writers[position].redundant = false;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::coordinator::facts::{
+        self,
+        tests::{outdated, scene},
+    };
+
+    #[test]
+    fn an_idle_stream_is_moved_once_it_is_redundant_or_has_had_its_time() {
+        let may_move = |is_redundant: bool| {
+            let (state, reports) = scene(|owner, standby| {
+                outdated(owner, standby);
+                (owner.delivering, owner.lines.idle) = (true, true);
+                (owner.redundant, standby.redundant) = (is_redundant, is_redundant);
+            });
+            let mut idle = IdleStreams::default();
+            [0, WAIT_MS_MAX - 1, WAIT_MS_MAX].map(|now_ms| {
+                let mut writers = facts::writers(&state, &reports, |_| false);
+                idle.judge((&state, &reports), &mut writers, now_ms);
+                writers[0].redundant
+            })
+        };
+        assert_eq!(may_move(true), [true, true, true]);
+        assert_eq!(may_move(false), [false, false, true]);
+    }
+}
