@@ -16,6 +16,7 @@ use super::{
     condition::{Condition, Scene},
     convert,
     deadline::wait_until,
+    effect::Change,
     paging::{Page, token_after},
     restart::{self, Restart},
     status::{self, Subject},
@@ -26,7 +27,6 @@ use crate::{
     model::{
         command::{Command, asked},
         connector::{Config, Redundancy, TargetState},
-        ids::WriterId,
         spec::{ConnectorSpec, FieldError, Warning},
         spec_keys::MESSAGE_BYTES_MAX,
     },
@@ -272,19 +272,16 @@ impl Admin {
         let merged = changes::merge(&stored.config, &request)?;
         changes::refuse_hidden(&name, &merged.config, &stored.config)?;
         let (next, mut warnings) = self.checked(&name, &merged.config)?;
-        let present = ConnectorSpec::parse(&name, &stored.config).ok().map(|(present, _)| present);
-        let keeps_lines = present.as_ref().is_some_and(|present| present.keeps_lines_for(&next));
-        let rolls = keeps_lines || present.is_some_and(|present| present.rolls_to(&next));
+        let Change { rolls, keeps_lines, effect, warning } = Change::of(&scene, stored, &next);
         let changes = changes::differences(&stored.config, &merged.config);
-        let gap = interruption(&scene, &stored.writer, rolls);
         let effect = match stored.target {
             _ if changes.is_empty() => admin::Effect::None,
             TargetState::Paused | TargetState::Stopped => admin::Effect::Later,
-            TargetState::Running if keeps_lines => admin::Effect::InPlace,
-            TargetState::Running if gap.is_some() => admin::Effect::Gap,
-            TargetState::Running => admin::Effect::InTurn,
+            TargetState::Running => {
+                warnings.extend(warning);
+                effect
+            }
         };
-        warnings.extend(gap.filter(|_| effect == admin::Effect::Gap));
         let response = |connector| admin::UpdateConnectorResponse {
             connector: Some(connector),
             warnings,
@@ -348,21 +345,6 @@ impl Admin {
 pub(super) fn show(scene: &Scene, name: &str) -> Result<admin::Connector, Status> {
     let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
     Ok(convert::connector(scene, connector))
-}
-
-/// Says why a change of a running connector interrupts its stream, if it does.
-fn interruption(scene: &Scene, writer: &WriterId, rolls: bool) -> Option<String> {
-    let assignment = scene.state.writers().get(writer).and_then(|writer| writer.assignment.as_ref());
-    let why = if !rolls {
-        "another topic, another subscription or filter, other copies (twinfeed.dedup.mode and its fields), or one subscription only"
-    } else if assignment.is_some_and(|assignment| assignment.standby.is_none()) {
-        "no standby is there to take it over"
-    } else {
-        return None;
-    };
-    Some(format!(
-        "{why}: the stream is reopened, what the feed sends meanwhile is not read, and a gap event has its bounds"
-    ))
 }
 
 fn check_etag(expected: u64, actual: u64, subject: Subject<'_>) -> Result<(), Status> {

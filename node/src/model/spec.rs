@@ -178,21 +178,19 @@ impl ConnectorSpec {
         }
     }
 
-    /// Whether a pair can change over to `next` while it runs: two subscriptions, one of each, still read the same and
-    /// recognise each other's messages, and their records still belong to one topic.
+    /// Whether a pair can change over to `next` while it runs: two subscriptions, one under each configuration, still recognise each
+    /// other's copies of the messages that they have in common.
     pub fn rolls_to(&self, next: &Self) -> bool {
         let is_pair = self.redundancy != Redundancy::Single && next.redundancy != Redundancy::Single;
         is_pair
-            && self.topic.name == next.topic.name
             && (&self.identity, self.distinct) == (&next.identity, next.distinct)
-            && self.feed.subscription_messages == next.feed.subscription_messages
             && self.feed.keep_alive.ignored == next.feed.keep_alive.ignored
             && self.feed.payload_compression == next.feed.payload_compression
     }
 
-    /// Whether `next` differs in nothing but how records are made, so that no connection has to begin anew.
+    /// Whether `next` differs only in how records are made and where they go, so that no connection has to be reopened.
     pub fn keeps_lines_for(&self, next: &Self) -> bool {
-        Self { records: next.records.clone(), ..self.clone() } == *next
+        Self { records: next.records.clone(), topic: next.topic.clone(), ..self.clone() } == *next
     }
 }
 

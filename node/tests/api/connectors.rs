@@ -264,9 +264,10 @@ async fn a_change_that_interrupts_the_stream_says_so_before_it_does() {
         };
         api.update_connector(update).await.unwrap().into_inner()
     };
-    for (key, value) in
-        [("kafka.topic", "other"), ("websocket.subscription.message", "{}"), ("twinfeed.redundancy", "single")]
-    {
+    let resubscribed = would("websocket.subscription.message", "{}").await;
+    assert_eq!(resubscribed.effect(), Effect::InTurn);
+    assert!(resubscribed.warnings.iter().any(|w| w.contains("if there is none, the stream is reopened")));
+    for (key, value) in [("twinfeed.dedup.mode", "distinct"), ("twinfeed.redundancy", "single")] {
         let gap = would(key, value).await;
         assert!(gap.effect() == Effect::Gap && gap.warnings.iter().any(|w| w.contains("reopened")), "{key}: {gap:?}");
     }
@@ -283,6 +284,19 @@ async fn a_change_that_interrupts_the_stream_says_so_before_it_does() {
     let pause = PauseConnectorRequest { name: "btc".into(), ..Default::default() };
     node.connectors().pause_connector(pause).await.unwrap();
     assert_eq!(would("kafka.topic", "other").await.effect(), Effect::Later);
+    let resume = ResumeConnectorRequest { name: "btc".into(), ..Default::default() };
+    node.connectors().resume_connector(resume).await.unwrap();
+
+    let me = node.raft.node_id();
+    node.assign("btc", me, None).await;
+    let older = would("kafka.topic", "other").await;
+    assert!(older.effect() == Effect::Gap && older.warnings[0].contains("older release"), "{older:?}");
+    node.view.send_modify(|view| {
+        std::sync::Arc::make_mut(&mut view.nodes.get_mut(&me).unwrap().report).make_before_break = true;
+    });
+    let in_place = would("kafka.topic", "other").await;
+    assert_eq!((in_place.effect(), in_place.warnings), (Effect::InPlace, vec![]));
+    assert_eq!(would("websocket.subscription.message", "{}").await.effect(), Effect::Gap, "there is no standby");
 }
 
 #[tokio::test]

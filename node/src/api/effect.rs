@@ -1,0 +1,58 @@
+//! What a new configuration does to a running stream, and what the caller is warned of. `admin_connectors` asks before it proposes
+//! an update; the answer is part of the command, so every replica applies it alike. Pure.
+
+use twinfeed_proto::admin::Effect;
+
+use super::condition::Scene;
+use crate::model::{connector::Connector, spec::ConnectorSpec};
+
+const REOPENED: &str =
+    "the stream is reopened, what the feed sends meanwhile is not read, and a gap event has its bounds";
+const RESUBSCRIBED: &str = "the subscription changes: channels that are in both versions lose nothing; if there is none, the stream \
+                            is reopened within a minute, and a gap event has its bounds";
+
+/// How a configuration is applied.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Change {
+    /// The standby applies it first, then the owner; otherwise both reopen the stream at once.
+    pub(super) rolls: bool,
+    /// No connection is reopened.
+    pub(super) keeps_lines: bool,
+    /// On a running connector.
+    pub(super) effect: Effect,
+    pub(super) warning: Option<String>,
+}
+
+impl Change {
+    pub(super) fn of(scene: &Scene, stored: &Connector, next: &ConnectorSpec) -> Self {
+        let present = ConnectorSpec::parse(&stored.name, &stored.config).ok().map(|(present, _)| present);
+        let Some(present) = present.filter(|present| present.keeps_lines_for(next) || present.rolls_to(next)) else {
+            return Self::reopened(
+                "another filter or compression, other copies (twinfeed.dedup.mode and its fields), or one subscription only",
+            );
+        };
+        let assignment = scene.state.writers().get(&stored.writer).and_then(|writer| writer.assignment.as_ref());
+        let mut nodes = assignment.into_iter().flat_map(|now| [Some(now.owner), now.standby, now.reserve]).flatten();
+        let resubscribes = present.feed.subscription_messages != next.feed.subscription_messages;
+        if (resubscribes || present.topic.name != next.topic.name)
+            && !nodes.all(|id| scene.node(id).is_some_and(|node| node.report.make_before_break))
+        {
+            return Self::reopened(
+                "another topic or subscription, while one of its nodes, or the leader, runs an older release or has not reported yet",
+            );
+        }
+        if present.keeps_lines_for(next) {
+            return Self { rolls: true, keeps_lines: true, effect: Effect::InPlace, warning: None };
+        }
+        if assignment.is_some_and(|now| now.standby.is_none()) {
+            // One may be there by the time the command is applied.
+            return Self { rolls: true, ..Self::reopened("no standby is there to take it over") };
+        }
+        let warning = resubscribes.then(|| RESUBSCRIBED.to_owned());
+        Self { rolls: true, keeps_lines: false, effect: Effect::InTurn, warning }
+    }
+
+    fn reopened(why: &str) -> Self {
+        Self { rolls: false, keeps_lines: false, effect: Effect::Gap, warning: Some(format!("{why}: {REOPENED}")) }
+    }
+}

@@ -1,0 +1,40 @@
+//! The status of a stream whose two subscriptions both deliver and have next to nothing in common. Either they carry the same
+//! messages in different bytes, or the server gives each message to one connection only, and then messages are being lost. The
+//! bytes cannot always decide, so the text names both remedies. Called by `condition`. Pure.
+
+use crate::model::report::{Lines, WriterReport};
+
+/// Without a comparison that shows a difference, subscriptions get so long to align: a slow feed needs it.
+const UNMATCHED_MS_MIN: u64 = 30_000;
+/// Aligned subscriptions count as disjoint when this percentage of the last minute's messages came on one of them only, and each has
+/// a share in that.
+const ALONE_PERCENT_MIN: u64 = 90;
+const SHARE_PERCENT_MIN: u64 = 10;
+/// Fewer messages may be heartbeats, of which each connection has its own.
+const MESSAGES_MIN: u64 = 200;
+
+/// `None` while there is no sign of it.
+pub(super) fn warning(owner: &WriterReport, connector: &str) -> Option<String> {
+    let (lines, comparison) = (&owner.lines, owner.comparison.as_deref());
+    let differs = comparison.map_or(lines.unmatched_ms >= UNMATCHED_MS_MIN, |comparison| comparison.differs);
+    let found = if lines.unmatched_ms > 0 && differs {
+        let pointers = comparison.map(|comparison| comparison.pointers.join(", ")).unwrap_or_default();
+        let at = if pointers.is_empty() { pointers } else { format!(" (they differ at {pointers})") };
+        format!("could not be aligned for {} s{at}, and only one of them is written", lines.unmatched_ms / 1_000)
+    } else if are_disjoint(lines) {
+        "have had almost no message in common for the last minute".to_owned()
+    } else {
+        return None;
+    };
+    Some(format!(
+        "messages may be lost: the two subscriptions {found}. If the server gives each message to one connection only, they are \
+         being lost: set twinfeed.redundancy=single. If both get the same messages with different fields, set \
+         twinfeed.dedup.mode=fields. See: wsctl connector compare {connector}"
+    ))
+}
+
+fn are_disjoint(&Lines { own_alone, standby_alone, of, .. }: &Lines) -> bool {
+    of >= MESSAGES_MIN
+        && (own_alone + standby_alone) * 100 >= of * ALONE_PERCENT_MIN
+        && own_alone.min(standby_alone) * 100 >= of * SHARE_PERCENT_MIN
+}
