@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use twinfeed_proto::admin::ConnectorState;
 
+use super::mismatch;
 use crate::{
     control::State,
     model::{
@@ -19,8 +20,6 @@ use crate::{
 /// What a server says to everybody who connects: so many messages, on both subscriptions together, and within this time.
 const GREETINGS_MAX: u64 = 2;
 const GREETING_MS_MAX: u64 = 500;
-/// Two subscriptions that were connected a moment ago have had no time to be matched.
-const UNMATCHED_SHOWN_MS_MIN: u64 = 30_000;
 /// A shorter wait for Kafka is no news.
 pub(super) const STALL_SHOWN_MS_MIN: u64 = 2_000;
 
@@ -224,7 +223,14 @@ impl<'a> Condition<'a> {
         };
         if let Some(why) = &owner.failed {
             let command = format!("wsctl connector restart {}", connector.name);
-            return (ConnectorState::Failed, format!("{why}; correct the cause, then: {command}"));
+            let text = match owner.unacked_records {
+                0 => format!("{why}; correct the cause, then: {command}"),
+                waiting => format!(
+                    "{why}; correct the cause, and the {waiting} messages that wait are written; to start again without them: \
+                     {command}"
+                ),
+            };
+            return (ConnectorState::Failed, text);
         }
         if !owner.delivering {
             let why = owner.trouble.clone().unwrap_or_else(|| "it waits for Kafka to open its producer".to_owned());
@@ -291,8 +297,14 @@ impl<'a> Condition<'a> {
         if owner.stalled_ms >= STALL_SHOWN_MS_MIN {
             let (name, seconds) = (scene.node_name(now.owner), owner.stalled_ms / 1_000);
             return format!(
-                "{name} has waited {seconds} s for Kafka; nothing lost (kept in memory), it goes on trying{held_back}"
+                "{name} has waited {seconds} s for Kafka; messages are kept up to the buffer's limit, it goes on trying{held_back}"
             );
+        }
+        // During a changeover the two may be meant to differ.
+        if !owner.is_older_than(self.revision)
+            && let Some(warning) = mismatch::warning(owner, &connector.name)
+        {
+            return warning;
         }
         if self.redundancy == Redundancy::Single || self.redundant() || self.is_idle() {
             return self.lacks_reserve(scene, now);
@@ -311,10 +323,11 @@ impl<'a> Condition<'a> {
         }
         if !owner.subscription.connected {
             let why = reason(&owner.subscription.last_error);
-            return format!("primary at {primary} is not connected{why}; nothing lost (secondary active)");
+            return format!("primary at {primary} is not connected{why}; {}", carried_by("secondary", owner.aligned));
         }
         let Some(standby) = now.standby else {
-            return "one node only can take it, a second fault loses data; start, undrain or add a node".to_owned();
+            return "one node only can take it, a fault of that node loses data; start, undrain or add a node"
+                .to_owned();
         };
         let secondary = scene.node_name(standby);
         match self.standby {
@@ -337,7 +350,7 @@ impl<'a> Condition<'a> {
                 "standby {secondary} does not hold everything yet; nothing lost (primary active); if it stays so, its buffer is \
                  full: raise twinfeed.buffer.bytes.max"
             ),
-            Some(_) => lines_shortfall(owner, (&primary, &secondary), &connector.name),
+            Some(_) => lines_shortfall(owner, (&primary, &secondary)),
         }
     }
 }
@@ -347,9 +360,8 @@ fn read_by_one(primary: &str, owner: &WriterReport, stand_in: &StandIn) -> Strin
     let [own, second] = [&owner.subscription, &stand_in.subscription];
     if !own.connected {
         let why = reason(&own.last_error);
-        return format!(
-            "only {primary} reads it, and one of its two connections is down{why}; nothing lost (the other is active)"
-        );
+        let outcome = carried_by("the other is", stand_in.aligned);
+        return format!("only {primary} reads it, and one of its two connections is down{why}; {outcome}");
     }
     if !second.connected {
         let why = reason(&second.last_error);
@@ -358,39 +370,45 @@ fn read_by_one(primary: &str, owner: &WriterReport, stand_in: &StandIn) -> Strin
         );
     }
     if !stand_in.covers {
-        return format!("only {primary} reads it, and its two connections are not matched yet; nothing lost");
+        return format!(
+            "only {primary} reads it, and its two connections are not matched yet: losing one may lose data"
+        );
     }
     format!("only {primary} reads it, on two connections: losing one loses nothing, losing {primary} does")
 }
 
-/// What two connected lines lack to be redundant.
-fn lines_shortfall(owner: &WriterReport, (primary, secondary): (&str, &str), connector: &str) -> String {
+/// The outcome of a lost connection: the other one continues without a gap only if it is aligned.
+fn carried_by(other: &str, is_aligned: bool) -> String {
+    if is_aligned {
+        format!("nothing lost ({other} active)")
+    } else {
+        format!("messages may be lost ({other} active, but not aligned)")
+    }
+}
+
+/// What two connected lines lack to be redundant. Until they are aligned, nobody knows whether the primary gets every message.
+fn lines_shortfall(owner: &WriterReport, (primary, secondary): (&str, &str)) -> String {
     let lines = &owner.lines;
+    let reconnected = "it is reconnected after twinfeed.websocket.behind.timeout.ms";
+    if !owner.aligned {
+        return format!("secondary at {secondary} is not aligned yet: only the primary's messages are written");
+    }
     if lines.own_behind_ms > 0 {
         let seconds = lines.own_behind_ms.div_ceil(1_000);
         return format!(
             "primary at {primary} has lacked for {seconds} s what the secondary delivers, though it is connected; nothing lost \
-             (secondary active), it is connected anew"
+             (secondary active), {reconnected}"
         );
     }
     if lines.standby_behind_ms > 0 {
         let seconds = lines.standby_behind_ms.div_ceil(1_000);
         return format!(
             "secondary at {secondary} has lacked for {seconds} s what the primary delivers, though it is connected; nothing \
-             lost (primary active), it is connected anew"
+             lost (primary active), {reconnected}"
         );
     }
-    if lines.unmatched_ms >= UNMATCHED_SHOWN_MS_MIN {
-        let seconds = lines.unmatched_ms / 1_000;
-        let pointers = owner.comparison.as_ref().map(|found| found.pointers.join(", ")).unwrap_or_default();
-        let at = if pointers.is_empty() { pointers } else { format!(" at {pointers}") };
-        return format!(
-            "the two subscriptions could not be matched for {seconds} s: their messages differ{at}; nothing lost (primary \
-             active); see: wsctl connector compare {connector}"
-        );
-    }
-    if !owner.aligned {
-        return format!("secondary at {secondary} is not aligned yet; nothing lost (primary active)");
+    if lines.unmatched_ms > 0 {
+        return format!("primary at {primary} is not aligned yet: only the secondary's messages are written");
     }
     "aligned, redundant after the next commit; nothing lost".to_owned()
 }

@@ -151,28 +151,25 @@ fn a_running_stream_says_what_it_lacks_and_that_nothing_is_lost() {
         ("secondary at n2 is not connected (refused with 401); nothing lost (primary active)", |case| {
             case.lose_feed(STANDBY);
         }),
-        ("secondary at n2 is not aligned yet; nothing lost (primary active)", |case| {
+        ("secondary at n2 is not aligned yet: only the primary's messages are written", |case| {
             (case.report(OWNER).aligned, case.report(OWNER).covered) = (false, false);
         }),
         ("aligned, redundant after the next commit; nothing lost", |case| case.report(OWNER).covered = false),
         (
             "primary at n1 has lacked for 3 s what the secondary delivers, though it is connected; nothing lost (secondary \
-             active), it is connected anew",
+             active), it is reconnected after twinfeed.websocket.behind.timeout.ms",
             |case| (case.report(OWNER).covered, case.report(OWNER).lines.own_behind_ms) = (false, 2_100),
         ),
         (
             "secondary at n2 has lacked for 3 s what the primary delivers, though it is connected; nothing lost (primary \
-             active), it is connected anew",
+             active), it is reconnected after twinfeed.websocket.behind.timeout.ms",
             |case| (case.report(OWNER).covered, case.report(OWNER).lines.standby_behind_ms) = (false, 2_100),
         ),
         (
-            "the two subscriptions could not be matched for 31 s: their messages differ at /connection; nothing lost (primary \
-             active); see: wsctl connector compare trades",
+            "primary at n1 is not connected (refused with 401); messages may be lost (secondary active, but not aligned)",
             |case| {
-                let owner = case.report(OWNER);
-                (owner.covered, owner.lines.unmatched_ms) = (false, 31_000);
-                let pointers = vec!["/connection".to_owned()];
-                owner.comparison = Some(Arc::new(Comparison { pointers, ..Comparison::default() }));
+                case.lose_feed(OWNER);
+                case.report(OWNER).aligned = false;
             },
         ),
         ("secondary at n2 has failed (the answer was 404); nothing lost (primary active)", |case| {
@@ -186,7 +183,7 @@ fn a_running_stream_says_what_it_lacks_and_that_nothing_is_lost() {
                 case.node(STANDBY).up = false;
             },
         ),
-        ("one node only can take it, a second fault loses data; start, undrain or add a node", |case| {
+        ("one node only can take it, a fault of that node loses data; start, undrain or add a node", |case| {
             case.assign(Some(OWNER), None);
         }),
         ("n1 goes on with the old configuration until n2 delivers with the new one", Case::configure),
@@ -206,8 +203,60 @@ fn a_running_stream_says_what_it_lacks_and_that_nothing_is_lost() {
         assert_eq!(judged(change), (ConnectorState::Running, message.to_owned(), true));
     }
     let waits = judged(|case| case.report(OWNER).stalled_ms = STALL_SHOWN_MS_MIN);
-    let message = "n1 has waited 2 s for Kafka; nothing lost (kept in memory), it goes on trying";
+    let message = "n1 has waited 2 s for Kafka; messages are kept up to the buffer's limit, it goes on trying";
     assert_eq!(waits, (ConnectorState::Running, message.to_owned(), false));
+}
+
+/// The message of a stream whose subscriptions have not aligned for so long.
+fn unaligned(unmatched_ms: u64, comparison: Option<Comparison>) -> String {
+    let judged = judged(|case| {
+        let owner = case.report(OWNER);
+        (owner.aligned, owner.redundant, owner.covered) = (false, false, false);
+        (owner.lines.unmatched_ms, owner.comparison) = (unmatched_ms, comparison.map(Arc::new));
+    });
+    judged.1
+}
+
+#[test]
+fn subscriptions_with_nothing_in_common_warn_of_loss_and_name_the_keys() {
+    let differing = || Comparison { differs: true, pointers: vec!["/id".to_owned()], ..Comparison::default() };
+    assert_eq!(
+        unaligned(8_000, Some(differing())),
+        "messages may be lost: the two subscriptions could not be aligned for 8 s (they differ at /id), and only one of them is \
+         written. If the server gives each message to one connection only, they are being lost: set twinfeed.redundancy=single. If \
+         both get the same messages with different fields, set twinfeed.dedup.mode=fields. See: wsctl connector compare trades"
+    );
+    assert!(unaligned(30_000, None).starts_with("messages may be lost"));
+    for unmatched_ms in [0, 1, 29_999] {
+        assert!(!unaligned(unmatched_ms, None).contains("nothing lost"), "after {unmatched_ms} ms nobody knows");
+    }
+    let alone = |own_alone, standby_alone, of| {
+        let judged = judged(|case| {
+            let lines = &mut case.report(OWNER).lines;
+            (lines.own_alone, lines.standby_alone, lines.of) = (own_alone, standby_alone, of);
+        });
+        judged.1.contains("twinfeed.redundancy=single")
+    };
+    assert!(alone(510, 490, 1_000), "aligned while the feed was quiet");
+    assert!(!alone(12, 12, 24), "heartbeats");
+    assert!(!alone(900, 0, 1_000), "one has all");
+}
+
+#[test]
+fn a_slow_feed_that_is_equal_on_both_connections_raises_no_alarm() {
+    let text = "secondary at n2 is not aligned yet: only the primary's messages are written";
+    assert_eq!(unaligned(120_000, Some(Comparison::default())), text);
+}
+
+#[test]
+fn a_failed_stream_with_a_backlog_says_that_a_restart_drops_it() {
+    let (_, message, _) = judged(|case| {
+        let owner = case.report(OWNER);
+        (owner.delivering, owner.failed, owner.unacked_records) = (false, Some("no JSON".to_owned()), 20);
+    });
+    let text = "no JSON; correct the cause, and the 20 messages that wait are written; to start again without them: wsctl \
+                connector restart trades";
+    assert_eq!(message, text);
 }
 
 #[test]
@@ -243,7 +292,7 @@ fn a_node_that_reads_twice_by_itself_says_what_is_covered_and_what_is_not() {
         (
             None,
             |owner| owner.stand_in.as_mut().unwrap().covers = false,
-            "and its two connections are not matched yet; nothing lost; start, undrain or add a node",
+            "and its two connections are not matched yet: losing one may lose data; start, undrain or add a node",
         ),
         (
             None,
