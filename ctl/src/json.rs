@@ -1,6 +1,8 @@
 //! The proto3 JSON mapping of what the admin API answers: lowerCamelCase names, 64-bit numbers as strings, enums by
 //! name, moments in RFC 3339. Fields that hold their default are printed too, so that scripts find every key.
 
+use std::collections::BTreeMap;
+
 use prost_types::Timestamp;
 use serde_json::{Value, json};
 use twinfeed_proto::admin::{
@@ -47,6 +49,7 @@ pub(crate) fn identity(me: &WhoAmIResponse) -> Value {
 }
 
 fn status(s: &ConnectorStatus) -> Value {
+    let discarded: BTreeMap<_, _> = s.frames_discarded.iter().map(|(reason, n)| (reason, n.to_string())).collect();
     json!({
         "state": s.state().as_str_name(),
         "message": s.message,
@@ -60,6 +63,7 @@ fn status(s: &ConnectorStatus) -> Value {
         "recordsPerSecond": s.records_per_second,
         "framesReceived": s.frames_received.to_string(),
         "framesDeduplicated": s.frames_deduplicated.to_string(),
+        "framesDiscarded": discarded,
         "unackedRecords": s.unacked_records.to_string(),
         "spilledBytes": s.spilled_bytes.to_string(),
         "retainedFrames": s.retained_frames.to_string(),

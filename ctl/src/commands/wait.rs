@@ -16,6 +16,7 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   wsctl wait connector/trades --for=delivering
   wsctl wait connector/trades --for=redundant --timeout 2m
+  wsctl wait connector/trades --for=ready
   wsctl wait connector/trades --for=state=RUNNING
   wsctl wait connector/quotes --for=deleted";
 
@@ -25,7 +26,7 @@ pub(crate) struct Arguments {
     /// The connector, as `connector/NAME`
     #[arg(value_name = "connector/NAME", value_parser = connector_name, add = completion::connector_paths())]
     target: String,
-    /// `delivering`, `redundant` (no single fault loses data), `state=STATE` or `deleted`
+    /// `delivering`, `redundant` (no single fault loses data), `ready` (connected and not at risk, with or without messages), `state=STATE` or `deleted`
     #[arg(long = "for", value_name = "CONDITION", value_parser = condition)]
     condition: Condition,
 }
@@ -37,6 +38,8 @@ pub(crate) enum Condition {
     Delivering,
     /// Delivering, and no single fault loses data.
     Redundant,
+    /// Running with all the subscriptions that it asks for, and nothing wrong. No message needs to have come.
+    Ready,
     State(ConnectorState),
     Deleted,
 }
@@ -46,6 +49,7 @@ impl Condition {
         match self {
             Self::Delivering => "delivering",
             Self::Redundant => "redundant",
+            Self::Ready => "ready",
             Self::State(state) => state_name(state),
             Self::Deleted => "deleted",
         }
@@ -63,11 +67,12 @@ fn condition(text: &str) -> Result<Condition, String> {
     match text.split_once('=') {
         None if text == "delivering" => Ok(Condition::Delivering),
         None if text == "redundant" => Ok(Condition::Redundant),
+        None if text == "ready" => Ok(Condition::Ready),
         None if text == "deleted" => Ok(Condition::Deleted),
         Some(("state", state)) => ConnectorState::from_str_name(&format!("CONNECTOR_STATE_{}", state.to_uppercase()))
             .map(Condition::State)
             .ok_or_else(|| "states: RUNNING PAUSED STOPPED FAILED UNASSIGNED STARTING".to_owned()),
-        _ => Err("give delivering, redundant, state=STATE or deleted".to_owned()),
+        _ => Err("give delivering, redundant, ready, state=STATE or deleted".to_owned()),
     }
 }
 
@@ -117,6 +122,7 @@ fn holds(connector: &Connector, condition: Condition) -> Result<bool, Error> {
             let is_reserved = status.redundancy() != Redundancy::Triple || status.faults_covered > 1 || status.idle;
             status.state() == ConnectorState::Running && status.aligned && !status.at_risk && is_reserved
         }
+        Condition::Ready => status.state() == ConnectorState::Running && !status.at_risk && status.message.is_empty(),
         Condition::State(state) => status.state() == state,
         Condition::Deleted => false,
     })

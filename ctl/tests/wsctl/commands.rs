@@ -334,6 +334,24 @@ fn describe_shows_subscriptions_configuration_and_events() {
     }
 }
 
+#[test]
+fn describe_shows_frames_written_duplicate_and_discarded() {
+    let cluster = Cluster::start();
+    let mut connector = running("btc");
+    let discarded = [("preamble", 4), ("passive", 90), ("stuck", 0)].map(|(reason, n)| (reason.to_owned(), n));
+    connector.status.as_mut().expect("set").frames_discarded = discarded.into();
+    cluster.add(connector);
+    let page = cluster.wsctl(&["connector", "describe", "btc"]).stdout;
+    for part in
+        ["Records committed:", "Copies recognised:    499", "Frames discarded:     94 (passive 90, preamble 4)\n"]
+    {
+        assert!(page.contains(part), "{part} in {page}");
+    }
+    let json = cluster.wsctl(&["connector", "describe", "btc", "-o", "json"]).stdout;
+    let json: serde_json::Value = serde_json::from_str(&json).expect("JSON");
+    assert_eq!(json["status"]["framesDiscarded"], serde_json::json!({"passive": "90", "preamble": "4", "stuck": "0"}));
+}
+
 /// What the first lines end with depends on today's date.
 fn without_connected_for(page: &str) -> String {
     let line = |line: &str| match line.split_once("connected for ") {
@@ -431,6 +449,25 @@ fn wait_returns_when_the_condition_holds() {
     cluster.add(single);
     let never = cluster.wsctl(&["wait", "connector/solo", "--for=redundant"]);
     assert_eq!(never.code, 5, "waiting would never end");
+}
+
+#[test]
+fn a_stream_without_messages_becomes_ready_and_one_at_risk_does_not() {
+    let cluster = Cluster::start();
+    for (name, redundancy, at_risk, code) in [
+        ("idle", Redundancy::Dual, false, 0),
+        ("solo", Redundancy::Single, false, 0),
+        ("risky", Redundancy::Dual, true, 8),
+    ] {
+        let mut connector = running(name);
+        let status = connector.status.as_mut().expect("set");
+        (status.has_data, status.aligned, status.at_risk, status.redundancy) =
+            (false, false, at_risk, redundancy.into());
+        cluster.add(connector);
+        let timeout = if code == 0 { "--timeout=30s" } else { "--timeout=300ms" };
+        let ended = cluster.wsctl(&["wait", &format!("connector/{name}"), "--for=ready", timeout]);
+        assert_eq!(ended.code, code, "{name}: {ended:?}");
+    }
 }
 
 #[test]

@@ -79,6 +79,7 @@ fn status(scene: &Scene, connector: &Connector) -> admin::ConnectorStatus {
         records_per_second: owner.records_per_second,
         frames_received: owner.frames_received,
         frames_deduplicated: owner.frames_deduplicated,
+        frames_discarded: owner.discarded.iter().map(|(reason, frames)| (reason.to_owned(), frames)).collect(),
         unacked_records: owner.unacked_records,
         spilled_bytes: condition.owner.map_or(0, |owner| owner.spilled_bytes),
         retained_frames: condition.standby.map_or(0, |standby| standby.retained_frames),

@@ -131,6 +131,11 @@ const FAMILIES: &[Family] = &[
         let series = [("primary", primary), ("secondary", secondary)];
         owner(report, || series.map(|(feed, copies)| (vec![("feed", feed)], Value::Count(copies))).into())
     }),
+    family("messages_discarded", "Frames that were neither written nor a copy, by reason", MetricType::Counter, |r| {
+        // Most stay at zero, and a scrape of a thousand connectors has to stay small.
+        let occurred = r.discarded.iter().filter(|(_, frames)| *frames > 0);
+        occurred.map(|(why, frames)| (vec![("reason", why)], Value::Count(frames))).collect()
+    }),
     family("records_acked", "Records in committed transactions", MetricType::Counter, |report| {
         owner(report, || vec![(vec![("topic", &*report.tally.topic)], Value::Count(report.records_committed))])
     }),

@@ -8,7 +8,7 @@ use std::{
 use twinfeed_writer::{
     BATCH_RECORDS, Epoch, Histogram, LATENCY_SECONDS,
     frame::EndKind,
-    report::{FailoverReason, Lines, Role, StandIn, SubscriptionReport, Takeover, Tally, WriterReport},
+    report::{Discarded, FailoverReason, Lines, Role, StandIn, SubscriptionReport, Takeover, Tally, WriterReport},
 };
 
 use super::*;
@@ -28,7 +28,8 @@ fn report(connector: &str, role: Role) -> WriterReport {
     };
     let connected_since_ms = 1_700_000_000_000;
     let subscription = SubscriptionReport { connected: true, connected_since_ms, ..SubscriptionReport::default() };
-    WriterReport { role, epoch: Epoch(9), subscription, tally: tally.into(), ..WriterReport::default() }
+    let discarded = Discarded { preamble: u64::from(role == Role::Owner), ..Discarded::default() };
+    WriterReport { role, epoch: Epoch(9), subscription, discarded, tally: tally.into(), ..WriterReport::default() }
 }
 
 /// Metrics over facts that a test can change.
@@ -102,6 +103,20 @@ fn series_carry_labels_and_values() {
 
 fn change_first(facts: &Mutex<Facts>, change: fn(&mut WriterReport)) {
     change(Arc::make_mut(&mut facts.lock().expect("no test panics with it").streams[0]));
+}
+
+#[test]
+fn the_owner_counts_discarded_frames_by_reason() {
+    let (metrics, facts) = metrics(filled());
+    change_first(&facts, |report| (report.discarded.preamble, report.discarded.passive) = (4, 90));
+    let text = metrics.render(Exposition::OpenMetrics);
+    let series: Vec<_> =
+        text.lines().filter_map(|line| line.strip_prefix("twinfeed_messages_discarded_total")).collect();
+    let expected = [("preamble", 4), ("passive", 90)];
+    assert_eq!(
+        series,
+        expected.map(|(reason, frames)| format!(r#"{{connector="trades",reason="{reason}"}} {frames}"#))
+    );
 }
 
 #[test]

@@ -58,6 +58,7 @@ fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
     page.field("  Records per second", &rate(status.records_per_second));
     page.field("  Frames received", &count(status.frames_received));
     page.field("  Copies recognised", &format!("{} ({copies})", count(status.frames_deduplicated)));
+    page.field("  Frames discarded", &discarded(status));
     page.field("  Waiting for Kafka", &count(status.unacked_records));
     if status.spilled_bytes > 0 {
         page.field("  Spilled to disk", &format!("{} bytes", count(status.spilled_bytes)));
@@ -74,6 +75,15 @@ fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
         recent.iter().for_each(|event| page.line(&events::line(event)));
     }
     page.text
+}
+
+/// The total, and the reasons that have occurred.
+fn discarded(status: &ConnectorStatus) -> String {
+    let mut reasons: Vec<_> = status.frames_discarded.iter().filter(|(_, frames)| **frames > 0).collect();
+    reasons.sort();
+    let total = count(reasons.iter().map(|(_, frames)| **frames).sum());
+    let reasons: Vec<_> = reasons.iter().map(|(reason, frames)| format!("{reason} {}", count(**frames))).collect();
+    if reasons.is_empty() { total } else { format!("{total} ({})", reasons.join(", ")) }
 }
 
 fn subscription(feed: &Subscription, now: SystemTime) -> String {
