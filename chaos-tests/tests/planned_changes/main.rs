@@ -1,0 +1,176 @@
+//! Planned changes are make-before-break, and the status is honest: real nodes and a real broker against a venue with channels.
+
+#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
+
+mod rig;
+mod venue;
+
+use twinfeed_chaos::harness::wait_for;
+use twinfeed_proto::admin::ConnectorState;
+
+use crate::rig::{NAME, Rig};
+
+const SUBSCRIPTION: &str = "websocket.subscription.message";
+
+#[test]
+fn a_message_that_cannot_be_converted_causes_no_takeover_and_a_kill_then_loses_nothing() {
+    let mut rig = Rig::busy(&[
+        ("twinfeed.value.format", "json"),
+        ("transforms", "all"),
+        ("transforms.all.type", "org.apache.kafka.connect.transforms.ReplaceField$Value"),
+        ("transforms.all.include", "channel,n"),
+    ]);
+    let before = rig.wait_settled();
+    rig.venue.market().send_to_all("no JSON");
+    let failed = rig.wait_status("the failure", |status| status.state() == ConnectorState::Failed);
+    assert_eq!((&failed.owner, failed.epoch), (&before.owner, before.epoch), "the owner was replaced");
+    rig.cluster.kill(&before.owner).unwrap();
+    rig.wait_status("the next owner's failure", |now| {
+        now.epoch > before.epoch && now.state() == ConnectorState::Failed
+    });
+    rig.set("errors.tolerance", "all");
+    rig.assert_exact(&[&rig.topic]);
+}
+
+#[test]
+fn a_drain_connects_the_next_standby_before_it_closes_a_connection() {
+    let rig = Rig::busy(&[]);
+    for is_owner in [false, true] {
+        let before = rig.wait_settled();
+        let drained = if is_owner { before.owner } else { before.standby };
+        rig.venue.market().drops_another = true;
+        rig.cluster.admin.drain(&drained).unwrap();
+        rig.wait("the dropped connection", || (!rig.venue.market().drops_another).then_some(()));
+        rig.wait_records();
+        rig.wait_settled();
+        let mut paths: Vec<_> = rig.venue.market().subscribers.iter().map(|it| it.path.clone()).collect();
+        paths.sort();
+        assert_eq!(paths, ["/primary", "/secondary"]);
+        rig.cluster.admin.undrain(&drained).unwrap();
+    }
+    rig.assert_exact(&[&rig.topic]);
+}
+
+/// Rebalancing begins a minute after the last change of the nodes.
+#[test]
+fn a_balancing_move_connects_the_next_standby_before_it_closes_a_connection() {
+    let rig = Rig::busy(&[]);
+    let (before, admin) = (rig.wait_settled(), &rig.cluster.admin);
+    let mut names = rig.cluster.nodes.iter().map(|node| &node.name);
+    let empty = names.find(|name| ![&before.owner, &before.standby].contains(name)).unwrap();
+    admin.drain(empty).unwrap();
+    // They are never moved, and make the two other nodes busier than the empty one.
+    for name in ["ballast-1", "ballast-2"] {
+        let config =
+            [("websocket.url", "ws://127.0.0.1:1/"), ("kafka.topic", "ballast"), ("twinfeed.redundancy", "single")];
+        admin.create(name, &config.map(|(key, value)| (key, value.to_owned()))).unwrap();
+        rig.wait("its owner", || admin.connector(name).ok()?.status.filter(|status| !status.owner.is_empty()));
+    }
+    rig.venue.market().drops_another = true;
+    admin.undrain(empty).unwrap();
+    rig.wait("the move and the dropped connection", || (!rig.venue.market().drops_another).then_some(()));
+    rig.wait("the event", || rig.events("writer.moved").pop());
+    rig.wait_records();
+    rig.assert_exact(&[&rig.topic]);
+}
+
+#[test]
+fn a_stream_with_one_subscription_changes_its_topic_without_loss() {
+    let rig = Rig::busy(&[("twinfeed.redundancy", "single")]);
+    let next = format!("{}-next", rig.topic);
+    rig.set("kafka.topic", &next);
+    rig.wait_records();
+    rig.wait_records();
+    rig.assert_exact(&[&rig.topic, &next]);
+}
+
+#[test]
+fn a_topic_changes_without_loss_alone_with_a_new_connection_and_just_before_a_kill() {
+    let mut rig = Rig::busy(&[]);
+    let topics = ["", "-2", "-3", "-4"].map(|suffix| format!("{}{suffix}", rig.topic));
+    rig.set("kafka.topic", &topics[1]);
+    rig.wait_records();
+    let both = [("kafka.topic", topics[2].clone()), ("twinfeed.commit.interval.ms", "200".to_owned())];
+    rig.cluster.admin.configure(NAME, &both).unwrap();
+    rig.wait("the changeover", || rig.events("changeover.taken").pop());
+    rig.wait_records();
+    let owner = rig.wait_settled().owner;
+    rig.set("kafka.topic", &topics[3]);
+    rig.cluster.kill(&owner).unwrap();
+    rig.wait_status("a new owner", |status| status.owner != owner && status.records_committed > 0);
+    rig.assert_exact(&topics.each_ref().map(String::as_str));
+}
+
+#[test]
+fn a_channel_loses_nothing_while_others_are_added_replaced_and_removed() {
+    let rig = Rig::busy(&[]);
+    for channels in ["a,b", "a,c", "a"] {
+        rig.set(SUBSCRIPTION, channels);
+        rig.wait("both subscriptions to change", || {
+            let changed = rig.venue.market().subscribers.iter().filter(|it| it.channels == channels).count();
+            (changed == 2).then_some(())
+        });
+        rig.wait_records();
+        rig.wait_settled();
+    }
+    rig.assert_exact(&[&rig.topic]);
+    assert_eq!(rig.events("changeover.forced"), [""; 0]);
+}
+
+#[test]
+fn a_subscription_with_no_channel_in_common_is_applied_with_a_gap() {
+    let rig = Rig::busy(&[]);
+    rig.set(SUBSCRIPTION, "b");
+    rig.wait("the changeover", || rig.events("changeover.forced").pop());
+    rig.wait("the gap", || rig.events("gap").pop());
+    rig.wait_records();
+    rig.wait_settled();
+    let numbers = rig.finish(&[&rig.topic], "b").concat();
+    assert!(numbers.is_sorted_by(|a, b| a < b), "{numbers:?}");
+}
+
+#[test]
+fn an_idle_stream_is_ready_and_is_moved_restarted_and_changed_without_a_gap() {
+    let mut rig = Rig::idle(&[]);
+    assert!(rig.wsctl(&["wait", "connector/prices", "--for=ready"]));
+    rig.cluster.admin.failover(NAME, "").unwrap();
+    let owner = rig.wait_settled().owner;
+    assert_eq!(rig.cluster.terminate(&owner).unwrap(), 0);
+    rig.wait_status("a new owner", |status| status.owner != owner && status.standby != owner);
+    rig.set(SUBSCRIPTION, "a,b");
+    rig.wait("both subscriptions to change", || {
+        (rig.venue.market().subscribers.iter().filter(|it| it.channels == "a,b").count() == 2).then_some(())
+    });
+    rig.wait_settled();
+    rig.venue.market().is_open = true;
+    rig.wait_records();
+    rig.assert_exact(&[&rig.topic]);
+}
+
+#[test]
+fn a_stream_that_resumes_on_an_empty_topic_reports_a_gap_and_a_first_start_does_not() {
+    let rig = Rig::idle(&[]);
+    assert_eq!(rig.events("gap"), [""; 0]);
+    rig.cluster.admin.pause(NAME).unwrap();
+    rig.wait("the subscriptions to close", || rig.venue.market().subscribers.is_empty().then_some(()));
+    rig.venue.market().is_open = true;
+    rig.cluster.admin.resume(NAME).unwrap();
+    rig.wait("the gap", || rig.events("gap").pop());
+}
+
+#[test]
+fn the_status_warns_of_a_server_that_gives_each_message_to_one_connection() {
+    let rig = Rig::idle(&[]);
+    rig.venue.market().is_queue = true;
+    rig.venue.market().is_open = true;
+    rig.wait_records();
+    let mut messages = Vec::new();
+    let warned = wait_for("the warning", std::time::Duration::from_secs(90), || {
+        let message = rig.cluster.admin.connector(NAME).ok()?.status?.message;
+        let names_the_key = message.contains("they are being lost: set twinfeed.redundancy=single");
+        messages.push(message);
+        names_the_key.then_some(())
+    });
+    messages.dedup();
+    assert!(warned.is_ok() && !messages.iter().any(|message| message.contains("nothing lost")), "{messages:#?}");
+}
