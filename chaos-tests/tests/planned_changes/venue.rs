@@ -14,7 +14,7 @@ use twinfeed_chaos::harness::let_pass;
 
 const CHANNELS: [&str; 3] = ["a", "b", "c"];
 const TICK: Duration = Duration::from_millis(20);
-/// Between a subscription and its first message. Whoever closes a connection before the next one delivers loses that much.
+/// Between a subscription and its first message. A client that closes a connection before the next one delivers loses that much.
 const SUBSCRIBING: Duration = Duration::from_millis(300);
 
 /// Its threads end when it is dropped.

@@ -386,7 +386,7 @@ fn carried_by(other: &str, is_aligned: bool) -> String {
     }
 }
 
-/// What two connected lines lack to be redundant. Until they are aligned, nobody knows whether the primary gets every message.
+/// What two connected lines lack to be redundant. Until they are aligned, it is unknown whether the primary gets every message.
 fn lines_shortfall(owner: &WriterReport, (primary, secondary): (&str, &str)) -> String {
     let lines = &owner.lines;
     let reconnected = "it is reconnected after twinfeed.websocket.behind.timeout.ms";

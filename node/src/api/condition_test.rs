@@ -228,7 +228,7 @@ fn subscriptions_with_nothing_in_common_warn_of_loss_and_name_the_keys() {
     );
     assert!(unaligned(30_000, None).starts_with("messages may be lost"));
     for unmatched_ms in [0, 1, 29_999] {
-        assert!(!unaligned(unmatched_ms, None).contains("nothing lost"), "after {unmatched_ms} ms nobody knows");
+        assert!(!unaligned(unmatched_ms, None).contains("nothing lost"), "after {unmatched_ms} ms it is unknown");
     }
     let alone = |own_alone, standby_alone, of| {
         let judged = judged(|case| {

@@ -3,8 +3,8 @@
 
 use twinfeed_proto::admin::Effect;
 
-use super::condition::Scene;
-use crate::model::{connector::Connector, spec::ConnectorSpec};
+use super::condition::{Condition, Scene};
+use crate::model::{connector::Connector, report::WriterReport, spec::ConnectorSpec};
 
 const REOPENED: &str =
     "the stream is reopened, what the feed sends meanwhile is not read, and a gap event has its bounds";
@@ -47,6 +47,14 @@ impl Change {
         if assignment.is_some_and(|now| now.standby.is_none()) {
             // One may be there by the time the command is applied.
             return Self { rolls: true, ..Self::reopened("no standby is there to take it over") };
+        }
+        let Condition { owner, standby, .. } = Condition::of(scene, stored);
+        let is_connected = |report: &WriterReport| report.subscription.connected;
+        if standby.is_some_and(is_connected) && !owner.is_some_and(is_connected) {
+            return Self {
+                rolls: true,
+                ..Self::reopened("only the standby reads the feed now, and it reconnects first")
+            };
         }
         let warning = resubscribes.then(|| RESUBSCRIBED.to_owned());
         Self { rolls: true, keeps_lines: false, effect: Effect::InTurn, warning }

@@ -297,6 +297,17 @@ async fn a_change_that_interrupts_the_stream_says_so_before_it_does() {
     let in_place = would("kafka.topic", "other").await;
     assert_eq!((in_place.effect(), in_place.warnings), (Effect::InPlace, vec![]));
     assert_eq!(would("websocket.subscription.message", "{}").await.effect(), Effect::Gap, "there is no standby");
+
+    node.add_member(2, "n2").await;
+    let epoch = node.assign("btc", me, Some(2)).await;
+    node.hear(&[(me, true), (2, true)]);
+    node.report(2, "btc", healthy(Role::Standby, epoch));
+    let mut owner = healthy(Role::Owner, epoch);
+    for (is_connected, effect) in [(true, Effect::InTurn), (false, Effect::Gap)] {
+        owner.subscription.connected = is_connected;
+        node.report(me, "btc", owner.clone());
+        assert_eq!(would("twinfeed.commit.interval.ms", "20").await.effect(), effect, "the standby reconnects first");
+    }
 }
 
 #[tokio::test]
