@@ -60,8 +60,18 @@ pub(crate) struct Owner {
     has_stand_in: bool,
     /// For how long the standby's line is not to connect again.
     pub(crate) away_ms: u64,
+    pub(crate) resubscription: Option<Resubscription>,
     /// What the topic held last, where a third node reads the feed.
     pub(crate) trail: Option<Trail>,
+}
+
+/// The steps of a change of the subscription messages. Meanwhile the two subscriptions are meant to have different channels: one that
+/// lacks a channel is no gap, and the standby must not reconnect for it, as it is about to carry the stream alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Resubscription {
+    StandbyFirst,
+    /// Until the own new subscription is aligned.
+    OwnerReconnects,
 }
 
 /// The standby as the owner knows it.
@@ -139,11 +149,13 @@ impl Owner {
             greet_due: false,
             has_stand_in: false,
             away_ms: 0,
+            resubscription: None,
             trail: (settings.feeds > 2).then(Trail::default),
         }
     }
 
     pub(crate) fn configure(&mut self, settings: &Settings) {
+        self.resubscription = self.resubscription.map(|_| Resubscription::OwnerReconnects);
         self.merge.configure(settings.merge.clone());
         self.trail = (settings.feeds > 2).then(|| self.trail.take().unwrap_or_default());
         if let Some(order) = &mut self.order {
@@ -219,8 +231,12 @@ impl Owner {
                 self.coverage.written(subscription, now.wall_ms());
                 true
             }
+            Notice::Unproven { .. } => self.resubscription.is_none(),
             _ => true,
         });
+        if self.resubscription == Some(Resubscription::OwnerReconnects) && self.merge.status().own_aligned {
+            self.resubscription = None;
+        }
         (notices, self.coverage.take_gap(now.wall_ms()))
     }
 
@@ -500,7 +516,7 @@ impl Owner {
             Session::Ended { .. } => None,
             Session::Standing if std::mem::take(&mut standby.question_due) => {
                 let asked_at_ms = standby.asked_at_ms;
-                let since_ms = self.merge.status().standby_behind_since_ms;
+                let since_ms = self.merge.status().standby_behind_since_ms.filter(|_| self.resubscription.is_none());
                 Some(OwnerMessage::Question {
                     asked_at_ms,
                     subscription: standby.subscription.map_or(0, |subscription| subscription.0),

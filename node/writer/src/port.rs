@@ -93,6 +93,9 @@ pub enum Input {
         stream: StreamId,
         revision: u64,
     },
+    /// For an owner: the standby subscribes to other channels from now on, and this node will with its next [`Input::Configure`].
+    /// Until then, and until its new subscription is aligned, a channel that only one of them has is not a fault.
+    Resubscribes(StreamId),
     /// The stream's records go to another topic from now on. An owner writes nothing of the stream until that topic has been
     /// looked up ([`Output::Find`]). Must not be given while a write is in flight.
     Retarget {

@@ -26,7 +26,7 @@ use crate::{
     inbox::Inbox,
     numbering::Numbering,
     order::Order,
-    owner::Owner,
+    owner::{Owner, Resubscription},
     phase::Phase,
     port::{Committed, Failure, LineSight, Message, Now, Remedy, Unwritten},
     record::OutRecord,
@@ -128,6 +128,12 @@ impl Stream {
     pub(crate) fn revise(&mut self, revision: u64) {
         self.settings.revision = revision;
         self.account.revise(revision);
+    }
+
+    pub(crate) fn resubscribes(&mut self) {
+        if let Some(owner) = self.owner() {
+            owner.resubscription = Some(Resubscription::StandbyFirst);
+        }
     }
 
     pub(crate) fn retarget(&mut self, topic: String) {
