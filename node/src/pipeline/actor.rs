@@ -207,6 +207,7 @@ impl Actor {
                     self.step(Input::Resumes { stream, since_ms });
                 }
             }
+            Command::Resubscribes(stream) => self.step(Input::Resubscribes(stream)),
             Command::Configure(stream) => self.configure(*stream),
             Command::Convert(stream) => self.convert(*stream),
             Command::Leave(stream) => {

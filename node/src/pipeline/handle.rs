@@ -20,6 +20,7 @@ pub(super) enum Command {
     Assume(Role),
     Join(Box<StreamOptions>),
     Resumes { stream: StreamId, since_ms: u64 },
+    Resubscribes(StreamId),
     Configure(Box<StreamOptions>),
     Convert(Box<StreamOptions>),
     Leave(StreamId),
@@ -48,6 +49,11 @@ impl WriterHandle {
     /// The stream that joined last under this id may have been read before, from `since_ms` (milliseconds since 1970) on.
     pub async fn resumes(&self, stream: StreamId, since_ms: u64) {
         self.tell(Command::Resumes { stream, since_ms }).await;
+    }
+
+    /// The stream's standby changes its subscription messages, and this owner will follow.
+    pub async fn resubscribes(&self, stream: StreamId) {
+        self.tell(Command::Resubscribes(stream)).await;
     }
 
     /// A stream goes on under these, with a new connection.

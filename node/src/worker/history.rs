@@ -1,7 +1,8 @@
-//! Which streams have run before their present epoch. One that has reports a gap when it starts, even if its topic is empty; one
-//! that starts for the first time does not. The cluster state does not record this, so `worker` notes what it sees. Pure.
+//! What `worker` has seen happen to connectors, as far as the cluster state does not record it. A stream that has run before reports
+//! a gap when it starts, even if its topic is empty; an owner whose standby has newer subscription messages expects the two to differ.
+//! Pure.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
     control::State,
@@ -22,9 +23,11 @@ enum FirstStart {
 
 #[derive(Debug)]
 struct Known {
-    created: Epoch,
-    created_at_ms: u64,
+    /// As it was seen last.
+    connector: Arc<Connector>,
     first_start: FirstStart,
+    /// The revision at which its subscription messages were last seen to change; 0 for none.
+    resubscribed: u64,
 }
 
 /// By connector.
@@ -34,12 +37,20 @@ pub(super) struct History(BTreeMap<String, Known>);
 impl History {
     /// `epoch_at_start`: that of the last log entry from before this process started.
     pub(super) fn note(&mut self, state: &State, epoch_at_start: Epoch) {
-        self.0.retain(|name, known| state.connectors().get(name).is_some_and(|now| now.created == known.created));
+        self.0.retain(|name, known| {
+            state.connectors().get(name).is_some_and(|now| now.created == known.connector.created)
+        });
         for (name, connector) in state.connectors() {
             let known = match self.0.get_mut(name) {
                 Some(known) => known,
                 None => self.0.entry(name.clone()).or_insert(Known::new(connector, epoch_at_start)),
             };
+            if known.connector.revision != connector.revision {
+                if !known.connector.config.subscribes_like(&connector.config) {
+                    known.resubscribed = connector.revision;
+                }
+                known.connector = Arc::clone(connector);
+            }
             if known.first_start == FirstStart::NotYet
                 && connector.target == TargetState::Running
                 && let Some(now) = state.writers().get(&connector.writer).and_then(|writer| writer.assignment.as_ref())
@@ -57,15 +68,21 @@ impl History {
             FirstStart::At(first) => first < epoch,
             FirstStart::Unseen => true,
         };
-        has_run.then_some(known.created_at_ms)
+        has_run.then_some(known.connector.created_at_ms)
+    }
+
+    /// Whether the connector's subscription messages have changed since this revision.
+    pub(super) fn has_resubscribed(&self, connector: &str, revision: u64) -> bool {
+        self.0.get(connector).is_some_and(|known| known.resubscribed > revision)
     }
 }
 
 impl Known {
-    fn new(connector: &Connector, epoch_at_start: Epoch) -> Self {
-        let Connector { created, created_at_ms, reopened, target, .. } = *connector;
+    fn new(connector: &Arc<Connector>, epoch_at_start: Epoch) -> Self {
+        let Connector { created, reopened, target, .. } = **connector;
         let is_new = reopened == created && (target != TargetState::Running || created > epoch_at_start);
-        Self { created, created_at_ms, first_start: if is_new { FirstStart::NotYet } else { FirstStart::Unseen } }
+        let first_start = if is_new { FirstStart::NotYet } else { FirstStart::Unseen };
+        Self { connector: Arc::clone(connector), first_start, resubscribed: 0 }
     }
 }
 

@@ -152,6 +152,9 @@ impl Worker {
                 RoleChange::Change { writer, to, .. } => self.change(&writer, to).await,
             }
         }
+        for running in self.running.values() {
+            running.announce_resubscriptions(&self.history).await;
+        }
         self.publish();
     }
 

@@ -186,6 +186,18 @@ impl Running {
         }
     }
 
+    /// Tells an owner which of its streams still run older subscription messages than their standby. Repeating it changes nothing.
+    pub(super) async fn announce_resubscriptions(&self, history: &History) {
+        let (Role::Owner, Life::Writer { handle, .. }) = (self.spec.role, &self.life) else { return };
+        for (name, spec) in &self.spec.streams {
+            if history.has_resubscribed(name, spec.revision)
+                && let Some(Stream::Runs { id, .. }) = self.streams.get(name)
+            {
+                handle.resubscribes(*id).await;
+            }
+        }
+    }
+
     async fn resume(&self, name: &str, history: &History) {
         if let (Some(Stream::Runs { id, .. }), Life::Writer { handle, .. }) = (self.streams.get(name), &self.life)
             && let Some(stream) = self.spec.streams.get(name)
