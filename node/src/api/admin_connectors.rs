@@ -16,7 +16,7 @@ use super::{
     condition::{Condition, Scene},
     convert,
     deadline::wait_until,
-    effect::Change,
+    effect::{self, Change},
     paging::{Page, token_after},
     restart::{self, Restart},
     status::{self, Subject},
@@ -251,7 +251,7 @@ impl Admin {
         let name = request.name.clone();
         let subject = Subject::connector(&name);
         let asked = changes::asked_to_update(&request);
-        let scene = self.confirmed_scene().await?;
+        let scene = self.scene_for_update(&name).await?;
         let Some(stored) = scene.state.connectors().get(&name) else {
             if !request.allow_missing || expected > 0 {
                 return Err(status::not_found(subject));
@@ -300,6 +300,17 @@ impl Admin {
             Command::UpdateConnector { name: name.clone(), config, expected_revision, rolls_from, keeps_lines };
         self.change_as(&caller, (&request.request_id, asked), command, subject).await?;
         Ok(response(show(&self.scene_after_change().await, &name)?))
+    }
+
+    /// Waits a moment if an election has just emptied the reports: a change would otherwise reopen the stream needlessly.
+    async fn scene_for_update(&self, name: &str) -> Result<Scene, Status> {
+        let scene = self.confirmed_scene().await?;
+        if effect::are_reported(&scene, name) {
+            return Ok(scene);
+        }
+        let deadline = tokio::time::Instant::now() + effect::REPORTS_WITHIN;
+        self.settled(deadline, |scene| effect::are_reported(scene, name).then_some(())).await;
+        self.confirmed_scene().await
     }
 
     async fn aim(

@@ -1,10 +1,15 @@
 //! What a new configuration does to a running stream, and what the caller is warned of. `admin_connectors` asks before it proposes
 //! an update; the answer is part of the command, so every replica applies it alike. Pure.
 
+use std::time::Duration;
+
 use twinfeed_proto::admin::Effect;
 
 use super::condition::{Condition, Scene};
-use crate::model::{connector::Connector, report::WriterReport, spec::ConnectorSpec};
+use crate::model::{connector::Connector, ids::NodeId, report::WriterReport, spec::ConnectorSpec};
+
+/// How long an update waits for [`are_reported`]: nodes report to a new leader within a fraction of this.
+pub(super) const REPORTS_WITHIN: Duration = Duration::from_secs(3);
 
 const REOPENED: &str =
     "the stream is reopened, what the feed sends meanwhile is not read, and a gap event has its bounds";
@@ -32,10 +37,9 @@ impl Change {
             );
         };
         let assignment = scene.state.writers().get(&stored.writer).and_then(|writer| writer.assignment.as_ref());
-        let mut nodes = assignment.into_iter().flat_map(|now| [Some(now.owner), now.standby, now.reserve]).flatten();
         let resubscribes = present.feed.subscription_messages != next.feed.subscription_messages;
         if (resubscribes || present.topic.name != next.topic.name)
-            && !nodes.all(|id| scene.node(id).is_some_and(|node| node.report.make_before_break))
+            && !nodes(scene, stored).all(|id| scene.node(id).is_some_and(|node| node.report.make_before_break))
         {
             return Self::reopened(
                 "another topic or subscription, while one of its nodes, or the leader, runs an older release or has not reported yet",
@@ -63,4 +67,15 @@ impl Change {
     fn reopened(why: &str) -> Self {
         Self { rolls: false, keeps_lines: false, effect: Effect::Gap, warning: Some(format!("{why}: {REOPENED}")) }
     }
+}
+
+/// Whether every node of the connector has reported to the present leader. Until then it is unknown what their releases can do.
+pub(super) fn are_reported(scene: &Scene, connector: &str) -> bool {
+    let has_reported = |id| scene.node(id).is_some_and(|node| !node.report.version.is_empty());
+    scene.state.connectors().get(connector).is_none_or(|connector| nodes(scene, connector).all(has_reported))
+}
+
+fn nodes(scene: &Scene, connector: &Connector) -> impl Iterator<Item = NodeId> {
+    let assignment = scene.state.writers().get(&connector.writer).and_then(|writer| writer.assignment.as_ref());
+    assignment.into_iter().flat_map(|now| [Some(now.owner), now.standby, now.reserve]).flatten()
 }

@@ -291,10 +291,16 @@ async fn a_change_that_interrupts_the_stream_says_so_before_it_does() {
     node.assign("btc", me, None).await;
     let older = would("kafka.topic", "other").await;
     assert!(older.effect() == Effect::Gap && older.warnings[0].contains("older release"), "{older:?}");
-    node.view.send_modify(|view| {
-        std::sync::Arc::make_mut(&mut view.nodes.get_mut(&me).unwrap().report).make_before_break = true;
-    });
-    let in_place = would("kafka.topic", "other").await;
+    // As after an election: the node reports only while the request is under way.
+    node.hear(&[]);
+    let reports = async {
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        node.hear(&[(me, true)]);
+        node.view.send_modify(|view| {
+            std::sync::Arc::make_mut(&mut view.nodes.get_mut(&me).unwrap().report).make_before_break = true;
+        });
+    };
+    let (in_place, ()) = tokio::join!(would("kafka.topic", "other"), reports);
     assert_eq!((in_place.effect(), in_place.warnings), (Effect::InPlace, vec![]));
     assert_eq!(would("websocket.subscription.message", "{}").await.effect(), Effect::Gap, "there is no standby");
 
