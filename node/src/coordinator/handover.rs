@@ -20,7 +20,8 @@ const STOPPING_WAIT_MS_MAX: u64 = 6_000;
 /// A feed with fewer records a second writes too few in that time to find a position by.
 const SLOW_PER_SECOND: f64 = 2.0;
 /// On such a feed it is enough that both have been connected for so long: the new one has all that the old one could still deliver.
-const OVERLAP_MS: u64 = 3_000;
+/// The merge allows a server the same time to act on a subscription.
+const OVERLAP_MS: u64 = 4_000;
 
 /// What the leader knows in one round.
 pub(super) struct Cluster<'a> {

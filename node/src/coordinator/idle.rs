@@ -10,8 +10,8 @@ use crate::{
     model::ids::{Epoch, NodeId},
 };
 
-/// Twice what the owner needs, and well below the ten seconds that a stopping node waits.
-const WAIT_MS_MAX: u64 = 6_000;
+/// The owner needs about five seconds from the standby's connect, and a stopping node waits ten.
+const WAIT_MS_MAX: u64 = 8_000;
 
 /// By connector, epoch and standby: since when the stream has been idle and not redundant.
 #[derive(Debug, Default)]
