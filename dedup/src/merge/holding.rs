@@ -84,12 +84,14 @@ impl<P> Merge<P> {
         let is_suspect = || self.window.is_unique(frame.fingerprint) || member.echoes >= ECHOES_MIN && self.lags(side);
         let (is_repeat, other_index) = (is_known && (echoes_held || is_suspect()), other.next_index);
         let may_queue = member.is_waiting() && self.lags(side);
-        if !is_guarded && (!is_repeat && !may_queue || self.is_confirmed(side, &frame)) {
+        if !is_guarded && !is_repeat && !may_queue {
             return Some(frame);
         }
         let shape = (self.inspector.shape)(&frame.payload);
-        // Only a new message of the live stream shows that a subscription is not stuck; a control message waits its turn.
-        if !is_guarded && !is_known && (self.watch.is_shared(shape) || self.kinds.is_free_form()) {
+        // Only a new message of the repeated kind shows that a subscription is not stuck; a heartbeat waits its turn.
+        let is_repeated_kind = member.held.iter().find(|held| held.is_repeat).is_none_or(|held| held.shape == shape);
+        let is_real = !is_known && self.watch.is_shared(shape) || self.is_confirmed(side, &frame);
+        if !is_guarded && (is_real && is_repeated_kind || !is_known && self.kinds.is_free_form()) {
             return Some(frame);
         }
         let is_live = self.is_live(shape);
@@ -205,7 +207,7 @@ impl<P> Merge<P> {
         let held = &member.held[0];
         let other = self.members[side.other().index()].as_ref();
         let lags = self.lags(side) || other.is_some_and(|other| other.next_index > held.other_index + 1);
-        let goes_on = member.held.back().is_some_and(|later| !later.is_known && self.watch.is_shared(later.shape));
+        let goes_on = member.held.back().is_some_and(|later| !later.is_known && later.shape == held.shape);
         let is_due = |wait_ms: u64| is_final || self.now_ms >= held.at_ms + wait_ms;
         let is_real = held.is_passed || goes_on || !held.is_repeat;
         if !self.other_carries(side) || is_real || member.probation.is_none() && self.is_confirmed(side, &held.frame) {
