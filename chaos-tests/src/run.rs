@@ -2,12 +2,14 @@
 
 use std::time::Instant;
 
+use anyhow::{Result, ensure};
 use rand::{SeedableRng as _, rngs::StdRng};
 
 use crate::{
     harness,
-    stage::Stage,
-    story::{Scale, Story},
+    observation::Observation,
+    stage::{Stage, StageOptions},
+    story::{Scale, Story, Unproven},
     verdict::{RunResult, Verdict},
 };
 
@@ -31,6 +33,8 @@ pub struct Settings {
     pub bug: Option<String>,
     /// With TLS on all listeners, which ask who calls.
     pub protected: bool,
+    /// Invalid runs that preceded this one; reported with its result.
+    pub retries: u64,
 }
 
 impl Default for Settings {
@@ -46,6 +50,7 @@ impl Default for Settings {
             strict: false,
             bug: None,
             protected: false,
+            retries: 0,
         }
     }
 }
@@ -75,8 +80,9 @@ pub fn until_valid(
     mut report: impl FnMut(&RunResult),
 ) -> Verdict {
     let mut verdict = Verdict::Invalid;
-    for seed in (settings.seed..).take(runs_max as usize) {
-        verdict = run(story, &Settings { seed, ..settings.clone() }, &mut report);
+    for retry in 0..runs_max {
+        let (seed, retries) = (settings.seed + retry, settings.retries + retry);
+        verdict = run(story, &Settings { seed, retries, ..settings.clone() }, &mut report);
         if verdict != Verdict::Invalid {
             break;
         }
@@ -86,16 +92,9 @@ pub fn until_valid(
 
 fn stage(story: &dyn Story, settings: &Settings, seed: u64, faults: usize) -> RunResult {
     let (facts, began) = (story.facts(), Instant::now());
-    let mut result = match play(story, settings, seed, faults) {
-        Ok(seen) => RunResult::judge(&facts, seed, settings.strict, &seen),
-        Err(error) => {
-            // What the cluster said of itself is long; the line of results names the cause.
-            if settings.bug.is_none() {
-                eprintln!("{error:#}");
-            }
-            RunResult::invalid(&facts, seed, error.root_cause().to_string())
-        }
-    };
+    let mut result = play(story, settings, seed, faults)
+        .unwrap_or_else(|error| RunResult::invalid(&facts, seed, cause(&error, settings)));
+    result.retries = settings.retries;
     result.took_s = began.elapsed().as_secs();
     result.repeat = format!("just chaos {} --runs {faults} --seed {seed} --rate {}", facts.name, settings.rate);
     if let Some(streams) = settings.streams {
@@ -116,12 +115,31 @@ fn stage(story: &dyn Story, settings: &Settings, seed: u64, faults: usize) -> Ru
     result
 }
 
-fn play(
-    story: &dyn Story,
-    settings: &Settings,
-    seed: u64,
-    faults: usize,
-) -> anyhow::Result<crate::observation::Observation> {
+/// Runs one stage. Once the cluster is up, the topic is verified whatever else goes wrong.
+///
+/// # Errors
+/// Only if the stage could not be set up.
+fn play(story: &dyn Story, settings: &Settings, seed: u64, faults: usize) -> Result<RunResult> {
+    let options = options(story, settings, seed)?;
+    let mut stage = Stage::set(&options)?;
+    let error = inject(story, &mut stage, &options, faults).err();
+    // `Unproven` withdraws the latest fault only: earlier ones did happen.
+    let withdrawn = error.as_ref().is_some_and(|error| error.is::<Unproven>());
+    let fault_proven = stage.faults() > usize::from(withdrawn);
+    if error.is_some() && fault_proven && settings.bug.is_none() {
+        stage.cluster.keep();
+    }
+    let mut errors: Vec<String> = error.iter().map(|error| cause(error, settings)).collect();
+    stage.cluster.look_at_nodes();
+    let unverified = Observation { nodes: stage.cluster.lives(), ..stage.seen.clone() };
+    let seen = stage.close().unwrap_or_else(|error| {
+        errors.push(format!("the topic could not be verified: {}", cause(&error, settings)));
+        unverified
+    });
+    Ok(RunResult::judge(&story.facts(), seed, settings.strict, &seen).with_errors(errors, fault_proven))
+}
+
+fn options(story: &dyn Story, settings: &Settings, seed: u64) -> Result<StageOptions> {
     let facts = story.facts();
     let mut options = story.stage_at(settings.scale, seed)?;
     options.scale = settings.scale;
@@ -141,28 +159,33 @@ fn play(
         // One from an earlier state of the source would be judged in its place.
         harness::build_faulty_node()?;
     }
-    let mut random = StdRng::seed_from_u64(seed);
-    let mut stage = Stage::set(&options)?;
+    Ok(options)
+}
+
+/// Injects the faults one after the other, then runs the scenario's final checks.
+fn inject(story: &dyn Story, stage: &mut Stage, options: &StageOptions, faults: usize) -> Result<()> {
+    let mut random = StdRng::seed_from_u64(options.feed.seed);
     for n in 0..faults {
         stage.wait_traffic()?;
         let before = stage.faults();
-        if let Err(error) = story.fault(&mut stage, &mut random) {
-            stage.cluster.look_at_nodes();
-            // Whatever a story stumbles over: a node that ended unasked is a finding, not a stage that could not be set.
-            if stage.cluster.lives().iter().any(|life| life.died.is_some()) {
-                return stage.close();
-            }
-            return Err(stage.explain(error));
-        }
-        anyhow::ensure!(stage.faults() > before, "fault {n} did not happen");
+        story.fault(stage, &mut random).map_err(|error| stage.explain(error))?;
+        ensure!(stage.faults() > before, "fault {n} did not happen");
         if !stage.converge() {
             // What follows would be judged from a state that the story does not know.
             break;
         }
     }
-    story.epilogue(&mut stage).map_err(|error| stage.explain(error))?;
+    story.epilogue(stage).map_err(|error| stage.explain(error))?;
     if options.unbidden {
         stage.compare_streams().map_err(|error| stage.explain(error))?;
     }
-    stage.close()
+    Ok(())
+}
+
+/// Prints the error with the cluster's state, which is long, and returns its cause for the result line.
+fn cause(error: &anyhow::Error, settings: &Settings) -> String {
+    if settings.bug.is_none() {
+        eprintln!("{error:#}");
+    }
+    error.root_cause().to_string()
 }

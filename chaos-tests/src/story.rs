@@ -1,7 +1,7 @@
 //! A story: one kind of fault, told in its file, with what it needs and what it must uphold. The frame around it (a stage,
 //! the repetition, the books, the judgement) is `run`'s.
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use rand::rngs::StdRng;
 
 use crate::{
@@ -67,6 +67,20 @@ impl Facts {
     }
 }
 
+/// Marks an error as "the fault did not demonstrably happen": `.context(Unproven)`. Every other error after `Stage::fault` fails the run,
+/// so use it only for the proof of the fault itself, never for the cluster's reaction to it.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("the fault is not proven")]
+pub struct Unproven;
+
+/// Requires evidence that the fault happened.
+///
+/// # Errors
+/// `otherwise`, marked as [`Unproven`], unless the evidence `holds`.
+pub fn proof(holds: bool, otherwise: &str) -> Result<()> {
+    if holds { Ok(()) } else { Err(anyhow!("{otherwise}").context(Unproven)) }
+}
+
 /// A story as its file tells it.
 pub trait Story: Sync {
     fn facts(&self) -> Facts;
@@ -82,8 +96,8 @@ pub trait Story: Sync {
     }
 
     /// One fault from beginning to end; traffic flows and the stream is redundant when it is called, and the frame waits for
-    /// both to come back after it. It calls `Stage::fault` at the moment the fault begins, and returns an error where the
-    /// fault cannot be proven.
+    /// both to come back after it. It calls `Stage::fault` at the moment the fault begins, and returns an [`Unproven`] error
+    /// if the fault cannot be proven. Any other error after that call fails the run.
     fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()>;
 
     /// What is left to look at when all faults are over and the stream is redundant again.

@@ -11,7 +11,7 @@ use crate::{invariants::Invariant, observation::Observation, story::Facts};
 #[serde(rename_all = "UPPERCASE")]
 pub enum Verdict {
     Pass,
-    /// It says nothing: the fault or the traffic is not proven. Never green.
+    /// No fault was proven, and no invariant is broken. Never counts as passed.
     Invalid,
     Fail,
 }
@@ -46,6 +46,9 @@ pub struct RunResult {
     pub silence_ms: Vec<u64>,
     pub figures: BTreeMap<String, f64>,
     pub took_s: u64,
+    /// Invalid runs of the same scenario that preceded this one.
+    #[serde(default)]
+    pub retries: u64,
     /// The command that repeats it.
     pub repeat: String,
 }
@@ -70,6 +73,15 @@ impl RunResult {
         Self { reasons, ..Self::of(facts, seed, verdict, seen) }
     }
 
+    /// Adds the errors that ended the run early. They fail it if a fault was proven, and never hide a broken invariant.
+    pub(crate) fn with_errors(mut self, errors: Vec<String>, fault_proven: bool) -> Self {
+        if !errors.is_empty() {
+            self.verdict = self.verdict.max(if fault_proven { Verdict::Fail } else { Verdict::Invalid });
+            self.reasons.splice(0..0, errors);
+        }
+        self
+    }
+
     fn of(facts: &Facts, seed: u64, verdict: Verdict, seen: &Observation) -> Self {
         Self {
             story: facts.name.to_owned(),
@@ -87,6 +99,7 @@ impl RunResult {
             silence_ms: seen.silence_ms.clone(),
             figures: seen.figures.clone(),
             took_s: 0,
+            retries: 0,
             repeat: String::new(),
         }
     }
@@ -95,7 +108,7 @@ impl RunResult {
     pub fn line(&self) -> String {
         let Silences { p50, p99, max } = Silences::of(&self.silence_ms);
         let mut line = format!(
-            "{:<7} {} seed={} faults={} silence_ms p50={p50} p99={p99} max={max} sent={} lost={} duplicated={} {}s",
+            "{:<7} {} seed={} faults={} silence_ms p50={p50} p99={p99} max={max} sent={} lost={} duplicated={} retries={} {}s",
             self.verdict.to_string(),
             self.story,
             self.seed,
@@ -103,6 +116,7 @@ impl RunResult {
             self.sent,
             self.lost,
             self.duplicated,
+            self.retries,
             self.took_s
         );
         for (name, figure) in &self.figures {
@@ -150,6 +164,17 @@ mod tests {
         let result = RunResult::judge(&FACTS, 1, true, &seen);
         assert_eq!(result.verdict, Verdict::Fail);
         assert!(result.reasons[0].contains("NoLoss"), "{:?}", result.reasons);
+    }
+
+    #[test]
+    fn an_error_is_invalid_only_without_a_proven_fault_and_without_a_broken_invariant() {
+        let verdict = |lost, fault_proven| {
+            let mut seen = Observation::default();
+            seen.books.lost = lost;
+            RunResult::judge(&FACTS, 1, true, &seen).with_errors(vec!["timeout".to_owned()], fault_proven).verdict
+        };
+        assert_eq!([verdict(0, false), verdict(0, true)], [Verdict::Invalid, Verdict::Fail]);
+        assert_eq!([verdict(1, false), verdict(1, true)], [Verdict::Fail, Verdict::Fail]);
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
         let_pass, wait_for,
     },
     stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, Unproven, proof},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,7 +90,7 @@ impl Brokers {
         stage.fault(&format!("{} broker {coordinator} for {} ms", self.facts().name, down.as_millis()));
         stage.kafka.proxies[coordinator].set(Api::EndTxn, Action::HoldUntilReleased, 1);
         let proxy = &stage.kafka.proxies[coordinator];
-        wait_for("an EndTxn", REACHED_MAX, || (proxy.held() > 0).then_some(()))?;
+        wait_for("an EndTxn", REACHED_MAX, || (proxy.held() > 0).then_some(())).context(Unproven)?;
         // Before: the coordinator never gets it. After: it may have got it, and nobody hears what it did.
         let before = random.random_bool(0.5);
         if before {
@@ -141,7 +141,7 @@ fn kill(stage: &mut Stage, victims: &[usize], down: Duration) -> Result<()> {
     let brokers = stage.kafka.three()?;
     for victim in victims {
         brokers.kill(*victim);
-        ensure!(!brokers.is_alive(*victim), "broker {victim} survived SIGKILL");
+        proof(!brokers.is_alive(*victim), &format!("broker {victim} survived SIGKILL"))?;
     }
     let_pass(down);
     for victim in victims {

@@ -17,7 +17,7 @@ use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
 use crate::{
     harness::{build_shim, let_pass, metric, wait_for},
     stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, Unproven},
 };
 
 pub(super) struct ClockJump;
@@ -60,7 +60,7 @@ impl Story for ClockJump {
         let jump = *JUMPS.choose(random).context("no jumps")?;
         stage.fault(&format!("clock of {victim} {jump:+} s, owner {}", before.owner));
         set_clock(&victim, jump)?;
-        prove(stage, &victim)?;
+        prove(stage, &victim).context(Unproven)?;
         let_pass(WRONG_FOR);
         stage.wait_traffic()?;
         // A new owner with a wrong clock, or one after an owner with a wrong clock.

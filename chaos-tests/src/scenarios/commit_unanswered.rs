@@ -4,13 +4,13 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
     harness::{Action, Armed, KafkaOptions, wait_for},
     stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, Unproven},
 };
 
 pub(super) struct CommitUnanswered;
@@ -39,7 +39,7 @@ impl Story for CommitUnanswered {
         let owner = stage.roles()?.owner;
         stage.fault(&format!("kill the broker before EndTxn of {owner}"));
         let held = Armed::new(&stage.cluster, &owner, "owner.after_produce", Action::Pause)?;
-        held.wait_hit(&mut stage.cluster)?;
+        held.wait_hit(&mut stage.cluster).context(Unproven)?;
         stage.kafka.one()?.stop()?;
         held.release(&stage.cluster)?;
         let since = Instant::now();

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
     harness::let_pass,
     invariants::Invariant,
     stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, proof},
 };
 
 pub(super) struct FeedsDown;
@@ -39,7 +39,7 @@ impl Story for FeedsDown {
         stage.fault(&format!("both feeds are down for {} ms", down.as_millis()));
         ["a", "b"].iter().try_for_each(|path| stage.feed.down(path))?;
         let_pass(down);
-        ensure!(stage.feed.ended_connections()? >= ended + 2, "a subscription outlived its feed");
+        proof(stage.feed.ended_connections()? >= ended + 2, "a subscription outlived its feed")?;
         ["a", "b"].iter().try_for_each(|path| stage.feed.up(path))
     }
 }

@@ -3,13 +3,13 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
     harness::let_pass,
     stage::Stage,
-    story::{Facts, Story},
+    story::{Facts, Story, proof},
 };
 
 pub(super) struct FlappingFeed;
@@ -43,7 +43,7 @@ impl Story for FlappingFeed {
             let_pass(Duration::from_millis(pause as u64).min(LASTS.saturating_sub(began.elapsed())));
         }
         let ended = stage.feed.ended_connections()? - ended;
-        ensure!(ended > 0, "{times} times the feed was told to end connections, and none ended");
+        proof(ended > 0, &format!("{times} times the feed was told to end connections, and none ended"))?;
         // The next fault may take the other line, and the leader's news may still be of the time before this one.
         stage.wait_going_on()
     }

@@ -3,13 +3,13 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
     harness::{Crowd, FeedOptions, Manner, wait_for},
     stage::{Stage, StageOptions},
-    story::{Facts, Scale, Story},
+    story::{Facts, Scale, Story, Unproven},
 };
 
 pub(super) struct HostileClients;
@@ -60,7 +60,7 @@ impl Story for HostileClients {
             let nodes = &stage.cluster.nodes;
             let listeners = nodes.iter().flat_map(|node| [&node.internal, &node.admin, &node.connect, &node.http]);
             let crowd = Crowd::gather(clients, &listeners.map(String::as_str).collect::<Vec<_>>(), manner)?;
-            wait_for("the crowd", GATHERED_WITHIN, || (crowd.came() >= clients).then_some(()))?;
+            wait_for("the crowd", GATHERED_WITHIN, || (crowd.came() >= clients).then_some(())).context(Unproven)?;
             let ms = p99_of_calls(stage)?;
             let grown = memory(stage)? - memory_before;
             drop(crowd);

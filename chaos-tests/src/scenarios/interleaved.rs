@@ -5,13 +5,13 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
     harness::{Action, Armed, FeedOptions, wait_for},
     stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, Unproven},
 };
 
 pub(super) struct KillOwnerInterleaved;
@@ -44,10 +44,10 @@ impl Story for KillOwnerInterleaved {
         let roles = stage.roles()?;
         stage.fault(&format!("kill {} in the transaction behind a long one", roles.owner));
         let held = Armed::new(&stage.cluster, &roles.owner, "owner.after_produce", Action::Pause)?;
-        held.wait_hit(&mut stage.cluster)?;
+        held.wait_hit(&mut stage.cluster).context(Unproven)?;
         let since = Instant::now();
         wait_for("a block to come", HELD * 2, || (since.elapsed() >= HELD).then_some(()))?;
-        held.then(Action::Kill)?.wait_hit(&mut stage.cluster)?;
+        held.then(Action::Kill)?.wait_hit(&mut stage.cluster).context(Unproven)?;
         stage.wait_new_owner(roles.epoch)?;
         stage.wait_down(&roles.owner)?;
         stage.cluster.start_node(&roles.owner)

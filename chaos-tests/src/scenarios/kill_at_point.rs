@@ -3,13 +3,13 @@
 //! no commit, and with a commit that nobody has been told of. The standby dies with frames read and not retained,
 //! retained and not sent, resolved and not released. Nothing may be lost or doubled.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
     harness::{Action, Armed},
     stage::Stage,
-    story::{Facts, Story},
+    story::{Facts, Story, Unproven},
 };
 
 /// Who dies.
@@ -47,7 +47,7 @@ impl Story for KillAtPoint {
             stage.wait_traffic()?;
             let victim = if *self == Self::Owner { &roles.owner } else { &roles.standby };
             stage.fault(&format!("kill {victim} at {point}"));
-            Armed::new(&stage.cluster, victim, point, Action::Kill)?.wait_hit(&mut stage.cluster)?;
+            Armed::new(&stage.cluster, victim, point, Action::Kill)?.wait_hit(&mut stage.cluster).context(Unproven)?;
             if *self == Self::Owner {
                 stage.wait_new_owner(roles.epoch)?;
             }

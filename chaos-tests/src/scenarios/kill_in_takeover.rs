@@ -3,14 +3,14 @@
 //! commit. Frames that only these two had may be lost, as that is two faults; but nothing is doubled, no epoch goes back,
 //! and the third node or one that is started again carries on by itself.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
     harness::{Action, Armed},
     invariants::Invariant,
     stage::Stage,
-    story::{Facts, Story},
+    story::{Facts, Story, Unproven},
 };
 
 pub(super) struct KillInTakeover;
@@ -45,7 +45,8 @@ impl Story for KillInTakeover {
             stage.fault(&format!("kill {}, then {} at {point}", roles.owner, roles.standby));
             // Committed and not acknowledged: there is a tail to read.
             Armed::new(&stage.cluster, &roles.owner, "owner.after_commit", Action::Kill)?
-                .wait_hit(&mut stage.cluster)?;
+                .wait_hit(&mut stage.cluster)
+                .context(Unproven)?;
             second.wait_hit(&mut stage.cluster)?;
             // One of three is left: without a second there is no quorum to name an owner.
             stage.cluster.start_node(&roles.owner)?;

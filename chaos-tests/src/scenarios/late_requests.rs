@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
         wait_for,
     },
     stage::{CONNECTOR, Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, Unproven},
 };
 
 /// Which request.
@@ -64,9 +64,10 @@ impl Story for LateRequests {
             drop(stage.cluster.admin.failover(CONNECTOR, ""));
         }
         let proxy = &stage.kafka.proxies[0];
-        wait_for("the request", PROVEN_MAX, || (proxy.touched() > touched).then_some(()))?;
+        wait_for("the request", PROVEN_MAX, || (proxy.touched() > touched).then_some(())).context(Unproven)?;
         if action != Action::LoseResponse {
-            wait_for("the broker's answer to the late request", PROVEN_MAX, || (proxy.late() > late).then_some(()))?;
+            wait_for("the broker's answer to the late request", PROVEN_MAX, || (proxy.late() > late).then_some(()))
+                .context(Unproven)?;
         }
         Ok(())
     }

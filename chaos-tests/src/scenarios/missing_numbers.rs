@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
     harness::{FeedOptions, contents, let_pass, wait_for},
     stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, proof},
 };
 
 pub(super) struct MissingNumbers;
@@ -48,7 +48,7 @@ impl Story for MissingNumbers {
         let holes = stage.feed.ledger()?.covered.len();
         ["a", "b"].iter().try_for_each(|line| stage.feed.speak(line))?;
         stage.fault_over();
-        ensure!(holes > 1, "nothing was missing");
+        proof(holes > 1, "nothing was missing")?;
         // What the archive has given counts as sent, and so has to be in the topic.
         wait_for("the archive to be asked for all", FILLED_MAX, || {
             (stage.feed.ledger().ok()?.covered.len() == 1).then_some(())

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
     },
     invariants::Invariant,
     stage::{CONNECTOR, Roles, Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, proof},
 };
 
 /// What is cut.
@@ -121,7 +121,7 @@ impl Story for Partition {
         cuts.iter().try_for_each(|cut| host.cut(*cut))?;
         self.watch(stage, &roles, &victim);
         let_pass(lasts.saturating_sub(began.elapsed()));
-        ensure!(host.heal()? > 0, "no packet was dropped: nothing was cut");
+        proof(host.heal()? > 0, "no packet was dropped: nothing was cut")?;
         Ok(())
     }
 }
@@ -217,6 +217,6 @@ fn flap(stage: &mut Stage, random: &mut StdRng) -> Result<()> {
         dropped += network.heal()?;
         let_pass(Duration::from_millis(random.random_range(FLAP_MS) / 2));
     }
-    ensure!(dropped > 0, "no packet was dropped: nothing was cut");
+    proof(dropped > 0, "no packet was dropped: nothing was cut")?;
     Ok(())
 }

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
         let_pass,
     },
     stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, proof},
 };
 
 pub(super) enum PoorNetwork {
@@ -68,7 +68,7 @@ impl Story for PoorNetwork {
         let host = network.host(&roles.owner)?;
         peers.into_iter().try_for_each(|peer| host.cut(Cut { direction: Direction::Both, peer, share }))?;
         let_pass(lasts);
-        ensure!(host.heal()? > 0, "no packet was dropped: the network was well");
+        proof(host.heal()? > 0, "no packet was dropped: the network was well")?;
         stage.fault_over();
         Ok(())
     }

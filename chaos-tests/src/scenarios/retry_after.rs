@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use rand::rngs::StdRng;
 
 use super::give_up::four_lines;
 use crate::{
     harness::wait_for,
     stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, proof},
 };
 
 pub(super) struct RetryAfter;
@@ -61,7 +61,7 @@ impl Story for RetryAfter {
         for (line, told) in LINES.iter().zip(told) {
             let attempts = ledger.attempts(line);
             let refused: Vec<u64> = attempts.iter().filter_map(|(_, wait_s)| *wait_s).collect();
-            ensure!(!refused.is_empty(), "nobody was refused on {line}");
+            proof(!refused.is_empty(), &format!("nobody was refused on {line}"))?;
             if let Some(early) = early(&attempts) {
                 stage.found(format!("{line}: {early}; {} attempts were refused", refused.len()));
             }

@@ -10,7 +10,7 @@ use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
 use crate::{
     harness::{Disk, Process, Writes, wait_for},
     stage::Stage,
-    story::{Facts, Story},
+    story::{Facts, Story, Unproven},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +47,8 @@ impl Story for SickDisk {
         let injected = match &disk {
             Some(disk) => disk.fill().map(|()| None),
             None => fail_syncs(stage, &victim).map(Some),
-        }?;
+        }
+        .context(Unproven)?;
         let mut writes = Writes::new(format!("w{}", stage.faults()));
         writes.until(&mut stage.cluster, END_MAX, |cluster| cluster.has_ended(&victim))?;
         let code = stage.cluster.wait_exit(&victim, END_MAX)?;

@@ -13,7 +13,7 @@ use crate::{
     invariants::Invariant,
     observation::SilentLine as Seen,
     stage::{CONNECTOR, Roles, Stage, StageOptions, wall_ms},
-    story::{Facts, Scale, Story},
+    story::{Facts, Scale, Story, Unproven, proof},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,7 +121,7 @@ impl SilentLine {
             let_pass(LOOK);
         }
         let after = stage.feed.ledger()?;
-        self.prove(&path, &before, &after, lasts)?;
+        self.prove(&path, &before, &after, lasts).context(Unproven)?;
         // A line that has lost its twin before is not to be measured by it.
         if killed_at.is_none_or(|at| at >= Duration::from_millis(ANEW_MS_MAX)) {
             check_anew(stage, &after, &path, silent_at_ms);
@@ -188,7 +188,7 @@ fn honest(stage: &mut Stage) -> Result<()> {
     stage.fault_over();
     let after = stage.feed.ledger()?;
     // Between the look at the ledger and the order to pause a moment's worth was sent.
-    ensure!(sent.is_some_and(|sent| sent < before.sent() + HONEST_RATE), "the feed did not pause");
+    proof(sent.is_some_and(|sent| sent < before.sent() + HONEST_RATE), "the feed did not pause")?;
     ensure!(after.sent() > before.sent() + 4 * HONEST_RATE, "the feed did not go on");
     if let Some(wrong) = calm.looks.iter().find(|look| !look.redundant) {
         stage.found(format!("an honest feed was called at risk {} ms after its pause began", wrong.after_ms));

@@ -11,7 +11,7 @@ use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
 use crate::{
     harness::{FeedOptions, Verifier, let_pass, wait_for},
     stage::{PATIENCE, Stage, StageOptions},
-    story::{Facts, Scale, Story},
+    story::{Facts, Scale, Story, proof},
 };
 
 pub(super) enum Unaligned {
@@ -90,8 +90,9 @@ impl Story for Unaligned {
         feed.finish()?;
         let books = verifier.verdict(VERDICT_MAX)?;
         let wanted = shape.rate as f64 * shape.lasts.as_secs_f64();
-        ensure!(books.sent as f64 > wanted / 2.0, "only {} messages were sent: the machine is too slow", books.sent);
+        let sent = books.sent;
         stage.seen.books = std::mem::take(&mut stage.seen.books).and(books);
+        proof(sent as f64 > wanted / 2.0, &format!("only {sent} messages were sent: the machine is too slow"))?;
         let gaps: Vec<String> = gap_events(stage)?;
         if let Some(first) = gaps.first() {
             stage.found(format!("nothing was missing, and {} gaps were told, such as: {first}", gaps.len()));

@@ -8,7 +8,7 @@
 
 use std::{fs, path::PathBuf, time::Duration};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
@@ -21,7 +21,7 @@ use crate::{
     },
     invariants::Invariant,
     stage::{CONNECTOR, Stage, StageOptions},
-    story::{Facts, Story},
+    story::{Facts, Story, Unproven, proof},
 };
 
 /// When the zombie was stopped.
@@ -86,7 +86,7 @@ fn mid_transaction(stage: &mut Stage, outlived: Duration) -> Result<()> {
     let roles = stage.roles()?;
     stage.fault(&format!("stop {} before EndTxn", roles.owner));
     let zombie = Armed::new(&stage.cluster, &roles.owner, "owner.after_produce", Action::Stop)?;
-    zombie.wait_hit(&mut stage.cluster)?;
+    zombie.wait_hit(&mut stage.cluster).context(Unproven)?;
     // Not until it delivers: one that has not fenced the zombie would wait for Kafka to end the open transaction, and the
     // zombie's time would be over.
     wait_for("another owner to be named", REPLACED_MAX, || {
@@ -99,7 +99,7 @@ fn mid_transaction(stage: &mut Stage, outlived: Duration) -> Result<()> {
     zombie.release(&stage.cluster)?;
     // Kafka tells one that is fenced within moments; another goes on writing.
     news.wait("event=writer.interrupted", WRITES_MAX);
-    ensure!(host.heal()? > 0, "no packet was dropped: nothing was cut");
+    proof(host.heal()? > 0, "no packet was dropped: nothing was cut")?;
     Ok(())
 }
 
@@ -127,8 +127,8 @@ fn before_init(stage: &mut Stage, outlived: Duration) -> Result<()> {
     zombies.wait("event=writer.live", WRITES_MAX);
     stage.cluster.resume(&rightful)?;
     let felt = rightfuls.wait("event=writer.interrupted", FELT_MAX);
-    ensure!(host.heal()? > 0, "no packet was dropped: nothing was cut");
-    ensure!(felt, "the rightful owner was not fenced by the zombie's init within {FELT_MAX:?}");
+    proof(host.heal()? > 0, "no packet was dropped: nothing was cut")?;
+    proof(felt, &format!("the rightful owner was not fenced by the zombie's init within {FELT_MAX:?}"))?;
     Ok(())
 }
 
