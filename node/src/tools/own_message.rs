@@ -41,6 +41,26 @@ impl OwnMessage {
     }
 }
 
+/// An acknowledgement of the preamble. Unlike an [`OwnMessage`], it has the same bytes on every connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Ack {
+    /// From 1 on each connection.
+    pub ack: u32,
+    pub seed: u64,
+}
+
+impl Ack {
+    pub fn payload(&self) -> String {
+        serde_json::to_string(self).expect("numbers always encode")
+    }
+
+    /// Parses an acknowledgement of the feed with this seed; None for anything else.
+    pub fn recognise(payload: &[u8], seed: u64) -> Option<Self> {
+        serde_json::from_slice(payload).ok().filter(|ack: &Self| ack.seed == seed)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

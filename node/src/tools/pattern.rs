@@ -10,11 +10,18 @@ use std::{
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::book::Update;
+
 /// Largest capture read, in bytes.
 const CAPTURE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// Channels are kept as the bits of a word.
 const CHANNELS_MAX: u32 = 64;
+
+/// Every snapshot lists all levels, and the verifier compares all of them after each record.
+const BOOK_LEVELS_MAX: u32 = 1_000;
+/// A book needs numbered messages: the search for its latest updates must end.
+const BOOK_REPEATS_MAX: f64 = 0.95;
 
 /// Stands before the number of the connection in a marked message, always within its first bytes.
 const CONNECTION_KEY: &[u8] = b",\"connection\":";
@@ -51,13 +58,33 @@ pub struct PatternArgs {
     #[arg(long)]
     #[serde(default)]
     pub mark_connections: bool,
+    /// Make the numbered messages updates of an order book with this many levels, at most 1000. Each connection gets a snapshot before
+    /// its first update.
+    #[arg(long, value_name = "LEVELS")]
+    #[serde(default)]
+    pub book: Option<u32>,
+    /// Add the field `sequence` to the numbered messages. It counts from 1 to N, then starts again at 1.
+    #[arg(long, value_name = "N")]
+    #[serde(default)]
+    pub sequence_reset: Option<u64>,
 }
 
 impl Default for PatternArgs {
     /// As the command line has it.
     fn default() -> Self {
         let (seed, size, repeats, hot, bridge) = (1, 200, 0.0, 20, 200);
-        Self { seed, size, repeats, hot, replay: None, bridge, channels: one_channel(), mark_connections: false }
+        Self {
+            seed,
+            size,
+            repeats,
+            hot,
+            replay: None,
+            bridge,
+            channels: one_channel(),
+            mark_connections: false,
+            book: None,
+            sequence_reset: None,
+        }
     }
 }
 
@@ -124,6 +151,16 @@ impl Pattern {
             let bounds = "left out where messages repeat: a marked message is nobody's repeat";
             return Err(PatternError::OutOfBounds { name: "mark-connections", bounds });
         }
+        if args.book.is_some_and(|levels| !(1..=BOOK_LEVELS_MAX).contains(&levels)) {
+            return Err(PatternError::OutOfBounds { name: "book", bounds: "between 1 and 1000" });
+        }
+        if args.book.is_some() && (args.repeats > BOOK_REPEATS_MAX || (args.replay.is_some() && args.bridge == 0)) {
+            let bounds = "used with numbered messages: --repeats at most 0.95, --bridge at least 1";
+            return Err(PatternError::OutOfBounds { name: "book", bounds });
+        }
+        if args.sequence_reset == Some(0) {
+            return Err(PatternError::OutOfBounds { name: "sequence-reset", bounds: "at least 1" });
+        }
         let filler = filler(args.seed, args.size);
         let mut pattern = Self { filler, shared: Vec::new(), shared_index: HashMap::new(), capture: Vec::new(), args };
         match pattern.args.replay.clone() {
@@ -135,7 +172,7 @@ impl Pattern {
             }
             None => {
                 for hot in 0..pattern.args.hot {
-                    let payload = pattern.padded("hot", u64::from(hot), None);
+                    let payload = pattern.padded(Identity::Shared(hot as usize), None);
                     pattern.share(payload);
                 }
             }
@@ -184,7 +221,7 @@ impl Pattern {
     /// The payload of message `n` on a connection.
     pub fn payload_on(&self, n: u64, connection: u64) -> Bytes {
         match self.identity(n) {
-            Identity::Unique(n) => self.padded("n", n, self.args.mark_connections.then_some(connection)),
+            Identity::Unique(n) => self.padded(Identity::Unique(n), self.args.mark_connections.then_some(connection)),
             Identity::Shared(index) => self.shared[index].clone(),
         }
     }
@@ -197,7 +234,9 @@ impl Pattern {
         let n = number_after(payload.strip_prefix(b"{\"n\":")?)?;
         let connection = self.connection(payload);
         let is_marked = connection.is_some() == self.args.mark_connections;
-        (is_marked && self.identity(n) == Identity::Unique(n) && self.padded("n", n, connection) == payload)
+        (is_marked
+            && self.identity(n) == Identity::Unique(n)
+            && self.padded(Identity::Unique(n), connection) == payload)
             .then_some(Identity::Unique(n))
     }
 
@@ -223,9 +262,14 @@ impl Pattern {
         index
     }
 
-    /// `{"n":123,"seed":1,"pad":"…"}`, filled up to the wanted size; `channel` and `connection` where there are any.
-    fn padded(&self, key: &str, number: u64, connection: Option<u64>) -> Bytes {
+    /// `{"n":123,"seed":1,"pad":"…"}`, filled up to the wanted size; `channel`, `connection`, `sequence` and a book update
+    /// where there are any.
+    fn padded(&self, identity: Identity, connection: Option<u64>) -> Bytes {
         use std::io::Write as _;
+        let (key, number) = match identity {
+            Identity::Unique(n) => ("n", n),
+            Identity::Shared(hot) => ("hot", hot as u64),
+        };
         let mut payload = Vec::with_capacity(self.args.size.max(64));
         let all = "a vector takes all bytes";
         write!(payload, "{{\"{key}\":{number},\"seed\":{}", self.args.seed).expect(all);
@@ -235,6 +279,14 @@ impl Pattern {
         if let Some(connection) = connection {
             payload.extend_from_slice(CONNECTION_KEY);
             write!(payload, "{connection}").expect(all);
+        }
+        if let Identity::Unique(n) = identity {
+            if let Some(period) = self.args.sequence_reset {
+                write!(payload, ",\"sequence\":{}", n % period + 1).expect(all);
+            }
+            if let Some(Update { level, quantity }) = Update::of(self, n) {
+                write!(payload, ",\"level\":{level},\"quantity\":{quantity}").expect(all);
+            }
         }
         payload.extend_from_slice(b",\"pad\":\"");
         let room = self.args.size.saturating_sub(payload.len() + 2);
@@ -344,6 +396,15 @@ mod tests {
     }
 
     #[test]
+    fn the_sequence_starts_again_at_one() {
+        let pattern = Pattern::new(PatternArgs { sequence_reset: Some(3), repeats: 0.0, ..args() }).expect("valid");
+        let sequence =
+            |n| serde_json::from_slice::<serde_json::Value>(&pattern.payload(n)).unwrap()["sequence"].as_u64();
+        assert_eq!((0..7).filter_map(sequence).collect::<Vec<_>>(), [1, 2, 3, 1, 2, 3, 1]);
+        assert_eq!(pattern.recognise(&pattern.payload(4)), Some(Identity::Unique(4)));
+    }
+
+    #[test]
     fn tiny_sizes_still_carry_the_number() {
         let pattern = Pattern::new(PatternArgs { size: 0, repeats: 0.0, ..args() }).expect("valid");
         assert_eq!(pattern.payload(3), "{\"n\":3,\"seed\":7,\"pad\":\"\"}");
@@ -371,6 +432,9 @@ mod tests {
             PatternArgs { repeats: 1.1, ..args() },
             PatternArgs { hot: 0, ..args() },
             PatternArgs { channels: 65, ..args() },
+            PatternArgs { book: Some(0), ..args() },
+            PatternArgs { book: Some(5), repeats: 1.0, ..args() },
+            PatternArgs { sequence_reset: Some(0), ..args() },
         ] {
             assert!(matches!(Pattern::new(bad), Err(PatternError::OutOfBounds { .. })));
         }

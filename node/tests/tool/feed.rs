@@ -14,6 +14,7 @@ use twinfeed_node::{
     model::frame::FeedEvent,
     supervise::Supervisor,
     tools::{
+        book::Snapshot,
         feed::{Args, Faults, FeedServer, Ledger, Manners},
         pattern::{Pattern, PatternArgs},
     },
@@ -240,7 +241,7 @@ async fn each_connection_says_for_itself_what_it_is_told_to() {
         answer: true,
         heartbeat_every_ms: Some(5),
         keep_alive_every_ms: Some(7),
-        await_subscription: false,
+        ..Manners::default()
     };
     let stage = Stage::new(args).await;
     let mut one = stage.subscribe("a");
@@ -468,4 +469,44 @@ fn cpu_time() -> Duration {
     // utime and stime, in ticks of 10 ms.
     let ticks: u64 = fields[11..13].iter().map(|field| field.parse::<u64>().expect("a number")).sum();
     Duration::from_millis(ticks * 10)
+}
+
+#[tokio::test]
+async fn a_late_subscriber_gets_welcome_acks_snapshot_and_replay_before_the_live_messages() {
+    let capture = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../dedup/tests/feeds/deribit.tsv"));
+    for replay in [None, Some(capture)] {
+        let mut args = args(1_000.0, None);
+        (args.pattern.book, args.pattern.replay, args.backfill) = (Some(10), replay, 30);
+        args.faults.manners = Manners { welcome: true, acks: 2, ..Manners::default() };
+        let stage = Stage::new(args).await;
+        for order in ["POST /delay/b/200", "POST /start"] {
+            assert!(http(stage.server.address(), order).await.starts_with("HTTP/1.1 200"), "{order}");
+        }
+        let mut b = stage.subscribe("b");
+        b.opened().await;
+        let received = payloads(&mut b, 104).await;
+        let first_n = stage.server.ledger().connections[0].first_n;
+        assert!(first_n >= 150, "200 ms late, less the skew and the replay: {first_n}");
+        let preamble = [
+            r#"{"own":"greeting","connection":1,"number":1,"seed":3}"#,
+            r#"{"ack":1,"seed":3}"#,
+            r#"{"ack":2,"seed":3}"#,
+            &Snapshot::at(&stage.pattern, first_n).expect("a book").payload(),
+        ];
+        assert_eq!(received[..4], preamble);
+        assert_eq!(received[4..104], (first_n..first_n + 100).map(|n| stage.pattern.payload(n)).collect::<Vec<_>>());
+    }
+}
+
+#[tokio::test]
+async fn periodic_silences_delay_messages_and_drop_none() {
+    let mut args = args(1_000.0, Some(300));
+    args.wait_subscribers = 1;
+    (args.faults.silence_every_ms, args.faults.silence_for_ms) = (Some(50), Some(100));
+    let stage = Stage::new(args).await;
+    let mut a = stage.subscribe("a");
+    a.opened().await;
+    assert_eq!(payloads(&mut a, 300).await, (0..300).map(|n| stage.pattern.payload(n)).collect::<Vec<_>>());
+    let table = stage.server.ledger().timetable().expect("the feed has started");
+    assert!(table.sent_ms(299) - table.began_at_ms >= 400, "{table:?}");
 }

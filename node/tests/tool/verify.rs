@@ -91,6 +91,8 @@ fn verify_args(topic: &Topic, feed: Option<String>) -> verify::Args {
         pattern: feed_args().pattern,
         first: 0,
         last: Some(COUNT - 1),
+        in_order: false,
+        from_first_record: false,
         follow: true,
         idle_ms: 2_000,
         quiet: true,

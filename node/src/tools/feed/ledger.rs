@@ -101,6 +101,13 @@ impl Ledger {
         }
     }
 
+    /// The delayed subscription of a connection starts at `first_n`.
+    pub(super) fn subscribed(&mut self, id: u64, first_n: u64) {
+        if let Some(entry) = self.connection(id) {
+            (entry.first_n, entry.next_n) = (first_n, first_n);
+        }
+    }
+
     /// A connection has come to `next_n` and has been sent these messages on its way, in any order.
     pub(super) fn book(&mut self, id: u64, next_n: u64, mut numbers: Vec<u64>) {
         let Some(entry) = self.connection(id) else { return };

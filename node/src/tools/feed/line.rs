@@ -70,6 +70,7 @@ pub(super) struct Line {
     down: bool,
     refuses_until: Option<Instant>,
     pub(super) withheld: Withheld,
+    pub(super) subscribe_delay_ms: u32,
 }
 
 impl Line {
@@ -77,7 +78,7 @@ impl Line {
     pub(super) fn new(faults: &Faults) -> Self {
         let channels = faults.silent_channel.map_or(0, |channel| 1 << channel);
         let withheld = Withheld { all: faults.silent, channels, drip: faults.drip, lack: faults.lack };
-        Self { withheld, ..Self::default() }
+        Self { withheld, subscribe_delay_ms: faults.manners.subscribe_delay_ms, ..Self::default() }
     }
 
     pub(super) fn admission(&self, now: Instant) -> Admission {
@@ -105,6 +106,7 @@ impl Line {
             ("silence", Some(channel @ 0..64)) => self.withheld.channels |= 1 << channel,
             ("drip", Some(_)) if many.is_some() => self.withheld.drip = many,
             ("lack", Some(_)) if many.is_some() => self.withheld.lack = many,
+            ("delay", Some(ms)) if ms <= u64::from(u32::MAX) => self.subscribe_delay_ms = ms as u32,
             ("speak", None) => self.withheld = Withheld::default(),
             ("refuse", Some(seconds @ 1..=REFUSED_S_MAX)) => {
                 self.refuses_until = Some(now + Duration::from_secs(seconds));

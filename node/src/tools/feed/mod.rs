@@ -45,12 +45,17 @@ Orders, by POST to the feed's own address, change it at any time:
   /silence/PATH, /silence/PATH/CHANNEL send nothing more, or nothing of a channel
   /drip/PATH/N, /lack/PATH/N           send only one of N messages, or all but one of N
   /speak/PATH                          send everything again
+  /delay/PATH/MS                       set --subscribe-delay-ms for the path's next connections
   /token/TOKEN                         let in (401) only who brings this bearer token from now on
   /pause, /resume                      the whole feed is quiet, and goes on where it was
   /surge/N                             the whole feed is N times as quick, until /resume
+  /start                               start the schedule without waiting for subscribers
   /finish                              the schedule ends
 Pings are answered all the while. GET /ledger says what was sent to whom, and GET /archive?from=N&to=M has the messages with these
 numbers, at most a thousand: what it has given counts as sent.
+
+A connection receives, in this order: --welcome; after --subscribe-delay-ms the --acks, the --book snapshot and the --backfill; then
+the live messages.
 
 Examples:
   twinfeed feed --listen 10.0.0.9:9001 --seconds 10 --repeats 0.3 --wait-subscribers 2 &
@@ -66,7 +71,7 @@ pub struct Args {
     /// Paths, separated by commas; the first is on time.
     #[arg(long, value_delimiter = ',', default_value = "a,b")]
     pub paths: Vec<String>,
-    /// Messages a second on every path.
+    /// Messages a second on every path. May be a fraction: 0.033 is one message in 30 s.
     #[arg(long, default_value_t = 1000.0)]
     pub rate: f64,
     #[command(flatten)]
@@ -132,6 +137,12 @@ pub struct Faults {
     /// Only on this path.
     #[arg(long)]
     pub fault_path: Option<String>,
+    /// Pause the whole feed after every period of this many milliseconds, up to 1000 times. Heartbeats continue.
+    #[arg(long, requires = "silence_for_ms")]
+    pub silence_every_ms: Option<u64>,
+    /// Length of each such pause in milliseconds.
+    #[arg(long, requires = "silence_every_ms")]
+    pub silence_for_ms: Option<u64>,
     #[command(flatten)]
     pub manners: Manners,
 }
@@ -144,10 +155,19 @@ impl Faults {
     }
 }
 
-/// What each connection says for itself, on every path. Such messages are unlike all others: the verifier counts them apart
-/// and does not miss them.
+/// What each connection says for itself, on every path. The verifier counts such messages separately and does not require
+/// them in the topic.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Manners {
+    /// Start each connection with a greeting that contains its number.
+    #[arg(long, conflicts_with = "greet_after_ms")]
+    pub welcome: bool,
+    /// Confirm each subscription with this many acknowledgements, identical on every connection.
+    #[arg(long, default_value_t = 0)]
+    pub acks: u16,
+    /// Subscribing takes this many milliseconds, counted from the connect or, with --await-subscription, from the subscriber's text.
+    #[arg(long, default_value_t = 0)]
+    pub subscribe_delay_ms: u32,
     /// Greet each connection with its number after so many milliseconds.
     #[arg(long)]
     pub greet_after_ms: Option<u64>,
@@ -175,6 +195,15 @@ impl Args {
         }
         if self.seconds.is_some_and(|seconds| !(0.0..=31_536_000.0).contains(&seconds)) {
             return Err(Error::OutOfBounds { name: "seconds", bounds: "between 0 and 31536000" });
+        }
+        if self.pattern.book.is_some() && self.reorder_ms > 0 {
+            return Err(Error::OutOfBounds {
+                name: "reorder-ms",
+                bounds: "0 with --book: updates depend on their order",
+            });
+        }
+        if self.faults.silence_every_ms == Some(0) {
+            return Err(Error::OutOfBounds { name: "silence-every-ms", bounds: "at least 1" });
         }
         let Faults { silent_channel, drip, lack, .. } = self.faults;
         if silent_channel.is_some_and(|channel| channel >= self.pattern.channels) {

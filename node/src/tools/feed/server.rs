@@ -92,6 +92,17 @@ impl FeedServer {
             pattern,
             args,
         });
+        if let (Some(every_ms), Some(for_ms)) = (shared.args.faults.silence_every_ms, shared.args.faults.silence_for_ms)
+        {
+            let shared = Arc::clone(&shared);
+            spawner.spawn(TaskKind::Tool, "feed-silences", move |_| async move {
+                tokio::select! {
+                    () = shared.stopped() => {}
+                    () = shared.pause_periodically(Duration::from_millis(every_ms), Duration::from_millis(for_ms)) => {}
+                }
+                Ok(())
+            });
+        }
         let (accepted, spawner_of_connections) = (Arc::clone(&shared), spawner.clone());
         let accepting = spawner.spawn(TaskKind::Tool, "feed-listener", |_| async move {
             loop {
@@ -198,6 +209,22 @@ impl Shared {
     /// What a path does not send now.
     pub(super) fn withheld(&self, path: usize) -> Withheld {
         self.lines().get(path).map(|line| line.withheld).unwrap_or_default()
+    }
+
+    pub(super) fn subscribe_delay_ms(&self, path: usize) -> u32 {
+        self.lines().get(path).map_or(0, |line| line.subscribe_delay_ms)
+    }
+
+    /// Never returns. A pause that falls into one ordered over HTTP, or into a surge, is skipped.
+    async fn pause_periodically(&self, every: Duration, length: Duration) {
+        self.started().await;
+        loop {
+            tokio::time::sleep(every).await;
+            if self.set_tempo(Some(0)) {
+                tokio::time::sleep(length).await;
+                self.set_tempo(None);
+            }
+        }
     }
 
     fn lines(&self) -> std::sync::MutexGuard<'_, Vec<Line>> {
@@ -332,6 +359,10 @@ impl Shared {
                 *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(name["token/".len()..].to_owned());
                 answer(&mut stream, "200 OK", "{}").await
             }
+            ("POST", None, _) if name == "start" => {
+                self.begin(&mut self.ledger());
+                answer(&mut stream, "200 OK", "{}").await
+            }
             ("POST", None, _) if name == "finish" => {
                 self.finish();
                 answer(&mut stream, "200 OK", "{}").await
@@ -344,8 +375,8 @@ impl Shared {
             _ => {
                 let paths = self.args.paths.join(", ");
                 let body = format!(
-                    "{{\"message\":\"paths are {paths} (websocket), ledger and archive; orders (POST) are finish, pause, \
-                     surge, resume and token, and, with a path, close, reset, mute, down, up, speak, silence, drip, lack, refuse: see \
+                    "{{\"message\":\"paths are {paths} (websocket), ledger and archive; orders (POST) are start, finish, pause, \
+                     surge, resume and token, and, with a path, close, reset, mute, down, up, speak, silence, drip, lack, refuse, delay: see \
                      twinfeed feed --help\"}}"
                 );
                 answer(&mut stream, "404 Not Found", &body).await

@@ -18,13 +18,13 @@ use tokio_tungstenite::{
 };
 
 use super::{
-    Faults,
+    Faults, Manners,
     line::{Admission, Order},
     schedule::Schedule,
     server::Shared,
     voice::Voice,
 };
-use crate::clock::wall_ms;
+use crate::{clock::wall_ms, tools::book::Snapshot};
 
 /// Messages after which the ledger is told, at most: a dropped connection must not be credited with much more.
 const BATCH_MESSAGES_MAX: u64 = 512;
@@ -54,6 +54,8 @@ enum Fault {
 struct Connection {
     id: u64,
     position: u64,
+    /// The subscription starts later than the connection, so its position is chosen then.
+    is_delayed: bool,
     /// Told to send no further message of the feed.
     muted: bool,
     voice: Voice,
@@ -87,8 +89,11 @@ impl Subscriber {
         let id = self.shared.opened(name, position, connected_at_ms);
         let now = Instant::now();
         let args = &self.shared.args;
-        let voice = Voice::new(id, args.pattern.seed, &args.faults.manners, now);
-        let connection = Connection { id, position, muted: false, voice, sent_at: now, next: now };
+        let manners =
+            Manners { subscribe_delay_ms: self.shared.subscribe_delay_ms(self.path), ..args.faults.manners.clone() };
+        let voice = Voice::new(id, args.pattern.seed, &manners, now);
+        let is_delayed = manners.await_subscription || manners.subscribe_delay_ms > 0;
+        let connection = Connection { id, position, is_delayed, muted: false, voice, sent_at: now, next: now };
         let why = match self.serve(&mut socket, &mut orders, connection).await {
             Ok(why) => why.to_owned(),
             Err(error) => error.to_string(),
@@ -107,7 +112,10 @@ impl Subscriber {
         let (fault, fault_at) = first_fault(&faults);
         let idle_max = faults.close_idle_ms.map_or(NEVER, Duration::from_millis);
         let mut is_started = false;
+        let welcome = faults.manners.welcome.then(|| connection.voice.welcome());
+        say(socket, &mut connection, welcome).await?;
         loop {
+            self.subscribe(socket, &schedule, &mut connection).await?;
             let says_at = connection.voice.due();
             tokio::select! {
                 biased;
@@ -131,7 +139,7 @@ impl Subscriber {
                 message = socket.next() => match message {
                     None => return Ok("closed by the subscriber"),
                     Some(Ok(Message::Text(_))) => {
-                        let answer = connection.voice.hear();
+                        let answer = connection.voice.hear(Instant::now());
                         say(socket, &mut connection, answer).await?;
                     }
                     Some(Ok(_)) => {}
@@ -139,6 +147,25 @@ impl Subscriber {
                 },
             }
         }
+    }
+
+    /// Starts the subscription if it is due: sends the acknowledgements and the snapshot that precede its first message.
+    async fn subscribe(
+        &self,
+        socket: &mut Socket,
+        schedule: &Schedule,
+        connection: &mut Connection,
+    ) -> Result<(), tungstenite::Error> {
+        let Some(acks) = connection.voice.subscribe(Instant::now()) else { return Ok(()) };
+        if connection.is_delayed {
+            connection.position = self.shared.position(schedule);
+            self.shared.ledger().subscribed(connection.id, connection.position);
+        }
+        let snapshot = Snapshot::at(&self.shared.pattern, connection.position);
+        for text in acks.into_iter().chain(snapshot.as_ref().map(Snapshot::payload)) {
+            say(socket, connection, Some(text)).await?;
+        }
+        Ok(())
     }
 
     /// Sends what the schedule asks for, except for what is withheld, and has it booked.

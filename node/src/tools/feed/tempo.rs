@@ -83,6 +83,12 @@ impl Timetable {
         let active_ms = (n as f64 * 1_000.0 / self.messages_per_second) as u64;
         self.began_at_ms + self.tempo.wall_ms(active_ms)
     }
+
+    /// When message `n` was sent on the first path, milliseconds since 1970. A message goes out at the end of its interval, which on a
+    /// slow feed is seconds after `due_ms`.
+    pub fn sent_ms(&self, n: u64) -> u64 {
+        self.due_ms(n.saturating_add(1))
+    }
 }
 
 #[cfg(test)]
@@ -110,6 +116,12 @@ mod tests {
         assert!(tempo.begin(ms(100), 0) && tempo.end(ms(400)) && tempo.begin(ms(600), 0) && tempo.end(ms(1_000)));
         let table = Timetable { began_at_ms: 10_000, messages_per_second: 1_000.0, tempo };
         assert_eq!([0, 99, 150, 350].map(|n| table.due_ms(n)), [10_000, 10_099, 10_450, 11_050]);
+    }
+
+    #[test]
+    fn a_slow_message_is_sent_at_the_end_of_its_interval() {
+        let table = Timetable { began_at_ms: 0, messages_per_second: 0.5, tempo: Tempo::default() };
+        assert_eq!([0, 1].map(|n| table.sent_ms(n)), [2_000, 4_000]);
     }
 
     #[test]

@@ -1,11 +1,12 @@
-//! What one connection says for itself, and when: greeting, answers, heartbeats, empty keep-alives. Pure: time is an argument.
+//! What one connection says for itself, and when: greeting, acknowledgements, answers, heartbeats, empty keep-alives.
+//! Pure: time is an argument.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::{
-    super::own_message::{Occasion, OwnMessage},
+    super::own_message::{Ack, Occasion, OwnMessage},
     Manners,
 };
 
@@ -30,6 +31,15 @@ impl Every {
     }
 }
 
+/// Whether the connection gets the feed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Subscription {
+    /// The subscriber has to send a text first.
+    Awaited,
+    StartsAt(Instant),
+    Active,
+}
+
 /// The voice of a connection.
 #[derive(Debug)]
 pub(super) struct Voice {
@@ -40,12 +50,19 @@ pub(super) struct Voice {
     heartbeat: Option<Every>,
     keep_alive: Option<Every>,
     answers: bool,
-    /// Nothing of the feed before a subscription has come.
-    awaits_subscription: bool,
+    acks: u16,
+    subscribe_delay: Duration,
+    subscription: Subscription,
 }
 
 impl Voice {
     pub(super) fn new(connection: u64, seed: u64, manners: &Manners, now: Instant) -> Self {
+        let subscribe_delay = Duration::from_millis(manners.subscribe_delay_ms.into());
+        let subscription = if manners.await_subscription {
+            Subscription::Awaited
+        } else {
+            Subscription::StartsAt(now + subscribe_delay)
+        };
         Self {
             connection,
             seed,
@@ -54,14 +71,38 @@ impl Voice {
             heartbeat: Every::new(manners.heartbeat_every_ms, now),
             keep_alive: Every::new(manners.keep_alive_every_ms, now),
             answers: manners.answer,
-            awaits_subscription: manners.await_subscription,
+            acks: manners.acks,
+            subscribe_delay,
+            subscription,
+        }
+    }
+
+    /// A greeting that is sent at once.
+    pub(super) fn welcome(&mut self) -> String {
+        self.own(Occasion::Greeting)
+    }
+
+    /// Activates the subscription if it is due at `now`, and returns its acknowledgements.
+    pub(super) fn subscribe(&mut self, now: Instant) -> Option<Vec<String>> {
+        self.subscribes_at().filter(|at| *at <= now)?;
+        self.subscription = Subscription::Active;
+        Some((1..=self.acks.into()).map(|ack| Ack { ack, seed: self.seed }.payload()).collect())
+    }
+
+    fn subscribes_at(&self) -> Option<Instant> {
+        match self.subscription {
+            Subscription::StartsAt(at) => Some(at),
+            Subscription::Awaited | Subscription::Active => None,
         }
     }
 
     /// When there is something to say; None if never.
     pub(super) fn due(&self) -> Option<Instant> {
         let every = |of: Option<Every>| of.map(|every| every.next);
-        [self.greets_at, every(self.heartbeat), every(self.keep_alive)].into_iter().flatten().min()
+        [self.greets_at, self.subscribes_at(), every(self.heartbeat), every(self.keep_alive)]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// What is due at `now`; empty texts are keep-alives.
@@ -77,17 +118,19 @@ impl Voice {
     }
 
     /// A text of the subscriber; the answer, if there is one. What comes before the greeting is not even read.
-    pub(super) fn hear(&mut self) -> Option<String> {
+    pub(super) fn hear(&mut self, now: Instant) -> Option<String> {
         if self.greets_at.is_some() {
             return None;
         }
-        self.awaits_subscription = false;
+        if self.subscription == Subscription::Awaited {
+            self.subscription = Subscription::StartsAt(now + self.subscribe_delay);
+        }
         self.answers.then(|| self.own(Occasion::Answer))
     }
 
     /// Whether messages of the feed may be sent.
     pub(super) fn may_speak(&self) -> bool {
-        !self.awaits_subscription
+        self.subscription == Subscription::Active
     }
 
     fn own(&mut self, own: Occasion) -> String {
@@ -112,10 +155,11 @@ mod tests {
             ..Manners::default()
         };
         let mut voice = Voice::new(7, 1, &manners, now);
+        assert_eq!(voice.subscribe(now), Some(Vec::new()));
         assert_eq!((voice.due(), voice.take(ms(9))), (Some(ms(10)), None));
-        assert_eq!(voice.hear(), None, "before the greeting nobody listens");
+        assert_eq!(voice.hear(now), None, "before the greeting nobody listens");
         assert!(voice.take(ms(10)).is_some_and(|text| text.contains("greeting\",\"connection\":7,\"number\":1")));
-        assert!(voice.hear().is_some_and(|text| text.contains("answer\",\"connection\":7,\"number\":2")));
+        assert!(voice.hear(now).is_some_and(|text| text.contains("answer\",\"connection\":7,\"number\":2")));
         assert!(voice.take(ms(100)).is_some_and(|text| text.contains("heartbeat\",\"connection\":7,\"number\":3")));
         assert_eq!(voice.due(), Some(ms(200)));
         assert!(voice.take(ms(260)).is_some_and(|text| text.contains("\"number\":4")));
@@ -127,9 +171,21 @@ mod tests {
         let now = Instant::now();
         let manners = Manners { greet_after_ms: Some(0), await_subscription: true, ..Manners::default() };
         let mut voice = Voice::new(1, 1, &manners, now);
-        assert_eq!((voice.hear(), voice.may_speak()), (None, false));
+        assert_eq!((voice.hear(now), voice.subscribe(now), voice.may_speak()), (None, None, false));
         assert!(voice.take(now).is_some());
-        assert_eq!((voice.hear(), voice.may_speak()), (None, true));
-        assert!(Voice::new(1, 1, &Manners::default(), now).may_speak());
+        assert_eq!((voice.hear(now), voice.subscribe(now), voice.may_speak()), (None, Some(Vec::new()), true));
+    }
+
+    #[test]
+    fn a_slow_subscription_is_acknowledged_once_after_its_delay() {
+        let now = Instant::now();
+        let ms = |ms| now + Duration::from_millis(ms);
+        let manners = Manners { acks: 2, subscribe_delay_ms: 50, await_subscription: true, ..Manners::default() };
+        let mut voice = Voice::new(1, 9, &manners, now);
+        voice.hear(ms(100));
+        assert_eq!((voice.due(), voice.subscribe(ms(149)), voice.may_speak()), (Some(ms(150)), None, false));
+        assert_eq!(voice.subscribe(ms(150)).unwrap(), [r#"{"ack":1,"seed":9}"#, r#"{"ack":2,"seed":9}"#]);
+        voice.hear(ms(200));
+        assert_eq!((voice.subscribe(ms(300)), voice.may_speak()), (None, true));
     }
 }

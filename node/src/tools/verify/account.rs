@@ -6,9 +6,14 @@ use std::collections::{HashMap, HashSet};
 
 use serde::Serialize;
 
-use super::order::{Disorder, Order, Provenance, Stream};
+use super::{
+    book::BookCheck,
+    feed_order::FeedOrder,
+    order::{Disorder, Order, Provenance, Stream},
+};
 use crate::tools::{
-    own_message::OwnMessage,
+    book::Snapshot,
+    own_message::{Ack, Occasion, OwnMessage},
     pattern::{Identity, Pattern},
 };
 
@@ -57,7 +62,7 @@ pub struct Verdict {
     pub written: u64,
     pub lost: u64,
     pub duplicated: u64,
-    /// Records behind a later one of the same subscription.
+    /// Records behind a later one of the same subscription or, with `--in-order`, of the feed.
     pub reordered: u64,
     /// Records of an older epoch behind records of a newer one of the same stream.
     pub zombies: u64,
@@ -67,6 +72,16 @@ pub struct Verdict {
     pub foreign: u64,
     /// Records of what a connection of the feed said for itself. None of them is missed; one written twice is a duplicate.
     pub own: u64,
+    /// The greetings among them.
+    pub greetings: u64,
+    /// Records of acknowledgements, which are equal on every connection.
+    pub acks: u64,
+    /// Records of order-book snapshots.
+    pub snapshots: u64,
+    /// Records after which a consumer's order book differs from the server's.
+    pub book_errors: u64,
+    /// Position in the feed of the first snapshot or numbered record.
+    pub first_n: Option<u64>,
     /// Empty records: keep-alives that were taken for messages.
     pub empty: u64,
     /// Records of a message as a further connection carried it, where the feed marks connections: other bytes, so no
@@ -105,9 +120,9 @@ impl Verdict {
         self.lost == 0 && self.is_orderly()
     }
 
-    /// True if nothing was doubled, reordered, written by a zombie, or out of sequence, whatever was lost.
+    /// True if nothing was duplicated, reordered, written by a zombie, or out of sequence, and no book was wrong, whatever was lost.
     pub fn is_orderly(&self) -> bool {
-        self.duplicated + self.reordered + self.zombies + self.sequence_breaks == 0
+        self.duplicated + self.reordered + self.zombies + self.sequence_breaks + self.book_errors == 0
     }
 
     /// The figures on one line.
@@ -127,6 +142,9 @@ impl Verdict {
             self.foreign,
             self.epochs.len()
         ));
+        if self.snapshots + self.book_errors > 0 {
+            line.push_str(&format!(" snapshots={} book_errors={}", self.snapshots, self.book_errors));
+        }
         if self.streams.len() > 1 {
             line.push_str(&format!(" streams={}", self.streams.len()));
         }
@@ -155,6 +173,17 @@ pub struct Verifier {
     /// By connection and number.
     own: HashSet<(u64, u64)>,
     own_doubled: u64,
+    greetings: u64,
+    acks: u64,
+    snapshots: u64,
+    book_errors: u64,
+    /// By stream.
+    order_books: HashMap<Option<u64>, BookCheck>,
+    /// By stream and partition; None unless the order of the feed is required.
+    feed_orders: Option<HashMap<(Option<u64>, Partition), FeedOrder>>,
+    first_n: Option<u64>,
+    /// Messages before `first_n` are not owed.
+    since_first_record: bool,
     /// By connection and message.
     marked: HashSet<(u64, u64)>,
     copies: u64,
@@ -183,6 +212,14 @@ impl Verifier {
             empty: 0,
             own: HashSet::new(),
             own_doubled: 0,
+            greetings: 0,
+            acks: 0,
+            snapshots: 0,
+            book_errors: 0,
+            order_books: HashMap::new(),
+            feed_orders: None,
+            first_n: None,
+            since_first_record: false,
             marked: HashSet::new(),
             copies: 0,
             reordered: 0,
@@ -201,6 +238,26 @@ impl Verifier {
     /// Judges this stream only, as if its records were alone in the topic.
     pub fn only(self, stream: Option<u64>) -> Self {
         Self { only: stream, ..self }
+    }
+
+    /// Whether to require the order of the feed across subscriptions.
+    pub fn in_order(self, required: bool) -> Self {
+        Self { feed_orders: required.then(HashMap::new), ..self }
+    }
+
+    /// Whether only messages from the first snapshot or numbered record on are owed.
+    pub fn since_first_record(self, since_first_record: bool) -> Self {
+        Self { since_first_record, ..self }
+    }
+
+    /// The part of these ranges that must be in the topic.
+    fn owed(&self, ranges: &[(u64, u64)]) -> Vec<(u64, u64)> {
+        let start = self.first_n.filter(|_| self.since_first_record).unwrap_or(0);
+        ranges.iter().map(|&(from, to)| (from.max(start), to)).filter(|(from, to)| from < to).collect()
+    }
+
+    pub(super) fn owed_count(&self, ranges: &[(u64, u64)]) -> u64 {
+        self.owed(ranges).iter().map(|(from, to)| to - from).sum()
     }
 
     /// Records read so far that carry a payload of the feed.
@@ -225,9 +282,43 @@ impl Verifier {
             Identity::Unique(n) => self.sight(n, record.offset),
         }
         self.written += 1;
+        let reordered = self.reordered;
         match record.provenance {
             Some(provenance) => self.check_provenance(record, provenance),
             None => self.check_number(record, identity),
+        }
+        // A record that fails both checks of order counts once.
+        if !self.is_in_feed_order(record, identity) && self.reordered == reordered {
+            self.reordered += 1;
+            find(&mut self.findings, || {
+                format!("offset {}: {identity:?} follows a later message of the feed", record.offset)
+            });
+        }
+        if let Identity::Unique(n) = identity {
+            self.first_n.get_or_insert(n);
+            self.check_book(record, |book, pattern| book.update(pattern, n));
+        }
+    }
+
+    fn is_in_feed_order(&mut self, record: &Record<'_>, identity: Identity) -> bool {
+        let Some(orders) = &mut self.feed_orders else { return true };
+        let stream = record.provenance.map(|provenance| provenance.stream);
+        orders.entry((stream, record.partition)).or_default().record(&self.pattern, identity)
+    }
+
+    /// `apply` enters the record into its stream's book, and returns whether that equals the server's.
+    fn check_book(&mut self, record: &Record<'_>, apply: impl FnOnce(&mut BookCheck, &Pattern) -> bool) {
+        if self.pattern.args().book.is_none() {
+            return;
+        }
+        let book = self.order_books.entry(record.provenance.map(|provenance| provenance.stream)).or_default();
+        if !apply(book, &self.pattern) {
+            self.book_errors += 1;
+            if self.book_errors == 1 {
+                find(&mut self.findings, || {
+                    format!("offset {}: the rebuilt book differs from the server's", record.offset)
+                });
+            }
         }
     }
 
@@ -236,6 +327,7 @@ impl Verifier {
         if record.payload.is_empty() {
             self.empty += 1;
         } else if let Some(own) = OwnMessage::recognise(record.payload, self.pattern.args().seed) {
+            self.greetings += u64::from(own.own == Occasion::Greeting);
             if !self.own.insert((own.connection, own.number)) {
                 self.own_doubled += 1;
                 let OwnMessage { connection, number, .. } = own;
@@ -243,6 +335,12 @@ impl Verifier {
                     || format!("offset {}: own message {number} of connection {connection} again", record.offset);
                 find(&mut self.findings, text);
             }
+        } else if Ack::recognise(record.payload, self.pattern.args().seed).is_some() {
+            self.acks += 1;
+        } else if let Some(snapshot) = Snapshot::recognise(record.payload, &self.pattern) {
+            self.snapshots += 1;
+            self.first_n.get_or_insert(snapshot.position);
+            self.check_book(record, |book, pattern| book.snapshot(pattern, snapshot));
         } else {
             self.foreign += 1;
             return;
@@ -261,6 +359,7 @@ impl Verifier {
 
     /// Messages of these ranges that have not come.
     pub fn lost(&self, owed: &[(u64, u64)]) -> u64 {
+        let owed = &self.owed(owed);
         self.unseen(owed).count() as u64 + self.unseen_repeats(owed)
     }
 
@@ -277,7 +376,7 @@ impl Verifier {
     /// Closes the books. What lies in the ranges `[from, to)` of `owed` must be there, what lies in those of `sent` may be:
     /// the same ranges, unless the feed went on while the last records were read.
     pub fn verdict(&self, owed: &[(u64, u64)], sent: &[(u64, u64)]) -> Verdict {
-        let mut findings = self.findings.clone();
+        let (owed, mut findings) = (&self.owed(owed), self.findings.clone());
         let lost_repeats = self.unseen_repeats(owed);
         let (mut lost, mut duplicated, mut met) = (lost_repeats, self.own_doubled, self.copies);
         for n in self.unseen(owed) {
@@ -310,12 +409,17 @@ impl Verifier {
             written: self.written,
             lost,
             duplicated,
-            reordered: self.reordered,
+            reordered: self.reordered + self.misplaced_at_end(sent),
             zombies: self.zombies,
             sequence_breaks: self.sequence_breaks,
             // What was written and matches nothing that was sent: messages of another run.
             foreign: self.foreign + (self.written - met),
             own: self.own.len() as u64,
+            greetings: self.greetings,
+            acks: self.acks,
+            snapshots: self.snapshots,
+            book_errors: self.book_errors,
+            first_n: self.first_n,
             empty: self.empty,
             copies: self.copies,
             longest_silence_ms: silences.first().map_or(0, |silence| silence.ms),
@@ -327,6 +431,12 @@ impl Verifier {
             missing_elsewhere: lost_repeats.saturating_sub(repeats_within),
             findings,
         }
+    }
+
+    /// Streams whose last repeated payloads cannot be in the order of the feed.
+    fn misplaced_at_end(&self, sent: &[(u64, u64)]) -> u64 {
+        let end = sent.last().map_or(0, |range| range.1);
+        self.feed_orders.iter().flat_map(HashMap::values).filter(|order| !order.fits_before(end)).count() as u64
     }
 
     /// How often each repeated payload lies in the ranges.

@@ -2,6 +2,8 @@
 //! it, so it shares no code with the path it judges except for the pattern of the feed and the layout of the stamp.
 
 mod account;
+mod book;
+mod feed_order;
 mod gaps;
 mod order;
 mod remote;
@@ -88,6 +90,12 @@ pub struct Args {
     /// Without --feed: the last message that was sent.
     #[arg(long, required_unless_present = "feed")]
     pub last: Option<u64>,
+    /// Require the order of the feed across subscriptions. Without it, order is checked within each subscription.
+    #[arg(long)]
+    pub in_order: bool,
+    /// Do not require messages older than the first snapshot or numbered record: for a stream created on a running feed.
+    #[arg(long)]
+    pub from_first_record: bool,
     /// Keep reading while the feed runs, and measure silences.
     #[arg(long)]
     pub follow: bool,
@@ -182,7 +190,9 @@ pub async fn verify(args: &Args, stop: impl Future<Output = ()>) -> Result<Verdi
     };
     let wait = Duration::from_millis(args.topic_wait_ms);
     let mut reader = TopicReaders::open(&args.bootstrap, &args.topic, args.partition, wait).await?;
-    let mut books = Books { verifier: Verifier::new(pattern).only(args.stream), clock: ArrivalClock::new() };
+    let verifier =
+        Verifier::new(pattern).only(args.stream).in_order(args.in_order).since_first_record(args.from_first_record);
+    let mut books = Books { verifier, clock: ArrivalClock::new() };
     let known = watch::Sender::new(truth);
     let stopped = tokio::select! {
         () = read(args, &mut reader, &mut books, known.subscribe()) => false,
@@ -200,7 +210,7 @@ pub async fn verify(args: &Args, stop: impl Future<Output = ()>) -> Result<Verdi
     let mut verdict = books.verifier.verdict(&owed.covered, &sent.covered);
     if let Some(table) = owed.schedule {
         for missing in &mut verdict.missing {
-            (missing.from_ms, missing.to_ms) = (table.due_ms(missing.first), table.due_ms(missing.last));
+            (missing.from_ms, missing.to_ms) = (table.sent_ms(missing.first), table.sent_ms(missing.last));
         }
     }
     if !args.follow {
@@ -236,7 +246,9 @@ async fn look(args: &Args, known: Truth) -> Truth {
 async fn read_last(owed: &Truth, reader: &mut TopicReaders, books: &mut Books) {
     let began = Instant::now();
     // A look at every message only when there are enough.
-    let lacks = |verifier: &Verifier| verifier.written() < owed.sent || verifier.lost(&owed.covered) > 0;
+    let lacks = |verifier: &Verifier| {
+        verifier.written() < verifier.owed_count(&owed.covered) || verifier.lost(&owed.covered) > 0
+    };
     while lacks(&books.verifier) && began.elapsed() < LAST_WAIT {
         let look = Instant::now();
         while look.elapsed() < LAST_LOOK {
@@ -274,7 +286,8 @@ async fn read(args: &Args, reader: &mut TopicReaders, books: &mut Books, truth: 
                 return;
             }
             // As many records as messages may still be one doubled and one to come.
-            let enough = verifier.written() >= truth.sent && closed_at != Some(verifier.written());
+            let enough =
+                verifier.written() >= verifier.owed_count(&truth.covered) && closed_at != Some(verifier.written());
             if truth.finished && settled && enough {
                 closed_at = Some(verifier.written());
                 if verifier.lost(&truth.covered) == 0 {
@@ -322,3 +335,7 @@ impl ArrivalClock {
         self.began_at_ms + self.began.elapsed().as_millis() as u64
     }
 }
+
+#[cfg(test)]
+#[path = "preamble_test.rs"]
+mod tests;
