@@ -1,0 +1,168 @@
+//! What released binaries have stored, opened with the current code: data directories, a spill, and a Raft log with the state that it must
+//! produce. `make.py` writes the fixtures with the binaries of a release. A fixture is never regenerated with later code.
+
+#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    net::Ipv4Addr,
+    path::Path,
+    process::Command,
+    time::Duration,
+};
+
+use serde_json::Value;
+use tempfile::TempDir;
+use twinfeed_chaos::{
+    broker::{Broker, BrokerOptions},
+    harness::{Admin, Feed, FeedOptions, Process, numbers, wait_for},
+};
+use twinfeed_node::{control::State, model::command::Proposal};
+use twinfeed_proto::admin::ConnectorStatus;
+
+const RELEASE: &str = "4c02b68";
+const DEADLINE: Duration = Duration::from_secs(60);
+/// As in `make.py`.
+const SPILLED_MESSAGES: u64 = 300;
+
+fn unpack(fixture: &str) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let archive = format!("{}/tests/stored/{RELEASE}/{fixture}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    assert!(Command::new("tar").args(["-xzf", &archive, "-C"]).arg(dir.path()).status().unwrap().success());
+    dir
+}
+
+fn read(dir: &TempDir, file: &str) -> String {
+    fs::read_to_string(dir.path().join(file)).unwrap()
+}
+
+/// The nodes of a fixture, running the current binary against a new broker and a new feed.
+struct Restored {
+    nodes: Vec<Process>,
+    endpoints: Vec<String>,
+    broker: Broker,
+    _feed: Feed,
+    dir: TempDir,
+    /// A store records the addresses of its members, so only one copy of a fixture can run on a machine at a time.
+    _addresses: File,
+}
+
+impl Restored {
+    fn start(fixture: &str, names: &[&str], feed_flags: &[&str]) -> Self {
+        let addresses = File::create(std::env::temp_dir().join("twinfeed-stored-fixtures.lock")).unwrap();
+        addresses.lock().unwrap();
+        let (dir, broker) = (unpack(fixture), Broker::start_own(&BrokerOptions::default()).unwrap());
+        let more = feed_flags.iter().map(|flag| (*flag).to_owned()).collect();
+        let options = FeedOptions { rate: Some(50), repeats: 0.0, subscribers: 1, more, ..FeedOptions::default() };
+        let feed = Feed::start(dir.path(), Ipv4Addr::LOCALHOST.into(), &options).unwrap();
+        let start = |name: &&str| {
+            let mut command = node_command(&dir.path().join(name));
+            command.env("TWINFEED_KAFKA__BOOTSTRAP", broker.bootstrap()).env("TWINFEED_SECRET_FEED", &feed.address);
+            Process::start(name, dir.path(), &mut command).unwrap()
+        };
+        let endpoint = |name: &&str| {
+            let config: toml::Table = read(&dir, &format!("{name}/node.toml")).parse().unwrap();
+            config["listen"]["admin"].as_str().unwrap().to_owned()
+        };
+        let (nodes, endpoints) = (names.iter().map(start).collect(), names.iter().map(endpoint).collect());
+        Self { nodes, endpoints, broker, _feed: feed, dir, _addresses: addresses }
+    }
+
+    fn anonymous(&self) -> Admin {
+        Admin::new(self.endpoints.clone()).unwrap()
+    }
+
+    fn with_token(&self, name: &str) -> Admin {
+        self.anonymous().with_token(read(&self.dir, &format!("{name}.token")).trim()).unwrap()
+    }
+
+    fn wait_status(&self, admin: &Admin, connector: &str, holds: impl Fn(&ConnectorStatus) -> bool) {
+        let reached = wait_for(connector, DEADLINE, || admin.connector(connector).ok()?.status.filter(&holds));
+        let logs = || self.nodes.iter().map(Process::log_tail).collect::<Vec<_>>().join("\n");
+        assert!(reached.is_ok(), "{:?}\n{}", admin.connector(connector), logs());
+    }
+}
+
+fn node_command(dir: &Path) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_twinfeed"));
+    command.args(["node", "--exit-with-stdin", "--config", "node.toml"]).current_dir(dir);
+    command
+}
+
+/// Some connectors and the tokens are in the snapshot; the other connectors, the changes and the revocation are in the log after it.
+fn assert_cluster_is_restored(fixture: &str) {
+    let cluster = Restored::start(fixture, &["n1", "n2", "n3"], &[]);
+    let admin = cluster.with_token("admin");
+    for (name, faults_covered) in [("own", 1), ("shared-1", 1), ("shared-4", 1), ("triple", 2), ("single", 0)] {
+        cluster.wait_status(&admin, name, |status| {
+            status.records_committed > 0 && status.faults_covered == faults_covered
+        });
+    }
+
+    let status = admin.status().unwrap();
+    let members: BTreeSet<&str> = status.members.iter().map(|member| member.name.as_str()).collect();
+    assert_eq!(members, BTreeSet::from(["n1", "n2", "n3"]));
+    let listed: Value = serde_json::from_str(&read(&cluster.dir, "connectors.json")).unwrap();
+    let listed = listed["items"].as_array().unwrap();
+    assert_eq!(status.connectors.len(), listed.len());
+    for then in listed {
+        let now = admin.connector(then["name"].as_str().unwrap()).unwrap();
+        assert_eq!(then["revision"], now.revision.to_string(), "{}", now.name);
+        assert_eq!(then["targetState"], now.target_state().as_str_name(), "{}", now.name);
+        assert_eq!(then["config"], serde_json::to_value(&now.config).unwrap(), "{}", now.name);
+    }
+
+    let reader = cluster.with_token("reader");
+    assert!(reader.status().is_ok() && reader.pause("own").is_err());
+    assert!(cluster.with_token("revoked").status().is_err() && cluster.anonymous().status().is_err());
+
+    let events = read(&cluster.dir, "events.jsonl");
+    let mut events = events.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let gap = events.find(|event| event["kind"] == "gap").expect("the fixture has a gap");
+    let is_kept = admin.events().unwrap().iter().any(|event| gap["message"] == event.message);
+    assert!(is_kept, "the journal has lost {gap}");
+}
+
+#[test]
+fn plain_data_directories_are_opened() {
+    assert_cluster_is_restored("plain");
+}
+
+#[test]
+fn sealed_data_directories_are_opened() {
+    assert_cluster_is_restored("sealed");
+}
+
+#[test]
+fn a_spill_is_written_to_kafka_once_and_in_order() {
+    let cluster = Restored::start("spill", &["n1"], &["--silent"]);
+    cluster.wait_status(&cluster.anonymous(), "spilled", |status| status.records_committed >= SPILLED_MESSAGES);
+    let written = numbers(cluster.broker.bootstrap(), &["spilled".to_owned()].into(), 1, SPILLED_MESSAGES - 1).unwrap();
+    assert_eq!(written.into_values().collect::<Vec<_>>(), [(0..SPILLED_MESSAGES).collect::<Vec<_>>()]);
+}
+
+/// If this fails, replicas of two releases would disagree: the change to `State::apply` needs a new cluster version.
+#[test]
+fn a_raft_log_produces_the_state_that_its_release_computed() {
+    let dir = unpack("log");
+    let mut state = State::default();
+    for line in read(&dir, "log.jsonl").lines() {
+        let entry: Value = serde_json::from_str(line).unwrap();
+        if let Some(proposal) = entry["payload"].get("Normal") {
+            let proposal: Proposal = serde_json::from_str(&proposal.to_string()).unwrap();
+            state.apply(entry["log_id"]["index"].as_u64().unwrap(), &proposal);
+        }
+    }
+    let stored = read(&dir, "state.json");
+    let expected: Value = serde_json::from_str(&stored).unwrap();
+    let computed: Value = serde_json::from_slice(&state.to_json()).unwrap();
+    // Entry by entry first: the whole state is too long to read in a failure.
+    for part in ["writers", "connectors"] {
+        for (name, entry) in expected[part].as_object().unwrap() {
+            assert_eq!(&computed[part][name], entry, "{part}: {name}");
+        }
+    }
+    assert_eq!(computed, expected);
+    assert_eq!(State::from_json(stored.as_bytes()).unwrap(), state);
+}

@@ -1,0 +1,262 @@
+#!/usr/bin/env python3
+"""Writes the fixtures of one release with that release's own binaries.
+
+Usage: make.py BINARIES OUTPUT [plain|sealed|spill|log]...
+
+BINARIES holds `twinfeed`, `wsctl` and `broker`. OUTPUT is the directory for the archives, named after the release's commit.
+"""
+
+import contextlib
+import gzip
+import json
+import socket
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+import urllib.request
+from pathlib import Path
+
+BINARIES, OUTPUT = (Path(argument).resolve() for argument in sys.argv[1:3])
+# A store records the addresses of its members, so each fixture has loopback addresses of its own: 127.76.NETWORK.NODE.
+NETWORKS = {"plain": 1, "sealed": 2, "spill": 3, "log": 4}
+INTERNAL, ADMIN, HTTP, CONNECT = 17400, 17401, 17402, 17403
+SPILLED_MESSAGES = 300
+# The tests supply the address of their own feed.
+FEED = "ws://${env:TWINFEED_SECRET_FEED}"
+
+
+def wait(what, condition):
+    deadline = time.monotonic() + 40
+    while not condition():
+        if time.monotonic() > deadline:
+            sys.exit(f"timeout: {what}")
+        time.sleep(0.1)
+
+
+@contextlib.contextmanager
+def server(*command):
+    """Runs a binary that prints `listening ADDRESS`, and yields the address."""
+    process = subprocess.Popen([BINARIES / command[0], *command[1:]], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    try:
+        yield process.stdout.readline().split()[1]
+    finally:
+        # The broker removes its files when its input ends.
+        process.stdin.close()
+        if command[0] != "broker":
+            process.terminate()
+        process.wait()
+
+
+class Cluster(contextlib.AbstractContextManager):
+    def __init__(self, fixture, kafka, feed):
+        self.fixture, self.nodes, self.token = fixture, {}, None
+        self.temporary = tempfile.TemporaryDirectory()
+        self.root = Path(self.temporary.name)
+        self.environment = {"TWINFEED_KAFKA__BOOTSTRAP": kafka, "TWINFEED_SECRET_FEED": feed}
+
+    def __exit__(self, *_):
+        for process in self.nodes.values():
+            process.kill()
+            process.wait()
+        self.temporary.cleanup()
+
+    def address(self, node, port):
+        return f"127.76.{NETWORKS[self.fixture]}.{node}:{port}"
+
+    def start(self, node, members):
+        directory = self.root / f"n{node}"
+        directory.mkdir(exist_ok=True)
+        members = json.dumps([f"n{member}={self.address(member, INTERNAL)}" for member in members])
+        listeners = {"internal": INTERNAL, "admin": ADMIN, "http": HTTP, "connect": CONNECT}
+        text = f'name = "n{node}"\ndata_dir = "data"\nzone = "zone-{node}"\n[cluster]\nname = "fixture"\nmembers = {members}\n'
+        text += 'heartbeat = "200ms"\nelection_min = "1s"\nelection_max = "1500ms"\n[listen]\n'
+        text += "".join(f'{name} = "{self.address(node, port)}"\n' for name, port in listeners.items())
+        if self.fixture == "sealed":
+            text += f'[secrets]\nstore_key = "fixture-key-of-node-{node}-0123456789abcdef0123456789abcdef"\n'
+        (directory / "node.toml").write_text(text)
+        command = [BINARIES / "twinfeed", "node", "--config", "node.toml"]
+        environment = {**self.environment, "TWINFEED_LOG": "error,openraft=off"}
+        self.nodes[node] = subprocess.Popen(command, cwd=directory, env=environment)
+
+    def stop(self, *nodes):
+        for node in nodes:
+            self.nodes[node].terminate()
+        for node in nodes:
+            assert self.nodes.pop(node).wait() == 0
+
+    def wsctl(self, *arguments, check=True):
+        environment = {"HOME": str(self.root), "WSCTL_ENDPOINTS": ",".join(self.address(node, ADMIN) for node in self.nodes)}
+        if self.token:
+            environment["WSCTL_TOKEN"] = self.token
+        done = subprocess.run([BINARIES / "wsctl", "--yes", *arguments], env=environment, capture_output=True, text=True)
+        if check and done.returncode:
+            sys.exit(f"wsctl {' '.join(arguments)}: {done.stderr}")
+        return done.stdout
+
+    def wait_members(self):
+        members = lambda: json.loads(self.wsctl("cluster", "members", "-o", "json", check=False) or "{}").get("items", [])
+        wait("all members", lambda: sum(member["voter"] and member["up"] for member in members()) == len(self.nodes))
+
+    def remove(self, node):
+        def removed():
+            # Refused until the others have noticed that the node is down.
+            self.wsctl("node", "remove", f"n{node}", check=False)
+            return f"n{node}" not in self.wsctl("node", "ls", "-o", "name")
+
+        self.stop(node)
+        self.wait_members()
+        wait("the removal", removed)
+
+    def create(self, name, topic=None, state="RUNNING", **keys):
+        config = {"websocket.url": f"{FEED}/a?channel={name}", "twinfeed.websocket.secondary.url": f"{FEED}/b", "kafka.topic": topic or name}
+        config.update({key.replace("_", "."): value for key, value in keys.items()})
+        file = self.root / "connector.json"
+        file.write_text(json.dumps({"name": name, "config": config, "initial_state": state}))
+        self.wsctl("connector", "create", "--from-file", str(file))
+
+    def redundant(self, name):
+        self.wsctl("wait", f"connector/{name}", "--for=redundant")
+
+    def fill(self, node, done):
+        """Appends entries until `done`. They share one request id, so the state remembers only one of them."""
+        while not done():
+            for _ in range(50):
+                self.wsctl("node", "undrain", f"n{node}", "--request-id", "00000000-0000-4000-8000-000000000001")
+
+    def snapshot(self, node):
+        return next((self.root / f"n{node}/data/raft").glob("snapshot*"), None)
+
+    def first_changes(self):
+        for name, role in [("admin", "admin"), ("reader", "read"), ("revoked", "operate")]:
+            self.wsctl("token", "create", name, "--role", role, "--out", str(self.root / f"{name}.token"))
+            self.token = (self.root / "admin.token").read_text().strip()
+        # With three writers for a topic, the fourth connector shares one.
+        for n in range(1, 5):
+            self.create(f"shared-{n}", "shared")
+        self.create("own", twinfeed_writer="own", websocket_auth_token="stored-secret")
+        self.create("stopped", state="STOPPED")
+        self.create("deleted")
+
+    def later_changes(self):
+        self.create("triple", twinfeed_redundancy="triple")
+        self.create("single", twinfeed_redundancy="single")
+        self.create("paused")
+        for name in ["own", "triple", "paused"]:
+            self.redundant(name)
+        self.wsctl("connector", "failover", "own")
+        self.redundant("own")
+        self.wsctl("connector", "set", "own", "twinfeed.commit.interval.ms=20")
+        self.wsctl("connector", "restart", "shared-1")
+        # The pause leaves a gap event in the journal.
+        self.wsctl("connector", "pause", "paused")
+        time.sleep(1)
+        self.wsctl("connector", "resume", "paused")
+        self.redundant("paused")
+        self.wsctl("connector", "pause", "paused")
+        self.wsctl("connector", "delete", "deleted")
+        self.wsctl("token", "revoke", "revoked")
+        for name in ["own", "shared-1"]:
+            self.redundant(name)
+
+    def archive(self, *names):
+        def anonymous(entry):
+            entry.uid = entry.gid = entry.mtime = 0
+            entry.uname = entry.gname = ""
+            return entry
+
+        with gzip.GzipFile(OUTPUT / f"{self.fixture}.tar.gz", "wb", mtime=0) as file:
+            with tarfile.open(fileobj=file, mode="w", format=tarfile.USTAR_FORMAT) as archive:
+                for name in names:
+                    archive.add(self.root / name, name, filter=anonymous)
+
+
+def data_directories(cluster):
+    # Node 9 writes the entries that a snapshot takes. The others join afterwards, so their logs are short.
+    cluster.start(9, [])
+    cluster.wait_members()
+    cluster.first_changes()
+    cluster.fill(9, lambda: cluster.snapshot(9))
+    for node in (1, 2, 3):
+        cluster.start(node, [9])
+        cluster.wait_members()
+    cluster.remove(9)
+    cluster.later_changes()
+    (cluster.root / "connectors.json").write_text(cluster.wsctl("connector", "ls", "-o", "json"))
+    (cluster.root / "events.jsonl").write_text(cluster.wsctl("events", "--last", "1000", "-o", "jsonl"))
+    cluster.stop(1, 2, 3)
+    assert all(cluster.snapshot(node) for node in (1, 2, 3))
+    cluster.archive("n1", "n2", "n3", "connectors.json", "events.jsonl", "admin.token", "reader.token", "revoked.token")
+
+
+def spill(cluster, feed):
+    cluster.start(1, [])
+    cluster.wait_members()
+    cluster.create("spilled", twinfeed_buffer_full="spill", twinfeed_redundancy="single")
+    wait("the feed", lambda: json.load(urllib.request.urlopen(f"http://{feed}/ledger"))["finished"])
+    size = lambda: sum(file.stat().st_size for file in cluster.root.glob("n1/data/spill/*/*"))
+    wait("the spill", lambda: size() >= SPILLED_MESSAGES * (60 + 45))
+    cluster.nodes[1].terminate()
+    cluster.nodes.pop(1).wait()
+    cluster.archive("n1")
+
+
+def raft_log(cluster):
+    entries = {}
+
+    def read_log():
+        """Entries are plain JSON in sled's file. Of two entries with one index, the one of the later term was committed."""
+        text = (cluster.root / "n1/data/raft/log/db").read_bytes().decode("latin-1")
+        at = -1
+        while (at := text.find('{"log_id":', at + 1)) >= 0:
+            with contextlib.suppress(json.JSONDecodeError):
+                entry, end = json.JSONDecoder().raw_decode(text, at)
+                index, term = entry["log_id"]["index"], entry["log_id"]["leader_id"]["term"]
+                entries[index] = max(entries.get(index, (0, "")), (term, text[at:end]))
+
+    for node in (1, 2, 3):
+        cluster.start(node, [1, 2, 3])
+    cluster.wait_members()
+    cluster.first_changes()
+    cluster.later_changes()
+    cluster.wsctl("node", "drain", "n3")
+    cluster.wsctl("node", "undrain", "n3")
+    cluster.start(4, [1, 2, 3])
+    cluster.wait_members()
+    cluster.remove(4)
+    # Every branch of the choice of a writer: a topic that fills its writers, a full pool, and a topic that crowds one writer.
+    for n in range(200):
+        cluster.create(f"filling-{n}", "filling", "STOPPED")
+    for n in range(30):
+        cluster.create(f"spread-{n}", None, "STOPPED")
+    for n in range(50):
+        cluster.create(f"crowding-{n}", "crowding", "STOPPED")
+    # The name of its writer is taken.
+    cluster.wsctl("connector", "delete", "filling-0")
+    cluster.create("filling-0", None, "STOPPED", twinfeed_writer="own")
+    cluster.fill(1, lambda: read_log() or cluster.snapshot(1))
+    header, state = cluster.snapshot(1).read_text().split("\n", 1)
+    last = json.loads(header)["meta"]["last_log_id"]["index"]
+    read_log()
+    (cluster.root / "log.jsonl").write_text("".join(entries[index][1] + "\n" for index in range(last + 1)), "latin-1")
+    (cluster.root / "state.json").write_text(state)
+    cluster.archive("log.jsonl", "state.json")
+
+
+def main():
+    OUTPUT.mkdir(exist_ok=True)
+    for fixture in sys.argv[3:] or NETWORKS:
+        if fixture == "spill":
+            flags = ["--size", "60", "--rate", "100", "--count", str(SPILLED_MESSAGES)]
+            # Kafka is down: its port is bound, and nothing listens.
+            with socket.socket() as down, server("twinfeed", "feed", *flags) as feed:
+                down.bind(("127.0.0.1", 0))
+                with Cluster(fixture, f"127.0.0.1:{down.getsockname()[1]}", feed) as cluster:
+                    spill(cluster, feed)
+        else:
+            with server("broker") as kafka, server("twinfeed", "feed", "--rate", "20") as feed, Cluster(fixture, kafka, feed) as cluster:
+                (raft_log if fixture == "log" else data_directories)(cluster)
+
+
+main()
