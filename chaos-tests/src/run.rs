@@ -33,6 +33,8 @@ pub struct Settings {
     pub bug: Option<String>,
     /// With TLS on all listeners, which ask who calls.
     pub protected: bool,
+    /// Start the nodes with the binary of an older release; feed and verifier stay those of this build.
+    pub old_node: bool,
     /// Invalid runs that preceded this one; reported with its result.
     pub retries: u64,
 }
@@ -50,6 +52,7 @@ impl Default for Settings {
             strict: false,
             bug: None,
             protected: false,
+            old_node: false,
             retries: 0,
         }
     }
@@ -109,6 +112,9 @@ fn stage(story: &dyn Story, settings: &Settings, seed: u64, faults: usize) -> Ru
     if settings.protected {
         result.repeat.push_str(" --protected");
     }
+    if settings.old_node {
+        result.repeat.push_str(" --old");
+    }
     if let Some(bug) = &settings.bug {
         result.repeat.push_str(&format!(" --bug {bug}"));
     }
@@ -148,11 +154,14 @@ fn options(story: &dyn Story, settings: &Settings, seed: u64) -> Result<StageOpt
         options.unbidden = options.sharing == 0;
         options.sharing = streams.saturating_sub(1).max(1);
         options.feed.rate = Some(settings.rate);
-        options.feed.subscribers = 2 * options.running();
+        if !options.on_running_feed {
+            options.feed.subscribers = 2 * options.running();
+        }
     }
     options.topics = settings.topics.or(options.topics);
     options.feed.rate = options.feed.rate.or(Some(settings.rate));
     options.faulty_node |= facts.needs_faulty_node || settings.bug.is_some();
+    options.old_node |= facts.needs_old_node || settings.old_node;
     options.bug.clone_from(&settings.bug);
     options.protected |= settings.protected;
     if options.faulty_node {

@@ -13,8 +13,8 @@ use twinfeed_proto::admin::TargetState;
 
 use crate::{
     harness::{
-        Audience, Cluster, ClusterOptions, Feed, FeedOptions, Kafka, KafkaOptions, ReaderBooks, Silence, StreamId,
-        Verifier, contents, network::Network, wait_for,
+        Audience, Cluster, ClusterOptions, Feed, FeedOptions, Kafka, KafkaOptions, OLD_NODE, ReaderBooks, Silence,
+        StreamId, Verifier, contents, network::Network, wait_for,
     },
     invariants::CONVERGENCE_MS_MAX,
     observation::{Fault, Look, Observation, Recovery, SilentLine},
@@ -54,6 +54,8 @@ pub struct StageOptions {
     pub sharing: usize,
     /// The story knows nothing of them: each fault waits until they are redundant, too.
     pub unbidden: bool,
+    /// These are created once the first connector is redundant, so each starts somewhere in the middle of the feed.
+    pub on_running_feed: bool,
     /// These are stopped: the cluster knows them, and nothing runs.
     pub declared: bool,
     /// They share so many topics; None gives each its own. `Stage::topic_of` names them.
@@ -72,6 +74,8 @@ pub struct StageOptions {
     pub environment: Vec<(String, String)>,
     /// The node with failpoints and seeded bugs.
     pub faulty_node: bool,
+    /// The nodes start with the binary of an older release.
+    pub old_node: bool,
     /// A seeded bug of every node.
     pub bug: Option<String>,
     /// All listeners speak TLS and ask who calls.
@@ -87,6 +91,7 @@ impl Default for StageOptions {
             network: false,
             sharing: 0,
             unbidden: false,
+            on_running_feed: false,
             declared: false,
             topics: None,
             quiet: false,
@@ -96,6 +101,7 @@ impl Default for StageOptions {
             dead_letters: false,
             environment: Vec::new(),
             faulty_node: false,
+            old_node: false,
             bug: None,
             protected: false,
         }
@@ -106,6 +112,34 @@ impl StageOptions {
     /// Connectors that run.
     pub fn running(&self) -> usize {
         if self.declared { 1 } else { 1 + self.sharing }
+    }
+
+    fn node_binary(&self) -> &'static str {
+        match (self.faulty_node, self.old_node) {
+            (true, _) => "twinfeed-faulty",
+            (false, true) => OLD_NODE,
+            (false, false) => "twinfeed",
+        }
+    }
+
+    /// Names and configurations of the further connectors, based on those of the first.
+    fn sharers(
+        &self,
+        topic: &str,
+        config: &[(&'static str, String)],
+        feed: &Feed,
+    ) -> Vec<(String, Vec<(&'static str, String)>)> {
+        let one = |n| {
+            // The later of two values of a key counts.
+            let mut config = config.to_vec();
+            config.push(("kafka.topic", topic_of(topic, self.topics, n)));
+            if self.quiet {
+                config.push(("websocket.url", feed.url(QUIET[0])));
+                config.push(("twinfeed.websocket.secondary.url", feed.url(QUIET[1])));
+            }
+            (sharer(n), config)
+        };
+        (1..=self.sharing).map(one).collect()
     }
 
     /// The topics that hold all of the stream, separated by commas; what makes dead letters of some is added to its configuration.
@@ -130,6 +164,8 @@ pub struct Stage {
     pub topic: String,
     pub kafka: Kafka,
     pub scale: Scale,
+    /// Of the feed and of everything random.
+    pub seed: u64,
     /// Of the further connectors, as `StageOptions::topics`.
     topics: Option<usize>,
     unbidden: bool,
@@ -158,7 +194,7 @@ impl Stage {
         let cluster = Cluster::start(ClusterOptions {
             nodes: options.nodes,
             bootstrap: kafka.bootstrap().to_owned(),
-            binary: if options.faulty_node { "twinfeed-faulty" } else { "twinfeed" },
+            binary: options.node_binary(),
             environment,
             network: network.clone(),
             protected: options.protected,
@@ -173,20 +209,13 @@ impl Stage {
         config.extend(options.connector.iter().map(|(key, value)| (*key, here(value))));
         let judged = options.judged(&topic, &mut config);
         cluster.admin.create(CONNECTOR, &config)?;
-        let sharers = (1..=options.sharing).map(|n| {
-            // The later of two values of a key counts.
-            let mut config = config.clone();
-            config.push(("kafka.topic", topic_of(&topic, options.topics, n)));
-            if options.quiet {
-                config.push(("websocket.url", feed.url(QUIET[0])));
-                config.push(("twinfeed.websocket.secondary.url", feed.url(QUIET[1])));
-            }
-            (sharer(n), config)
-        });
+        if options.on_running_feed {
+            cluster.wait_redundant(CONNECTOR)?;
+        }
         let memory_before = cluster.memory_mb();
         let creating = Instant::now();
         let target = if options.declared { TargetState::Stopped } else { TargetState::Running };
-        cluster.admin.create_all(&sharers.collect::<Vec<_>>(), target)?;
+        cluster.admin.create_all(&options.sharers(&topic, &config, &feed), target)?;
         let patience = if matches!(options.kafka, KafkaOptions::Shared) { PATIENCE } else { PATIENCE_WITH_BROKER };
         let verifier = Verifier::start(cluster.dir(), kafka.direct(), &judged, &feed, patience)?;
         let created = Instant::now();
@@ -201,6 +230,7 @@ impl Stage {
             topic,
             kafka,
             scale,
+            seed: options.feed.seed,
             topics: options.topics,
             unbidden: options.unbidden,
             network,

@@ -48,6 +48,8 @@ pub struct Facts {
     pub needs_all: bool,
     /// The node with failpoints and seeded bugs instead of the real one.
     pub needs_faulty_node: bool,
+    /// The nodes start with the binary of an older release.
+    pub needs_old_node: bool,
 }
 
 impl Facts {
@@ -63,6 +65,7 @@ impl Facts {
             needs_root: false,
             needs_all: false,
             needs_faulty_node: false,
+            needs_old_node: false,
         }
     }
 }

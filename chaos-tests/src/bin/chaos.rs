@@ -23,7 +23,7 @@ use twinfeed_chaos::{
 struct Args {
     #[command(subcommand)]
     command: Option<Command>,
-    /// Names of stories, or `all`.
+    /// Names of scenarios, or `all` for those that need no older binary.
     #[arg(required = true)]
     names: Vec<String>,
     /// Faults of each story.
@@ -53,6 +53,9 @@ struct Args {
     /// Run the nodes with this seeded bug: the story should FAIL.
     #[arg(long)]
     bug: Option<String>,
+    /// Run the nodes with the older release that TWINFEED_BIN_TWINFEED_OLD names; feed and verifier stay those of this build.
+    #[arg(long, conflicts_with = "bug")]
+    old: bool,
     /// Append results to this file, one JSON object a line.
     #[arg(long)]
     results: Option<PathBuf>,
@@ -176,7 +179,7 @@ fn soak(time: Duration, seed: u64, results: Option<PathBuf>) -> Result<ExitCode>
 
 fn play(args: &Args) -> Result<ExitCode> {
     let stories: Vec<&dyn Story> = if args.names == ["all"] {
-        scenarios::ALL.to_vec()
+        scenarios::ALL.iter().copied().filter(|story| !story.facts().needs_old_node).collect()
     } else {
         args.names.iter().map(|name| scenarios::find(name)).collect::<Result<_>>()?
     };
@@ -190,6 +193,8 @@ fn play(args: &Args) -> Result<ExitCode> {
         strict: !args.lenient,
         bug: args.bug.clone(),
         protected: args.protected,
+        old_node: args.old,
+        retries: 0,
     };
     let mut ledger = Ledger::new(args.results.clone());
     stories.into_iter().for_each(|story| ledger.play(story, &settings));

@@ -221,6 +221,11 @@ impl Cluster {
         self.node_mut(name).ok().and_then(|node| node.process.as_mut()).is_some_and(|process| process.ended().is_some())
     }
 
+    /// Nodes run the binary of this name from their next start on.
+    pub fn use_binary(&mut self, name: &'static str) {
+        self.options.binary = name;
+    }
+
     /// Starts a node that does not run.
     pub fn start_node(&mut self, name: &str) -> Result<()> {
         let (dir, binary) = (self.dir().to_owned(), binary(self.options.binary)?);

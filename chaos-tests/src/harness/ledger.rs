@@ -6,6 +6,9 @@ use serde::Deserialize;
 #[derive(Debug, Clone, Deserialize)]
 pub struct Ledger {
     pub finished: bool,
+    /// Milliseconds since 1970; None before the schedule starts.
+    #[serde(default)]
+    pub began_at_ms: Option<u64>,
     /// Ranges `[from, to)` of messages that at least one subscriber was sent.
     pub covered: Vec<(u64, u64)>,
     pub connections: Vec<Connection>,
@@ -21,6 +24,9 @@ pub struct Connection {
     pub connected_at_ms: u64,
     /// Messages of the feed that it was sent.
     pub sent: u64,
+    /// Position of its first message.
+    #[serde(default)]
+    pub first_n: u64,
     /// How far its path had come, withheld messages included.
     pub next_n: u64,
     pub ended: Option<String>,

@@ -1,6 +1,6 @@
 //! What the kernel and the log tell of a node process over its life.
 
-use std::path::Path;
+use std::{path::Path, time::UNIX_EPOCH};
 
 use super::process::Process;
 
@@ -30,11 +30,17 @@ impl Gap {
     /// Reads the bounds from a line of a node's log: the log outlives the node, its list of events does not.
     fn parse(line: &str) -> Option<Self> {
         let told = line.contains("event=gap ").then_some(line)?;
-        // Whole words: the hexadecimal name of a subscription may end with as many digits.
-        let words = told.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| word.len() == 13);
-        let mut times = words.filter_map(|word| word.parse().ok());
+        // The line starts with its own timestamp.
+        let words = told.split_whitespace().skip(1).map(|word| word.trim_matches(|c: char| !c.is_ascii_alphanumeric()));
+        let mut times = words.filter_map(time_ms);
         Some(Self { from_ms: times.next()?, to_ms: times.next()? })
     }
+}
+
+/// A time in RFC 3339 or in milliseconds since 1970. Whole words only: the hexadecimal name of a subscription may end with 13 digits.
+fn time_ms(word: &str) -> Option<u64> {
+    let rfc_3339 = || Some(humantime::parse_rfc3339(word).ok()?.duration_since(UNIX_EPOCH).ok()?.as_millis() as u64);
+    if word.len() == 13 { word.parse().ok() } else { rfc_3339() }
 }
 
 /// A line of the kernel's status of a process; 0 once that has ended.
@@ -78,6 +84,10 @@ mod tests {
         assert_eq!(Gap::parse(line), Some(Gap { from_ms: 1_767_261_600_123, to_ms: 1_767_261_600_456 }));
         let named = line.replace("INFO ", "INFO subscription 1dd3812514238751 has nothing to be matched with: ");
         assert_eq!(Gap::parse(&named), Gap::parse(line));
+        let dated = line
+            .replace("1767261600123", "2026-01-01T10:00:00.123Z")
+            .replace("1767261600456", "2026-01-01T10:00:00.456Z,");
+        assert_eq!(Gap::parse(&dated), Gap::parse(line));
         assert_eq!(Gap::parse("1767261600123 1767261600456 event=at_risk connector=prices"), None);
         assert_eq!(Gap::parse("without bounds event=gap connector=prices"), None);
     }

@@ -13,6 +13,9 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::faults::{self, FAULTY_NODE};
 
+/// The name of an older release's `twinfeed` for [`binary`]. `TWINFEED_BIN_TWINFEED_OLD` gives its path.
+pub const OLD_NODE: &str = "twinfeed-old";
+
 /// A running child. Dropping it kills it.
 #[derive(Debug)]
 pub struct Process {
@@ -127,6 +130,9 @@ impl Drop for Process {
 pub fn binary(name: &str) -> Result<PathBuf> {
     if let Some(path) = std::env::var_os(format!("TWINFEED_BIN_{}", name.to_uppercase().replace('-', "_"))) {
         return Ok(path.into());
+    }
+    if name == OLD_NODE {
+        bail!("set TWINFEED_BIN_TWINFEED_OLD to the path of an older release's `twinfeed`");
     }
     let me = std::env::current_exe()?;
     // A binary of ours lies beside them, a test one directory below.

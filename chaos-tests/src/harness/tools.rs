@@ -99,6 +99,16 @@ impl Feed {
         ]
     }
 
+    /// Starts the schedule without waiting for subscribers.
+    pub fn start_schedule(&self) -> Result<()> {
+        self.order("start")
+    }
+
+    /// Subscribing to this path takes this long from now on.
+    pub fn delay(&self, path: &str, ms: u64) -> Result<()> {
+        self.order(&format!("delay/{path}/{ms}"))
+    }
+
     /// Ends the feed's schedule: no further messages; the ledger stays readable until the process is dropped.
     pub fn finish(&self) -> Result<()> {
         self.order("finish")
@@ -225,13 +235,29 @@ pub struct ReaderBooks {
     /// Records that nobody should have written: keep-alives taken for messages.
     #[serde(default)]
     pub empty: u64,
+    /// Records of the preamble, by kind.
+    #[serde(default)]
+    pub greetings: u64,
+    #[serde(default)]
+    pub acks: u64,
+    #[serde(default)]
+    pub snapshots: u64,
+    /// Records after which a consumer's order book differs from the server's.
+    #[serde(default)]
+    pub book_errors: u64,
+    /// Records that are not messages of the feed.
+    #[serde(default)]
+    pub foreign: u64,
+    /// Position in the feed of the first snapshot or numbered record.
+    #[serde(default)]
+    pub first_n: Option<u64>,
     /// The first things that are wrong, in words.
     #[serde(default)]
     pub findings: Vec<String>,
 }
 
 impl ReaderBooks {
-    /// These books and those of another stream of the same stage; silences stay those of the first.
+    /// These books and those of another stream of the same stage; silences and `first_n` stay those of the first.
     pub fn and(mut self, other: Self) -> Self {
         self.sent += other.sent;
         self.written += other.written;
@@ -243,6 +269,11 @@ impl ReaderBooks {
         self.missing.extend(other.missing);
         self.missing_elsewhere += other.missing_elsewhere;
         self.empty += other.empty;
+        self.greetings += other.greetings;
+        self.acks += other.acks;
+        self.snapshots += other.snapshots;
+        self.book_errors += other.book_errors;
+        self.foreign += other.foreign;
         self.findings.extend(other.findings);
         self
     }
@@ -289,7 +320,8 @@ impl Verifier {
         Self::start_with(dir, bootstrap, topic, feed, &["--stream", &stream.argument()])
     }
 
-    fn start_with(dir: &Path, bootstrap: &str, topic: &str, feed: &Feed, more: &[&str]) -> Result<Self> {
+    /// Starts a verifier with these further flags.
+    pub fn start_with(dir: &Path, bootstrap: &str, topic: &str, feed: &Feed, more: &[&str]) -> Result<Self> {
         let mut command = Command::new(binary("twinfeed")?);
         command.args(["verify", "--bootstrap", bootstrap, "--topic", topic, "--json", "--feed"]);
         command.arg(format!("http://{}", feed.address)).args(more);

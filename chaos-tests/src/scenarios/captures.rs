@@ -22,7 +22,7 @@ const REPLAY_MAX: Duration = Duration::from_secs(120);
 const BRIDGE: usize = 200;
 
 /// The captures are fixtures of the merge's own tests.
-fn capture(seed: u64) -> Result<PathBuf> {
+pub(super) fn capture(seed: u64) -> Result<PathBuf> {
     let dir = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../dedup/tests/feeds"));
     let mut files: Vec<PathBuf> = std::fs::read_dir(&dir)
         .with_context(|| format!("{}", dir.display()))?

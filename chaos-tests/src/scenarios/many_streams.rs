@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 
 use super::calm::latency;
 use crate::{
-    harness::{FeedOptions, exposition, let_pass},
+    harness::{FeedOptions, ReaderBooks, exposition, let_pass, numbers},
     invariants::Invariant,
     stage::{QUIET, Roles, Stage, StageOptions},
     story::{Facts, Scale, Story},
@@ -21,6 +21,8 @@ pub(super) enum ManyStreams {
     Idle,
     /// The node that owns the stream of every story, and a third of the others.
     KillOwner,
+    /// The same, and the streams were created on a running feed: each is checked from its own first record.
+    CreatedOnRunningFeed,
     /// The same node is drained.
     Drained,
     /// As idle, and first the leader, then all nodes are ended and come back.
@@ -41,7 +43,7 @@ impl ManyStreams {
     fn others(&self, scale: Scale) -> usize {
         match self {
             Self::Calm | Self::Idle | Self::Restarted | Self::Declared => scale.pick(7, 99),
-            Self::KillOwner | Self::Drained => scale.pick(49, 99),
+            Self::KillOwner | Self::CreatedOnRunningFeed | Self::Drained => scale.pick(49, 99),
         }
     }
 
@@ -60,6 +62,10 @@ impl Story for ManyStreams {
             Self::KillOwner => {
                 let tells = "kill -9 of a node that owns a third of many streams, which share writers";
                 Facts { silence_ms_max: Some(2_000), needs_all: true, ..Facts::new("kill-owner-of-many", &[1], tells) }
+            }
+            Self::CreatedOnRunningFeed => {
+                let tells = "many streams are created on a running feed, then kill -9 of a node that owns a third";
+                Facts { needs_all: true, ..Facts::new("created-on-running-feed", &[1], tells) }
             }
             Self::Drained => Facts::new("drain-of-many", &[], "a node that owns a third of many streams is drained"),
             Self::Restarted => {
@@ -82,7 +88,11 @@ impl Story for ManyStreams {
             feed.more = vec!["--paths".to_owned(), format!("a,b,{}", QUIET.join(","))];
         }
         let mut options = StageOptions { feed, sharing, declared, quiet, ..StageOptions::default() };
-        options.feed.subscribers = 2 * options.running();
+        if matches!(self, Self::CreatedOnRunningFeed) {
+            (options.on_running_feed, options.feed.repeats) = (true, 0.0);
+        } else {
+            options.feed.subscribers = 2 * options.running();
+        }
         Ok(options)
     }
 
@@ -98,12 +108,18 @@ impl Story for ManyStreams {
             Self::Restarted => restart(stage, 1 + stage.seen.further_connectors),
             Self::Declared => restart(stage, 1),
             Self::KillOwner => lose_owner(stage, kill),
+            Self::CreatedOnRunningFeed => {
+                // Every stream is redundant by now, so it has started.
+                let first_max = stage.feed.ledger()?.sent();
+                let outcome = lose_owner(stage, kill);
+                outcome.and(verify_numbers(stage, first_max))
+            }
             Self::Drained => lose_owner(stage, drain),
         }
     }
 
     fn epilogue(&self, stage: &mut Stage) -> Result<()> {
-        if self.is_quiet() { Ok(()) } else { stage.compare_streams() }
+        if self.is_quiet() || matches!(self, Self::CreatedOnRunningFeed) { Ok(()) } else { stage.compare_streams() }
     }
 }
 
@@ -118,6 +134,31 @@ fn lose_owner(stage: &mut Stage, go: fn(&mut Stage, &Roles) -> Result<()>) -> Re
     stage.seen.figures.insert("redundant_again_ms".to_owned(), began.elapsed().as_millis() as f64);
     stage.seen.figures.insert("streams_moved".to_owned(), owned.into());
     stage.seen.figures.extend(audience.leave()?.silences(owned as usize));
+    Ok(())
+}
+
+/// Ends the feed, and counts what each further stream has lost, duplicated or reordered from its first record on.
+fn verify_numbers(stage: &mut Stage, first_max: u64) -> Result<()> {
+    stage.feed.finish()?;
+    stage.feed.wait_finished(REDUNDANT_AGAIN_MAX)?;
+    let (last, streams) = (stage.feed.ledger()?.sent() - 1, stage.seen.further_connectors);
+    let mut topics = stage.topics();
+    topics.remove(&stage.topic);
+    let written = numbers(stage.kafka.direct(), &topics, streams, last)?;
+    if written.len() != streams {
+        stage.found(format!("{streams} connectors wrote {} streams", written.len()));
+    }
+    let mut out_of_order = 0_u32;
+    for ((topic, _), numbers) in written {
+        let mut books = ReaderBooks::of_numbers(&numbers, first_max, last);
+        let ReaderBooks { lost, duplicated, reordered, .. } = books;
+        if lost + duplicated + reordered > 0 {
+            books.findings.push(format!("{topic}: lost={lost} duplicated={duplicated} reordered={reordered}"));
+        }
+        out_of_order += u32::from(reordered > 0);
+        stage.seen.books = std::mem::take(&mut stage.seen.books).and(books);
+    }
+    stage.seen.figures.insert("streams_out_of_order".to_owned(), out_of_order.into());
     Ok(())
 }
 

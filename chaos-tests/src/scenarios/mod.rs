@@ -33,11 +33,14 @@ mod pause;
 mod planned;
 mod poor_network;
 mod power_cut;
+mod real_feeds;
 mod retry_after;
 mod rights;
 mod rolling_restart;
+mod rolling_upgrade;
 mod shared_topic;
 mod sick_disk;
+mod side_stream;
 mod silent_line;
 mod spill;
 mod tls_turned_on;
@@ -136,12 +139,20 @@ pub const ALL: &[&dyn Story] = &[
     &hostile_clients::HostileClients,
     &changing_venue::ChangingVenue,
     &missing_numbers::MissingNumbers,
+    &real_feeds::RealFeed::BookCreation,
+    &real_feeds::RealFeed::BookFaults,
+    &real_feeds::RealFeed::BookChanges,
+    &real_feeds::RealFeed::Slow,
+    &real_feeds::RealFeed::Captures,
+    &real_feeds::RealFeed::SequenceReset,
+    &rolling_upgrade::RollingUpgrade,
     &calm::Calm::Latency,
     &calm::Calm::Throughput,
     &overload::Overload,
     &many_streams::ManyStreams::Calm,
     &many_streams::ManyStreams::Idle,
     &many_streams::ManyStreams::KillOwner,
+    &many_streams::ManyStreams::CreatedOnRunningFeed,
     &many_streams::ManyStreams::Drained,
     &many_streams::ManyStreams::Restarted,
     &many_streams::ManyStreams::Declared,
@@ -169,7 +180,7 @@ mod tests {
         let names: BTreeSet<&str> = ALL.iter().map(|story| story.facts().name).collect();
         assert_eq!(names.len(), ALL.len());
         let told: BTreeSet<u8> = ALL.iter().flat_map(|story| story.facts().rows).copied().collect();
-        let wanted = (1..=37).chain(40..=48);
+        let wanted = (1..=37).chain(40..=50);
         assert_eq!(wanted.filter(|row| !told.contains(row)).collect::<Vec<u8>>(), Vec::<u8>::new());
     }
 }

@@ -1,0 +1,46 @@
+//! A cluster of an older release is upgraded node by node under load, then downgraded the same way. The older binary is not part of the
+//! repository, so `cargo test` does not run this scenario; `harness::OLD_NODE` says how to name the binary.
+
+use anyhow::{Result, ensure};
+use rand::rngs::StdRng;
+
+use super::rolling_restart::restart_all;
+use crate::{
+    harness::{OLD_NODE, binary},
+    stage::{Stage, StageOptions},
+    story::{Facts, Story},
+};
+
+pub(super) struct RollingUpgrade;
+
+impl Story for RollingUpgrade {
+    fn facts(&self) -> Facts {
+        Facts {
+            silence_ms_max: Some(300),
+            faults_per_stage: 3,
+            needs_old_node: true,
+            ..Facts::new("rolling-upgrade", &[], "every node goes from an older release to this one, and back")
+        }
+    }
+
+    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
+        for name in ["twinfeed", OLD_NODE] {
+            stage.cluster.use_binary(name);
+            restart_all(stage, random)?;
+            let wanted = binary(name)?.canonicalize()?;
+            for node in &stage.cluster.nodes {
+                let running = std::fs::read_link(format!("/proc/{}/exe", stage.cluster.pid(&node.name)?))?;
+                ensure!(running == wanted, "{} runs {}, not {}", node.name, running.display(), wanted.display());
+            }
+        }
+        Ok(())
+    }
+
+    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+        ensure!(
+            binary(OLD_NODE)?.canonicalize()? != binary("twinfeed")?.canonicalize()?,
+            "both binaries are the same file"
+        );
+        Ok(StageOptions::default())
+    }
+}
