@@ -6,7 +6,12 @@ use std::time::Duration;
 use twinfeed_proto::admin::Effect;
 
 use super::condition::{Condition, Scene};
-use crate::model::{connector::Connector, ids::NodeId, report::WriterReport, spec::ConnectorSpec};
+use crate::model::{
+    connector::{Connector, Redundancy},
+    ids::NodeId,
+    report::WriterReport,
+    spec::ConnectorSpec,
+};
 
 /// How long an update waits for [`are_reported`]: nodes report to a new leader within a fraction of this.
 pub(super) const REPORTS_WITHIN: Duration = Duration::from_secs(3);
@@ -38,11 +43,12 @@ impl Change {
         };
         let assignment = scene.state.writers().get(&stored.writer).and_then(|writer| writer.assignment.as_ref());
         let resubscribes = present.feed.subscription_messages != next.feed.subscription_messages;
-        if (resubscribes || present.topic.name != next.topic.name)
+        let adds_standby = present.redundancy == Redundancy::Single && next.redundancy != Redundancy::Single;
+        if (resubscribes || adds_standby || present.topic.name != next.topic.name)
             && !nodes(scene, stored).all(|id| scene.node(id).is_some_and(|node| node.report.make_before_break))
         {
             return Self::reopened(
-                "another topic or subscription, while one of its nodes, or the leader, runs an older release or has not reported yet",
+                "another topic, subscription or redundancy, while one of its nodes, or the leader, runs an older release or has not reported yet",
             );
         }
         if present.keeps_lines_for(next) {

@@ -188,9 +188,11 @@ impl ConnectorSpec {
             && self.feed.payload_compression == next.feed.payload_compression
     }
 
-    /// Whether `next` differs only in how records are made and where they go, so that no connection has to be reopened.
+    /// Whether `next` differs only in how records are made and where they go, or adds subscriptions to a single one, so that no
+    /// connection has to be reopened.
     pub fn keeps_lines_for(&self, next: &Self) -> bool {
-        Self { records: next.records.clone(), topic: next.topic.clone(), ..self.clone() } == *next
+        let redundancy = if self.redundancy == Redundancy::Single { next.redundancy } else { self.redundancy };
+        Self { records: next.records.clone(), topic: next.topic.clone(), redundancy, ..self.clone() } == *next
     }
 }
 

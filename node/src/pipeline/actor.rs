@@ -247,8 +247,9 @@ impl Actor {
 
     fn convert(&mut self, stream: StreamOptions) {
         let Some(stream) = self.members.reconfigured(stream) else { return };
-        let (id, revision) = (stream.settings.stream, stream.settings.revision);
+        let (id, revision, feeds) = (stream.settings.stream, stream.settings.revision, stream.settings.feeds);
         self.members.joined(stream);
+        self.step(Input::Feeds { stream: id, feeds });
         self.step(Input::Revise { stream: id, revision });
         self.members.publish_one(id, &self.writer);
     }

@@ -185,6 +185,10 @@ impl Account {
         self.untouched.topic = topic.into();
     }
 
+    pub(crate) fn set_feeds(&mut self, feeds: u8) {
+        (self.report.tally.feeds, self.untouched.feeds) = (feeds, feeds);
+    }
+
     pub(crate) fn revise(&mut self, revision: u64) {
         self.report.revision = revision;
     }

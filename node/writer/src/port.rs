@@ -93,6 +93,11 @@ pub enum Input {
         stream: StreamId,
         revision: u64,
     },
+    /// The stream is meant to be read on this many nodes from now on. This node's connection stays.
+    Feeds {
+        stream: StreamId,
+        feeds: u8,
+    },
     /// For an owner: the standby subscribes to other channels from now on, and this node will with its next [`Input::Configure`].
     /// Until then, and until its new subscription is aligned, a channel that only one of them has is not a fault.
     Resubscribes(StreamId),

@@ -141,6 +141,11 @@ impl Stream {
         self.settings.topic = topic;
     }
 
+    pub(crate) fn set_feeds(&mut self, feeds: u8) {
+        self.account.set_feeds(feeds);
+        self.settings.feeds = feeds;
+    }
+
     pub(crate) fn topic(&self) -> &str {
         &self.settings.topic
     }

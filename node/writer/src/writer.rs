@@ -127,6 +127,7 @@ impl Writer {
             Input::Resumes { stream, since_ms } => self.with(stream, now, |stream, _| stream.resumes(since_ms)),
             Input::Configure(settings) => self.configure(*settings, now),
             Input::Revise { stream, revision } => self.with(stream, now, |stream, _| stream.revise(revision)),
+            Input::Feeds { stream, feeds } => self.with(stream, now, |stream, _| stream.set_feeds(feeds)),
             Input::Resubscribes(stream) => self.with(stream, now, |stream, _| stream.resubscribes()),
             Input::Retarget { stream, topic } => self.retarget(stream, topic, now),
             Input::Leave { stream, at_once } => self.leave(stream, at_once, now),
