@@ -26,7 +26,7 @@ enum Command {
     /// Show a three-node cluster survive kills of its owner, in one terminal
     Demo(tools::demo::Args),
     /// Serve a numbered A/B test feed, or replay a capture
-    Feed(tools::feed::Args),
+    Feed(Box<tools::feed::Args>),
     /// Read a topic independently and say what was lost, doubled or reordered
     Verify(tools::verify::Args),
     /// Make and renew the certificates of a cluster that has no authority of its own
@@ -42,7 +42,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Node(args) => node::run(&args),
         Command::Healthcheck(args) => healthcheck::run(&args),
         Command::Demo(args) => tool(tools::demo::run(args)),
-        Command::Feed(args) => tool(async { tools::feed::run(args).await.map(|()| true) }),
+        Command::Feed(args) => tool(async { tools::feed::run(*args).await.map(|()| true) }),
         Command::Verify(args) => tool(tools::verify::run(args)),
         Command::Tls(command) => tools::tls::run(command),
         Command::Config(command) => config::run(command).unwrap_or(ExitCode::FAILURE),

@@ -425,7 +425,7 @@ async fn http(address: SocketAddr, request: &str) -> String {
 
 #[derive(clap::Parser)]
 enum Cli {
-    Feed(Args),
+    Feed(Box<Args>),
     Verify(twinfeed_node::tools::verify::Args),
 }
 
