@@ -101,13 +101,11 @@ impl House {
     /// Waits until everything is as it should be.
     pub(super) fn well(&self) -> Result<()> {
         self.cluster.wait_settled()?;
-        for name in [PRICES, NARROW] {
+        // The idle stream too: until it is redundant, a takeover reports a gap.
+        for name in [PRICES, NARROW, QUIET] {
             self.cluster.wait_redundant(name)?;
         }
-        for name in [QUIET, LONE] {
-            self.reaches(name, |status| status.state() == ConnectorState::Running)?;
-        }
-        self.reaches(QUIET, |status| status.subscriptions.iter().filter(|line| line.connected).count() == 2)
+        self.reaches(LONE, |status| status.state() == ConnectorState::Running)
     }
 
     pub(super) fn status(&self, name: &str) -> Result<ConnectorStatus> {
