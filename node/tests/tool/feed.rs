@@ -426,7 +426,7 @@ async fn http(address: SocketAddr, request: &str) -> String {
 #[derive(clap::Parser)]
 enum Cli {
     Feed(Box<Args>),
-    Verify(twinfeed_node::tools::verify::Args),
+    Verify(Box<twinfeed_node::tools::verify::Args>),
 }
 
 #[test]
