@@ -254,14 +254,22 @@ pub(crate) fn resume(pair: &Pair, last_ms: u64, skew_ms: u64) -> Resume {
 
 /// The last frame of a replay: a burst that repeats the reference's latest messages of a kind, in order, up to the newest one.
 fn replay(pair: &Pair) -> Option<Cut> {
-    let by_run = pair.run(|run| run.frames() >= ANCHORS_MIN && pair.is_newest(run.last));
+    // Equal acknowledgements followed by one recurring payload are not a replay.
+    let is_data =
+        |first: Cut, last: Cut| pair.at(first).0.shape == pair.at(last).0.shape || !pair.may_be_preamble(first);
+    let by_run = pair.run(|run| {
+        let before = |position: usize| (position + 1).saturating_sub(ANCHORS_MIN);
+        run.frames() >= ANCHORS_MIN
+            && pair.is_newest(run.last)
+            && is_data(Cut { ring: before(run.last.ring), newcomer: before(run.last.newcomer) }, run.last)
+    });
     by_run.or_else(|| {
         let anchors = pair.anchors(|_| true);
         let (last, first) = (*anchors.first()?, *anchors.get(ANCHORS_MIN - 1)?);
         let shape = pair.at(last).1.shape;
         let later = &pair.reference.samples[last.ring + 1..];
         let is_newest = later.iter().all(|sample| sample.shape != shape && sample.shape != Shape::UNKNOWN);
-        (is_newest && pair.lasts_ms(first, last) < RUN_MS_MIN).then_some(last)
+        (is_newest && is_data(first, last) && pair.lasts_ms(first, last) < RUN_MS_MIN).then_some(last)
     })
 }
 

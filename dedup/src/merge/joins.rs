@@ -205,7 +205,8 @@ impl<P> Merge<P> {
                     if is_unique && past.at_ms + SILENCE_MS >= opened_ms {
                         self.watch.note_shared(sample.shape);
                         skews.truncate(SKEWS_MAX - 1);
-                        skews.push_front(sample.at_ms.abs_diff(past.at_ms));
+                        // The time that a frame waited for its relay to open is not skew.
+                        skews.push_front(sample.at_ms.abs_diff(past.at_ms.max(opened_ms)));
                     }
                 }
             }

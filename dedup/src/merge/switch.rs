@@ -116,7 +116,7 @@ impl<P> Merge<P> {
         let notices = self.switch_notices(side, found);
         let is_silent = self.members[side.other().index()].as_ref().is_some_and(Member::is_live_and_aligned);
         let first_ms = self.joining(side).and_then(Joining::first_ms).unwrap_or(self.now_ms);
-        if is_silent {
+        if is_silent && !self.options.has(Bug::NoAlignment) {
             self.unalign(side.other(), false);
         }
         let slot = self.window.open_slot(first_ms);
