@@ -603,8 +603,9 @@ proptest! {
         payloads.sort_unstable();
         expected.sort_unstable();
         prop_assert_eq!(payloads, expected);
-        // Everything the standby delivered is resolved, once each.
+        // Everything the standby delivered is resolved, once each. Index 0 is no frame: it expires a record from the surplus.
         let mut resolved: Vec<u64> = acks(&mut merge).iter().flat_map(|ack| &ack.resolved).map(|frame| frame.index).collect();
+        resolved.retain(|index| *index > 0);
         resolved.sort_unstable();
         prop_assert_eq!(resolved, (101..=indices[1]).collect::<Vec<u64>>());
     }
