@@ -40,6 +40,13 @@ pub(crate) struct Sample {
     pub(crate) shape: Shape,
 }
 
+impl Sample {
+    /// Both frames are equally far from the start of their connections, so they may be equal preambles and not one event.
+    pub(crate) fn may_share_preamble(&self, reference: &Self) -> bool {
+        self.index.abs_diff(reference.index) <= 2 && reference.index <= PREAMBLE_FRAMES_MAX
+    }
+}
+
 /// One side of a comparison, without the frames that the server sent twice.
 #[derive(Debug, Default)]
 struct List {
@@ -125,10 +132,9 @@ impl Pair {
         self.is_newest(last) || self.lag_ms(last).unsigned_abs() <= self.span_ms
     }
 
-    /// Both frames are equally far from the start of their connections, so they may be equal preambles and not one event.
     fn may_be_preamble(&self, position: Cut) -> bool {
         let (newcomer, reference) = self.at(position);
-        newcomer.index.abs_diff(reference.index) <= 2 && reference.index <= PREAMBLE_FRAMES_MAX
+        newcomer.may_share_preamble(reference)
     }
 
     /// Whether matching frames from `first` to `last` show the newcomer's position in the live stream.
@@ -136,6 +142,21 @@ impl Pair {
         let lasts_ms = self.lasts_ms(first, last);
         let goes_on = is_long && lasts_ms >= BURST_MS && last.newcomer + 1 == self.newcomer.keys.len();
         !self.may_be_preamble(last) || lasts_ms >= SUBSCRIBE_MS || goes_on
+    }
+
+    /// Whether both connections received these frames at about the same time, and different messages of the last one's kind kept
+    /// coming. Equal acknowledgements come in one burst, and equal heartbeats do not differ.
+    fn is_live_stream(&self, first: Cut, last: Cut) -> bool {
+        let (newest, _) = self.at(last);
+        let mut earlier = (first.newcomer..last.newcomer).filter(|position| {
+            self.newcomer.samples[*position].shape == newest.shape
+                && self.newcomer.keys[*position] != self.newcomer.keys[last.newcomer]
+        });
+        let has_lasted = |position: usize| self.newcomer.samples[position].at_ms + RUN_MS_MIN <= newest.at_ms;
+        newest.shape != Shape::UNKNOWN
+            && self.lag_ms(last).unsigned_abs() <= ASSUMED_SKEW_MS
+            && earlier.next().is_some_and(has_lasted)
+            && earlier.next().is_some()
     }
 
     /// The cut after a matching frame, in the caller's positions.
@@ -183,7 +204,9 @@ impl Pair {
 /// Finds the newcomer's position beside a reference that is delivering; `None` until there is enough evidence.
 pub(crate) fn live_cut(pair: &Pair, is_shared: impl Fn(Shape) -> bool) -> Option<Cut> {
     let counts = |first: Cut, last: Cut, is_long: bool| {
-        pair.is_timely(last) && (pair.is_newest(last) || pair.shows_position(first, last, is_long))
+        let is_level = is_long && pair.is_newest(last);
+        pair.is_timely(last)
+            && (is_level || pair.shows_position(first, last, is_long) || pair.is_live_stream(first, last))
     };
     let by_run = pair.run(|run| {
         let is_enough = run.frames() >= EQUAL_FRAMES_MIN && pair.lasts_ms(run.first, run.last) >= RUN_MS_MIN;
@@ -286,7 +309,9 @@ pub(crate) fn is_quiet(newcomer: &[Sample], reference: &[Sample], opened_ms: u64
     let is_control = |shape: Shape| {
         let [own, other] = [newcomer, beside].map(|list| list.iter().filter(|s| s.shape == shape).collect::<Vec<_>>());
         let is_slow = |list: &[&Sample]| {
-            let is_spaced = list.windows(2).all(|two| two[1].at_ms >= two[0].at_ms + CONTROL_EVERY_MS_MIN);
+            // What a standby received before its relay opened arrives at once, which says nothing about its spacing.
+            let timed = &list[list.partition_point(|sample| sample.at_ms < opened_ms + BURST_MS)..];
+            let is_spaced = timed.windows(2).all(|two| two[1].at_ms >= two[0].at_ms + CONTROL_EVERY_MS_MIN);
             is_spaced && list.first().is_some_and(|first| first.at_ms < silent_from_ms)
         };
         let fingerprints: HashSet<Fingerprint, Folding> = own.iter().chain(&other).map(|s| s.fingerprint).collect();

@@ -48,8 +48,8 @@ pub(crate) struct Member<P> {
     pub(crate) live: bool,
     pub(crate) last_frame_ms: u64,
     pub(crate) opened_ms: u64,
-    /// Its last frame, and how many equal ones came right before that.
-    pub(crate) last: Option<Fingerprint>,
+    /// Its last three frames, newest first, and how many equal ones came right before the newest.
+    pub(crate) last: [Option<Fingerprint>; 3],
     pub(crate) echoes: u32,
     pub(crate) stage: Stage<P>,
     /// Set while it is aligned and follows the other subscription.
@@ -89,12 +89,26 @@ impl<P> Member<P> {
             live: true,
             last_frame_ms: now_ms,
             opened_ms: now_ms,
-            last: None,
+            last: [None; 3],
             echoes: 0,
             stage,
             probation,
             held,
         }
+    }
+
+    /// Notes its next frame.
+    #[inline]
+    pub(crate) fn receive(&mut self, index: u64, fingerprint: Fingerprint, now_ms: u64) {
+        (self.next_index, self.last_frame_ms) = (index + 1, now_ms);
+        self.echoes = if self.last[0] == Some(fingerprint) { self.echoes.saturating_add(1) } else { 0 };
+        self.last = [Some(fingerprint), self.last[0], self.last[1]];
+    }
+
+    /// Whether its last frame repeats the one before, with at most a control message in between.
+    #[inline]
+    pub(crate) fn is_repeating(&self) -> bool {
+        self.echoes > 0 || self.last[0] == self.last[2]
     }
 
     /// Whether a held frame may still be written, so that later frames must not overtake it.

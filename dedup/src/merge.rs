@@ -131,6 +131,14 @@ impl<P> Merge<P> {
         self.window.has(fingerprint)
     }
 
+    /// Whether this frame of the own subscription, which is not aligned yet, equals a remembered message: it is part of a replay, or
+    /// the other subscription has delivered it.
+    pub fn is_replayed(&self, frame: &Frame<P>) -> bool {
+        self.joining(Side::Own).is_some()
+            && self.has_reference(Side::Own)
+            && self.window.has_equal(frame.fingerprint, self.content_of(frame), 0)
+    }
+
     /// Goes on under other options. Rings and buffers of subscriptions that are there keep the limits with which they began; the next
     /// subscription has the new ones.
     pub fn configure(&mut self, options: Options) {
@@ -184,10 +192,7 @@ impl<P> Merge<P> {
         if frame.index > member.next_index && side == Side::Standby {
             return Observed::Ignored(Ignored::Hole);
         }
-        member.next_index = frame.index + 1;
-        member.last_frame_ms = now_ms;
-        let is_echo = member.last.replace(frame.fingerprint) == Some(frame.fingerprint);
-        member.echoes = if is_echo { member.echoes.saturating_add(1) } else { 0 };
+        member.receive(frame.index, frame.fingerprint, now_ms);
         self.counts.received[side.index()] += 1;
         let observed = self.take_in(side, frame, now_ms);
         self.settle();
@@ -200,7 +205,8 @@ impl<P> Merge<P> {
     pub fn is_copy(&mut self, subscription: SubscriptionId, fingerprint: Fingerprint) -> bool {
         let standby = self.members[Side::Standby.index()].as_ref().filter(|member| member.id == subscription);
         let Some(aligned) = standby.and_then(Member::aligned) else { return false };
-        !self.options.has(Bug::DedupOff) && self.window.find(aligned.slot, fingerprint, 0).is_some()
+        let content = (!self.options.distinct.is_numbered(fingerprint)).then_some(0);
+        !self.options.has(Bug::DedupOff) && self.window.find(aligned.slot, fingerprint, content).is_some()
     }
 
     /// Whether the own line is expected to deliver what the standby's has delivered first.

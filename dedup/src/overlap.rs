@@ -35,6 +35,7 @@ pub(crate) fn overlap<P>(
         frames.values().map(|frame| sample(frame.fingerprint, frame.index, at_ms(frame))).collect();
     let near = tail.len().saturating_sub(NEAR_RECORDS + newcomer.len());
     // The tail has no contents, so a number further back may belong to an earlier count.
+    let is_numbered = |record: &TailRecord| distinct.is_numbered(record.fingerprint);
     let (tail, near, span_ms, distinct) = match distinct {
         Distinct::Numbered => (&tail[near..], 0, 2 * ASSUMED_SKEW_MS, Distinct::None),
         other => (tail, near, u64::MAX, other),
@@ -46,7 +47,8 @@ pub(crate) fn overlap<P>(
     let is_concurrent = newcomer.first().is_some_and(|first| first.at_ms <= written_ms + ASSUMED_SKEW_MS);
     let pair = Pair::new(&newcomer, &topic, distinct, span_ms, is_concurrent);
     let mut positions = 0..;
-    if let Some(cut) = continuation(&pair) {
+    // For the same reason, a match of numbers counts only if it reaches the newest one.
+    if let Some(cut) = continuation(&pair).filter(|cut| !tail[cut.ring..].iter().any(is_numbered)) {
         frames.retain(|_, _| positions.next() >= Some(cut.newcomer));
         return Overlap::Aligned(tail[cut.ring..].iter().map(|record| record.id).collect());
     }

@@ -138,15 +138,16 @@ impl Window {
 
     /// The entry that a frame of `slot` is a copy of, and whether its fingerprint is unique: the oldest one that the slot has not seen.
     /// Where the server may send a message again, an equal entry that the slot has seen comes first.
+    /// `content` is `None` if the frame's bytes are not here: its number alone does not show that it is sent again.
     #[inline]
-    pub(crate) fn find(&mut self, slot: Slot, fingerprint: Fingerprint, content: u64) -> Option<(u64, bool)> {
+    pub(crate) fn find(&mut self, slot: Slot, fingerprint: Fingerprint, content: Option<u64>) -> Option<(u64, bool)> {
         let (base, entries, oldest_ms) = (self.base, &self.entries, self.oldest_ms(slot));
         let entry = |ordinal: u64| &entries[(ordinal - base) as usize];
         let chain = self.chains.get_mut(&fingerprint)?;
         let is_open = |ordinal: u64, is_seen: bool| {
             entry(ordinal).seen.contains(slot) == is_seen && entry(ordinal).created_at_ms >= oldest_ms
         };
-        let is_sent_again = |ordinal: &u64| is_open(*ordinal, true) && entry(*ordinal).content == content;
+        let is_sent_again = |ordinal: &u64| is_open(*ordinal, true) && Some(entry(*ordinal).content) == content;
         let again =
             self.distinct.holds_for(fingerprint).then(|| chain.newest().take(SAME_NUMBER_MAX).find(is_sent_again));
         let ordinal = again.flatten().or_else(|| chain.first_match(slot, |ordinal| is_open(ordinal, false)))?;
@@ -162,7 +163,7 @@ impl Window {
         content: u64,
         now_ms: u64,
     ) -> Option<Sighting> {
-        let (ordinal, is_unique) = self.find(slot, fingerprint, content)?;
+        let (ordinal, is_unique) = self.find(slot, fingerprint, Some(content))?;
         let entry = &mut self.entries[(ordinal - self.base) as usize];
         let again = entry.seen.contains(slot);
         entry.seen = entry.seen.with(slot);

@@ -29,7 +29,10 @@ impl<P> Merge<P> {
         let lasts = |frames: usize, first: usize, last: usize| {
             frames >= EQUAL_FRAMES_MIN && at_ms(last) >= at_ms(first) + RUN_MS_MIN
         };
-        let is_steady = |anchor: Cut, last: Cut| lag_ms(anchor).abs_diff(lag_ms(last)) <= ASSUMED_SKEW_MS;
+        let is_steady = |anchor: Cut, last: Cut| {
+            lag_ms(anchor).abs_diff(lag_ms(last)) <= ASSUMED_SKEW_MS
+                && !with.newcomer[anchor.newcomer].may_share_preamble(&with.reference[anchor.ring])
+        };
         let found = find_cut_of_lacking(&newcomer, &ring, self.options.interleave_frames_max, lasts, is_steady);
         // The buffer of a quick feed holds less than that time, so the first sighting counts.
         let since_ms = found.map(|found| {

@@ -69,7 +69,7 @@ impl<P> Merge<P> {
         let trust = member.probation.as_ref().map(|on| &on.trust);
         let is_passive = trust.is_some_and(|trust| !matches!(trust, Trust::Matched));
         let is_guarded = is_passive || trust.is_some() && is_young;
-        let may_be_stuck = member.echoes > 0 || member.is_waiting() || self.lags(side);
+        let may_be_stuck = member.is_repeating() || member.is_waiting() || self.lags(side);
         if !is_guarded && !may_be_stuck || !self.other_carries(side) || self.options.has(Bug::NoHolding) {
             return Some(frame);
         }
@@ -83,14 +83,15 @@ impl<P> Merge<P> {
         let is_known = echoes_held || self.window.has_equal(frame.fingerprint, self.content_of(&frame), since_ms);
         let is_suspect = || self.window.is_unique(frame.fingerprint) || member.echoes >= ECHOES_MIN && self.lags(side);
         let (is_repeat, other_index) = (is_known && (echoes_held || is_suspect()), other.next_index);
-        let may_queue = member.is_waiting() && self.lags(side);
-        if !is_guarded && !is_repeat && !may_queue {
+        if !is_guarded && !is_repeat && !member.is_waiting() {
             return Some(frame);
         }
         let shape = (self.inspector.shape)(&frame.payload);
         // Only a new message of the repeated kind shows that a subscription is not stuck; a heartbeat waits its turn.
         let is_repeated_kind = member.held.iter().find(|held| held.is_repeat).is_none_or(|held| held.shape == shape);
-        let is_real = !is_known && self.watch.is_shared(shape) || self.is_confirmed(side, &frame);
+        let is_real = !is_known && self.watch.is_shared(shape)
+            || !is_repeat && !self.lags(side)
+            || self.is_confirmed(side, &frame);
         if !is_guarded && (is_real && is_repeated_kind || !is_known && self.kinds.is_free_form()) {
             return Some(frame);
         }

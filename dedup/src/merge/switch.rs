@@ -3,12 +3,14 @@
 //! Only one of two unaligned subscriptions is ever written (rule 4). The newcomer continues from the receive time of the last
 //! written frame, and a gap is reported unless time proves continuity (rule 3).
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use super::Merge;
 use super::joins::{Comparison, Source};
 use crate::bug::Bug;
-use crate::evidence::{ASSUMED_SKEW_MS, BURST_MS, PREAMBLE_FRAMES_MAX, Resume, SUBSCRIBE_MS, Sample, resume};
+use crate::evidence::{
+    ASSUMED_SKEW_MS, BURST_MS, PREAMBLE_FRAMES_MAX, Resume, SILENCE_MS, SUBSCRIBE_MS, Sample, resume,
+};
 use crate::fingerprint::Folding;
 use crate::joining::Joining;
 use crate::member::{Member, Side, Stage};
@@ -29,19 +31,20 @@ impl<P> Merge<P> {
         other.is_live_and_aligned() && !is_silent && !self.options.has(Bug::NoAlignment)
     }
 
-    /// The newcomer's frames since the reference's last one that no preamble explains.
+    /// The newcomer's frames since the reference's last one that are neither late copies nor part of a preamble.
     pub(super) fn unanswered(&self, side: Side, with: &Comparison<'_>) -> Vec<Sample> {
         let [Some(member), Some(other)] = [side, side.other()].map(|side| self.members[side.index()].as_ref()) else {
             return Vec::new();
         };
         let later = &with.newcomer[with.newcomer.partition_point(|sample| sample.at_ms <= other.last_frame_ms)..];
-        let known: HashSet<Fingerprint, Folding> = with.reference.iter().map(|sample| sample.fingerprint).collect();
+        let known: HashMap<Fingerprint, u64, Folding> =
+            with.reference.iter().map(|sample| (sample.fingerprint, sample.at_ms)).collect();
         let mut own = Recurring::default();
         later.iter().for_each(|sample| own.note(sample.shape, sample.at_ms));
         // A replay may reach further back than the reference's frames: it is the burst that ends with the newest of their kind.
         let newest = |shape: Shape| with.reference.iter().rev().find(|sample| sample.shape == shape);
         let replay_end = later.iter().take(PREAMBLE_FRAMES_MAX as usize).position(|sample| {
-            known.contains(&sample.fingerprint)
+            known.contains_key(&sample.fingerprint)
                 && self.kinds.contains(sample.shape)
                 && newest(sample.shape).is_some_and(|newest| newest.fingerprint == sample.fingerprint)
         });
@@ -50,10 +53,13 @@ impl<P> Merge<P> {
                 position < end && sample.shape == later[end].shape && sample.at_ms + BURST_MS >= later[end].at_ms
             })
         };
+        let is_young = |sample: &Sample| sample.at_ms < member.opened_ms + self.options.span_ms;
         let is_live = |(position, sample): &(usize, &Sample)| {
             let recurs = self.kinds.contains(sample.shape) || own.contains(sample.shape);
-            sample.at_ms >= member.opened_ms + self.options.span_ms
-                || recurs && !known.contains(&sample.fingerprint) && !is_replayed(*position, sample)
+            match known.get(&sample.fingerprint) {
+                Some(at_ms) => !is_young(sample) && sample.at_ms > at_ms + SILENCE_MS,
+                None => !is_young(sample) || recurs && !is_replayed(*position, sample),
+            }
         };
         later.iter().enumerate().filter(is_live).map(|(_, sample)| *sample).collect()
     }
@@ -127,7 +133,7 @@ impl<P> Merge<P> {
         self.count(first_ms);
         let mut frames = Vec::new();
         for (position, (sample, frame)) in joining.into_frames().into_iter().enumerate() {
-            match known.get(&frame.fingerprint) {
+            match known.get(&(frame.fingerprint, sample.content)).or_else(|| known.get(&(frame.fingerprint, 0))) {
                 _ if position < found.from => self.discard(side, &frame, DiscardReason::Passive),
                 Some(past) if position < found.replay_until => {
                     self.copy_before_cut(side, &frame, Past { index: frame.index, at_ms: sample.at_ms, ..*past });
@@ -138,13 +144,15 @@ impl<P> Merge<P> {
         self.replay(side, frames);
     }
 
-    /// Compares the newcomer with the subscription that delivered last. Also returns that one's frames, for a replay.
-    fn find_resume(&self, side: Side) -> (Resume, HashMap<Fingerprint, Past, Folding>) {
+    /// Compares the newcomer with the subscription that delivered last. Also returns that one's frames by fingerprint and content, for a
+    /// replay. Content 0 gives the newest frame with a fingerprint.
+    fn find_resume(&self, side: Side) -> (Resume, HashMap<(Fingerprint, u64), Past>) {
         let references = [Source::Other, Source::Ended].into_iter().filter_map(|of| self.compare_with(side, of));
         let latest = references.filter_map(|with| Some((with.reference.last()?.at_ms, with))).max_by_key(|(ms, _)| *ms);
         let is_off = self.options.has(Bug::NoAlignment) || self.options.has(Bug::WholeBuffer);
         let Some((last_ms, with)) = latest.filter(|_| !is_off) else { return Default::default() };
-        let known = with.frames().map(|past| (past.fingerprint, *past)).collect();
+        let keyed = |(past, sample): (&Past, &Sample)| [0, sample.content].map(|of| ((past.fingerprint, of), *past));
+        let known = with.frames().zip(&with.reference).flat_map(keyed).collect();
         (resume(&with.pair, last_ms, ASSUMED_SKEW_MS), known)
     }
 

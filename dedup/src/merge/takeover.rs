@@ -4,6 +4,7 @@
 //! matters: surplus, tail, frames of earlier subscriptions, then the current one's history in index order.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+use std::ops::Range;
 
 use super::Merge;
 use crate::alignment::skipped;
@@ -94,13 +95,14 @@ impl<P> Merge<P> {
         let (mut places, handover) = merge.place_unaligned(&mut held, current.as_ref(), &tail, times.written_ms);
         let placed = frames(&held);
         merge.counts.discarded[DiscardReason::Passive as usize] = merge.counts.received[0] - placed;
-        for (record, fingerprint) in surplus {
-            merge.insert_known(record, fingerprint, SlotSet::EMPTY);
-        }
         let is_news =
             |record: &TailRecord| merge.options.distinct.holds_for(record.fingerprint) && !known.contains(&record.id);
         for record in outside.into_iter().filter(is_news).collect::<Vec<_>>() {
             merge.insert_known(record.id, record.fingerprint, SlotSet::EMPTY);
+        }
+        let first_in_topic = merge.window.next_ordinal();
+        for (record, fingerprint) in surplus {
+            merge.insert_known(record, fingerprint, SlotSet::EMPTY);
         }
         let is_mute = current.as_ref().is_none_or(|current| current.history.is_empty());
         let mut written = Vec::new();
@@ -119,12 +121,11 @@ impl<P> Merge<P> {
             written.extend(is_mute.then_some((record, ordinal)));
         }
         merge.counts.duplicate[0] = placed - frames(&held);
+        let in_topic = first_in_topic..merge.window.next_ordinal();
         merge.replay_held(current, held, &places, times);
         if !written.is_empty() {
-            merge.refer_to_topic(
-                written,
-                if times.written_ms == 0 { times.now_ms } else { times.local_ms(times.written_ms) },
-            );
+            let at_ms = if times.written_ms == 0 { times.now_ms } else { times.local_ms(times.written_ms) };
+            merge.refer_to_topic(written, in_topic, at_ms);
         }
         (merge, handover)
     }
@@ -166,8 +167,9 @@ impl<P> Merge<P> {
     }
 
     /// This node has no line, or one that has said nothing yet, so the standby's can be compared only with what is written: it may have brought
-    /// all of that while this node was frozen. `written` has the entry of each record, where there is one.
-    fn refer_to_topic(&mut self, mut written: Vec<(TailRecord, Option<u64>)>, at_ms: u64) {
+    /// all of that while this node was frozen. `written` has the entry of each record, where there is one. The entries `in_topic` that are
+    /// too old to be compared precede any position that is found, so later frames are no copies of them.
+    fn refer_to_topic(&mut self, mut written: Vec<(TailRecord, Option<u64>)>, in_topic: Range<u64>, at_ms: u64) {
         let records_max =
             if self.options.distinct == Distinct::Numbered { NEAR_RECORDS } else { self.options.ring_frames_max };
         written.drain(..written.len().saturating_sub(records_max));
@@ -181,7 +183,7 @@ impl<P> Merge<P> {
             ring.push(Past { fingerprint, ordinal, index, at_ms });
         }
         let known: HashSet<u64, Folding> = ring.since(0).map(|past| past.ordinal).collect();
-        self.window.close_for(slot, |ordinal, _| known.contains(&ordinal));
+        self.window.close_for(slot, |ordinal, _| in_topic.contains(&ordinal) || known.contains(&ordinal));
         let aligned = Aligned { slot, ring, redundant_from: u64::MAX };
         self.ended = Some(Ended { aligned, last_frame_ms: self.now_ms });
     }

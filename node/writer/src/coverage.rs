@@ -67,6 +67,12 @@ pub(crate) struct Coverage {
     gap: Option<OpenGap>,
 }
 
+/// When coverage ended at the earliest, if the topic's last record has this receive time and, if that is known, this index in its
+/// subscription. An owner that was lost during a preamble may have left a gap open, whose rest it never reported.
+pub(crate) fn covered_until_ms(received_ms: u64, index: Option<u64>) -> u64 {
+    if index >= Some(STARTUP_FRAMES) { received_ms } else { received_ms.saturating_sub(SUBSCRIBE_MS) }
+}
+
 impl Coverage {
     /// Coverage ended at `gap.from_ms`, and has not resumed before `gap.to_ms`.
     pub(crate) fn open(&mut self, mut gap: Gap, lacking: Option<SubscriptionId>) {

@@ -79,7 +79,7 @@ impl Order {
 
     /// The next frame of the own line, which [`Order::next`] gives back when its turn has come.
     pub(crate) fn push(&mut self, frame: Frame<Payload>, now_ms: u64) {
-        let Some(place) = self.numbered.place(&frame.payload.bytes) else { return self.ready.push_back(frame) };
+        let Some(place) = self.numbered.place(&frame.payload.bytes) else { return self.pass(frame) };
         let is_early = |channel: &Channel| channel.is_early(place);
         if self.settings.holdback_ms == 0 || !self.channels.get(&place.channel).is_some_and(is_early) {
             self.goes_on(place, frame, now_ms);
@@ -98,6 +98,11 @@ impl Order {
         if let Some(channel) = self.channels.get_mut(&place.channel) {
             channel.waiting.insert(key, (place, frame));
         }
+    }
+
+    /// An own frame whose number says nothing about the present count, such as a replayed one.
+    pub(crate) fn pass(&mut self, frame: Frame<Payload>) {
+        self.ready.push_back(frame);
     }
 
     /// A record is written that the own connection has not brought.

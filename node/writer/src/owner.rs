@@ -182,6 +182,7 @@ impl Owner {
     pub(crate) fn frames(&mut self, frames: impl Iterator<Item = twinfeed_dedup::Frame<Payload>>, now_ms: u64) {
         for frame in frames {
             match &mut self.order {
+                Some(order) if self.merge.is_replayed(&frame) => order.pass(frame),
                 Some(order) => order.push(frame, now_ms),
                 None => self.frame(Side::Own, frame, now_ms),
             }
