@@ -149,9 +149,6 @@ impl Cluster {
             tells_gaps: false,
         };
         self.nodes[node].writer = Some(Writer::new([settings], self.prng.next()));
-        if self.epoch > 1 {
-            self.give(node, Input::Resumes { stream: STREAM, since_ms: START_MS });
-        }
         self.assume(node);
         self.plan(node, 0, NodeStep::Connect);
         self.plan(node, LOOK_US, NodeStep::Look);
@@ -313,6 +310,12 @@ impl Cluster {
         }
     }
 
+    fn trace(&self, text: impl Fn() -> String) {
+        if self.is_verbose && std::env::var_os("TWINFEED_FRAMES").is_some() {
+            self.note(text);
+        }
+    }
+
     fn plan(&mut self, node: usize, after_us: u64, step: NodeStep) {
         self.agenda.enter(self.now_us + after_us, Step::Node(node, self.nodes[node].life, step));
     }
@@ -321,7 +324,8 @@ impl Cluster {
         match step {
             Step::Publish if self.is_publishing => {
                 self.publish(1);
-                self.agenda.enter(self.now_us + self.server.next_interval_us(&mut self.prng), Step::Publish);
+                self.agenda
+                    .enter(self.now_us + self.server.next_interval_us(&mut self.prng, self.now_us), Step::Publish);
             }
             Step::Subscribe(socket) => {
                 let Some(connection) = self.server.connections.get_mut(&socket) else { return };
@@ -338,6 +342,7 @@ impl Cluster {
                 let Some(node) = self.server.connections.get(&subscription).map(|connection| connection.node) else {
                     return;
                 };
+                self.trace(|| format!("n{node} receives {}", String::from_utf8_lossy(&payload)));
                 let frames = vec![Frame { kind: FrameKind::Text, payload, received_at_ns: self.now().wall_ns }];
                 self.feed(node, FeedEvent::Frames { subscription, frames });
             }
@@ -367,6 +372,9 @@ impl Cluster {
             }
             NodeStep::Open(plan) if plan.epoch == Epoch(self.epoch) => self.open(node, &plan),
             NodeStep::Commit(producer, batch) if producer == self.producer => {
+                for record in batch.iter().flat_map(|records| records.iter()) {
+                    self.trace(|| format!("n{node} writes {}", String::from_utf8_lossy(&record.payload)));
+                }
                 self.topic.extend(batch.iter().flat_map(|records| records.iter().cloned()));
                 let next_offsets = vec![(STREAM, vec![(0, self.topic.len() as i64)])];
                 let (recycle, unwritten) = (false, Vec::new());
@@ -440,6 +448,9 @@ impl Cluster {
 
     fn assume(&mut self, node: usize) {
         let epoch = Epoch(self.epoch);
+        if self.epoch > 1 {
+            self.give(node, Input::Resumes { stream: STREAM, since_ms: START_MS });
+        }
         self.give(
             node,
             Input::Assume(if node == self.owner { Assigned::Owner { epoch } } else { Assigned::Standby { epoch } }),

@@ -1,65 +1,16 @@
-//! Feeds and faults drawn from a seed.
+//! Random faults on random feeds.
 
-use std::{env, ops::Range};
+use std::env;
 
 use twinfeed_dedup::Options;
 
 use crate::{
     cluster::Cluster,
+    draw::{create, draw_feed, pick, seeds},
     oracle::{Verdict, judge},
     prng::Prng,
-    server::{Content, Feed, Health, Heartbeats},
+    server::{Content, Feed, Health},
 };
-
-const SEEDS: u64 = 400;
-
-fn seeds() -> Range<u64> {
-    let setting = |name| env::var(name).ok().map(|value| value.parse::<u64>().expect("a number"));
-    let from = setting("TWINFEED_SEEDS_FROM").unwrap_or(0);
-    setting("TWINFEED_SEED").map_or(from..from + setting("TWINFEED_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1)
-}
-
-fn pick<T: Copy>(prng: &mut Prng, values: &[T]) -> T {
-    values[prng.below(values.len())]
-}
-
-fn draw_feed(prng: &mut Prng) -> Feed {
-    // High rates are rare, because they take most of the time.
-    let per_second = match prng.below(400) {
-        0 => 10_000.0,
-        1..8 => 1_000.0,
-        _ => pick(prng, &[1.0 / 30.0, 0.125, 0.5, 1.0, 3.0, 10.0, 20.0, 50.0, 120.0]),
-    };
-    let content = match prng.below(9) {
-        0..3 => Content::Trades { repeats: pick(prng, &[0.0, 0.1, 0.3]) },
-        3..6 => Content::Book,
-        // A count, with the silence after it, lasts longer than the dedup window.
-        8 if prng.chance(0.5) => Content::Recounted { reset_after: pick(prng, &[30, 300]), silence_ms: 15_000 },
-        8 => Content::Recounted { reset_after: 30.max((30.0 * per_second) as u64), silence_ms: 0 },
-        _ => Content::Numbered {
-            reset_after: pick(prng, &[30, 300, 10_000]).max((15.0 * per_second) as u64),
-            tickers: prng.chance(0.3),
-        },
-    };
-    // A replay of one count, shortly before the same bytes of the next, cannot be told from a message that is sent again.
-    let has_replay = matches!(content, Content::Trades { .. } | Content::Numbered { .. });
-    let every_ms = pick(prng, &[1_000, 5_000, 30_000]);
-    let latency_ms_max = pick(prng, &[5, 50, 300]);
-    Feed {
-        content,
-        is_irregular: prng.chance(0.7),
-        has_welcome: prng.chance(0.5),
-        acks: pick(prng, &[0, 1, 4, 12]),
-        replay: if has_replay { pick(prng, &[0, 0, 5, 30, 100]) } else { 0 },
-        heartbeats: pick(
-            prng,
-            &[Heartbeats::None, Heartbeats::None, Heartbeats::Unique { every_ms }, Heartbeats::Equal { every_ms }],
-        ),
-        subscribe_ms: pick(prng, &[1, 20, 300, 2_500]),
-        latency_ms: [0; 2].map(|_| 1 + prng.below(latency_ms_max) as u64),
-        ..Feed::plain(per_second)
-    }
-}
 
 /// What a run came to, beside its verdict.
 struct Run {
@@ -76,12 +27,8 @@ fn run(seed: u64, is_rough: bool, options: &Options) -> Run {
     let feed = draw_feed(&mut prng);
     let mut cluster = Cluster::new(feed.clone(), seed);
     cluster.options = options.clone();
-    if cluster.is_verbose {
-        println!("{feed:?}");
-    }
-    let interval_ms = feed.interval_us.div_ceil(1_000);
-    cluster.run_ms(prng.below(120) as u64 * interval_ms);
-    cluster.create(pick(&mut prng, &[-2_000, -100, -5, 0, 5, 100, 2_000]));
+    let interval_ms = feed.interval_ms();
+    create(&mut cluster, &mut prng);
     let (mut faults, mut stalls) = (0, 0);
     for round in 0..3 {
         let waits = round == 0 || !is_rough || prng.chance(0.3);
@@ -167,6 +114,18 @@ fn any_faults_lose_nothing_outside_a_gap() {
     check("any_faults", true, is_reported);
 }
 
+/// Each of these seeds has shown a defect that the default seeds do not reach.
+#[test]
+fn seeds_that_found_defects_pass() {
+    for seed in [14_566, 15_276, 21_006, 22_308, 32_210, 38_802, 44_283] {
+        assert_eq!(run(seed, false, &Options::default()).verdict, Verdict::default(), "single_faults, seed {seed}");
+    }
+    for seed in [10_180, 10_606, 11_312, 13_848, 14_824, 15_695, 20_572, 36_366] {
+        let verdict = run(seed, true, &Options::default()).verdict;
+        assert!(is_reported(&verdict), "any_faults, seed {seed}: {verdict:?}");
+    }
+}
+
 fn is_reported(verdict: &Verdict) -> bool {
     verdict.unreported == 0 && verdict.unaccounted == 0
 }
@@ -189,7 +148,7 @@ fn each_rule_taken_away_is_noticed() {
             holds(&with_rule)
                 && (!holds(&without) || without[1].verdict.duplicated > with_rule[1].verdict.duplicated + 20)
         };
-        let seed = (0..SEEDS).find(is_noticed).unwrap_or_else(|| panic!("{bug:?} went unnoticed"));
+        let seed = (0..crate::draw::SEEDS).find(is_noticed).unwrap_or_else(|| panic!("{bug:?} went unnoticed"));
         println!("{bug:?}: noticed with seed {seed}");
     }
 }

@@ -15,8 +15,9 @@ pub(crate) enum Content {
     Book,
     /// Numbered trades that restart from 1 after `reset_after`; with `tickers`, each is followed by a ticker with its number.
     Numbered { reset_after: u64, tickers: bool },
-    /// Numbered trades that restart from 1 with the same bytes, after `reset_after` and a silence.
-    Recounted { reset_after: u64, silence_ms: u64 },
+    /// Numbered trades that restart from 1 with the same bytes, after `reset_after` and a silence. A number is not used again within
+    /// `reuse_ms`.
+    Recounted { reset_after: u64, silence_ms: u64, reuse_ms: u64 },
     /// Three payloads in turn, which cannot be aligned.
     Cycle,
 }
@@ -66,6 +67,10 @@ impl Feed {
             subscribe_ms: 5,
             latency_ms: [2, 9],
         }
+    }
+
+    pub(crate) fn interval_ms(&self) -> u64 {
+        self.interval_us.div_ceil(1_000)
     }
 }
 
@@ -133,13 +138,21 @@ impl Server {
     }
 
     /// The time until the event after that.
-    pub(crate) fn next_interval_us(&mut self, prng: &mut Prng) -> u64 {
-        let Feed { content, interval_us, is_irregular, .. } = self.feed;
-        if let Content::Recounted { reset_after, silence_ms } = content
-            && self.number == reset_after
-        {
-            return interval_us + silence_ms * 1_000;
-        }
+    pub(crate) fn next_interval_us(&mut self, prng: &mut Prng, now_us: u64) -> u64 {
+        let Content::Recounted { reset_after, silence_ms, reuse_ms } = self.feed.content else {
+            return self.draw_interval_us(prng);
+        };
+        let interval_us = if self.number == reset_after {
+            self.feed.interval_us + silence_ms * 1_000
+        } else {
+            self.draw_interval_us(prng)
+        };
+        let used = self.sent.len().checked_sub(reset_after as usize).map(|position| &self.sent[position]);
+        interval_us.max(used.map_or(0, |used| (used.sent_us + reuse_ms * 1_000).saturating_sub(now_us)))
+    }
+
+    fn draw_interval_us(&mut self, prng: &mut Prng) -> u64 {
+        let Feed { interval_us, is_irregular, .. } = self.feed;
         if !is_irregular {
             return interval_us;
         }

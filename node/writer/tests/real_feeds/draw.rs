@@ -1,0 +1,71 @@
+//! Seeds, and the feeds that are drawn from them.
+
+use std::{env, ops::Range};
+
+use crate::{
+    cluster::Cluster,
+    prng::Prng,
+    server::{Content, Feed, Heartbeats},
+};
+
+pub(crate) const SEEDS: u64 = 400;
+
+pub(crate) fn seeds() -> Range<u64> {
+    let setting = |name| env::var(name).ok().map(|value| value.parse::<u64>().expect("a number"));
+    let from = setting("TWINFEED_SEEDS_FROM").unwrap_or(0);
+    setting("TWINFEED_SEED").map_or(from..from + setting("TWINFEED_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1)
+}
+
+pub(crate) fn pick<T: Copy>(prng: &mut Prng, values: &[T]) -> T {
+    values[prng.below(values.len())]
+}
+
+pub(crate) fn draw_feed(prng: &mut Prng) -> Feed {
+    // High rates are rare, because they take most of the time.
+    let per_second = match prng.below(400) {
+        0 => 10_000.0,
+        1..8 => 1_000.0,
+        _ => pick(prng, &[1.0 / 30.0, 0.125, 0.5, 1.0, 3.0, 10.0, 20.0, 50.0, 120.0]),
+    };
+    // Longer than the dedup window.
+    let reuse_ms = 15_000;
+    let content = match prng.below(9) {
+        0..3 => Content::Trades { repeats: pick(prng, &[0.0, 0.1, 0.3]) },
+        3..6 => Content::Book,
+        8 if prng.chance(0.5) => {
+            Content::Recounted { reset_after: pick(prng, &[30, 300]), silence_ms: 15_000, reuse_ms }
+        }
+        8 => Content::Recounted { reset_after: 30.max((30.0 * per_second) as u64), silence_ms: 0, reuse_ms },
+        _ => Content::Numbered {
+            reset_after: pick(prng, &[30, 300, 10_000]).max((15.0 * per_second) as u64),
+            tickers: prng.chance(0.3),
+        },
+    };
+    // A replay of one count, shortly before the same bytes of the next, cannot be told from a message that is sent again.
+    let has_replay = matches!(content, Content::Trades { .. } | Content::Numbered { .. });
+    let every_ms = pick(prng, &[1_000, 5_000, 30_000]);
+    let latency_ms_max = pick(prng, &[5, 50, 300]);
+    Feed {
+        content,
+        is_irregular: prng.chance(0.7),
+        has_welcome: prng.chance(0.5),
+        acks: pick(prng, &[0, 1, 4, 12]),
+        replay: if has_replay { pick(prng, &[0, 0, 5, 30, 100]) } else { 0 },
+        heartbeats: pick(
+            prng,
+            &[Heartbeats::None, Heartbeats::None, Heartbeats::Unique { every_ms }, Heartbeats::Equal { every_ms }],
+        ),
+        subscribe_ms: pick(prng, &[1, 20, 300, 2_500]),
+        latency_ms: [0; 2].map(|_| 1 + prng.below(latency_ms_max) as u64),
+        ..Feed::plain(per_second)
+    }
+}
+
+/// Creates a stream on a feed that is already running, with either node first.
+pub(crate) fn create(cluster: &mut Cluster, prng: &mut Prng) {
+    if cluster.is_verbose {
+        println!("{:?}", cluster.server.feed);
+    }
+    cluster.run_ms(prng.below(120) as u64 * cluster.server.feed.interval_ms());
+    cluster.create(pick(prng, &[-2_000, -100, -5, 0, 5, 100, 2_000]));
+}
