@@ -11,6 +11,7 @@ mod intervals;
 mod machine;
 mod merging;
 mod page;
+pub mod paired;
 mod plain;
 mod rig;
 mod search;

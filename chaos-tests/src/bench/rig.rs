@@ -4,6 +4,7 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr},
+    sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
 
@@ -84,8 +85,6 @@ pub(super) enum Shield {
 pub(super) struct Rig {
     kafka: Kafka,
     cluster: Cluster,
-    /// So far; each has its own names.
-    loads: usize,
 }
 
 /// Everything that is counted, at one moment.
@@ -101,16 +100,21 @@ struct Moment {
 
 impl Rig {
     pub(super) fn start(shield: Shield) -> Result<Self> {
+        Self::start_binary("twinfeed", shield)
+    }
+
+    pub(super) fn start_binary(binary: &'static str, shield: Shield) -> Result<Self> {
         let guarded = shield == Shield::NodesAndKafka;
         let which = if guarded { KafkaOptions::Guarded { long_lived: true } } else { KafkaOptions::Shared };
         let kafka = Kafka::start(which, IpAddr::V4(Ipv4Addr::LOCALHOST))?;
         let cluster = Cluster::start(ClusterOptions {
             nodes: NODES,
+            binary,
             environment: kafka.environment.clone(),
             protected: shield != Shield::None,
             ..ClusterOptions::new(kafka.bootstrap())
         })?;
-        Ok(Self { kafka, cluster, loads: 0 })
+        Ok(Self { kafka, cluster })
     }
 
     pub(super) fn bootstrap(&self) -> &str {
@@ -127,8 +131,7 @@ impl Rig {
 
     /// A topic for whoever writes without Twinfeed, gone afterwards.
     pub(super) fn with_topic<T>(&mut self, write: impl FnOnce(&str, &str) -> Result<T>) -> Result<T> {
-        self.loads += 1;
-        let topic = format!("t-bench-{}-{}", std::process::id(), self.loads);
+        let topic = next_topic();
         create_topic(self.bootstrap(), &topic, &TOPIC)?;
         let outcome = write(self.bootstrap(), &topic);
         delete_topic(self.bootstrap(), &topic)?;
@@ -138,8 +141,7 @@ impl Rig {
     /// Sets a load up, measures it, and clears it away.
     pub(super) fn carry(&mut self, load: &Load) -> Result<Carried> {
         let cluster = &self.cluster;
-        let (topic, bootstrap) = (format!("t-bench-{}-{}", std::process::id(), self.loads), self.kafka.direct());
-        self.loads += 1;
+        let (topic, bootstrap) = (next_topic(), self.kafka.direct());
         create_topic(bootstrap, &topic, &TOPIC)?;
         let feed = Feed::start(cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &load.feed())?;
         let redundancy = if load.lines > 1 { "dual" } else { "single" };
@@ -214,6 +216,12 @@ impl Rig {
             series,
         })
     }
+}
+
+/// A name that no other load on the shared broker has.
+fn next_topic() -> String {
+    static LOADS: AtomicUsize = AtomicUsize::new(0);
+    format!("t-bench-{}-{}", std::process::id(), LOADS.fetch_add(1, Ordering::Relaxed))
 }
 
 fn label(connector: &str) -> String {

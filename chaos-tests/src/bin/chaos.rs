@@ -93,6 +93,12 @@ enum Command {
         #[arg(long)]
         write: bool,
     },
+    /// Compares throughput and latency with the older release that TWINFEED_BIN_TWINFEED_OLD names.
+    Compare {
+        /// Measurements of each build; a pair takes about a minute.
+        #[arg(long, default_value_t = 7, value_parser = value_parser!(u16).range(1..))]
+        pairs: u16,
+    },
 }
 
 fn main() -> Result<ExitCode> {
@@ -117,6 +123,7 @@ fn main() -> Result<ExitCode> {
             let sizes: Vec<usize> = sizes.into_iter().map(usize::from).collect();
             bench::run(&sizes, write).map(|()| ExitCode::SUCCESS)
         }
+        Some(Command::Compare { pairs }) => bench::paired::run(pairs.into()).map(|()| ExitCode::SUCCESS),
         Some(Command::SelfTest { bugs, rate }) => self_test(&bugs, rate),
         Some(Command::Soak { minutes, seed, results }) => soak(Duration::from_secs(minutes * 60), seed, results),
         None => play(&args),
