@@ -1,6 +1,6 @@
-//! Alignment: at which place of the feed does a newcomer stand, compared with a subscription that is known?
+//! Alignment: at which place of the feed does a joining subscription stand, compared with a subscription that is known?
 //!
-//! A pure function over two lists of fingerprints, called by the merge while a newcomer is joining. It answers with a *clean
+//! A pure function over two lists of fingerprints, called by the merge while a joining subscription is joining. It answers with a *clean
 //! cut*, a place that no message crosses, or with nothing yet; it never guesses.
 
 use std::collections::{HashMap, HashSet};
@@ -24,23 +24,23 @@ const LOPSIDED: usize = 4;
 /// Offsets looked at: a true one is among the first, and the others only cost time.
 const OFFSETS_MAX: usize = 3;
 
-/// `ring[..ring]` and `newcomer[..newcomer]` end at the same place in the feed.
+/// `ring[..ring]` and `joiner[..joiner]` end at the same place in the feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Cut {
     pub(crate) ring: usize,
-    pub(crate) newcomer: usize,
+    pub(crate) joiner: usize,
 }
 
 /// How often a fingerprint occurs on either side, and where it was last.
 #[derive(Debug, Default)]
 struct Tally {
-    in_newcomer: u32,
+    in_joiner: u32,
     in_ring: u32,
-    position_in_newcomer: usize,
+    position_in_joiner: usize,
     position_in_ring: usize,
 }
 
-/// How often the running sum had one value, and at which newcomer frames it had it first and last.
+/// How often the running sum had one value, and at which joining subscription frames it had it first and last.
 #[derive(Debug, Clone, Copy, Default)]
 struct Level {
     cuts: u32,
@@ -60,25 +60,25 @@ pub(crate) struct Run {
 
 impl Run {
     pub(crate) fn frames(&self) -> usize {
-        self.last.newcomer + 1 - self.first.newcomer
+        self.last.joiner + 1 - self.first.joiner
     }
 }
 
 /// Finds the clean cut after the longest run that `counts`.
 ///
-/// The offset comes from a vote of the fingerprints that are unique on both sides. Then a running sum of fingerprints, newcomer minus
-/// ring, is taken along it: two positions with the same sum have the same multiset of frames between them on both sides, so
-/// where nothing crosses, the sum returns to one value. The most frequent value marks the clean cuts, however the two
-/// connections interleave; in-order feeds are clean everywhere.
-pub(crate) fn find_cut(newcomer: &[Fingerprint], ring: &[Fingerprint], counts: impl Fn(&Run) -> bool) -> Option<Cut> {
+/// The offset comes from a vote of the fingerprints that are unique on both sides. Then a running sum of fingerprints, joining subscription
+/// minus ring, is taken along it: two positions with the same sum have the same multiset of frames between them on both sides, so where
+/// nothing crosses, the sum returns to one value. The most frequent value marks the clean cuts, however the two connections interleave;
+/// in-order feeds are clean everywhere.
+pub(crate) fn find_cut(joiner: &[Fingerprint], ring: &[Fingerprint], counts: impl Fn(&Run) -> bool) -> Option<Cut> {
     let mut best: Option<(usize, Run)> = None;
-    for (offset, votes) in elect_offsets(newcomer, ring) {
+    for (offset, votes) in elect_offsets(joiner, ring) {
         let start = usize::try_from(-offset).unwrap_or(0);
-        let end = newcomer.len().min(usize::try_from(ring.len() as i64 - offset).unwrap_or(0));
-        let at = |position: usize| Cut { ring: ring_position(position, offset), newcomer: position };
-        let (first, second) = rank_levels(newcomer, ring, offset, start..end);
+        let end = joiner.len().min(usize::try_from(ring.len() as i64 - offset).unwrap_or(0));
+        let at = |position: usize| Cut { ring: ring_position(position, offset), joiner: position };
+        let (first, second) = rank_levels(joiner, ring, offset, start..end);
         let is_sure = first.cuts >= CLEAN_CUTS_MIN && u64::from(first.cuts) * 2 >= u64::from(second.cuts) * 3;
-        let equal = (start..end).rev().take_while(|position| newcomer[*position] == ring[at(*position).ring]).last();
+        let equal = (start..end).rev().take_while(|position| joiner[*position] == ring[at(*position).ring]).last();
         let equal = equal.filter(|from| votes.iter().filter(|vote| *vote >= from).count() >= VOTES_MIN);
         let sure = is_sure.then(|| Run { first: at(first.first), last: at(first.last), is_sure });
         let equal = equal.map(|from| Run { first: at(from), last: at(end - 1), is_sure: false });
@@ -86,7 +86,7 @@ pub(crate) fn find_cut(newcomer: &[Fingerprint], ring: &[Fingerprint], counts: i
         let run = sure.into_iter().chain(equal).find(|run| counts(run)).map(weight);
         best = best.into_iter().chain(run).min_by_key(|(weight, _)| std::cmp::Reverse(*weight));
     }
-    best.map(|(_, Run { last, .. })| Cut { ring: last.ring + 1, newcomer: last.newcomer + 1 })
+    best.map(|(_, Run { last, .. })| Cut { ring: last.ring + 1, joiner: last.joiner + 1 })
 }
 
 /// What two lists have in common where one of them leaves messages out.
@@ -95,7 +95,7 @@ pub(crate) struct LackingCut {
     pub(crate) cut: Cut,
     /// The first message in common, by its positions.
     pub(crate) first: Cut,
-    /// How many messages the newcomer leaves out, and how many the ring does.
+    /// How many messages the joining subscription leaves out, and how many the ring does.
     pub(crate) leaves_out: [usize; 2],
 }
 
@@ -108,36 +108,36 @@ impl LackingCut {
 }
 
 /// Finds a cut where one of the two, or each, leaves out messages that the other has, such as a channel of several. No offset holds for
-/// longer than until the next of these, so the messages that are unique on both sides are compared alone: they must be cut as
-/// cleanly. What one side alone has by then may be lacking, or only late on the other, at most by `interleave` messages: that is not
-/// decided here, and has to stay open. `is_enough` is asked about a short run: its length, and its first and last position in the newcomer.
-/// The comparison starts at the first common message that `is_steady` beside the last: an equal acknowledgement is not.
+/// longer than until the next of these, so the messages that are unique on both sides are compared alone: they must be cut as cleanly. What
+/// one side alone has by then may be lacking, or only late on the other, at most by `interleave` messages: that is not decided here, and
+/// has to stay open. `is_enough` is asked about a short run: its length, and its first and last position in the joining subscription. The
+/// comparison starts at the first common message that `is_steady` beside the last: an equal acknowledgement is not.
 pub(crate) fn find_cut_of_lacking(
-    newcomer: &[Fingerprint],
+    joiner: &[Fingerprint],
     ring: &[Fingerprint],
     interleave: usize,
     is_enough: impl Fn(usize, usize, usize) -> bool,
     is_steady: impl Fn(Cut, Cut) -> bool,
 ) -> Option<LackingCut> {
-    let mut of_newcomer = common(newcomer, ring);
-    let last = *of_newcomer.last()?;
-    of_newcomer.drain(..of_newcomer.iter().position(|anchor| is_steady(*anchor, last))?);
-    let mut of_ring = of_newcomer.clone();
+    let mut of_joiner = common(joiner, ring);
+    let last = *of_joiner.last()?;
+    of_joiner.drain(..of_joiner.iter().position(|anchor| is_steady(*anchor, last))?);
+    let mut of_ring = of_joiner.clone();
     of_ring.sort_unstable_by_key(|anchor| anchor.ring);
     let pick = |anchors: &[Cut]| -> Vec<Fingerprint> { anchors.iter().map(|anchor| ring[anchor.ring]).collect() };
-    let found = find_cut(&pick(&of_newcomer), &pick(&of_ring), |run| {
-        let [first, last] = [run.first, run.last].map(|anchor| of_newcomer[anchor.newcomer].newcomer);
+    let found = find_cut(&pick(&of_joiner), &pick(&of_ring), |run| {
+        let [first, last] = [run.first, run.last].map(|anchor| of_joiner[anchor.joiner].joiner);
         run.is_sure || is_enough(run.frames(), first, last)
     })?;
-    let last_of_newcomer = of_newcomer.get(found.newcomer.checked_sub(1)?)?;
+    let last_of_joiner = of_joiner.get(found.joiner.checked_sub(1)?)?;
     let last_of_ring = of_ring.get(found.ring.checked_sub(1)?)?;
-    let first = Cut { newcomer: of_newcomer.first()?.newcomer, ring: of_ring.first()?.ring };
-    let cut = Cut { newcomer: last_of_newcomer.newcomer + 1, ring: last_of_ring.ring + 1 };
+    let first = Cut { joiner: of_joiner.first()?.joiner, ring: of_ring.first()?.ring };
+    let cut = Cut { joiner: last_of_joiner.joiner + 1, ring: last_of_ring.ring + 1 };
     // Nearer to the ends one side may have what is on its way to the other.
-    let mine = alone(newcomer, first.newcomer + interleave..cut.newcomer.saturating_sub(interleave), ring);
-    let theirs = alone(ring, first.ring + interleave..cut.ring.saturating_sub(interleave), newcomer);
+    let mine = alone(joiner, first.joiner + interleave..cut.joiner.saturating_sub(interleave), ring);
+    let theirs = alone(ring, first.ring + interleave..cut.ring.saturating_sub(interleave), joiner);
     let more = mine.max(theirs);
-    (more >= LACKING_MIN && more * LACKING_ONE_IN >= of_newcomer.len()).then_some(LackingCut {
+    (more >= LACKING_MIN && more * LACKING_ONE_IN >= of_joiner.len()).then_some(LackingCut {
         cut,
         first,
         leaves_out: [theirs, mine],
@@ -154,13 +154,13 @@ pub(crate) fn skipped(line: &[Fingerprint], topic: &[Fingerprint], interleave: u
     let (of_line, of_topic) = (running_sums(line), running_sums(topic));
     let mut levels: HashMap<u128, (usize, Cut), Folding> = HashMap::default();
     for anchor in common(line, topic) {
-        let level = of_topic[anchor.ring].wrapping_sub(of_line[anchor.newcomer]);
+        let level = of_topic[anchor.ring].wrapping_sub(of_line[anchor.joiner]);
         let (cuts, last) = levels.entry(level).or_insert((0, anchor));
         (*cuts, *last) = (*cuts + 1, anchor);
     }
     let clean = levels.into_values().filter(|(cuts, _)| *cuts >= EQUAL_FRAMES_MIN);
-    let Some((_, last)) = clean.max_by_key(|(_, last)| last.newcomer) else { return Vec::new() };
-    let (before, after) = line.split_at(last.newcomer);
+    let Some((_, last)) = clean.max_by_key(|(_, last)| last.joiner) else { return Vec::new() };
+    let (before, after) = line.split_at(last.joiner);
     let (written, later) = topic.split_at(last.ring);
     let mut delivered = times(before);
     let mut late = times(&after[..after.len().min(interleave)]);
@@ -202,26 +202,26 @@ fn alone(list: &[Fingerprint], range: Range<usize>, other: &[Fingerprint]) -> us
     list.get(range).into_iter().flatten().filter(|fingerprint| !known.contains(fingerprint)).count()
 }
 
-/// The positions of what is unique on both sides, in the newcomer's order.
-pub(crate) fn common(newcomer: &[Fingerprint], ring: &[Fingerprint]) -> Vec<Cut> {
-    let unique = tallies(newcomer, ring).into_values().filter(|tally| tally.in_newcomer == 1 && tally.in_ring == 1);
+/// The positions of what is unique on both sides, in the joining subscription's order.
+pub(crate) fn common(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<Cut> {
+    let unique = tallies(joiner, ring).into_values().filter(|tally| tally.in_joiner == 1 && tally.in_ring == 1);
     let mut anchors: Vec<Cut> =
-        unique.map(|tally| Cut { newcomer: tally.position_in_newcomer, ring: tally.position_in_ring }).collect();
-    anchors.sort_unstable_by_key(|anchor| anchor.newcomer);
+        unique.map(|tally| Cut { joiner: tally.position_in_joiner, ring: tally.position_in_ring }).collect();
+    anchors.sort_unstable_by_key(|anchor| anchor.joiner);
     anchors
 }
 
-fn ring_position(newcomer_position: usize, offset: i64) -> usize {
-    usize::try_from(newcomer_position as i64 + offset).expect("positions below the overlap's start are not asked for")
+fn ring_position(joiner_position: usize, offset: i64) -> usize {
+    usize::try_from(joiner_position as i64 + offset).expect("positions below the overlap's start are not asked for")
 }
 
-fn tallies(newcomer: &[Fingerprint], ring: &[Fingerprint]) -> HashMap<Fingerprint, Tally, Folding> {
+fn tallies(joiner: &[Fingerprint], ring: &[Fingerprint]) -> HashMap<Fingerprint, Tally, Folding> {
     let mut tallies: HashMap<Fingerprint, Tally, Folding> =
-        HashMap::with_capacity_and_hasher(newcomer.len(), Folding::default());
-    for (position, fingerprint) in newcomer.iter().enumerate() {
+        HashMap::with_capacity_and_hasher(joiner.len(), Folding::default());
+    for (position, fingerprint) in joiner.iter().enumerate() {
         let tally = tallies.entry(*fingerprint).or_default();
-        tally.in_newcomer += 1;
-        tally.position_in_newcomer = position;
+        tally.in_joiner += 1;
+        tally.position_in_joiner = position;
     }
     for (position, fingerprint) in ring.iter().enumerate() {
         if let Some(tally) = tallies.get_mut(fingerprint) {
@@ -232,11 +232,12 @@ fn tallies(newcomer: &[Fingerprint], ring: &[Fingerprint]) -> HashMap<Fingerprin
     tallies
 }
 
-/// The offsets (ring position minus newcomer position) with enough votes, most votes first, and the newcomer's positions that voted.
-fn elect_offsets(newcomer: &[Fingerprint], ring: &[Fingerprint]) -> Vec<(i64, Vec<usize>)> {
+/// The offsets (ring position minus joining subscription position) with enough votes, most votes first, and the joining subscription's
+/// positions that voted.
+fn elect_offsets(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<(i64, Vec<usize>)> {
     let mut votes: HashMap<i64, Vec<usize>, Folding> = HashMap::default();
-    for anchor in common(newcomer, ring) {
-        votes.entry(anchor.ring as i64 - anchor.newcomer as i64).or_default().push(anchor.newcomer);
+    for anchor in common(joiner, ring) {
+        votes.entry(anchor.ring as i64 - anchor.joiner as i64).or_default().push(anchor.joiner);
     }
     let mut offsets: Vec<_> = votes.into_iter().filter(|(_, votes)| votes.len() >= VOTES_MIN).collect();
     // The offset as second key makes the order independent of the map's.
@@ -246,12 +247,12 @@ fn elect_offsets(newcomer: &[Fingerprint], ring: &[Fingerprint]) -> Vec<(i64, Ve
 }
 
 /// The two most frequent values of the running sum along an offset.
-fn rank_levels(newcomer: &[Fingerprint], ring: &[Fingerprint], offset: i64, overlap: Range<usize>) -> (Level, Level) {
+fn rank_levels(joiner: &[Fingerprint], ring: &[Fingerprint], offset: i64, overlap: Range<usize>) -> (Level, Level) {
     let mut levels: HashMap<u128, Level, Folding> = HashMap::default();
     let mut sum = 0_u128;
     for position in overlap {
         let past = ring[ring_position(position, offset)];
-        sum = sum.wrapping_add(newcomer[position].as_u128()).wrapping_sub(past.as_u128());
+        sum = sum.wrapping_add(joiner[position].as_u128()).wrapping_sub(past.as_u128());
         let level = levels.entry(sum).or_insert(Level { cuts: 0, first: position, last: position });
         level.cuts += 1;
         level.last = position;
@@ -310,16 +311,16 @@ mod tests {
     #[test]
     fn in_order_feeds_are_cut_at_the_end_of_the_overlap() {
         let cut = find_cut(&feed(150..300), &feed(100..250), |run| run.is_sure);
-        assert_eq!(cut, Some(Cut { ring: 150, newcomer: 100 }));
+        assert_eq!(cut, Some(Cut { ring: 150, joiner: 100 }));
     }
 
     #[test]
     fn repeats_do_not_move_the_cut() {
         let cut = find_cut(&repetitive(5, 150, 400), &repetitive(5, 100, 350), |run| run.is_sure);
-        assert_eq!(cut, Some(Cut { ring: 250, newcomer: 200 }));
+        assert_eq!(cut, Some(Cut { ring: 250, joiner: 200 }));
     }
 
-    /// Each tenth frame comes five places later on the newcomer: a cut between its two places would lose it or repeat it.
+    /// Each tenth frame comes five places later on the joining subscription: a cut between its two places would lose it or repeat it.
     #[test]
     fn a_cut_is_never_crossed() {
         let mut late: Vec<u128> = (0..400).collect();
@@ -328,7 +329,7 @@ mod tests {
         }
         let cut = find_cut(&feed(late.iter().copied()), &feed(0..397), |run| run.is_sure)
             .expect("half of the places are clean");
-        let before: std::collections::BTreeSet<u128> = late[..cut.newcomer].iter().copied().collect();
+        let before: std::collections::BTreeSet<u128> = late[..cut.joiner].iter().copied().collect();
         assert!(before.into_iter().eq(0..cut.ring as u128), "{cut:?}");
         assert!(cut.ring > 380, "{cut:?}");
     }
@@ -346,10 +347,10 @@ mod tests {
         assert_eq!(find_cut(&whole, &lacking, |run| run.is_sure), None, "no offset holds");
         let found = find_cut_of_lacking(&whole, &lacking, 16, enough, |_, _| true).expect("most messages are common");
         // Number 449 is the last that both have.
-        assert_eq!(found.cut, Cut { ring: lacking.len(), newcomer: 300 });
+        assert_eq!(found.cut, Cut { ring: lacking.len(), joiner: 300 });
         let (lacking, whole) = (channels(150..453, false), channels(100..450, true));
         let found = find_cut_of_lacking(&lacking, &whole, 16, enough, |_, _| true).expect("the other way round");
-        assert_eq!(whole[found.cut.ring - 1], lacking[found.cut.newcomer - 1]);
+        assert_eq!(whole[found.cut.ring - 1], lacking[found.cut.joiner - 1]);
         assert_eq!(found.cut.ring, 350);
     }
 
@@ -373,7 +374,7 @@ mod tests {
     fn nothing_is_believed_without_enough() {
         let is_enough = |run: &Run| run.frames() >= 10;
         assert_eq!(find_cut(&feed(10..19), &feed(0..19), is_enough), None, "nine equal frames");
-        assert_eq!(find_cut(&feed(10..20), &feed(0..20), is_enough), Some(Cut { ring: 20, newcomer: 10 }));
+        assert_eq!(find_cut(&feed(10..20), &feed(0..20), is_enough), Some(Cut { ring: 20, joiner: 10 }));
         let mut unequal = feed(10..20);
         unequal.swap(3, 4);
         assert_eq!(find_cut(&unequal, &feed(0..20), is_enough), None, "not equal position by position");

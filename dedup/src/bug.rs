@@ -7,7 +7,7 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(feature = "faults"), allow(unreachable_pub, reason = "public only where a bug can be chosen"))]
 pub enum Bug {
-    /// A newcomer counts from its first frame on, wherever in the feed it stands.
+    /// A joining subscription counts from its first frame on, wherever in the feed it stands.
     NoAlignment,
     /// The standby takes a resolved frame for the mark of all before it.
     PrefixAcks,
@@ -17,7 +17,7 @@ pub enum Bug {
     DedupOff,
     /// Rule 1: frames match however far apart they were received.
     NoTimeBound,
-    /// Rule 2: a newcomer's frames from before the cut are written.
+    /// Rule 2: a joining subscription's frames from before the cut are written.
     WriteBackwards,
     /// Rule 2: the unmatched frames of an aligned subscription are written at once.
     NoHolding,
@@ -25,7 +25,7 @@ pub enum Bug {
     NoGaps,
     /// Rule 3: silence on both connections proves nothing.
     NoQuietCut,
-    /// Rule 4: a switch writes the newcomer's whole buffer.
+    /// Rule 4: a switch writes the joining subscription's whole buffer.
     WholeBuffer,
     /// Rule 5: a number identifies a message, whatever its content.
     NumberIsIdentity,

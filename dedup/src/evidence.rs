@@ -1,7 +1,7 @@
 //! Alignment evidence: what the fingerprints and receive times of two subscriptions prove about their positions in the feed.
 //!
-//! Pure functions over two lists of samples. `alignment` finds runs of equal frames; this module decides which runs count.
-//! [`live_cut`] aligns a newcomer with a subscription that is delivering, [`resume`] with one that has stopped or with the topic.
+//! Pure functions over two lists of samples. `alignment` finds runs of equal frames; this module decides which runs count. [`live_cut`]
+//! aligns a joining subscription with a subscription that is delivering, [`resume`] with one that has stopped or with the topic.
 
 use std::collections::{HashMap, HashSet};
 
@@ -76,14 +76,14 @@ impl List {
     }
 }
 
-/// The frames of a newcomer and of its reference.
+/// The frames of a joining subscription and of its reference.
 #[derive(Debug)]
 pub(crate) struct Pair {
-    newcomer: List,
+    joiner: List,
     reference: List,
     /// Two frames further apart than this are not copies, except in a replay.
     span_ms: u64,
-    /// The newcomer was connected while the reference was delivering.
+    /// The joining subscription was connected while the reference was delivering.
     is_concurrent: bool,
 }
 
@@ -91,7 +91,7 @@ impl Pair {
     /// Numbered messages are compared by number and content, because numbers restart. They are compared by number alone only if
     /// concurrent connections share no content: the server then marks each copy.
     pub(crate) fn new(
-        newcomer: &[Sample],
+        joiner: &[Sample],
         reference: &[Sample],
         distinct: Distinct,
         span_ms: u64,
@@ -101,22 +101,22 @@ impl Pair {
             |sample: &Sample| Fingerprint::from_u128(sample.fingerprint.as_u128() ^ u128::from(sample.content) << 64);
         let by_number = distinct == Distinct::Numbered && is_concurrent && {
             let known: HashSet<Fingerprint, Folding> = reference.iter().map(with_content).collect();
-            !newcomer.iter().any(|sample| sample.content != 0 && known.contains(&with_content(sample)))
+            !joiner.iter().any(|sample| sample.content != 0 && known.contains(&with_content(sample)))
         };
         let key_of = |sample: &Sample| if by_number { sample.fingerprint } else { with_content(sample) };
-        let [newcomer, reference] = [newcomer, reference].map(|samples| List::new(samples, distinct, key_of));
-        Self { newcomer, reference, span_ms, is_concurrent }
+        let [joiner, reference] = [joiner, reference].map(|samples| List::new(samples, distinct, key_of));
+        Self { joiner, reference, span_ms, is_concurrent }
     }
 
     /// The two frames at a position.
     fn at(&self, position: Cut) -> (&Sample, &Sample) {
-        (&self.newcomer.samples[position.newcomer], &self.reference.samples[position.ring])
+        (&self.joiner.samples[position.joiner], &self.reference.samples[position.ring])
     }
 
-    /// By how much the newcomer's copy came later.
+    /// By how much the joining subscription's copy came later.
     fn lag_ms(&self, position: Cut) -> i64 {
-        let (newcomer, reference) = self.at(position);
-        newcomer.at_ms as i64 - reference.at_ms as i64
+        let (joiner, reference) = self.at(position);
+        joiner.at_ms as i64 - reference.at_ms as i64
     }
 
     fn lasts_ms(&self, first: Cut, last: Cut) -> u64 {
@@ -133,14 +133,14 @@ impl Pair {
     }
 
     fn may_be_preamble(&self, position: Cut) -> bool {
-        let (newcomer, reference) = self.at(position);
-        newcomer.may_share_preamble(reference)
+        let (joiner, reference) = self.at(position);
+        joiner.may_share_preamble(reference)
     }
 
-    /// Whether matching frames from `first` to `last` show the newcomer's position in the live stream.
+    /// Whether matching frames from `first` to `last` show the joining subscription's position in the live stream.
     fn shows_position(&self, first: Cut, last: Cut, is_long: bool) -> bool {
         let lasts_ms = self.lasts_ms(first, last);
-        let goes_on = is_long && lasts_ms >= BURST_MS && last.newcomer + 1 == self.newcomer.keys.len();
+        let goes_on = is_long && lasts_ms >= BURST_MS && last.joiner + 1 == self.joiner.keys.len();
         !self.may_be_preamble(last) || lasts_ms >= SUBSCRIBE_MS || goes_on
     }
 
@@ -148,11 +148,11 @@ impl Pair {
     /// coming. Equal acknowledgements come in one burst, and equal heartbeats do not differ.
     fn is_live_stream(&self, first: Cut, last: Cut) -> bool {
         let (newest, _) = self.at(last);
-        let mut earlier = (first.newcomer..last.newcomer).filter(|position| {
-            self.newcomer.samples[*position].shape == newest.shape
-                && self.newcomer.keys[*position] != self.newcomer.keys[last.newcomer]
+        let mut earlier = (first.joiner..last.joiner).filter(|position| {
+            self.joiner.samples[*position].shape == newest.shape
+                && self.joiner.keys[*position] != self.joiner.keys[last.joiner]
         });
-        let has_lasted = |position: usize| self.newcomer.samples[position].at_ms + RUN_MS_MIN <= newest.at_ms;
+        let has_lasted = |position: usize| self.joiner.samples[position].at_ms + RUN_MS_MIN <= newest.at_ms;
         newest.shape != Shape::UNKNOWN
             && self.lag_ms(last).unsigned_abs() <= ASSUMED_SKEW_MS
             && earlier.next().is_some_and(has_lasted)
@@ -161,19 +161,19 @@ impl Pair {
 
     /// The cut after a matching frame, in the caller's positions.
     fn cut_after(&self, last: Cut) -> Cut {
-        Cut { ring: self.reference.end_of(last.ring + 1), newcomer: self.newcomer.end_of(last.newcomer + 1) }
+        Cut { ring: self.reference.end_of(last.ring + 1), joiner: self.joiner.end_of(last.joiner + 1) }
     }
 
     /// The last frame of a run of equal frames that `counts`.
     fn run(&self, counts: impl Fn(&Run) -> bool) -> Option<Cut> {
-        let cut = find_cut(&self.newcomer.keys, &self.reference.keys, counts)?;
-        Some(Cut { ring: cut.ring - 1, newcomer: cut.newcomer - 1 })
+        let cut = find_cut(&self.joiner.keys, &self.reference.keys, counts)?;
+        Some(Cut { ring: cut.ring - 1, joiner: cut.joiner - 1 })
     }
 
     /// Frames that occur once on each side, newest first, as far back as both sides have them in the same order.
     fn anchors(&self, keep: impl Fn(Cut) -> bool) -> Vec<Cut> {
         let mut anchors: Vec<Cut> = Vec::new();
-        for anchor in common(&self.newcomer.keys, &self.reference.keys).into_iter().rev().filter(|a| keep(*a)) {
+        for anchor in common(&self.joiner.keys, &self.reference.keys).into_iter().rev().filter(|a| keep(*a)) {
             if anchors.last().is_some_and(|later| later.ring < anchor.ring) {
                 break;
             }
@@ -187,21 +187,20 @@ impl Pair {
     fn differs_by_control(&self, first: Cut, last: Cut, is_shared: impl Fn(Shape) -> bool) -> bool {
         let mut balance: HashMap<Fingerprint, (i64, Shape), Folding> = HashMap::default();
         for (list, range, step) in
-            [(&self.newcomer, first.newcomer..last.newcomer, 1), (&self.reference, first.ring..last.ring, -1)]
+            [(&self.joiner, first.joiner..last.joiner, 1), (&self.reference, first.ring..last.ring, -1)]
         {
             for position in range {
                 balance.entry(list.keys[position]).or_insert((0, list.samples[position].shape)).0 += step;
             }
         }
         let only = |sign: i64| balance.values().map(|(count, _)| (count * sign).max(0).unsigned_abs()).sum::<u64>();
-        let (newcomer, reference) = (only(1), only(-1));
-        let is_few =
-            newcomer.abs_diff(reference) <= 1 && newcomer.max(reference) <= self.lasts_ms(first, last) / 1_000 + 1;
-        is_few && (newcomer == reference || balance.values().all(|(count, shape)| *count == 0 || !is_shared(*shape)))
+        let (joiner, reference) = (only(1), only(-1));
+        let is_few = joiner.abs_diff(reference) <= 1 && joiner.max(reference) <= self.lasts_ms(first, last) / 1_000 + 1;
+        is_few && (joiner == reference || balance.values().all(|(count, shape)| *count == 0 || !is_shared(*shape)))
     }
 }
 
-/// Finds the newcomer's position beside a reference that is delivering; `None` until there is enough evidence.
+/// Finds the joining subscription's position beside a reference that is delivering; `None` until there is enough evidence.
 pub(crate) fn live_cut(pair: &Pair, is_shared: impl Fn(Shape) -> bool) -> Option<Cut> {
     let counts = |first: Cut, last: Cut, is_long: bool| {
         let is_level = is_long && pair.is_newest(last);
@@ -218,13 +217,13 @@ pub(crate) fn live_cut(pair: &Pair, is_shared: impl Fn(Shape) -> bool) -> Option
         let steady = anchors.into_iter().take_while(|a| pair.lag_ms(*a).abs_diff(pair.lag_ms(last)) <= RUN_MS_MIN);
         let mut firsts = steady.skip(ANCHORS_MIN - 1).filter(|first| pair.lasts_ms(*first, last) >= RUN_MS_MIN);
         let first = firsts.find(|first| counts(*first, last, false))?;
-        (last.newcomer - first.newcomer <= ANCHORED_FRAMES_MAX && pair.differs_by_control(first, last, &is_shared))
+        (last.joiner - first.joiner <= ANCHORED_FRAMES_MAX && pair.differs_by_control(first, last, &is_shared))
             .then_some(last)
     };
     by_run.or_else(by_anchors).map(|last| pair.cut_after(last))
 }
 
-/// Finds the position of a newcomer that provably continues a reference that has stopped.
+/// Finds the position of a joining subscription that provably continues a reference that has stopped.
 pub(crate) fn continuation(pair: &Pair) -> Option<Cut> {
     let by_run = pair.run(|run| {
         let is_enough = run.is_sure || run.frames() >= RESUME_FRAMES_MIN;
@@ -241,7 +240,7 @@ pub(crate) fn continuation(pair: &Pair) -> Option<Cut> {
     by_run.or_else(by_anchors).map(|last| pair.cut_after(last))
 }
 
-/// Where to continue in the frames of a newcomer whose position is not proven.
+/// Where to continue in the frames of a joining subscription whose position is not proven.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Resume {
     /// The frames before this position precede the reference's last frame, and are not written.
@@ -250,26 +249,26 @@ pub(crate) struct Resume {
     pub(crate) replay_until: usize,
     /// At most so many of the frames that are written are duplicates, provided that the skew is no more than was assumed.
     pub(crate) duplicates_max: u64,
-    /// The newcomer received frames so close to the switch that they may have been skipped or written twice.
+    /// The joining subscription received frames so close to the switch that they may have been skipped or written twice.
     pub(crate) is_ambiguous: bool,
 }
 
 /// Rule 4: continues from the receive time of the reference's last frame, less the skew. Whatever matches moves that point forward.
 pub(crate) fn resume(pair: &Pair, last_ms: u64, skew_ms: u64) -> Resume {
-    let Pair { newcomer, reference, .. } = pair;
-    let until = |at_ms: u64| newcomer.samples.partition_point(|sample| sample.at_ms < at_ms);
+    let Pair { joiner, reference, .. } = pair;
+    let until = |at_ms: u64| joiner.samples.partition_point(|sample| sample.at_ms < at_ms);
     let (earliest, latest) = (until(last_ms.saturating_sub(skew_ms)), until(last_ms.saturating_add(skew_ms + 1)));
     let near =
-        pair.anchors(|anchor| anchor.newcomer < latest && pair.lag_ms(anchor).unsigned_abs() <= ANCHOR_SKEW_MS_MAX);
-    let anchored = near.first().filter(|_| pair.is_concurrent).map_or(0, |anchor| anchor.newcomer + 1);
+        pair.anchors(|anchor| anchor.joiner < latest && pair.lag_ms(anchor).unsigned_abs() <= ANCHOR_SKEW_MS_MAX);
+    let anchored = near.first().filter(|_| pair.is_concurrent).map_or(0, |anchor| anchor.joiner + 1);
     let ending = &reference.keys[reference.keys.len().saturating_sub(PHASE_FRAMES_MAX)..];
-    let in_phase = |end: &usize| ending.len() >= EQUAL_FRAMES_MIN && newcomer.keys[..*end].ends_with(ending);
+    let in_phase = |end: &usize| ending.len() >= EQUAL_FRAMES_MIN && joiner.keys[..*end].ends_with(ending);
     let from = (earliest..=latest).find(in_phase).unwrap_or(earliest).max(anchored);
     // The later half of the overlap may not have been received yet.
     let expected = (2 * (until(last_ms + 1) - earliest) + earliest).max(latest);
     Resume {
-        from: newcomer.end_of(from),
-        replay_until: replay(pair).map_or(0, |last| pair.cut_after(last).newcomer),
+        from: joiner.end_of(from),
+        replay_until: replay(pair).map_or(0, |last| pair.cut_after(last).joiner),
         duplicates_max: if pair.is_concurrent { expected.saturating_sub(from) as u64 } else { 0 },
         is_ambiguous: earliest < latest,
     }
@@ -284,7 +283,7 @@ fn replay(pair: &Pair) -> Option<Cut> {
         let before = |position: usize| (position + 1).saturating_sub(ANCHORS_MIN);
         run.frames() >= ANCHORS_MIN
             && pair.is_newest(run.last)
-            && is_data(Cut { ring: before(run.last.ring), newcomer: before(run.last.newcomer) }, run.last)
+            && is_data(Cut { ring: before(run.last.ring), joiner: before(run.last.joiner) }, run.last)
     });
     by_run.or_else(|| {
         let anchors = pair.anchors(|_| true);
@@ -301,13 +300,13 @@ pub(crate) const SILENCE_MS: u64 = 1_500;
 /// Control messages of one connection are at least this far apart.
 const CONTROL_EVERY_MS_MIN: u64 = 900;
 
-/// Rule 3 for a quiet feed: whether both connections have delivered nothing but control messages since `silent_from_ms`, and the
-/// newcomer has the reference's last message if it was subscribed by then. `opened_ms` is when the newcomer connected.
-pub(crate) fn is_quiet(newcomer: &[Sample], reference: &[Sample], opened_ms: u64, silent_from_ms: u64) -> bool {
+/// Rule 3 for a quiet feed: whether both connections have delivered nothing but control messages since `silent_from_ms`, and the joining
+/// subscription has the reference's last message if it was subscribed by then. `opened_ms` is when the joining subscription connected.
+pub(crate) fn is_quiet(joiner: &[Sample], reference: &[Sample], opened_ms: u64, silent_from_ms: u64) -> bool {
     let beside = &reference[reference.partition_point(|sample| sample.at_ms < opened_ms)..];
     // Each connection sends the kind by itself: always the same bytes, or never the bytes of the other.
     let is_control = |shape: Shape| {
-        let [own, other] = [newcomer, beside].map(|list| list.iter().filter(|s| s.shape == shape).collect::<Vec<_>>());
+        let [own, other] = [joiner, beside].map(|list| list.iter().filter(|s| s.shape == shape).collect::<Vec<_>>());
         let is_slow = |list: &[&Sample]| {
             // What a standby received before its relay opened arrives at once, which says nothing about its spacing.
             let timed = &list[list.partition_point(|sample| sample.at_ms < opened_ms + BURST_MS)..];
@@ -326,9 +325,9 @@ pub(crate) fn is_quiet(newcomer: &[Sample], reference: &[Sample], opened_ms: u64
             !control.contains(&sample.shape)
         })
     };
-    let (own, other) = (last_message(newcomer), last_message(beside));
+    let (own, other) = (last_message(joiner), last_message(beside));
     let is_shared = |last: Sample| {
-        last.at_ms + SILENCE_MS < opened_ms + SUBSCRIBE_MS || newcomer.iter().any(|s| s.fingerprint == last.fingerprint)
+        last.at_ms + SILENCE_MS < opened_ms + SUBSCRIBE_MS || joiner.iter().any(|s| s.fingerprint == last.fingerprint)
     };
     own.iter().chain(&other).all(|last| last.at_ms < silent_from_ms) && other.is_none_or(is_shared)
 }

@@ -1,4 +1,4 @@
-//! A newcomer: the buffered frames of a subscription that is not aligned yet, and when to look again.
+//! A joining subscription: the buffered frames of a subscription that is not aligned yet, and when to look again.
 //!
 //! The merge fills it and drains it on alignment. Attempts are spaced in proportion to their cost, so that a frame costs the same
 //! however long the alignment takes.

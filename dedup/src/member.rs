@@ -73,7 +73,7 @@ pub(crate) struct Aligned {
     pub(crate) redundant_from: u64,
 }
 
-/// An aligned subscription of the past: the last thing a newcomer can be compared with.
+/// An aligned subscription of the past: the last thing a joining subscription can be compared with.
 #[derive(Debug)]
 pub(crate) struct Ended {
     pub(crate) aligned: Aligned,

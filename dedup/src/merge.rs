@@ -1,10 +1,9 @@
 //! The owner's side: two subscriptions in, one stream of records out, and what the standby must be told.
 //!
-//! The pipeline's writer feeds frames and connection changes, drains batches and reports their commits; the relay carries
-//! the messages. `joins` aligns a newcomer, `switch` continues with one that cannot be aligned, `holding` holds back what may be a
-//! preamble, `expiry` forgets entries, `comparison` finds which line lacks what the other has, `takeover` builds a
-//! merge from what a standby retained, `outside` writes what no line has brought, `spill` lets a backlog leave memory.
-//! Nothing here waits, sends or looks at a clock.
+//! The pipeline's writer feeds frames and connection changes, drains batches and reports their commits; the relay carries the messages.
+//! `joins` aligns a joining subscription, `switch` continues with one that cannot be aligned, `holding` holds back what may be a preamble,
+//! `expiry` forgets entries, `comparison` finds which line lacks what the other has, `takeover` builds a merge from what a standby
+//! retained, `outside` writes what no line has brought, `spill` lets a backlog leave memory. Nothing here waits, sends or looks at a clock.
 
 mod channels;
 mod comparison;
@@ -356,7 +355,7 @@ impl<P> Merge<P> {
         Stage::Aligned(Aligned { slot, ring: Ring::new(&self.options), redundant_from: 0 })
     }
 
-    /// Ends a side's subscription for good. Its ring stays as the last thing a newcomer can be compared with.
+    /// Ends a side's subscription for good. Its ring stays as the last thing a joining subscription can be compared with.
     fn supersede(&mut self, side: Side) {
         if !self.has_reference(side) && self.joining(side).is_some_and(|joining| joining.len() > 0) {
             // Nothing else delivers its frames.
@@ -449,7 +448,8 @@ impl<P> Merge<P> {
         Observed::Fresh
     }
 
-    /// Buffers the frame of a newcomer. Older frames make room if a reference delivers them; otherwise the newcomer is written.
+    /// Buffers the frame of a joining subscription. Older frames make room if a reference delivers them; otherwise the joining subscription
+    /// is written.
     #[cold]
     #[inline(never)]
     fn buffer(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {

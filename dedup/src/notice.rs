@@ -66,7 +66,7 @@ pub struct MergeStatus {
     pub span_cut_to_ms: Option<u64>,
     /// Entries in the window.
     pub entries: usize,
-    /// Frames of newcomers waiting for alignment.
+    /// Frames of joining subscriptions waiting for alignment.
     pub joining_frames: usize,
     /// Frames of the standby waiting for a commit.
     pub unacked_frames: usize,
@@ -100,26 +100,26 @@ pub struct Alone {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Notice {
-    /// A newcomer was matched, position by position.
+    /// A joining subscription was matched, position by position.
     Aligned {
-        /// The newcomer.
+        /// The joining subscription.
         subscription: SubscriptionId,
         /// Frames it had delivered by then.
         after_frames: u64,
     },
-    /// A newcomer was accepted without a match, because nothing live was left to match it with: messages between the two
+    /// A joining subscription was accepted without a match, because nothing live was left to match it with: messages between the two
     /// times may be missing, and whatever it brings later than its predecessor is in the topic twice.
     AlignedByFiat {
-        /// The newcomer.
+        /// The joining subscription.
         subscription: SubscriptionId,
         /// When the last frame before it arrived; `None` if there was none under this owner.
         last_before_ms: Option<u64>,
         /// When its own first frame arrived; never before `last_before_ms`.
         first_after_ms: u64,
     },
-    /// Precedes [`Notice::AlignedByFiat`] if the newcomer continues by receive time.
+    /// Precedes [`Notice::AlignedByFiat`] if the joining subscription continues by receive time.
     MayDuplicate {
-        /// The newcomer.
+        /// The joining subscription.
         subscription: SubscriptionId,
         /// At most so many of its frames are in the topic twice, provided that the skew is within half a second.
         frames: u64,

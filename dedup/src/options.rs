@@ -14,22 +14,23 @@ pub struct Options {
     /// Entries the window may hold. Beyond it the oldest goes, and a subscription that still needed it has to
     /// align anew. Default 262,144 (about 30 MB); 1,024..=16,777,216.
     pub entries_max: usize,
-    /// Recent frames of a subscription kept for newcomers to align with; older ones than the span are dropped down
+    /// Recent frames of a subscription kept for joining subscriptions to align with; older ones than the span are dropped down
     /// to 512. It bounds the skew between two connections that can be bridged. Default 8,192; 512..=262,144.
     pub ring_frames_max: usize,
-    /// Frames of a newcomer buffered until it aligns; beyond it the oldest leaves the buffer (and stays retained at the
+    /// Frames of a joining subscription buffered until it aligns; beyond it the oldest leaves the buffer (and stays retained at the
     /// standby until everything the owner holds is committed). Default 8,192; 512..=262,144.
     pub joining_frames_max: usize,
-    /// The same limit in bytes, as the frames weigh; one frame is always allowed. It is a limit of its own: a newcomer that
+    /// The same limit in bytes, as the frames weigh; one frame is always allowed. It is a limit of its own: a joining subscription that
     /// never aligns costs no record that waits for Kafka. A standby retains this much for it, besides what is under way.
     /// Default 8 MiB; 64 KiB..=1 GiB.
     pub joining_bytes_max: usize,
     /// By how many frames two connections may deliver in a different order. Default 16; 1..=1,024.
     pub interleave_frames_max: usize,
-    /// How long a newcomer without a live reference waits for a match with the last ended subscription before it is
+    /// How long a joining subscription without a live reference waits for a match with the last ended subscription before it is
     /// accepted by fiat, in milliseconds. Default 300; at most 60,000.
     pub fiat_wait_ms: u64,
-    /// How long a newcomer has to deliver, while the aligned subscription is silent, until that no longer counts as a reference, in milliseconds. Default 2,000. With 0 here and in `fiat_wait_ms` every newcomer is accepted as it comes,
+    /// How long a joining subscription has to deliver, while the aligned subscription is silent, until that no longer counts as a
+    /// reference, in milliseconds. Default 2,000. With 0 here and in `fiat_wait_ms` every joining subscription is accepted as it comes,
     /// which loses messages: only the self-test of the simulation wants that.
     pub reference_silence_ms_max: u64,
     /// Which messages are written once, however often they come and on whichever line, for as long as they are remembered: for the span

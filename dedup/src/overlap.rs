@@ -31,9 +31,9 @@ pub(crate) fn overlap<P>(
     let sample = |fingerprint, index, at_ms| Sample { fingerprint, content: 0, index, at_ms, shape: Shape::UNKNOWN };
     let written_ms = written_ms.saturating_add(LONG_AGO_MS);
     let at_ms = |frame: &Frame<P>| received_ms(&frame.payload).saturating_add(LONG_AGO_MS);
-    let newcomer: Vec<Sample> =
+    let joiner: Vec<Sample> =
         frames.values().map(|frame| sample(frame.fingerprint, frame.index, at_ms(frame))).collect();
-    let near = tail.len().saturating_sub(NEAR_RECORDS + newcomer.len());
+    let near = tail.len().saturating_sub(NEAR_RECORDS + joiner.len());
     // The tail has no contents, so a number further back may belong to an earlier count.
     let is_numbered = |record: &TailRecord| distinct.is_numbered(record.fingerprint);
     let (tail, near, span_ms, distinct) = match distinct {
@@ -44,12 +44,12 @@ pub(crate) fn overlap<P>(
         sample(record.fingerprint, record.index, if position < near { 0 } else { written_ms })
     };
     let topic: Vec<Sample> = tail.iter().enumerate().map(date).collect();
-    let is_concurrent = newcomer.first().is_some_and(|first| first.at_ms <= written_ms + ASSUMED_SKEW_MS);
-    let pair = Pair::new(&newcomer, &topic, distinct, span_ms, is_concurrent);
+    let is_concurrent = joiner.first().is_some_and(|first| first.at_ms <= written_ms + ASSUMED_SKEW_MS);
+    let pair = Pair::new(&joiner, &topic, distinct, span_ms, is_concurrent);
     let mut positions = 0..;
     // For the same reason, a match of numbers counts only if it reaches the newest one.
     if let Some(cut) = continuation(&pair).filter(|cut| !tail[cut.ring..].iter().any(is_numbered)) {
-        frames.retain(|_, _| positions.next() >= Some(cut.newcomer));
+        frames.retain(|_, _| positions.next() >= Some(cut.joiner));
         return Overlap::Aligned(tail[cut.ring..].iter().map(|record| record.id).collect());
     }
     let found = resume(&pair, written_ms, ASSUMED_SKEW_MS);

@@ -80,8 +80,8 @@ struct Current {
     next_index: u64,
     /// The highest index that an owner has resolved: frames before it may be missing here.
     released_through: u64,
-    /// Its recent frames, resolved or not, for the ring that the next newcomer aligns with; and to be remembered where nothing may come
-    /// twice.
+    /// Its recent frames, resolved or not, for the ring that the next joining subscription aligns with; and to be remembered where nothing
+    /// may come twice.
     history: VecDeque<Received>,
     /// When its first frame was received.
     first_ms: Option<u64>,

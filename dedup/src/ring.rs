@@ -1,4 +1,4 @@
-//! A ring: the recent frames of one aligned subscription, in order, that newcomers are compared with.
+//! A ring: the recent frames of one aligned subscription, in order, that joining subscriptions are compared with.
 //!
 //! Bounded by frames and, above a minimum, by age. Alignment reads it; the merge pushes into it.
 

@@ -154,7 +154,7 @@ impl Watch {
         (self.from, self.next) = (from, from);
     }
 
-    /// The newcomer's frames from before its place was found have this much to say about the skew.
+    /// The joining subscription's frames from before its place was found have this much to say about the skew.
     pub(crate) fn usual_skew(&mut self, skew_ms: Option<u64>, now_ms: u64) {
         self.skew = Skew::of(self.skew.span_ms(), skew_ms, now_ms);
     }

@@ -1,7 +1,7 @@
 //! The window: the remembered entries of a stream, one per output record, in the order of their making.
 //!
 //! The merge asks it whether a frame is the copy of an entry that its subscription has not seen yet; alignment closes entries for
-//! newcomers. An entry is forgotten when every live subscription has seen it and it is in the topic, or when the ones that have
+//! joining subscriptions. An entry is forgotten when every live subscription has seen it and it is in the topic, or when the ones that have
 //! not are past it by more than the span; where nothing may come twice, when all are. It never looks at payloads and knows
 //! subscriptions only as slots.
 

@@ -93,7 +93,7 @@ fn assert_output_equals_input(name: &str, capture: &str) {
         }
         let notices = merge.take_notices();
         let aligned = notices.iter().filter(|notice| matches!(notice, Notice::Aligned { .. })).count();
-        assert_eq!(aligned, 2, "{name}, lag {lag}: both newcomers align: {notices:?}");
+        assert_eq!(aligned, 2, "{name}, lag {lag}: both joining subscriptions align: {notices:?}");
         assert!(count(out) == count(feed.iter().copied()), "{name}, lag {lag}: the output differs from the input");
     }
 }

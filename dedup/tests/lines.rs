@@ -895,9 +895,9 @@ fn a_channel_that_falls_silent_again_is_found_as_soon_as_the_first_time() {
     }
 }
 
-/// Many messages say again what was said a moment ago: which of them a newcomer's are copies of nobody knows.
+/// Many messages say again what was said a moment ago: which of them a joining subscription's are copies of nobody knows.
 #[test]
-fn a_newcomer_of_a_feed_that_repeats_itself_knows_the_skew() {
+fn a_joining_subscription_of_a_feed_that_repeats_itself_knows_the_skew() {
     for (side, seed) in Side::BOTH.into_iter().flat_map(|side| (1..20).map(move |seed| (side, seed))) {
         let mut rig = Rig::new([0, 20]);
         rig.seed = seed;

@@ -88,7 +88,7 @@ fn one_batch_is_in_flight_and_limits_hold() {
 }
 
 #[test]
-fn a_newcomer_is_redundant_only_after_a_commit() {
+fn a_joining_subscription_is_redundant_only_after_a_commit() {
     let mut merge = Merge::new(Options::default(), 1);
     merge.own_subscription(Some(OWN), 0);
     merge.standby_joined();
@@ -258,7 +258,7 @@ fn an_unaligned_own_subscription_takes_over_when_the_reference_ends() {
 }
 
 #[test]
-fn a_silent_reference_does_not_hold_a_delivering_newcomer_for_ever() {
+fn a_silent_reference_does_not_hold_a_delivering_subscription_for_ever() {
     let mut merge = redundant_merge();
     merge.own_subscription(None, 50);
     merge.own_subscription(Some(LATER), 60);
@@ -380,7 +380,7 @@ fn takeover_writes_what_the_topic_lacks_and_nothing_else() {
 /// An owner that is cut off from its peers goes on writing until it is fenced: what its last ack says is long past, and the
 /// new standby has connected meanwhile.
 #[test]
-fn a_newcomer_finds_what_a_cut_off_owner_wrote_after_its_last_ack() {
+fn a_joining_subscription_finds_what_a_cut_off_owner_wrote_after_its_last_ack() {
     let mut retention = Retention::new(Options::default());
     retention.subscribed(STANDBY);
     (1..=2_000).for_each(|index| retention.frame(frame(STANDBY, index, &format!("m{index}"))));
@@ -619,7 +619,7 @@ fn heavy(subscription: SubscriptionId, index: u64, payload: &str, bytes: usize) 
 
 /// A standby whose copies differ never aligns: its buffer has a limit of its own, and no record goes for it.
 #[test]
-fn a_newcomer_that_never_aligns_costs_no_record() {
+fn a_joining_subscription_that_never_aligns_costs_no_record() {
     const FRAME_BYTES: usize = 40_000;
     let mut merge = Merge::new(Options::default(), 1);
     merge.own_subscription(Some(OWN), 0);

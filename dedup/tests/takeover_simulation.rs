@@ -157,7 +157,7 @@ fn silent_lines_are_found_and_exact() {
     }
 }
 
-/// Few messages: newcomers have to be believed early, or nothing is ever redundant.
+/// Few messages: joining subscriptions have to be believed early, or nothing is ever redundant.
 #[test]
 fn slow_feeds_align_and_are_exact() {
     for (gap_ms, repeats) in [(20.0, 0.0), (20.0, 0.3), (200.0, 0.0), (200.0, 0.3), (1_000.0, 0.3)] {

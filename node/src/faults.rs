@@ -57,7 +57,7 @@ pub enum Bug {
     NoFencing,
     /// The assignment is confirmed before the init and not after it, and what the topics say of later epochs is not heeded.
     CheckBeforeInit,
-    /// A newcomer's subscription counts from its first frame on, wherever in the feed it stands.
+    /// A joining subscription counts from its first frame on, wherever in the feed it stands.
     NoAlignment,
     /// The standby takes a resolved frame for the mark of all before it.
     PrefixAcks,

@@ -36,7 +36,7 @@ const ANEW_MS_MAX: u64 = 10_000;
 const LOOK: Duration = Duration::from_millis(100);
 /// Span within which messages are matched, milliseconds; the longer one is the default.
 const SPANS_MS: (u64, u64) = (5_000, 10_000);
-/// So many lie between the two lines then as fit into the 8,192 among which a newcomer is aligned.
+/// So many lie between the two lines then as fit into the 8,192 among which a joining subscription is aligned.
 const HONEST_RATE: u64 = 500;
 /// A silent line says so much of itself.
 const HEARTBEAT: [&str; 3] = ["--heartbeat-every-ms", "1000", "--answer"];

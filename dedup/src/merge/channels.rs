@@ -22,21 +22,21 @@ impl<P> Merge<P> {
     /// the difference has to last.
     pub(super) fn find_lacking_cut(&mut self, side: Side) -> Option<Alignment> {
         let with = self.compare_with(side, Source::Other)?;
-        let [newcomer, ring]: [Vec<_>; 2] =
-            [&with.newcomer, &with.reference].map(|list| list.iter().map(|s| s.fingerprint).collect());
-        let at_ms = |position: usize| with.newcomer[position].at_ms;
-        let lag_ms = |at: Cut| at_ms(at.newcomer) as i64 - with.reference[at.ring].at_ms as i64;
+        let [joiner, ring]: [Vec<_>; 2] =
+            [&with.joiner, &with.reference].map(|list| list.iter().map(|s| s.fingerprint).collect());
+        let at_ms = |position: usize| with.joiner[position].at_ms;
+        let lag_ms = |at: Cut| at_ms(at.joiner) as i64 - with.reference[at.ring].at_ms as i64;
         let lasts = |frames: usize, first: usize, last: usize| {
             frames >= EQUAL_FRAMES_MIN && at_ms(last) >= at_ms(first) + RUN_MS_MIN
         };
         let is_steady = |anchor: Cut, last: Cut| {
             lag_ms(anchor).abs_diff(lag_ms(last)) <= ASSUMED_SKEW_MS
-                && !with.newcomer[anchor.newcomer].may_share_preamble(&with.reference[anchor.ring])
+                && !with.joiner[anchor.joiner].may_share_preamble(&with.reference[anchor.ring])
         };
-        let found = find_cut_of_lacking(&newcomer, &ring, self.options.interleave_frames_max, lasts, is_steady);
+        let found = find_cut_of_lacking(&joiner, &ring, self.options.interleave_frames_max, lasts, is_steady);
         // The buffer of a quick feed holds less than that time, so the first sighting counts.
         let since_ms = found.map(|found| {
-            self.joining(side).and_then(|joining| joining.lacking_since_ms).unwrap_or(at_ms(found.first.newcomer))
+            self.joining(side).and_then(|joining| joining.lacking_since_ms).unwrap_or(at_ms(found.first.joiner))
         });
         let has_lasted = |(found, since_ms): &(LackingCut, u64)| {
             self.watch.has_matched_since(*since_ms, lag_ms(found.first).unsigned_abs())
@@ -47,23 +47,23 @@ impl<P> Merge<P> {
         alignment
     }
 
-    /// `None` if the newcomer's extra messages do not recur: they are a preamble then, and no channel that the reference lacks.
+    /// `None` if the joining subscription's extra messages do not recur: they are a preamble then, and no channel that the reference lacks.
     fn alignment_at(&self, side: Side, with: &Comparison<'_>, found: LackingCut) -> Option<Alignment> {
-        let LackingCut { cut, first, leaves_out: [newcomer_lacks, reference_lacks] } = found;
-        let [in_newcomer, in_reference]: [Fingerprints; 2] =
-            [&with.newcomer, &with.reference].map(|list| list.iter().map(|sample| sample.fingerprint).collect());
+        let LackingCut { cut, first, leaves_out: [joiner_lacks, reference_lacks] } = found;
+        let [in_joiner, in_reference]: [Fingerprints; 2] =
+            [&with.joiner, &with.reference].map(|list| list.iter().map(|sample| sample.fingerprint).collect());
         let mut alignment = with.at(cut);
-        // What the reference alone has may only be late on the newcomer.
+        // What the reference alone has may only be late on the joining subscription.
         let between = with.frames().take(cut.ring).skip(first.ring);
-        alignment.open.extend(between.filter(|past| !in_newcomer.contains(&past.fingerprint)).map(|past| past.ordinal));
-        if found.is_lopsided() && newcomer_lacks > reference_lacks {
-            return Some(Alignment { lacking: Some((side, newcomer_lacks as u64)), ..alignment });
+        alignment.open.extend(between.filter(|past| !in_joiner.contains(&past.fingerprint)).map(|past| past.ordinal));
+        if found.is_lopsided() && joiner_lacks > reference_lacks {
+            return Some(Alignment { lacking: Some((side, joiner_lacks as u64)), ..alignment });
         }
-        let extra = recurring_extras(&with.newcomer[first.newcomer..cut.newcomer], &in_reference);
+        let extra = recurring_extras(&with.joiner[first.joiner..cut.joiner], &in_reference);
         if found.is_lopsided() {
             alignment.lacking = Some((side.other(), reference_lacks as u64));
         } else {
-            let theirs = recurring_extras(&with.reference[first.ring..cut.ring], &in_newcomer);
+            let theirs = recurring_extras(&with.reference[first.ring..cut.ring], &in_joiner);
             let shapes: Vec<_> = theirs.iter().map(|sample| sample.shape).collect();
             // Messages of the same kind on each side may be copies with different bytes.
             if theirs.is_empty() || extra.iter().any(|sample| shapes.contains(&sample.shape)) {
@@ -75,8 +75,8 @@ impl<P> Merge<P> {
         (!extra.is_empty()).then_some(alignment)
     }
 
-    /// Adds to the `extra` messages the newcomer's other frames of the same channels, such as the snapshot of a symbol that was added.
-    /// A channel is recognised by a word that recurs in its messages and is in none that the reference has too.
+    /// Adds to the `extra` messages the joining subscription's other frames of the same channels, such as the snapshot of a symbol that was
+    /// added. A channel is recognised by a word that recurs in its messages and is in none that the reference has too.
     fn of_extra_channels(&self, side: Side, mut extra: Fingerprints, in_reference: &Fingerprints) -> Fingerprints {
         let frames = || self.joining(side).into_iter().flat_map(|joining| joining.newest(usize::MAX));
         let mut names: HashMap<&[u8], u32> = HashMap::new();

@@ -59,7 +59,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Entries from here on may be needed by a newcomer. A ring that ended a span ago needs none: it only recognises a replay.
+    /// Entries from here on may be needed by a joining subscription. A ring that ended a span ago needs none: it only recognises a replay.
     fn rings_floor(&self) -> u64 {
         let oldest_ms = self.now_ms.saturating_sub(self.options.span_ms);
         let members = self.members.iter().flatten().filter(|member| member.live || member.last_frame_ms >= oldest_ms);

@@ -1,7 +1,7 @@
-//! Alignment of a newcomer: finding its position beside a reference, and making it a member that counts.
+//! Alignment of a joining subscription: finding its position beside a reference, and making it a member that counts.
 //!
-//! Called whenever a frame arrives, a connection changes or a batch is cut. The newcomer's frames from before the cut are never
-//! written (rule 2); the rest are replayed through the window. `switch` handles a newcomer whose reference has stopped.
+//! Called whenever a frame arrives, a connection changes or a batch is cut. The joining subscription's frames from before the cut are never
+//! written (rule 2); the rest are replayed through the window. `switch` handles a joining subscription whose reference has stopped.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -20,10 +20,10 @@ use crate::slots::Slot;
 use crate::watch::Behind;
 use crate::{DiscardReason, Fingerprint, Frame, Notice, RecordId, Resolved, Shape, SubscriptionId, snapshot};
 
-/// The newcomer's latest frames from which the skew is estimated: earlier ones may have come with a backlog.
+/// The joining subscription's latest frames from which the skew is estimated: earlier ones may have come with a backlog.
 const SKEWS_MAX: usize = 16;
 
-/// What a newcomer is compared with.
+/// What a joining subscription is compared with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     /// The other side's subscription, live or not.
@@ -32,15 +32,15 @@ pub(super) enum Source {
     Ended,
 }
 
-/// A newcomer's position, and what the reference has around it.
+/// A joining subscription's position, and what the reference has around it.
 pub(super) struct Alignment {
-    /// The newcomer's first frame after the cut.
+    /// The joining subscription's first frame after the cut.
     pub(super) cut: usize,
     /// The reference's slot.
     pub(super) slot: Slot,
-    /// Entries that the newcomer has yet to deliver.
+    /// Entries that the joining subscription has yet to deliver.
     pub(super) open: HashSet<u64, Folding>,
-    /// The reference's frames before the cut, by fingerprint: the newcomer's frames before the cut may be copies of them.
+    /// The reference's frames before the cut, by fingerprint: the joining subscription's frames before the cut may be copies of them.
     pub(super) pool: HashMap<Fingerprint, SmallVec<[Past; 2]>, Folding>,
     /// Messages before the cut that are written all the same, because they belong to a channel that the reference lacks.
     pub(super) missing: HashSet<Fingerprint, Folding>,
@@ -50,7 +50,7 @@ pub(super) struct Alignment {
 }
 
 impl Alignment {
-    /// `from` is the first of the reference's frames that the newcomer may have a copy of.
+    /// `from` is the first of the reference's frames that the joining subscription may have a copy of.
     pub(super) fn new(reference: &Aligned, from: usize, cut: Cut) -> Self {
         let mut pool: HashMap<_, SmallVec<_>, _> = HashMap::default();
         for past in reference.ring.since(from).take(cut.ring.saturating_sub(from)) {
@@ -58,13 +58,13 @@ impl Alignment {
         }
         let open = reference.ring.since(cut.ring).map(|past| past.ordinal).collect();
         let (slot, missing) = (reference.slot, HashSet::default());
-        Self { cut: cut.newcomer, slot, open, pool, missing, lacking: None, trust: Trust::Matched }
+        Self { cut: cut.joiner, slot, open, pool, missing, lacking: None, trust: Trust::Matched }
     }
 }
 
-/// The samples of a newcomer and of the end of its reference, which starts `skipped` frames into the ring.
+/// The samples of a joining subscription and of the end of its reference, which starts `skipped` frames into the ring.
 pub(super) struct Comparison<'a> {
-    pub(super) newcomer: Vec<Sample>,
+    pub(super) joiner: Vec<Sample>,
     pub(super) reference: Vec<Sample>,
     pub(super) pair: Pair,
     aligned: &'a Aligned,
@@ -83,19 +83,19 @@ impl Comparison<'_> {
 }
 
 impl<P> Merge<P> {
-    /// Makes every decision that is due: on held frames, alignment, and switching to a newcomer.
+    /// Makes every decision that is due: on held frames, alignment, and switching to a joining subscription.
     #[inline]
     pub(super) fn settle(&mut self) {
         for side in Side::BOTH {
             match &self.members[side.index()] {
-                Some(member) if member.joining().is_some() => self.settle_newcomer(side),
+                Some(member) if member.joining().is_some() => self.settle_joiner(side),
                 Some(member) if !member.held.is_empty() => self.settle_held(side, false),
                 _ => {}
             }
         }
     }
 
-    fn settle_newcomer(&mut self, side: Side) {
+    fn settle_joiner(&mut self, side: Side) {
         let (now_ms, reference_frames) = (self.now_ms, self.frames_of(side.other()));
         if self.joining_mut(side).is_some_and(|joining| joining.attempts(reference_frames, now_ms)) {
             self.check_reference(side);
@@ -135,9 +135,9 @@ impl<P> Merge<P> {
         let is_subscribed = read_ms + SILENCE_MS >= member.opened_ms.max(other.opened_ms) + SUBSCRIBE_MS;
         let is_aligned = is_subscribed
             && !self.options.has(Bug::NoQuietCut)
-            && is_quiet(&with.newcomer, &with.reference, member.opened_ms, read_ms)
+            && is_quiet(&with.joiner, &with.reference, member.opened_ms, read_ms)
             && self.unanswered(side, with).iter().all(|sample| !self.watch.is_shared(sample.shape));
-        let end = Cut { ring: with.reference.len(), newcomer: with.newcomer.len() };
+        let end = Cut { ring: with.reference.len(), joiner: with.joiner.len() };
         is_aligned.then(|| Alignment { trust: Trust::assumed(), ..with.at(end) })
     }
 
@@ -150,7 +150,7 @@ impl<P> Merge<P> {
             }
             Source::Ended => self.ended.as_ref().map(|ended| (&ended.aligned, ended.last_frame_ms))?,
         };
-        let newcomer: Vec<Sample> = member.joining()?.samples().collect();
+        let joiner: Vec<Sample> = member.joining()?.samples().collect();
         let skipped = aligned.ring.len().saturating_sub(member.joining()?.compared_frames());
         let sample = |past: &Past| {
             let (content, shape) = self.window.get(past.ordinal).map_or((0, Shape::UNKNOWN), |e| (e.content, e.shape));
@@ -158,8 +158,8 @@ impl<P> Merge<P> {
         };
         let reference: Vec<Sample> = aligned.ring.since(skipped).map(sample).collect();
         let span_ms = if self.options.has(Bug::NoTimeBound) { u64::MAX } else { self.options.span_ms };
-        let pair = Pair::new(&newcomer, &reference, self.options.distinct, span_ms, member.opened_ms <= last_frame_ms);
-        Some(Comparison { newcomer, reference, pair, aligned, skipped })
+        let pair = Pair::new(&joiner, &reference, self.options.distinct, span_ms, member.opened_ms <= last_frame_ms);
+        Some(Comparison { joiner, reference, pair, aligned, skipped })
     }
 
     pub(super) fn joining(&self, side: Side) -> Option<&Joining<P>> {
@@ -173,7 +173,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Everything up to the cut is settled between the two subscriptions; from the cut on, the newcomer counts.
+    /// Everything up to the cut is settled between the two subscriptions; from the cut on, the joining subscription counts.
     pub(super) fn align(&mut self, side: Side, alignment: Alignment) {
         let Alignment { cut, slot: reference, open, mut pool, missing, lacking, trust } = alignment;
         let made_ms = open.iter().filter_map(|ordinal| self.window.get(*ordinal)).map(|entry| entry.created_at_ms);
@@ -226,7 +226,7 @@ impl<P> Merge<P> {
         self.replay(side, after_cut);
     }
 
-    /// A frame from before the cut that the reference has delivered too. It enters the ring, for the next newcomer.
+    /// A frame from before the cut that the reference has delivered too. It enters the ring, for the next joining subscription.
     pub(super) fn copy_before_cut(&mut self, side: Side, frame: &Frame<P>, past: Past) {
         self.counts.duplicate[side.index()] += 1;
         if let Some(aligned) = self.aligned_mut(side) {
@@ -241,8 +241,8 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Gives a newcomer its slot, and sends the standby its surplus before any frame is replayed. The other subscription leads from
-    /// here on. Returns the newcomer's id, when it connected, and its buffer.
+    /// Gives a joining subscription its slot, and sends the standby its surplus before any frame is replayed. The other subscription leads
+    /// from here on. Returns the joining subscription's id, when it connected, and its buffer.
     pub(super) fn seat(
         &mut self,
         side: Side,

@@ -1,6 +1,6 @@
-//! Switching to a newcomer that could not be aligned, because the subscription that was being written has ended or is silent.
+//! Switching to a joining subscription that could not be aligned, because the subscription that was being written has ended or is silent.
 //!
-//! Only one of two unaligned subscriptions is ever written (rule 4). The newcomer continues from the receive time of the last
+//! Only one of two unaligned subscriptions is ever written (rule 4). The joining subscription continues from the receive time of the last
 //! written frame, and a gap is reported unless time proves continuity (rule 3).
 
 use std::collections::HashMap;
@@ -20,23 +20,23 @@ use crate::{DiscardReason, Fingerprint, Notice, Shape};
 
 /// A reference is given half as long again as its longest recent pause to answer, but no more than this.
 const PATIENCE_MS_MAX: u64 = 60_000;
-/// A newcomer with this many frames is past its welcome.
+/// A joining subscription with this many frames is past its welcome.
 const BUSY_FRAMES: usize = 64;
 
 impl<P> Merge<P> {
-    /// Whether the other subscription is live and delivers what the newcomer delivers, or is expected to.
+    /// Whether the other subscription is live and delivers what the joining subscription delivers, or is expected to.
     pub(super) fn has_reference(&self, side: Side) -> bool {
         let Some(other) = self.members[side.other().index()].as_ref() else { return false };
         let is_silent = self.joining(side).is_some_and(|joining| joining.silent_reference == Some(other.next_index));
         other.is_live_and_aligned() && !is_silent && !self.options.has(Bug::NoAlignment)
     }
 
-    /// The newcomer's frames since the reference's last one that are neither late copies nor part of a preamble.
+    /// The joining subscription's frames since the reference's last one that are neither late copies nor part of a preamble.
     pub(super) fn unanswered(&self, side: Side, with: &Comparison<'_>) -> Vec<Sample> {
         let [Some(member), Some(other)] = [side, side.other()].map(|side| self.members[side.index()].as_ref()) else {
             return Vec::new();
         };
-        let later = &with.newcomer[with.newcomer.partition_point(|sample| sample.at_ms <= other.last_frame_ms)..];
+        let later = &with.joiner[with.joiner.partition_point(|sample| sample.at_ms <= other.last_frame_ms)..];
         let known: HashMap<Fingerprint, u64, Folding> =
             with.reference.iter().map(|sample| (sample.fingerprint, sample.at_ms)).collect();
         let mut own = Recurring::default();
@@ -84,7 +84,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// A newcomer without a reference waits for its first live message, and then a moment longer: it may begin with a replay.
+    /// A joining subscription without a reference waits for its first live message, and then a moment longer: it may begin with a replay.
     pub(super) fn is_switch_due(&mut self, side: Side) -> bool {
         let (now_ms, has_reference) = (self.now_ms, self.has_reference(side));
         let has_past = self.ended.is_some() || self.aligned_mut(side.other()).is_some();
@@ -113,7 +113,7 @@ impl<P> Merge<P> {
         is_started && now_ms >= joining.alone_since_ms.get_or_insert(now_ms).saturating_add(wait_ms)
     }
 
-    /// Makes the newcomer the subscription that is written.
+    /// Makes the joining subscription the subscription that is written.
     pub(super) fn switch_to(&mut self, side: Side) {
         if let Some(alignment) = self.find_continuation(side).filter(|_| !self.options.has(Bug::NoAlignment)) {
             return self.align(side, alignment);
@@ -144,8 +144,8 @@ impl<P> Merge<P> {
         self.replay(side, frames);
     }
 
-    /// Compares the newcomer with the subscription that delivered last. Also returns that one's frames by fingerprint and content, for a
-    /// replay. Content 0 gives the newest frame with a fingerprint.
+    /// Compares the joining subscription with the subscription that delivered last. Also returns that one's frames by fingerprint and
+    /// content, for a replay. Content 0 gives the newest frame with a fingerprint.
     fn find_resume(&self, side: Side) -> (Resume, HashMap<(Fingerprint, u64), Past>) {
         let references = [Source::Other, Source::Ended].into_iter().filter_map(|of| self.compare_with(side, of));
         let latest = references.filter_map(|with| Some((with.reference.last()?.at_ms, with))).max_by_key(|(ms, _)| *ms);
@@ -156,8 +156,8 @@ impl<P> Merge<P> {
         (resume(&with.pair, last_ms, ASSUMED_SKEW_MS), known)
     }
 
-    /// Rule 3: a gap from the end of coverage to the newcomer's first frame, unless the newcomer was subscribed before coverage ended
-    /// and received nothing near the switch.
+    /// Rule 3: a gap from the end of coverage to the joining subscription's first frame, unless the joining subscription was subscribed
+    /// before coverage ended and received nothing near the switch.
     fn switch_notices(&self, side: Side, found: Resume) -> Vec<Notice> {
         let Some((member, joining)) = self.members[side.index()].as_ref().zip(self.joining(side)) else {
             return Vec::new();
@@ -201,7 +201,7 @@ impl<P> Merge<P> {
         is_early && self.lines().is_none() && self.first != Some(member.id)
     }
 
-    /// Makes an aligned subscription a newcomer again. `lags`: its next frames are a backlog.
+    /// Makes an aligned subscription a joining subscription again. `lags`: its next frames are a backlog.
     pub(super) fn unalign(&mut self, side: Side, lags: bool) {
         let mut joining = Joining::new(&self.options, self.now_ms);
         joining.lags = lags;

@@ -74,7 +74,7 @@ impl<P> Merge<P> {
     ) -> (Self, Handover) {
         let mut merge = Self::new(options, epoch);
         merge.advance(times.now_ms);
-        // Something may be in the topic: a first subscription that comes only now is a newcomer.
+        // Something may be in the topic: a first subscription that comes only now is a joining subscription.
         merge.is_first = false;
         let Remains { has_place, current, mut held, earlier, mut surplus, sifted, inspector } =
             retention.into_remains();
@@ -245,7 +245,7 @@ impl<P> Merge<P> {
             let (fingerprint, index, at_ms) = (received.fingerprint, received.index, times.local_ms(received.at_ms));
             let ordinal = match recent.remove(&index) {
                 Some(frame) => self.replay_one(slot, frame, times),
-                // Resolved already: known, for the next newcomer's alignment and for a message that is sent again.
+                // Resolved already: known, for the next joining subscription's alignment and for a message that is sent again.
                 None => {
                     let entry = Entry::new(fingerprint, self.name_unknown(RecordId::UNKNOWN), at_ms, SlotSet::of(slot));
                     self.window.insert(Entry { content: received.content, ..entry })

@@ -1,9 +1,9 @@
 //! Where the line of a standby in reserve stands, found by itself: the owner only says what the end of the topic looks like.
 //!
-//! A reserve relays nothing, so nobody resolves its frames one by one. It looks for the place of its own line in what was written last, as an
-//! owner does with a newcomer: what comes before a clean cut is in the topic, what comes after is kept. All that a takeover needs follows
-//! from that, and stays true whoever owns the stream by then (docs/adr/0023). An owner that has never met the line and is to merge it gets it
-//! from a little before that place on, so that it can be matched at once.
+//! A reserve relays nothing, so nobody resolves its frames one by one. It looks for the place of its own line in what was written last, as
+//! an owner does with a joining subscription: what comes before a clean cut is in the topic, what comes after is kept. All that a takeover
+//! needs follows from that, and stays true whoever owns the stream by then (docs/adr/0023). An owner that has never met the line and is to
+//! merge it gets it from a little before that place on, so that it can be matched at once.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -68,12 +68,12 @@ impl<P> Retention<P> {
         let fingerprints: Vec<Fingerprint> = line.iter().map(|frame| frame.fingerprint).collect();
         let written: Vec<Fingerprint> = topic.iter().map(|(_, fingerprint)| *fingerprint).collect();
         let cut = find_cut(&fingerprints, &written, |run| {
-            run.is_sure || run.frames() >= EQUAL_FRAMES_MIN && lasts(line[run.first.newcomer], line[run.last.newcomer])
+            run.is_sure || run.frames() >= EQUAL_FRAMES_MIN && lasts(line[run.first.joiner], line[run.last.joiner])
         })?;
-        let last = line.get(cut.newcomer.checked_sub(1)?)?.index;
+        let last = line.get(cut.joiner.checked_sub(1)?)?.index;
         let (before, after) = topic.split_at(cut.ring);
-        let surplus = self.surplus_of(&fingerprints[cut.newcomer..], after);
-        let through = first_owed(&fingerprints[cut.newcomer..], &surplus, after).or(before.last().copied())?.0;
+        let surplus = self.surplus_of(&fingerprints[cut.joiner..], after);
+        let through = first_owed(&fingerprints[cut.joiner..], &surplus, after).or(before.last().copied())?.0;
         // What a former owner has resolved behind the cut may be in any record. Behind the known place nothing is left to go back to.
         if last < released_through || self.place.as_ref().is_some_and(|place| last + 1 < place.before) {
             return None;
@@ -175,7 +175,7 @@ impl<P> Retention<P> {
         Ack { resolved, ..ack }
     }
 
-    /// Lets the oldest frames go until no more are held than an owner would keep of a newcomer.
+    /// Lets the oldest frames go until no more are held than an owner would keep of a joining subscription.
     pub fn shorten(&mut self) {
         let (frames_max, bytes_max) = (self.options.joining_frames_max, self.options.joining_bytes_max);
         let frames = |retention: &Self| retention.held.iter().map(|held| held.frames.len()).sum::<usize>();

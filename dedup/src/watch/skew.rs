@@ -42,7 +42,7 @@ impl Skew {
         Self::of(span_ms, None, 0)
     }
 
-    /// Starts with what a newcomer's first frames say; without any, with half of the span.
+    /// Starts with what a joining subscription's first frames say; without any, with half of the span.
     pub(crate) fn of(span_ms: u64, skew_ms: Option<u64>, now_ms: u64) -> Self {
         let mut skew = Self {
             span_ms,

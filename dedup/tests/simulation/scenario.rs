@@ -8,7 +8,7 @@ use super::feed::Shape;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Bug {
     None,
-    /// A newcomer counts at once, wherever it stands.
+    /// A joining subscription counts at once, wherever it stands.
     NoAlignment,
     /// The owner is killed as soon as there is a standby.
     NoWaitForRedundant,
@@ -35,7 +35,7 @@ pub(crate) struct Scenario {
     pub(crate) flaps: u32,
     /// Breaks of the connection between owner and standby, up to two and a half spans long.
     pub(crate) relay_breaks: u32,
-    /// Connections also drop while a newcomer is still joining.
+    /// Connections also drop while a subscription is still joining.
     pub(crate) flaps_while_joining: bool,
     /// Times that one line falls silent, connection and all else as before, until it is found and connected anew.
     pub(crate) silences: u32,

@@ -84,9 +84,10 @@ pub enum Input {
         stream: StreamId,
         at_once: bool,
     },
-    /// A stream that is here goes on under these settings; see [`Settings`] for what changes. Its role, epoch, merge, retention and
-    /// counts stay. Of the merge's options the span and the window's size hold at once, those of rings and newcomers' buffers from the next
-    /// subscription on: its connection has ended with this, and whoever runs the writer makes a new one, which aligns like every reconnect.
+    /// A stream that is here goes on under these settings; see [`Settings`] for what changes. Its role, epoch, merge, retention and counts
+    /// stay. Of the merge's options the span and the window's size hold at once, those of rings and joining subscriptions' buffers from the
+    /// next subscription on: its connection has ended with this, and whoever runs the writer makes a new one, which aligns like every
+    /// reconnect.
     Configure(Box<Settings>),
     /// The stream's records are made under another revision: nothing else of it has changed.
     Revise {
