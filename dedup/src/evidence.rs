@@ -139,9 +139,12 @@ impl Pair {
 
     /// Whether matching frames from `first` to `last` show the joining subscription's position in the live stream.
     fn shows_position(&self, first: Cut, last: Cut, is_long: bool) -> bool {
+        // A recurring payload may follow two equal preambles by chance, so several frames must lie beyond them.
+        let back = |first: usize, last: usize| first.max((last + 1).saturating_sub(RESUME_FRAMES_MIN));
+        let ending = Cut { ring: back(first.ring, last.ring), joiner: back(first.joiner, last.joiner) };
         let lasts_ms = self.lasts_ms(first, last);
         let goes_on = is_long && lasts_ms >= BURST_MS && last.joiner + 1 == self.joiner.keys.len();
-        !self.may_be_preamble(last) || lasts_ms >= SUBSCRIBE_MS || goes_on
+        !self.may_be_preamble(ending) && !self.may_be_preamble(last) || lasts_ms >= SUBSCRIBE_MS || goes_on
     }
 
     /// Whether both connections received these frames at about the same time, and different messages of the last one's kind kept

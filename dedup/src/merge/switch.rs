@@ -198,7 +198,7 @@ impl<P> Merge<P> {
     /// Whether the subscription that was switched to may still be in its preamble, so that the end of the gap before it is not known.
     pub(super) fn is_resuming(&self, member: &Member<P>) -> bool {
         let is_early = self.now_ms < member.opened_ms + SUBSCRIBE_MS && member.next_index <= BUSY_FRAMES as u64;
-        is_early && self.lines().is_none() && self.first != Some(member.id)
+        is_early && self.lines().is_none()
     }
 
     /// Makes an aligned subscription a joining subscription again. `lags`: its next frames are a backlog.

@@ -9,7 +9,7 @@ use twinfeed_dedup::{Frame, Shape, Side, SubscriptionId};
 use crate::payload::Payload;
 
 /// A subscription that has delivered this many frames is live.
-const STARTUP_FRAMES: u64 = 32;
+pub(crate) const STARTUP_FRAMES: u64 = 32;
 /// One that has delivered fewer is assumed to be live after this time, unless a new kind of message comes before the second limit.
 const SUBSCRIBE_MS: u64 = 4_000;
 const STARTUP_MS_MAX: u64 = 30_000;
@@ -29,6 +29,13 @@ pub(crate) struct Gap {
     pub(crate) duplicates_max: u64,
     /// The subscription that is written after it, if it is known.
     pub(crate) subscription: Option<SubscriptionId>,
+}
+
+impl Gap {
+    /// Starts earlier by the time that a preamble may last.
+    pub(crate) fn with_preamble(self) -> Self {
+        Self { from_ms: self.from_ms.saturating_sub(SUBSCRIBE_MS), ..self }
+    }
 }
 
 /// The first frames of a subscription.
@@ -65,12 +72,6 @@ pub(crate) struct Coverage {
     /// When the subscription before it received its last frame.
     ended_ms: [u64; 2],
     gap: Option<OpenGap>,
-}
-
-/// When coverage ended at the earliest, if the topic's last record has this receive time and, if that is known, this index in its
-/// subscription. An owner that was lost during a preamble may have left a gap open, whose rest it never reported.
-pub(crate) fn covered_until_ms(received_ms: u64, index: Option<u64>) -> u64 {
-    if index >= Some(STARTUP_FRAMES) { received_ms } else { received_ms.saturating_sub(SUBSCRIBE_MS) }
 }
 
 impl Coverage {

@@ -1,8 +1,15 @@
 //! The phases of a stream on this node.
 
-use twinfeed_dedup::{Retention, SubscriptionId};
+use twinfeed_dedup::{Retention, SubscriptionId, TailRecord};
 
-use crate::{Epoch, coverage::Gap, owner::Owner, payload::Payload, port::TailFrom, standby::Standby};
+use crate::{
+    Epoch,
+    coverage::{Gap, STARTUP_FRAMES},
+    owner::Owner,
+    payload::Payload,
+    port::TailFrom,
+    standby::Standby,
+};
 
 /// What a stream is at a time; all streams of a writer are the same.
 #[derive(Debug)]
@@ -37,6 +44,8 @@ pub(crate) struct Opening {
     pub(crate) heard_ms: Option<u64>,
     /// The own subscription that lacked what the former owner's delivered. Nobody delivers it now.
     pub(crate) lacking: Option<SubscriptionId>,
+    /// The former owner had aligned the own subscription.
+    pub(crate) was_aligned: bool,
     /// The retention has been through a sieve: the stream begins before what it holds.
     pub(crate) is_sifted: bool,
 }
@@ -52,6 +61,7 @@ impl Opening {
             lost_at_ms: None,
             heard_ms: None,
             lacking: None,
+            was_aligned: false,
             is_sifted: false,
         }
     }
@@ -60,6 +70,16 @@ impl Opening {
     pub(crate) fn disconnected(&mut self, wall_ms: u64) {
         self.retention.disconnected();
         self.lost_at_ms.get_or_insert(wall_ms);
+    }
+
+    /// Whether the topic may end in a preamble. The former owner then had a gap open, whose rest it never reported.
+    pub(crate) fn follows_preamble(&self, tail: &[TailRecord]) -> bool {
+        let is_starting = match tail.iter().max_by_key(|record| record.id) {
+            Some(last) => last.index < STARTUP_FRAMES,
+            // The own subscription was being written, but had not been live for long enough to be redundant.
+            None => self.was_aligned && self.lacking.is_none(),
+        };
+        is_starting && !self.redundant
     }
 
     /// The time that nothing is known to cover: from the last record, unless the standby was redundant, or from the loss of the own

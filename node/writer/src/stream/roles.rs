@@ -31,6 +31,7 @@ impl Stream {
                 let acked = standby.known().cloned();
                 let Standby { mut retention, heard_at_ms: heard_ms, .. } = *standby;
                 missing = retention.missing();
+                let was_aligned = retention.is_aligned();
                 retention.owner_gone();
                 // What was acked before the owner knew where a line stands is in the topic, and among its frames.
                 let tail_from = match acked {
@@ -41,7 +42,7 @@ impl Stream {
                     reconnect = Some("it lacks what its twin delivered, and its twin is gone".to_owned());
                 }
                 let opening = Opening::new(epoch, retention, (tail_from, redundant));
-                Phase::Opening(Opening { heard_ms, lacking, ..opening })
+                Phase::Opening(Opening { heard_ms, lacking, was_aligned, ..opening })
             }
             (Phase::Standing(mut standby), Assigned::Standby { epoch }) => {
                 if standby.epoch != epoch {

@@ -5,7 +5,7 @@ use twinfeed_dedup::{Handover, Merge, Side, TailRecord, Takeover};
 
 use super::Stream;
 use crate::{
-    coverage::{Coverage, Gap, covered_until_ms},
+    coverage::{Coverage, Gap},
     owner::Owner,
     payload::{INSPECTOR, Payload},
     phase::{Opening, Phase},
@@ -28,11 +28,8 @@ impl Stream {
             Phase::Opening(opening) => {
                 // All is in memory, and is copied again as records if it has to wait on.
                 self.spill.keep(|_| false);
-                let index = found.tail.iter().max_by_key(|record| record.id).map(|last| last.index);
                 let gap = opening.gap(found.last_received_at_ms.or(self.read_since_ms), now.wall_ms());
-                let covered_ms = found.last_received_at_ms.filter(|_| !opening.redundant);
-                let covered_ms = covered_ms.map_or(u64::MAX, |at_ms| covered_until_ms(at_ms, index));
-                let gap = gap.map(|gap| Gap { from_ms: gap.from_ms.min(covered_ms), ..gap });
+                let gap = gap.map(|gap| if opening.follows_preamble(&found.tail) { gap.with_preamble() } else { gap });
                 self.go_live(opening, (found, tail_records), gap, now);
             }
             Phase::Owning(mut owner) => {
