@@ -75,7 +75,10 @@ impl<P> Merge<P> {
         }
         let other = self.members[side.other().index()].as_ref()?;
         // A payload that recurs is ordinary data, unless the subscription delivers nothing else.
-        let last = member.held.back().filter(|last| last.frame.fingerprint == frame.fingerprint && member.echoes > 0);
+        let is_equal = |last: &&Held<P>| {
+            last.frame.fingerprint == frame.fingerprint && self.content_of(&last.frame) == self.content_of(&frame)
+        };
+        let last = member.held.back().filter(|last| member.echoes > 0 && is_equal(last));
         let echoes_held = last.is_some_and(|last| last.is_repeat || !last.is_known);
         // Rule 1: a message that equals one from before the window is new, unless it may be part of a replay or of a loop.
         let may_be_old = is_young || member.echoes > 0 || member.is_waiting();
@@ -203,6 +206,11 @@ impl<P> Merge<P> {
         }
     }
 
+    /// Whether a subscription that repeats itself is behind. On a fast feed its buffer is full before the watch can say so.
+    fn is_stuck(&self, side: Side, member: &Member<P>, is_final: bool) -> bool {
+        self.watch.is_behind(side) || is_final && member.echoes >= ECHOES_MIN && self.lags(side)
+    }
+
     /// A repeat is real unless its subscription lacks the other's newer messages and turns out to be behind.
     fn fate_of_repeat(&self, side: Side, member: &Member<P>, is_final: bool) -> Fate {
         let held = &member.held[0];
@@ -213,7 +221,7 @@ impl<P> Merge<P> {
         let is_real = held.is_passed || goes_on || !held.is_repeat;
         if !self.other_carries(side) || is_real || member.probation.is_none() && self.is_confirmed(side, &held.frame) {
             Fate::Write
-        } else if self.watch.is_behind(side) {
+        } else if self.is_stuck(side, member, is_final) {
             if is_due(self.watch.late_ms()) { Fate::Discard(DiscardReason::Stuck) } else { Fate::Wait }
         } else if is_due(if lags { 2 * self.options.span_ms } else { self.watch.late_ms() }) {
             Fate::Write
@@ -253,7 +261,7 @@ impl<P> Merge<P> {
             // A subscription that lags may be about to pass the frame.
             return if self.lags(side) && age_ms < REORDER_MS && !is_final { Fate::Wait } else { Fate::Write };
         }
-        if held.is_repeat && self.watch.is_behind(side) {
+        if held.is_repeat && self.is_stuck(side, member, is_final) {
             return self.fate_of_repeat(side, member, is_final);
         }
         if self.watch.ripe_until_ms().is_none_or(|ripe_ms| ripe_ms < held.at_ms) {

@@ -154,6 +154,9 @@ impl Tails {
             match last {
                 Ok(last) => found[position].iter_mut().for_each(|read| {
                     (read.received_at_ns, read.epoch_max) = (last.received_at_ns_max, Epoch(last.epoch_max));
+                    if streams[position].plan.tail_from == TailFrom::End {
+                        read.tail.records.clone_from(&last.records);
+                    }
                 }),
                 Err(error) => found[position] = Err(error),
             }

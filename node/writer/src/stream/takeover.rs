@@ -18,7 +18,13 @@ const UNWRITTEN_MS_MAX: u64 = 1_000;
 
 impl Stream {
     /// A producer is open, and this is what the topic holds.
-    pub(crate) fn opened(&mut self, found: InTopic, now: Now) {
+    pub(crate) fn opened(&mut self, mut found: InTopic, now: Now) {
+        let opening = if let Phase::Opening(opening) = &self.phase { Some(opening) } else { None };
+        let follows_preamble = opening.is_some_and(|opening| opening.follows_preamble(&found.tail));
+        if opening.is_some_and(|opening| opening.tail_from == TailFrom::End) && !self.spill.has_left() {
+            // The last record was read only to bound the gap.
+            found.tail.clear();
+        }
         let tail_records = found.tail.len();
         match std::mem::replace(&mut self.phase, Phase::Deposed) {
             Phase::Opening(opening) if opening.retention.has_evicted() || self.spill.has_left() => {
@@ -29,7 +35,7 @@ impl Stream {
                 // All is in memory, and is copied again as records if it has to wait on.
                 self.spill.keep(|_| false);
                 let gap = opening.gap(found.last_received_at_ms.or(self.read_since_ms), now.wall_ms());
-                let gap = gap.map(|gap| if opening.follows_preamble(&found.tail) { gap.with_preamble() } else { gap });
+                let gap = gap.map(|gap| if follows_preamble { gap.with_preamble() } else { gap });
                 self.go_live(opening, (found, tail_records), gap, now);
             }
             Phase::Owning(mut owner) => {

@@ -416,7 +416,7 @@ impl Cluster {
         let (tail_from, end) = (&plan.streams[0].tail_from, self.topic.len());
         let offsets = BTreeMap::from([(0, end as i64)]);
         let from = match tail_from {
-            TailFrom::End => end,
+            TailFrom::End => end.saturating_sub(1),
             TailFrom::Offsets(acked) if acked.contains_key(&0) => acked[&0] as usize,
             TailFrom::Offsets(_) | TailFrom::Recent(_) => end.saturating_sub(10_000),
         };
