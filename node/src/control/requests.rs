@@ -13,6 +13,7 @@ use crate::model::command::{Outcome, Proposal};
 struct Remembered {
     request_id: String,
     proposed_at_ms: u64,
+    #[serde(default)]
     asked: u64,
     outcome: Outcome,
 }

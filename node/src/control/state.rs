@@ -4,6 +4,7 @@
 //! states. A command that does not fit is an [`Outcome`], never an error and never a panic.
 
 mod assignments;
+mod format_0;
 mod sharing;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -25,7 +26,7 @@ use crate::model::{
     command::{Command, Outcome, Proposal},
     connector::{Config, Connector, NodeRecord, Redundancy, TargetState, Writer},
     ids::{ClusterId, Epoch, NodeId, WriterId},
-    version::{SPEAKS, Unspoken},
+    version::{SPEAKS, Speaks, Unspoken},
 };
 
 /// Everything the cluster agrees on. Persisted in snapshots as JSON: never rename a field. A new one has a default and is left out while
@@ -34,6 +35,9 @@ use crate::model::{
 pub struct State {
     /// Of this JSON as of everything else that members share. An old binary must not drop what it cannot see.
     cluster_version: u32,
+    /// The entries so far are from before cluster versions: see `format_0`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_format_0: bool,
     cluster_id: ClusterId,
     cluster_name: String,
     epoch_floor: Epoch,
@@ -62,6 +66,7 @@ impl Default for State {
         Self {
             // Nothing has been agreed on yet, and those who found a cluster are of one release.
             cluster_version: SPEAKS.min,
+            is_format_0: false,
             cluster_id: ClusterId::default(),
             cluster_name: String::new(),
             epoch_floor: Epoch::default(),
@@ -83,10 +88,13 @@ impl State {
     pub fn from_json(bytes: &[u8]) -> Result<Self, StateError> {
         #[derive(Deserialize)]
         struct Versioned {
-            cluster_version: u32,
+            cluster_version: Option<u32>,
         }
         let found: Versioned = serde_json::from_slice(bytes).map_err(StateError::Malformed)?;
-        SPEAKS.check_stored(found.cluster_version).map_err(StateError::Unspoken)?;
+        let Some(version) = found.cluster_version else {
+            return serde_json::from_slice::<format_0::Snapshot>(bytes).map(Self::from).map_err(StateError::Malformed);
+        };
+        SPEAKS.check_stored(version).map_err(StateError::Unspoken)?;
         serde_json::from_slice(bytes).map_err(StateError::Malformed)
     }
 
@@ -175,6 +183,9 @@ impl State {
             return outcome;
         }
         let outcome = self.execute(log_index, proposal.proposed_at_ms, &proposal.command);
+        if self.is_format_0 {
+            self.follow_format_0(log_index, &proposal.command);
+        }
         self.requests.remember(proposal, &outcome);
         outcome
     }
@@ -277,7 +288,7 @@ impl State {
         }
         self.cluster_id = id.clone();
         self.cluster_name = name.to_owned();
-        self.cluster_version = version;
+        (self.cluster_version, self.is_format_0) = (version.max(1), version == 0);
         self.epoch_floor = epoch_floor;
         Outcome::Done { revision: log_index }
     }
@@ -300,7 +311,8 @@ impl State {
         if self.nodes.values().any(|other| other.name == node.name && other.id != node.id) {
             return Outcome::AlreadyExists { what: format!("node `{}`", node.name) };
         }
-        if let Err(why) = upgrade::check_member(self.cluster_version, node) {
+        let is_format_0 = self.is_format_0 && node.speaks == Speaks::format_0();
+        if !is_format_0 && let Err(why) = upgrade::check_member(self.cluster_version, node) {
             return refused(why);
         }
         // The drain flag belongs to the operator: a node that restarts must not clear it.
@@ -312,6 +324,7 @@ impl State {
             None => false,
         };
         self.nodes.insert(node.id, NodeRecord { draining, ..node.clone() });
+        self.is_format_0 = is_format_0;
         Outcome::Done { revision: log_index }
     }
 

@@ -23,7 +23,7 @@ use super::{
     events::Events,
     options::{Options, Partition, Target},
     questions::{LATELY, Questions, left},
-    record::{HEADER_KEY, Stamp, cluster_tag},
+    record::{HEADER_KEY, NO_STREAM, Stamp, cluster_tag, has_version_1_records},
     tail::{Tail, TailRecord},
 };
 use crate::faults::{self, Point};
@@ -407,10 +407,22 @@ impl Section {
             return;
         }
         self.own += 1;
+        if stamp.stream == NO_STREAM {
+            let streams: Vec<u64> = self.streams.keys().copied().filter(|id| has_version_1_records(*id)).collect();
+            for stream in streams {
+                self.add(&Stamp { stream, ..stamp }, message.offset(), records_max, tails);
+            }
+        } else {
+            self.add(&stamp, message.offset(), records_max, tails);
+        }
+    }
+
+    /// Adds a record to the tail of its stream, if that is being read.
+    fn add(&mut self, stamp: &Stamp, offset: i64, records_max: usize, tails: &mut Tails) {
         let Some(place) = self.streams.get_mut(&stamp.stream) else { return };
         place.seen += 1;
         let Ok(tail) = &mut tails[place.number] else { return };
-        if message.offset() < place.from {
+        if offset < place.from {
             return;
         }
         if tail.records.len() >= records_max {
@@ -427,7 +439,7 @@ impl Section {
             subscription: stamp.subscription,
             index: stamp.index,
             partition: place.named,
-            offset: message.offset(),
+            offset,
         });
     }
 }

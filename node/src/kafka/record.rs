@@ -10,9 +10,10 @@ use crate::model::ids::{ClusterId, Epoch};
 
 /// Key of the header that every record of Twinfeed carries. Persisted: never rename.
 pub const HEADER_KEY: &str = "tf";
-/// First byte of the header. A later version only appends fields, so that older readers still find theirs. Version 1 named
-/// no stream and is not read any more.
+/// First byte of the header. A later version only appends fields, so that older readers still find theirs.
 const VERSION: u8 = 2;
+/// The `stream` of a version 1 header, which names none.
+pub(super) const NO_STREAM: u64 = 0;
 /// Length of a version 2 header in bytes.
 pub const STAMP_BYTES: usize = 82;
 /// librdkafka's own bound on a record's framing (rd_kafka_msg_max_wire_size), rounded up. The head of a batch fits in too.
@@ -48,7 +49,13 @@ pub struct Stamp {
 /// any two are equal are 3 in 100,000,000. xxh3 resists no forger; who may create connectors may write the topic anyway.
 pub fn stream_id(cluster: &ClusterId, connector: &str, created: Epoch) -> u64 {
     // A cluster id holds no line break and the number comes last, so no two inputs read the same. Persisted in every record.
-    xxh3_64(format!("{cluster}\n{connector}\n{created}").as_bytes())
+    let hash = xxh3_64(format!("{cluster}\n{connector}\n{created}").as_bytes());
+    if created == Epoch(0) { hash >> 32 } else { hash }
+}
+
+/// Whether the stream may have written version 1 headers. Its connector is from before cluster versions then, and has `created` 0.
+pub(super) fn has_version_1_records(stream: u64) -> bool {
+    stream >> 32 == 0
 }
 
 /// Returns the 32 bits by which records tell clusters apart.
@@ -92,24 +99,32 @@ impl Stamp {
         bytes
     }
 
-    /// Reads a header of this or any later version; `None` when it is not one of ours.
+    /// Reads a header of any version; `None` when it is not one of ours. `stream` is 0 in version 1.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (&version, mut rest) = bytes.split_first()?;
-        if version < VERSION {
-            return None;
-        }
-        Some(Self {
-            epoch: u64::from_be_bytes(take(&mut rest)?),
-            sequence: u64::from_be_bytes(take(&mut rest)?),
+        let (&version, mut rest) = bytes.split_first().filter(|(version, _)| **version > 0)?;
+        let (epoch, sequence) = (u64::from_be_bytes(take(&mut rest)?), u64::from_be_bytes(take(&mut rest)?));
+        let version_1 = Self {
+            epoch,
+            sequence,
             fingerprint: u128::from_be_bytes(take(&mut rest)?),
             subscription: u64::from_be_bytes(take(&mut rest)?),
             index: u64::from_be_bytes(take(&mut rest)?),
             received_at_ns: u64::from_be_bytes(take(&mut rest)?),
             cluster: u32::from_be_bytes(take(&mut rest)?),
+            stream: NO_STREAM,
+            sub_index: 0,
+            accounts_from: sequence,
+            mode: 0,
+        };
+        if version == 1 {
+            return Some(version_1);
+        }
+        Some(Self {
             stream: u64::from_be_bytes(take(&mut rest)?),
             sub_index: u32::from_be_bytes(take(&mut rest)?),
             accounts_from: u64::from_be_bytes(take(&mut rest)?),
             mode: u8::from_be_bytes(take(&mut rest)?),
+            ..version_1
         })
     }
 }
@@ -173,6 +188,8 @@ mod tests {
     fn golden_stream_id() {
         let cluster = ClusterId("6f1c2b9e-0000-4000-8000-000000000001".to_owned());
         assert_eq!(format!("{:016x}", stream_id(&cluster, "trades", Epoch(17))), "2c10469c28199599");
+        let has_version_1 = |created| has_version_1_records(stream_id(&cluster, "trades", Epoch(created)));
+        assert!(has_version_1(0) && !has_version_1(17));
     }
 
     #[test]
@@ -189,10 +206,11 @@ mod tests {
     }
 
     #[test]
-    fn later_versions_stay_readable_and_the_first_does_not() {
+    fn earlier_and_later_versions_stay_readable() {
         let mut bytes = STAMP.encode().to_vec();
         bytes[0] = 1;
-        assert_eq!(Stamp::decode(&bytes), None, "it names no stream");
+        let version_1 = Stamp { stream: NO_STREAM, sub_index: 0, accounts_from: STAMP.sequence, mode: 0, ..STAMP };
+        assert_eq!(Stamp::decode(&bytes[..61]), Some(version_1));
         bytes[0] = 3;
         bytes.extend_from_slice(b"a field of version 3");
         assert_eq!(Stamp::decode(&bytes), Some(STAMP));
@@ -210,7 +228,8 @@ mod tests {
         #[test]
         fn any_bytes_decode_or_not_but_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             if let Some(stamp) = Stamp::decode(&bytes) {
-                prop_assert_eq!(&stamp.encode()[1..], &bytes[1..STAMP_BYTES]);
+                let end = if bytes[0] == 1 { 61 } else { STAMP_BYTES };
+                prop_assert_eq!(&stamp.encode()[1..end], &bytes[1..end]);
             }
         }
     }

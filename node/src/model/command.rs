@@ -43,9 +43,11 @@ pub enum Command {
     InitCluster {
         id: ClusterId,
         name: String,
-        /// What its members speak from the beginning.
+        /// What its members speak from the beginning; 0 in a log from before cluster versions.
+        #[serde(default)]
         version: u32,
         /// Every epoch is above it.
+        #[serde(default)]
         epoch_floor: Epoch,
     },
     /// From here on commands, messages and state may be of this version. Refused unless every member speaks it.
@@ -77,6 +79,7 @@ pub enum Command {
         /// change needs a reopening. The proposer judges it: replicas of other versions might judge otherwise.
         rolls_from: u64,
         /// The same of a change that concerns no line, but only how records are made: `rolls_from` is the revision before it.
+        #[serde(default)]
         keeps_lines: bool,
     },
     DeleteConnector {

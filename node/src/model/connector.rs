@@ -206,6 +206,7 @@ pub struct NodeRecord {
     pub zone: String,
     pub draining: bool,
     /// What its binary said at its last start.
+    #[serde(default = "Speaks::format_0")]
     pub speaks: Speaks,
 }
 

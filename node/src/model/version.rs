@@ -32,6 +32,11 @@ fn remedy(speaks: Speaks, version: u32) -> &'static str {
 }
 
 impl Speaks {
+    /// A binary from before cluster versions.
+    pub(crate) const fn format_0() -> Self {
+        Self { min: 0, max: 0 }
+    }
+
     /// Whether a cluster of this version can be understood, and is served.
     ///
     /// # Errors

@@ -44,3 +44,10 @@ impl Error {
         Self::Fatal { why: why.to_string() }
     }
 }
+
+/// Why a store that a later release wrote is refused. It is not damaged, and must not be discarded.
+pub(super) fn newer_layout(store: &str, layout: &dyn std::fmt::Display) -> String {
+    format!(
+        "the {store} has layout {layout}, which a later release wrote: upgrade the binary and keep the data directory"
+    )
+}

@@ -36,6 +36,12 @@ pub(super) struct Identity {
     pub(super) log_created: bool,
 }
 
+/// The part of the file that every version has.
+#[derive(Deserialize)]
+struct Versioned {
+    version: u32,
+}
+
 /// The identity file, its lock, and its present content.
 pub(super) struct IdentityStore {
     path: PathBuf,
@@ -147,12 +153,12 @@ fn lock(data_dir: &Path) -> Result<File, Error> {
 
 fn parse(bytes: &[u8], path: &Path, name: &str) -> Result<Identity, Error> {
     let damaged = |why: String| Error::Damaged { path: path.to_owned(), node: name.to_owned(), why };
-    let identity: Identity = serde_json::from_slice(bytes).map_err(|e| damaged(e.to_string()))?;
-    if identity.version > VERSION {
-        let why = format!("{} has version {}, this binary knows up to {VERSION}", path.display(), identity.version);
+    let Versioned { version } = serde_json::from_slice(bytes).map_err(|e| damaged(e.to_string()))?;
+    if version > VERSION {
+        let why = format!("{} has version {version}, this binary knows up to {VERSION}", path.display());
         return Err(Error::refused(format!("{why}: upgrade the binary")));
     }
-    Ok(identity)
+    serde_json::from_slice(bytes).map_err(|e| damaged(e.to_string()))
 }
 
 fn first_start(data_dir: &Path, name: &str, cluster_name: &str) -> Result<Identity, Error> {
@@ -193,5 +199,11 @@ mod tests {
         let golden = r#"{"version":1,"node_id":7,"name":"n1","cluster_id":"id","cluster_name":"c","founder":true,"log_created":true}"#;
         assert_eq!(serde_json::to_string(&identity).expect("plain data"), golden);
         assert_eq!(parse(golden.as_bytes(), Path::new("identity.json"), "n1").expect("read"), identity);
+    }
+
+    #[test]
+    fn a_later_version_is_refused_and_not_called_damaged() {
+        let error = parse(br#"{"version":2,"other":"fields"}"#, Path::new("identity.json"), "n1").expect_err("later");
+        assert!(matches!(&error, Error::Refused { why } if why.ends_with("upgrade the binary")), "{error}");
     }
 }

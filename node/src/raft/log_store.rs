@@ -23,7 +23,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{
     durable_file,
-    error::Error,
+    error::{Error, newer_layout},
     log_rows::{self, COMMITTED_KEY, Decoder, LAYOUT, LAYOUT_KEY, NODE_ID_KEY, PURGED_KEY, VOTE_KEY},
     open_sled,
     seal::{Seal, Unopened},
@@ -84,6 +84,8 @@ enum Unfit {
     Damaged(String),
     /// It was written by a later release.
     Later(Unspoken),
+    /// The same, with a layout of rows that this binary does not know.
+    Layout(String),
     /// Its key is not here.
     Locked,
 }
@@ -134,6 +136,7 @@ impl LogStore {
             trees.check(expected).map_err(|unfit| match unfit {
                 Unfit::Damaged(why) => damaged(why),
                 Unfit::Later(why) => Error::refused(format!("this binary {why}")),
+                Unfit::Layout(layout) => Error::refused(newer_layout("Raft log", &layout)),
                 Unfit::Locked => Error::refused(Unopened::Locked.to_string()),
             })?;
         } else {
@@ -215,7 +218,7 @@ impl Trees {
         match meta(LAYOUT_KEY)? {
             None => return Err("the log is empty, but this node has taken part in votes".to_owned().into()),
             Some(layout) if layout != LAYOUT => {
-                return Err("the log has a layout this binary does not know".to_owned().into());
+                return Err(Unfit::Layout(String::from_utf8_lossy(&layout).into_owned()));
             }
             Some(_) => {}
         }

@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     durable_file,
-    error::Error,
+    error::{Error, newer_layout},
     seal::{Seal, Unopened},
     type_config::{Entry, LogId, StorageError, StoredMembership, TypeConfig},
 };
@@ -41,6 +41,12 @@ struct Header {
     /// xxh3-64 of what is behind it: JSON alone would accept a flipped digit.
     checksum: u64,
     meta: Meta,
+}
+
+/// The part of the header that every layout has.
+#[derive(Deserialize)]
+struct Layout {
+    layout: u32,
 }
 
 /// The state machine of one node.
@@ -66,7 +72,9 @@ impl StateMachine {
         published: watch::Sender<Arc<State>>,
     ) -> Result<Self, Error> {
         let stored = read_snapshot(path, &seal).map_err(|source| match source.kind() {
-            io::ErrorKind::PermissionDenied if source.get_ref().is_some() => Error::refused(source.to_string()),
+            io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported if source.get_ref().is_some() => {
+                Error::refused(source.to_string())
+            }
             io::ErrorKind::InvalidData => {
                 Error::Damaged { path: path.to_owned(), node: node_name.to_owned(), why: source.to_string() }
             }
@@ -220,10 +228,12 @@ fn read_snapshot(path: &Path, seal: &Seal) -> io::Result<Option<(Meta, Vec<u8>)>
     let invalid = |why: &str| io::Error::new(io::ErrorKind::InvalidData, format!("the snapshot {why}"));
     let newline = bytes.iter().position(|b| *b == b'\n').ok_or_else(|| invalid("has no header line"))?;
     let body = bytes.split_off(newline + 1);
-    let header: Header = serde_json::from_slice(&bytes).map_err(|e| invalid(&format!("has a bad header: {e}")))?;
-    if header.layout != LAYOUT {
-        return Err(invalid(&format!("has layout {}, this binary knows {LAYOUT}", header.layout)));
+    let bad_header = |e| invalid(&format!("has a bad header: {e}"));
+    let Layout { layout } = serde_json::from_slice(&bytes).map_err(bad_header)?;
+    if layout != LAYOUT {
+        return Err(io::Error::new(io::ErrorKind::Unsupported, newer_layout("snapshot", &layout)));
     }
+    let header: Header = serde_json::from_slice(&bytes).map_err(bad_header)?;
     if xxh3_64(&body) != header.checksum {
         return Err(invalid("does not match its checksum"));
     }

@@ -72,6 +72,15 @@ async fn a_snapshot_with_one_changed_digit_is_refused() {
     assert!(matches!(open(&path), Err(Error::Damaged { .. })));
 }
 
+#[test]
+fn a_layout_of_a_later_release_is_no_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("snapshot");
+    fs::write(&path, "{\"layout\":2}\n").unwrap();
+    let error = open(&path).err().expect("refused");
+    assert!(matches!(&error, Error::Refused { why } if why.ends_with("keep the data directory")), "{error}");
+}
+
 /// A newer member has raised the version; then somebody put the old release back.
 #[tokio::test]
 async fn what_a_later_release_left_behind_ends_the_start_and_not_the_node() {

@@ -15,7 +15,7 @@ use crate::{
 impl State {
     /// None: it gets a new one.
     pub(super) fn shared_writer(&self, config: &Config) -> Option<&WriterId> {
-        if config.wants_own_writer() {
+        if config.wants_own_writer() || self.is_format_0 {
             return None;
         }
         let (redundancy, topic, nodes) = (config.redundancy(), config.topic(), self.nodes.len().max(1));
