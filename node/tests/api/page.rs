@@ -40,7 +40,7 @@ async fn files_are_for_everybody_and_nothing_else_is_there() {
     let (_, html) = page.split_once("\r\n\r\n").unwrap();
     assert!(!html.contains("<style") && !html.contains("style=") && !html.contains("http"), "{html}");
     let named = html.split(['"']).filter(|word| [".js", ".css", ".svg"].iter().any(|kind| word.ends_with(kind)));
-    for file in named.chain(["uplot-1.6.32/LICENSE"]) {
+    for file in named.chain(["plot.js"]) {
         assert!(get(&format!("/ui/{file}")).await.starts_with("HTTP/1.1 200 "), "{file}");
     }
     let moved = get("/ui").await;

@@ -3,7 +3,6 @@
 const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
-const TEXT: &str = "text/plain; charset=utf-8";
 const IMAGE: &str = "image/svg+xml";
 
 /// Path under `/ui/`, media type, content.
@@ -20,10 +19,8 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("stream.js", SCRIPT, include_bytes!("../../../page/stream.js")),
     ("events.js", SCRIPT, include_bytes!("../../../page/events.js")),
     ("charts.js", SCRIPT, include_bytes!("../../../page/charts.js")),
+    ("plot.js", SCRIPT, include_bytes!("../../../page/plot.js")),
     ("dialogs.js", SCRIPT, include_bytes!("../../../page/dialogs.js")),
-    ("uplot-1.6.32/uPlot.iife.min.js", SCRIPT, include_bytes!("../../../page/uplot-1.6.32/uPlot.iife.min.js")),
-    ("uplot-1.6.32/uPlot.min.css", CSS, include_bytes!("../../../page/uplot-1.6.32/uPlot.min.css")),
-    ("uplot-1.6.32/LICENSE", TEXT, include_bytes!("../../../page/uplot-1.6.32/LICENSE")),
 ];
 
 /// Media type and content of a file; the empty path is the page itself.
