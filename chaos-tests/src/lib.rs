@@ -22,4 +22,5 @@ pub mod scenarios;
 pub mod self_test;
 pub mod stage;
 pub mod story;
+pub mod tier;
 pub mod verdict;

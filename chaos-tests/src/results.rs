@@ -43,6 +43,7 @@ struct Sum {
     faults: usize,
     failed: usize,
     invalid: usize,
+    sent: u64,
     lost: u64,
     duplicated: u64,
     silence_ms: Vec<u64>,
@@ -55,6 +56,7 @@ fn sums(results: &[RunResult]) -> BTreeMap<&str, Sum> {
         sum.faults += result.faults;
         sum.failed += usize::from(result.verdict == Verdict::Fail);
         sum.invalid += usize::from(result.verdict == Verdict::Invalid);
+        sum.sent += result.sent;
         sum.lost += result.lost;
         sum.duplicated += result.duplicated;
         sum.silence_ms.extend(&result.silence_ms);
@@ -62,7 +64,7 @@ fn sums(results: &[RunResult]) -> BTreeMap<&str, Sum> {
     sums
 }
 
-/// A Markdown table with one line a story, in the order of the suite; stories without results say so.
+/// A Markdown table with one line a story, in the order of the suite; what was not measured is a dash.
 pub fn table(results: &[RunResult]) -> String {
     let mut sums = sums(results);
     let mut text = String::from(
@@ -75,10 +77,12 @@ pub fn table(results: &[RunResult]) -> String {
         let ids = facts.invariants.iter().map(|i| i.id()).filter(|id| *id != "own").collect::<Vec<_>>().join(" ");
         let sum = sums.remove(facts.name).unwrap_or_default();
         let Silences { p50, p99, max } = Silences::of(&sum.silence_ms);
+        let counts = if sum.sent == 0 { "- | -".to_owned() } else { format!("{} | {}", sum.lost, sum.duplicated) };
+        let silence = if sum.silence_ms.is_empty() { "-".to_owned() } else { format!("{p50} / {p99} / {max}") };
         let _ = writeln!(
             text,
-            "| {rows} | `{}` | {} | {ids} | {} | {} | {} | {} | {} | {p50} / {p99} / {max} |",
-            facts.name, facts.tells, sum.faults, sum.failed, sum.invalid, sum.lost, sum.duplicated
+            "| {rows} | `{}` | {} | {ids} | {} | {} | {} | {counts} | {silence} |",
+            facts.name, facts.tells, sum.faults, sum.failed, sum.invalid
         );
     }
     text
@@ -110,11 +114,14 @@ mod tests {
     #[test]
     fn a_table_adds_up_runs_and_names_stories_that_did_not_run() {
         let facts = scenarios::find("kill-owner").unwrap().facts();
-        let seen = Observation { silence_ms: vec![5, 15], ..Observation::default() };
+        let mut seen = Observation { silence_ms: vec![5, 15], ..Observation::default() };
+        seen.books.sent = 1;
         let results = [RunResult::judge(&facts, 1, true, &seen), RunResult::invalid(&facts, 2, "no fault".to_owned())];
         let table = table(&results);
         let line = table.lines().find(|line| line.contains("`kill-owner`")).unwrap();
         assert!(line.ends_with("| 0 | 0 | 1 | 0 | 0 | 5 / 15 / 15 |"), "{line}");
+        let line = table.lines().find(|line| line.contains("`kill-standby`")).unwrap();
+        assert!(line.ends_with("| 0 | 0 | 0 | - | - | - |"), "{line}");
         assert_eq!(table.lines().count(), scenarios::ALL.len() + 2);
     }
 

@@ -12,17 +12,29 @@ use crate::{
     verdict::Verdict,
 };
 
-/// A bug and the stories that should notice it with their numbers of faults, the likeliest first.
-const NOTICED_BY: &[(&str, &[(&str, usize)])] = &[
-    ("no-fencing", &[("zombie-mid-transaction", 1), ("pause-owner", 2)]),
-    ("check-before-init", &[("zombie-before-init", 2)]),
-    ("no-alignment", &[("kill-owner-at-points", 1)]),
-    ("prefix-acks", &[("kill-owner-interleaved", 3)]),
-    ("release-before-commit", &[("kill-owner-at-points", 1)]),
-    ("dedup-off", &[("kill-owner", 1)]),
-    ("flush-without-fdatasync", &[("power-cut", 2), ("power-cut-all", 2)]),
-    ("unknown-commit-is-success", &[("commit-unanswered", 1)]),
-    ("self-promotion", &[("isolate-owner-from-standby", 2), ("kill-owner", 5)]),
+/// A seeded bug, and how it must be noticed.
+struct Seeded {
+    bug: &'static str,
+    /// The scenarios with their numbers of faults, the likeliest first.
+    scenarios: &'static [(&'static str, usize)],
+    /// The reason of the failure must contain this. A scenario that fails for another reason has not noticed the bug.
+    symptom: &'static str,
+}
+
+const fn seeded(bug: &'static str, scenarios: &'static [(&'static str, usize)], symptom: &'static str) -> Seeded {
+    Seeded { bug, scenarios, symptom }
+}
+
+const SEEDED: &[Seeded] = &[
+    seeded("no-fencing", &[("zombie-mid-transaction", 1), ("pause-owner", 2)], "I2 NoDuplicate"),
+    seeded("check-before-init", &[("zombie-before-init", 2)], "the rightful owner was not fenced"),
+    seeded("no-alignment", &[("kill-owner-at-points", 1)], "I2 NoDuplicate"),
+    seeded("prefix-acks", &[("kill-owner-interleaved", 3)], "I1 NoLoss"),
+    seeded("release-before-commit", &[("kill-owner-at-points", 1)], "I1 NoLoss"),
+    seeded("dedup-off", &[("kill-owner", 1)], "I2 NoDuplicate"),
+    seeded("flush-without-fdatasync", &[("power-cut", 2), ("power-cut-all", 2)], "cannot be trusted"),
+    seeded("unknown-commit-is-success", &[("commit-unanswered", 1)], "I1 NoLoss"),
+    seeded("self-promotion", &[("isolate-owner-from-standby", 2), ("kill-owner", 5)], "I4 SingleWriter"),
 ];
 
 /// A bug shows when its moment comes, which no seed can promise: so many seeds of its stories before it is unnoticed.
@@ -50,10 +62,10 @@ impl fmt::Display for Outcome {
 
 /// Names of the seeded bugs, in the order in which they are tried.
 pub fn bugs() -> impl Iterator<Item = &'static str> {
-    NOTICED_BY.iter().map(|(bug, _)| *bug)
+    SEEDED.iter().map(|seeded| seeded.bug)
 }
 
-/// Plays the stories of each bug that `wanted` picks until one fails, and hands each outcome to `report`; whether all
+/// Plays the stories of each bug that `wanted` picks until one fails with its symptom, and hands each outcome to `report`; whether all
 /// were noticed. `rate` is in messages a second.
 ///
 /// # Errors
@@ -61,25 +73,27 @@ pub fn bugs() -> impl Iterator<Item = &'static str> {
 pub fn run(rate: u64, wanted: impl Fn(&str) -> bool, mut report: impl FnMut(&Outcome)) -> Result<bool> {
     harness::build_faulty_node()?;
     let mut all_noticed = true;
-    for (bug, stories) in NOTICED_BY.iter().filter(|(bug, _)| wanted(bug)) {
-        let outcome = try_bug(bug, stories, rate)?;
+    for seeded in SEEDED.iter().filter(|seeded| wanted(seeded.bug)) {
+        let outcome = try_bug(seeded, rate)?;
         all_noticed &= outcome.noticed_by.is_some();
         report(&outcome);
     }
     Ok(all_noticed)
 }
 
-fn try_bug(bug: &'static str, stories: &[(&'static str, usize)], rate: u64) -> Result<Outcome> {
+fn try_bug(&Seeded { bug, scenarios: stories, symptom }: &Seeded, rate: u64) -> Result<Outcome> {
     let began = Instant::now();
     let mut outcome = Outcome { bug, noticed_by: None, played: Vec::new(), took_s: 0 };
     for (seed, &(name, runs)) in SEEDS.flat_map(|seed| stories.iter().map(move |story| (seed, story))) {
         let settings = Settings { runs, seed, rate, bug: Some(bug.to_owned()), ..Settings::default() };
+        let mut has_symptom = false;
         let verdict = run::run(scenarios::find(name)?, &settings, |result| {
+            has_symptom |= result.reasons.iter().any(|reason| reason.contains(symptom));
             // The first line says it; an invalid run's reason goes on for pages.
             let reason = result.reasons.first().and_then(|reason| reason.lines().next()).unwrap_or_default();
             outcome.played.push(format!("{} {name} seed={} {reason}", result.verdict, result.seed));
         });
-        if verdict == Verdict::Fail {
+        if verdict == Verdict::Fail && has_symptom {
             outcome.noticed_by = Some(name);
             break;
         }
@@ -94,7 +108,7 @@ mod tests {
 
     #[test]
     fn every_bug_has_stories_and_every_story_exists() {
-        for (bug, stories) in NOTICED_BY {
+        for Seeded { bug, scenarios: stories, .. } in SEEDED {
             assert!(!stories.is_empty(), "{bug}");
             assert!(stories.iter().all(|(story, _)| scenarios::find(story).is_ok()), "{bug}: {stories:?}");
         }

@@ -7,6 +7,7 @@ use rand::rngs::StdRng;
 use crate::{
     invariants::Invariant,
     stage::{Stage, StageOptions},
+    tier::{Missing, shared},
 };
 
 /// How long a story takes its time.
@@ -50,6 +51,8 @@ pub struct Facts {
     pub needs_faulty_node: bool,
     /// The nodes start with the binary of an older release.
     pub needs_old_node: bool,
+    /// Replays the captures in `../shared/feeds`.
+    pub needs_captures: bool,
 }
 
 impl Facts {
@@ -66,7 +69,14 @@ impl Facts {
             needs_all: false,
             needs_faulty_node: false,
             needs_old_node: false,
+            needs_captures: false,
         }
+    }
+
+    /// What the scenario needs and this machine lacks.
+    pub fn missing(&self) -> Option<Missing> {
+        let captures = self.needs_captures.then(|| Missing::data(&shared("feeds"))).flatten();
+        captures.or_else(|| self.needs_root.then(Missing::root).flatten())
     }
 }
 

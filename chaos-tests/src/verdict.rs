@@ -107,8 +107,10 @@ impl RunResult {
     /// The line for people.
     pub fn line(&self) -> String {
         let Silences { p50, p99, max } = Silences::of(&self.silence_ms);
+        let silence =
+            if self.silence_ms.is_empty() { "-".to_owned() } else { format!("p50={p50} p99={p99} max={max}") };
         let mut line = format!(
-            "{:<7} {} seed={} faults={} silence_ms p50={p50} p99={p99} max={max} sent={} lost={} duplicated={} retries={} {}s",
+            "{:<7} {} seed={} faults={} silence_ms {silence} sent={} lost={} duplicated={} retries={} {}s",
             self.verdict.to_string(),
             self.story,
             self.seed,

@@ -4,14 +4,18 @@ use std::{
     io::{Read as _, Write as _},
     net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
     path::Path,
-    process::Command,
+    process::{Command, ExitCode},
     time::{Duration, Instant},
 };
 
-use twinfeed_chaos::harness::{
-    firewall::{Cut, Direction, Peer},
-    network::Network,
-    proxy::{Link, Proxy, Way},
+use libtest_mimic::Arguments;
+use twinfeed_chaos::{
+    harness::{
+        firewall::{Cut, Direction, Peer},
+        network::Network,
+        proxy::{Link, Proxy, Way},
+    },
+    tier::{Missing, Tier},
 };
 
 const LIMIT: Duration = Duration::from_secs(10);
@@ -45,7 +49,6 @@ fn service(at: Ipv4Addr) -> (TcpListener, SocketAddr) {
     (listener, address)
 }
 
-#[test]
 fn a_cut_service_is_silent_and_counted_and_its_neighbour_is_not_cut() {
     let network = network(2);
     let ((_one, one), (_two, two)) = (service(network.gateway()), service(network.gateway()));
@@ -62,7 +65,6 @@ fn a_cut_service_is_silent_and_counted_and_its_neighbour_is_not_cut() {
     }
 }
 
-#[test]
 fn hosts_are_cut_off_from_each_other_and_not_from_the_rest() {
     let network = network(2);
     let (_outside, outside) = service(network.gateway());
@@ -76,7 +78,6 @@ fn hosts_are_cut_off_from_each_other_and_not_from_the_rest() {
     assert!(network.heal().expect("healed") > 0);
 }
 
-#[test]
 fn the_pid_of_a_command_is_its_programs_own_and_nothing_is_left_behind() {
     let network = network(1);
     let host = network.host("n1").expect("a host");
@@ -123,7 +124,6 @@ fn round_trip(stream: &mut TcpStream) -> std::io::Result<Duration> {
     Ok(began.elapsed())
 }
 
-#[test]
 fn a_proxy_delays_swallows_and_tears() {
     let proxy = Proxy::start(([127, 0, 0, 1], 0).into(), echo()).expect("a proxy");
     let mut stream = TcpStream::connect(proxy.address()).expect("connected");
@@ -142,4 +142,32 @@ fn a_proxy_delays_swallows_and_tears() {
     let torn = stream.read(&mut [0; 4]).expect_err("torn");
     assert_eq!(torn.kind(), std::io::ErrorKind::ConnectionReset);
     assert_eq!((proxy.connections(), proxy.resets()), (1, 1));
+}
+
+fn main() -> ExitCode {
+    let trial = |name: &str, missing: fn() -> Option<Missing>, test: fn()| {
+        Tier::Default.trial(name, missing, move || {
+            test();
+            Ok(())
+        })
+    };
+    let trials = vec![
+        trial(
+            "a_cut_service_is_silent_and_counted_and_its_neighbour_is_not_cut",
+            Missing::root,
+            a_cut_service_is_silent_and_counted_and_its_neighbour_is_not_cut,
+        ),
+        trial(
+            "hosts_are_cut_off_from_each_other_and_not_from_the_rest",
+            Missing::root,
+            hosts_are_cut_off_from_each_other_and_not_from_the_rest,
+        ),
+        trial(
+            "the_pid_of_a_command_is_its_programs_own_and_nothing_is_left_behind",
+            Missing::root,
+            the_pid_of_a_command_is_its_programs_own_and_nothing_is_left_behind,
+        ),
+        trial("a_proxy_delays_swallows_and_tears", || None, a_proxy_delays_swallows_and_tears),
+    ];
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }

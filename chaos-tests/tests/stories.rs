@@ -1,5 +1,5 @@
-//! The promise on a real broker: every story of the fault matrix at least once, one test each, three at a time. Only
-//! silences are not judged: a debug build on a busy machine says nothing about them. `TWINFEED_RUNS` repeats the faults.
+//! The guarantee on a real broker: the scenarios of the fault matrix, one test each, three at a time. Silences are not judged, because a
+//! debug build on a busy machine says nothing about them. `TWINFEED_RUNS` repeats the faults.
 
 use std::{
     process::ExitCode,
@@ -9,13 +9,43 @@ use std::{
     },
 };
 
-use libtest_mimic::{Arguments, Failed, Trial};
+use anyhow::{Result, ensure};
+use libtest_mimic::Arguments;
 use twinfeed_chaos::{
     run::{self, Settings},
     scenarios,
     story::Story,
+    tier::Tier,
     verdict::{RunResult, Verdict},
 };
+
+/// The scenarios of the default tier.
+const DEFAULT: [&str; 6] =
+    ["kill-owner", "kill-owner-and-leader", "pause-owner", "feeds-down", "rolling-restart", "order-book-faults"];
+
+/// With those, one for each class of fault. The other scenarios are in the full tier.
+const CI: [&str; 20] = [
+    "kill-owner-at-points",
+    "zombie-mid-transaction",
+    "isolate-owner-from-peers",
+    "late-end-txn",
+    "spill-kill-owner",
+    "captures-with-preambles",
+    "clock-jump",
+    "power-cut",
+    "member-replaced",
+    "composition",
+    "silent-standby-line",
+    "shared-topic",
+    "unaligned-with-limits",
+    "give-up",
+    "retry-after",
+    "hostile-clients",
+    "changing-venue",
+    "missing-numbers",
+    "slow-feed",
+    "sequence-reset",
+];
 
 /// What a debug build carries on two cores beside everything else.
 const RATE: u64 = 2_000;
@@ -29,7 +59,7 @@ static MACHINE: RwLock<()> = RwLock::new(());
 /// Runs that repeated an invalid one, over all scenarios.
 static RETRIES: AtomicU64 = AtomicU64::new(0);
 
-fn play(story: &dyn Story) -> Result<(), Failed> {
+fn play(story: &dyn Story) -> Result<()> {
     let runs = std::env::var("TWINFEED_RUNS").ok().and_then(|n| n.parse().ok()).unwrap_or(1);
     let (mut lines, mut retries) = (String::new(), 0);
     let mut report = |result: &RunResult| {
@@ -51,7 +81,16 @@ fn play(story: &dyn Story) -> Result<(), Failed> {
         verdict = run::until_valid(story, &settings, runs_left, report);
     }
     RETRIES.fetch_add(retries, Ordering::Relaxed);
-    if verdict == Verdict::Pass { Ok(()) } else { Err(lines.into()) }
+    ensure!(verdict == Verdict::Pass, "{lines}");
+    Ok(())
+}
+
+fn tier_of(name: &str) -> Tier {
+    match (DEFAULT.contains(&name), CI.contains(&name)) {
+        (true, _) => Tier::Default,
+        (_, true) => Tier::Ci,
+        _ => Tier::Full,
+    }
 }
 
 fn main() -> ExitCode {
@@ -61,7 +100,14 @@ fn main() -> ExitCode {
     let mut stories: Vec<_> = scenarios::ALL.iter().filter(|story| !story.facts().rows.is_empty()).collect();
     // Those that need all of the machine last, so that nobody waits for them.
     stories.sort_by_key(|story| story.facts().needs_all);
-    let trials = stories.into_iter().map(|story| Trial::test(story.facts().name, || play(*story))).collect();
+    for name in DEFAULT.iter().chain(&CI) {
+        assert!(stories.iter().any(|story| story.facts().name == *name), "there is no scenario `{name}`");
+    }
+    let trial = |story: &&'static dyn Story| {
+        let (story, facts) = (*story, story.facts());
+        tier_of(facts.name).trial(facts.name, move || facts.missing(), move || play(story))
+    };
+    let trials = stories.into_iter().map(trial).collect();
     let conclusion = libtest_mimic::run(&arguments, trials);
     if !arguments.list {
         eprintln!("retries after INVALID runs: {}", RETRIES.load(Ordering::Relaxed));

@@ -102,12 +102,12 @@ fn identify(criterion: &mut Criterion) {
         ("all_but_two", fields(Fields::all_but(&["/data/E", "/time"]))),
         ("only_two", fields(Fields::only(&["/data/u", "/sequence"]))),
     ];
-    let feeds = [
-        ("binance", include_str!("../tests/feeds/binance-delivery.tsv")),
-        ("coinbase", include_str!("../tests/feeds/coinbase.tsv")),
-        ("kraken", include_str!("../tests/feeds/kraken.tsv")),
-    ];
-    for (feed, capture) in feeds {
+    for feed in ["binance-delivery", "coinbase", "kraken"] {
+        let path = format!("{}/../../shared/feeds/{feed}.tsv", env!("CARGO_MANIFEST_DIR"));
+        let Ok(capture) = std::fs::read_to_string(&path) else {
+            println!("{feed}: not measured, needs {path}");
+            continue;
+        };
         let payloads: Vec<&str> = capture.lines().filter_map(|line| Some(line.split_once('\t')?.1)).collect();
         let bytes: usize = payloads.iter().map(|payload| payload.len()).sum();
         println!("{feed}: {} messages of {} bytes", payloads.len(), bytes / payloads.len());

@@ -2,8 +2,9 @@
 //!
 //! The second connection starts in the middle of things and, once, each connection drops and comes back.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, path::Path, process::ExitCode};
 
+use libtest_mimic::{Arguments, Completion, Trial};
 use twinfeed_dedup::{Fingerprint, Frame, FrameKind, Merge, Notice, Options, SubscriptionId};
 
 /// How many frames the second connection is behind the first; the skew must not matter, nor its sign.
@@ -98,37 +99,18 @@ fn assert_output_equals_input(name: &str, capture: &str) {
     }
 }
 
-#[test]
-fn bitmex() {
-    assert_output_equals_input("bitmex", include_str!("feeds/bitmex.tsv"));
-}
-
-#[test]
-fn kraken() {
-    assert_output_equals_input("kraken", include_str!("feeds/kraken.tsv"));
-}
-
-#[test]
-fn coinbase() {
-    assert_output_equals_input("coinbase", include_str!("feeds/coinbase.tsv"));
-}
-
-#[test]
-fn binance_delivery() {
-    assert_output_equals_input("binance-delivery", include_str!("feeds/binance-delivery.tsv"));
-}
-
-#[test]
-fn bybit() {
-    assert_output_equals_input("bybit", include_str!("feeds/bybit.tsv"));
-}
-
-#[test]
-fn deribit() {
-    assert_output_equals_input("deribit", include_str!("feeds/deribit.tsv"));
-}
-
-#[test]
-fn bitstamp() {
-    assert_output_equals_input("bitstamp", include_str!("feeds/bitstamp.tsv"));
+/// The captures are third-party data, and so are in `../shared/feeds` beside the repository: `unix_time<TAB>payload` on each line.
+fn main() -> ExitCode {
+    let trial = |name: &'static str| {
+        Trial::ignorable_test(name, move || {
+            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../shared/feeds/{name}.tsv"));
+            if !path.exists() {
+                return Ok(Completion::ignored_with(format!("needs {}", path.display())));
+            }
+            assert_output_equals_input(name, &std::fs::read_to_string(path)?);
+            Ok(Completion::Completed)
+        })
+    };
+    let captures = ["bitmex", "kraken", "coinbase", "binance-delivery", "bybit", "deribit", "bitstamp"];
+    libtest_mimic::run(&Arguments::from_args(), captures.map(trial).into()).exit_code()
 }

@@ -15,8 +15,8 @@ use super::{
 
 const ROUNDS: usize = 5;
 const MESSAGES: usize = 50_000;
-/// Of dedup/tests/feeds/binance-delivery.tsv.
-const TICKER: &str = r#"{"stream":"bchusd_perp@bookTicker","data":{"u":167006084895,"e":"bookTicker","s":"BCHUSD_PERP","ps":"BCHUSD","b":"427.84","B":"24","a":"427.90","A":"669","T":1626916403864,"E":1626916403871}}"#;
+/// A typical ticker of a market data feed.
+const TICKER: &str = r#"{"stream":"abcusd_perp@bookTicker","data":{"u":100000000001,"e":"bookTicker","s":"ABCUSD_PERP","ps":"ABCUSD","b":"100.25","B":"10","a":"100.50","A":"120","T":1700000000000,"E":1700000000007}}"#;
 const SMT: &str = "org.apache.kafka.connect.transforms.";
 
 /// Microseconds a message.

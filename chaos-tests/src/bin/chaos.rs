@@ -13,7 +13,8 @@ use twinfeed_chaos::{
     bench, results,
     run::{self, Settings},
     scenarios, self_test,
-    story::{Scale, Story},
+    story::{Facts, Scale, Story},
+    tier::Missing,
     verdict::Verdict,
 };
 
@@ -186,7 +187,14 @@ fn soak(time: Duration, seed: u64, results: Option<PathBuf>) -> Result<ExitCode>
 
 fn play(args: &Args) -> Result<ExitCode> {
     let stories: Vec<&dyn Story> = if args.names == ["all"] {
-        scenarios::ALL.iter().copied().filter(|story| !story.facts().needs_old_node).collect()
+        let has_data = |facts: Facts| match facts.missing() {
+            Some(Missing::Data(path)) => {
+                println!("IGNORED {} needs {}", facts.name, path.display());
+                false
+            }
+            _ => !facts.needs_old_node,
+        };
+        scenarios::ALL.iter().copied().filter(|story| has_data(story.facts())).collect()
     } else {
         args.names.iter().map(|name| scenarios::find(name)).collect::<Result<_>>()?
     };

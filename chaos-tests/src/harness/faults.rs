@@ -135,6 +135,10 @@ pub fn build_faulty_node() -> Result<()> {
 }
 
 fn build() -> Result<()> {
+    // `./dev test` has built it, so that no compiler runs beside the tests.
+    if env::var_os("TWINFEED_BIN_TWINFEED_FAULTY").is_some() {
+        return Ok(());
+    }
     let me = env::current_exe()?;
     let profile = me.ancestors().find(|dir| dir.ends_with("debug") || dir.ends_with("release"));
     let profile = profile.with_context(|| format!("{} is in no target directory", me.display()))?;

@@ -21,9 +21,9 @@ const REPLAY_MAX: Duration = Duration::from_secs(120);
 /// Before each pass of the capture the feed sends unique messages, without which a tiny one has nothing to be aligned by.
 const BRIDGE: usize = 200;
 
-/// The captures are fixtures of the merge's own tests.
+/// The capture that a seed picks.
 pub(super) fn capture(seed: u64) -> Result<PathBuf> {
-    let dir = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../dedup/tests/feeds"));
+    let dir = crate::tier::shared("feeds");
     let mut files: Vec<PathBuf> = std::fs::read_dir(&dir)
         .with_context(|| format!("{}", dir.display()))?
         .filter_map(|entry| Some(entry.ok()?.path()))
@@ -38,6 +38,7 @@ impl Story for Captures {
     fn facts(&self) -> Facts {
         Facts {
             faults_per_stage: 1,
+            needs_captures: true,
             ..Facts::new(
                 "captures",
                 &[1, 29],

@@ -75,7 +75,7 @@ impl Story for RealFeed {
                 "a real capture, a preamble on each connection, three kills",
             ),
         };
-        Facts { faults_per_stage: 1, ..facts }
+        Facts { needs_captures: matches!(self, Self::Captures), faults_per_stage: 1, ..facts }
     }
 
     fn stage(&self, _seed: u64) -> Result<StageOptions> {

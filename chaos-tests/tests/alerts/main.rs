@@ -18,13 +18,14 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
 use house::House;
 use libtest_mimic::{Arguments, Failed, Trial};
 use prometheus::Prometheus;
 use rules::{CLUSTER, Rules, TWIN};
 use scenes::Scene;
 use series::{Series, Span};
+use twinfeed_chaos::tier::{Missing, Tier};
 
 /// How long everything is well before something happens, in seconds.
 const WELL_S: u64 = 3;
@@ -98,30 +99,27 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     // The scenes share one cluster.
     arguments.test_threads = Some(1);
-    let can = Rules::can_be_evaluated();
-    if !can {
-        eprintln!("SKIPPED: no alert is evaluated, as promtool is not installed (Debian: prometheus)");
-    }
-    let can_ask = can && Prometheus::is_installed();
-    if !can_ask {
-        eprintln!("SKIPPED: no query of the dashboard is asked, as prometheus or promtool is not installed");
-    }
     let filter = arguments.filter.clone();
     let outcomes = Arc::new(OnceLock::new());
     let names = scenes::ALL.iter().map(|scene| scene.name).chain([queries::NAME]);
     let trials = names.map(|name| {
         let (outcomes, filter) = (Arc::clone(&outcomes), filter.clone());
-        let trial = Trial::test(name, move || {
-            let wanted = |name: &str| filter.as_ref().is_none_or(|filter| name.contains(filter.as_str()));
-            let asked = can_ask && wanted(queries::NAME);
-            let scenes = scenes::ALL.iter();
-            let scenes = scenes.filter(|scene| wanted(scene.name) || asked && queries::SCENES.contains(&scene.name));
-            let scenes: Vec<&Scene> = scenes.collect();
-            let played = outcomes.get_or_init(|| play(&scenes, asked).map_err(|error| format!("{error:#}")));
-            let outcome = played.as_ref()?.get(name).ok_or("it was not played")?;
-            Ok(outcome.clone()?)
-        });
-        trial.with_ignored_flag(if name == queries::NAME { !can_ask } else { !can })
+        Tier::Full.trial(
+            name,
+            || Missing::program(&["promtool", "prometheus"]),
+            move || {
+                let wanted = |name: &str| filter.as_ref().is_none_or(|filter| name.contains(filter.as_str()));
+                let asked = wanted(queries::NAME);
+                let scenes = scenes::ALL.iter();
+                let scenes =
+                    scenes.filter(|scene| wanted(scene.name) || asked && queries::SCENES.contains(&scene.name));
+                let scenes: Vec<&Scene> = scenes.collect();
+                let played = outcomes.get_or_init(|| play(&scenes, asked).map_err(|error| format!("{error:#}")));
+                let outcome =
+                    played.as_ref().map_err(|error| anyhow!("{error}"))?.get(name).context("it was not played")?;
+                outcome.clone().map_err(anyhow::Error::msg)
+            },
+        )
     });
     let coverage = Trial::test("every_alert_fires_in_a_scene", every_alert_fires);
     let trials = trials.chain([coverage]).collect();

@@ -38,10 +38,6 @@ pub(super) struct Prometheus {
 }
 
 impl Prometheus {
-    pub(super) fn is_installed() -> bool {
-        Command::new("prometheus").arg("--version").output().is_ok_and(|output| output.status.success())
-    }
-
     /// Scrapes these HTTP listeners once a second.
     pub(super) fn start(rules: &Path, nodes: &[&str]) -> Result<Self> {
         let dir = tempfile::tempdir()?;

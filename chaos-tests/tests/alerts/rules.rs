@@ -44,11 +44,6 @@ impl Rules {
         Ok(Self { path, text })
     }
 
-    /// Whether there is something to evaluate them with.
-    pub(super) fn can_be_evaluated() -> bool {
-        Command::new("promtool").arg("--version").output().is_ok_and(|output| output.status.success())
-    }
-
     pub(super) fn alerts(&self) -> BTreeSet<&str> {
         self.text.split("alert: ").skip(1).filter_map(|rule| rule.split(',').next()).collect()
     }

@@ -6,12 +6,13 @@
 use std::{
     net::{IpAddr, Ipv4Addr},
     path::Path,
-    process::{Command, ExitCode, Stdio},
+    process::{Command, ExitCode},
     time::Duration,
 };
 
 use anyhow::{Context as _, Result, ensure};
-use libtest_mimic::{Arguments, Trial};
+use libtest_mimic::Arguments;
+use twinfeed_chaos::tier::{Missing, Tier};
 use twinfeed_chaos::{
     broker::Broker,
     cache,
@@ -78,15 +79,6 @@ const ALL: [(&str, Kind); 7] = [
 ];
 
 impl Kind {
-    /// The first program that is not there.
-    fn lacks(self) -> Option<&'static str> {
-        let has = |program: &str| {
-            let found = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
-            found.is_ok_and(|status| status.success())
-        };
-        self.programs.iter().copied().find(|program| !has(program))
-    }
-
     fn command(self, client: &str) -> Result<Command> {
         let file = Path::new(CLIENTS).join(client);
         let Some(libraries) = self.libraries else { return Ok(Command::new(file)) };
@@ -142,17 +134,7 @@ fn clients_do_all_they_can(clients: &[(&str, Kind)]) -> Result<()> {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::from_args();
-    let mut there = Vec::new();
-    for (client, kind) in ALL {
-        match kind.lacks() {
-            Some(program) => eprintln!("SKIPPED: {client} is not tried, as {program} is not installed"),
-            None => there.push((client, kind)),
-        }
-    }
-    let is_empty = there.is_empty();
-    let trial = Trial::test("clients_do_all_they_can", move || {
-        clients_do_all_they_can(&there).map_err(|error| format!("{error:#}").into())
-    });
-    libtest_mimic::run(&arguments, vec![trial.with_ignored_flag(is_empty)]).exit_code()
+    let missing = || ALL.iter().find_map(|(_, kind)| Missing::program(kind.programs));
+    let trial = Tier::Full.trial("clients_do_all_they_can", missing, || clients_do_all_they_can(&ALL));
+    libtest_mimic::run(&Arguments::from_args(), vec![trial]).exit_code()
 }

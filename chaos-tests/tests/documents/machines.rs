@@ -92,7 +92,7 @@ impl Machines {
     /// What stands in for what the pages name.
     fn stand_ins(&self) -> [(&'static str, String); 7] {
         [
-            ("cargo run --release --bin twinfeed --", "twinfeed".to_owned()),
+            ("./dev demo", "twinfeed demo".to_owned()),
             ("10.0.0.11:9092,10.0.0.12:9092,10.0.0.13:9092", self.kafka.clone()),
             ("10.0.0.11:9092", self.kafka.clone()),
             ("10.0.0.", format!("{}.", self.net)),

@@ -1,6 +1,4 @@
-//! The drills of deploy/drill.sh in a real container engine, as anyone can run them: kill, pause and cut off the owner. Where
-//! there is no engine and none can be started, one line says so and the same stories run as processes, under that name:
-//! `[compose]` before a test means that containers were broken, `[processes]` that none were. Silences are not judged.
+//! The drills of deploy/drill.sh in a real container engine: kill, pause and cut off the owner. Silences are not judged.
 
 mod engine;
 
@@ -10,24 +8,13 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use engine::Engine;
-use libtest_mimic::{Arguments, Failed, Trial};
-use twinfeed_chaos::{
-    run::{self, Settings},
-    scenarios,
-    verdict::Verdict,
-};
+use libtest_mimic::Arguments;
+use twinfeed_chaos::tier::Tier;
 
-/// A drill and the story that is the same with processes.
-const QUICK: [(&str, &str); 3] = [
-    ("kill-owner", "kill-owner"),
-    ("pause-owner", "pause-owner"),
-    ("cut-owner-from-peers", "isolate-owner-from-peers"),
-];
+const QUICK: [&str; 3] = ["kill-owner", "pause-owner", "cut-owner-from-peers"];
 
-/// What a debug build carries on two cores beside everything else.
-const RATE: u64 = 2_000;
 /// A run that proves nothing is followed by another, so often.
 const ATTEMPTS_MAX: u64 = 3;
 const ABOVE_BASE_BYTES_MAX: u64 = 120_000_000;
@@ -41,8 +28,7 @@ struct Drills {
 impl Drills {
     /// The line with the verdict of a drill, and everything that was printed with it.
     fn verdict(&self, name: &str) -> Result<()> {
-        let names: Vec<&str> = QUICK.iter().map(|(drill, _)| *drill).collect();
-        let mut output = self.output.get_or_init(|| self.play(&names)).clone();
+        let mut output = self.output.get_or_init(|| self.play(&QUICK)).clone();
         for _ in 0..ATTEMPTS_MAX {
             let line = output.lines().find(|line| is_verdict_of(line, name)).with_context(|| output.clone())?;
             eprintln!("{line}");
@@ -94,57 +80,22 @@ fn deploy(file: &str) -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(file)
 }
 
-fn story(name: &str) -> Result<(), Failed> {
-    let settings = Settings { rate: RATE, ..Settings::default() };
-    let mut lines = String::new();
-    let verdict = run::until_valid(scenarios::find(name)?, &settings, ATTEMPTS_MAX, |result| {
-        eprintln!("{}", result.line());
-        lines.push_str(&result.line());
-    });
-    if verdict == Verdict::Pass { Ok(()) } else { Err(lines.into()) }
-}
-
-/// With an engine.
-fn compose_trials(engine: Engine) -> Vec<Trial> {
-    let drills = Arc::new(Drills { engine, output: OnceLock::new() });
-    let of_image = Arc::clone(&drills);
-    let image = Trial::test("image", move || Ok(of_image.image()?)).with_kind("compose");
-    let trial = |(drill, _): &(&'static str, &str)| {
-        let (name, drills) = (*drill, Arc::clone(&drills));
-        Trial::test(name, move || Ok(drills.verdict(name)?)).with_kind("compose")
-    };
-    std::iter::once(image).chain(QUICK.iter().map(trial)).collect()
-}
-
-/// Without one.
-fn process_trials() -> Vec<Trial> {
-    let trial = |(_, name): &(&str, &'static str)| {
-        let name = *name;
-        Trial::test(name, move || story(name)).with_kind("processes")
-    };
-    QUICK.iter().map(trial).collect()
-}
-
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     // The drills share one cluster and the machine's cores.
     arguments.test_threads = Some(1);
-    let wanted = |name: &str| arguments.filter.as_ref().is_none_or(|filter| name.contains(filter.as_str()));
-    if arguments.list || !QUICK.iter().any(|(drill, story)| wanted(drill) || wanted(story)) {
-        return libtest_mimic::run(&arguments, process_trials()).exit_code();
-    }
-    let trials = match Engine::ready() {
-        Ok(engine) => compose_trials(engine),
-        Err(engine::Error::Unavailable(why)) => {
-            eprintln!("no compose drill is run: {why}; the same stories run as processes");
-            process_trials()
-        }
-        Err(error @ engine::Error::Broken(_)) => {
-            let text = error.to_string();
-            vec![Trial::test("images", move || Err(text.into())).with_kind("compose")]
-        }
+    let shared = Arc::new(OnceLock::new());
+    let trial = |name: &'static str| {
+        let shared = Arc::clone(&shared);
+        let test = move || {
+            let drills =
+                shared.get_or_init(|| Engine::ready().map(|engine| Drills { engine, output: OnceLock::new() }));
+            let drills = drills.as_ref().map_err(|error| anyhow!("{error}"))?;
+            if name == "image" { drills.image() } else { drills.verdict(name) }
+        };
+        Tier::Full.trial(name, || None, test)
     };
-    libtest_mimic::run(&arguments, trials).exit_code()
+    libtest_mimic::run(&arguments, ["image"].into_iter().chain(QUICK).map(trial).collect()).exit_code()
 }
 
 /// A script of deploy/ in an environment that is apart from everything else that may run on the machine.

@@ -18,6 +18,7 @@ use anyhow::{Context as _, Result, ensure};
 use browser::{Browser, Screen};
 use libtest_mimic::{Arguments, Trial};
 use serde_json::json;
+use twinfeed_chaos::tier::{Missing, Tier};
 use twinfeed_chaos::{
     broker::Broker,
     harness::{Cluster, ClusterOptions, Feed, FeedOptions, binary},
@@ -313,16 +314,11 @@ fn a_thousand_streams_are_shown_within_a_second() -> Result<()> {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::from_args();
-    let can = browser::installed().is_some();
-    if !can {
-        eprintln!("SKIPPED: nobody looks at the status page, as no Chromium is installed (Debian: chromium)");
-    }
-    let trial = Trial::test("somebody_runs_a_cluster_with_the_page_alone", || {
-        somebody_runs_a_cluster_with_the_page_alone().map_err(|error| format!("{error:#}").into())
-    });
+    let missing = || browser::installed().is_none().then(|| Missing::Tool("Chromium".to_owned()));
+    let name = "somebody_runs_a_cluster_with_the_page_alone";
+    let trial = Tier::Full.trial(name, missing, somebody_runs_a_cluster_with_the_page_alone);
     let measurement = Trial::test("a_thousand_streams_are_shown_within_a_second", || {
         a_thousand_streams_are_shown_within_a_second().map_err(|error| format!("{error:#}").into())
     });
-    libtest_mimic::run(&arguments, vec![trial.with_ignored_flag(!can), measurement.with_ignored_flag(true)]).exit_code()
+    libtest_mimic::run(&Arguments::from_args(), vec![trial, measurement.with_ignored_flag(true)]).exit_code()
 }

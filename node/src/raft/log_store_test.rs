@@ -168,6 +168,15 @@ async fn entries_of_a_later_release_are_no_damage() {
 }
 
 #[tokio::test]
+async fn a_layout_of_a_later_release_is_no_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let opened = LogStore::open(dir.path(), &expected(false)).unwrap();
+    opened.0.trees.meta.insert(LAYOUT_KEY, "2").unwrap();
+    let error = reopen(dir.path(), opened).await.err().expect("refused");
+    assert!(matches!(&error, Error::Refused { why } if why.ends_with("keep the data directory")), "{error}");
+}
+
+#[tokio::test]
 async fn a_sealed_log_tells_no_secret_and_is_refused_without_its_key() {
     let with = |exists, keys: &[&str]| Expected { seal: Seal::new(keys.iter().copied()), ..expected(exists) };
     let dir = tempfile::tempdir().unwrap();
@@ -311,18 +320,14 @@ struct PowerCut {
 }
 
 impl PowerCut {
-    /// None, with a note, where the test may not mount.
-    fn prepare() -> Option<Self> {
+    fn prepare() -> Self {
         let disk = Self { root: tempfile::tempdir().unwrap() };
         fs::create_dir(disk.mount_point()).unwrap();
         let image = disk.image();
         let made = run("truncate", &["-s", "64M", &image]).and_then(|()| run("mkfs.ext4", &["-q", "-F", &image]));
         let able = made.and_then(|()| disk.mount()).and_then(|()| run("python3", &["-c", "import fcntl"]));
-        if let Err(why) = able {
-            println!("NOT RUN: power cuts need root, loop mounts, mkfs.ext4 and python3: {why}");
-            return None;
-        }
-        Some(disk)
+        able.expect("power cuts need root, loop mounts, mkfs.ext4 and python3");
+        disk
     }
 
     fn image(&self) -> String {
@@ -363,8 +368,9 @@ fn run(program: &str, args: &[&str]) -> Result<(), String> {
 }
 
 #[tokio::test]
+#[ignore = "needs root; runs in `./dev test ci`"]
 async fn a_power_cut_loses_nothing_acknowledged() {
-    let Some(disk) = PowerCut::prepare() else { return };
+    let disk = PowerCut::prepare();
     let dir = Path::new(&disk.mount_point()).join("log");
     fs::create_dir(&dir).unwrap();
     let (store, closed) = LogStore::open(&dir, &expected(false)).unwrap();

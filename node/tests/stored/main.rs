@@ -3,20 +3,24 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+mod format_0;
+
 use std::{
     collections::BTreeSet,
     fs::{self, File},
     net::Ipv4Addr,
     path::Path,
-    process::Command,
+    process::{Command, ExitCode},
     time::Duration,
 };
 
+use libtest_mimic::Arguments;
 use serde_json::Value;
 use tempfile::TempDir;
 use twinfeed_chaos::{
     broker::{Broker, BrokerOptions},
     harness::{Admin, Feed, FeedOptions, Process, numbers, wait_for},
+    tier::{Missing, Tier, shared},
 };
 use twinfeed_node::{control::State, model::command::Proposal};
 use twinfeed_proto::admin::ConnectorStatus;
@@ -26,11 +30,21 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// As in `make.py`.
 const SPILLED_MESSAGES: u64 = 300;
 
-fn unpack(fixture: &str) -> TempDir {
+fn unpack(release: &str, fixture: &str) -> TempDir {
+    unpack_archive(&Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/stored/{release}/{fixture}.tar.gz")))
+}
+
+fn unpack_archive(archive: &Path) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
-    let archive = format!("{}/tests/stored/{RELEASE}/{fixture}.tar.gz", env!("CARGO_MANIFEST_DIR"));
-    assert!(Command::new("tar").args(["-xzf", &archive, "-C"]).arg(dir.path()).status().unwrap().success());
+    assert!(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status().unwrap().success());
     dir
+}
+
+/// A store records the addresses of its members, so only one copy of a fixture can run on a machine at a time.
+fn lock_addresses() -> File {
+    let addresses = File::create(std::env::temp_dir().join("twinfeed-stored-fixtures.lock")).unwrap();
+    addresses.lock().unwrap();
+    addresses
 }
 
 fn read(dir: &TempDir, file: &str) -> String {
@@ -44,15 +58,13 @@ struct Restored {
     broker: Broker,
     _feed: Feed,
     dir: TempDir,
-    /// A store records the addresses of its members, so only one copy of a fixture can run on a machine at a time.
     _addresses: File,
 }
 
 impl Restored {
     fn start(fixture: &str, names: &[&str], feed_flags: &[&str]) -> Self {
-        let addresses = File::create(std::env::temp_dir().join("twinfeed-stored-fixtures.lock")).unwrap();
-        addresses.lock().unwrap();
-        let (dir, broker) = (unpack(fixture), Broker::start_own(&BrokerOptions::default()).unwrap());
+        let addresses = lock_addresses();
+        let (dir, broker) = (unpack(RELEASE, fixture), Broker::start_own(&BrokerOptions::default()).unwrap());
         let more = feed_flags.iter().map(|flag| (*flag).to_owned()).collect();
         let options = FeedOptions { rate: Some(50), repeats: 0.0, subscribers: 1, more, ..FeedOptions::default() };
         let feed = Feed::start(dir.path(), Ipv4Addr::LOCALHOST.into(), &options).unwrap();
@@ -124,17 +136,14 @@ fn assert_cluster_is_restored(fixture: &str) {
     assert!(is_kept, "the journal has lost {gap}");
 }
 
-#[test]
 fn plain_data_directories_are_opened() {
     assert_cluster_is_restored("plain");
 }
 
-#[test]
 fn sealed_data_directories_are_opened() {
     assert_cluster_is_restored("sealed");
 }
 
-#[test]
 fn a_spill_is_written_to_kafka_once_and_in_order() {
     let cluster = Restored::start("spill", &["n1"], &["--silent"]);
     cluster.wait_status(&cluster.anonymous(), "spilled", |status| status.records_committed >= SPILLED_MESSAGES);
@@ -143,9 +152,8 @@ fn a_spill_is_written_to_kafka_once_and_in_order() {
 }
 
 /// If this fails, replicas of two releases would disagree: the change to `State::apply` needs a new cluster version.
-#[test]
 fn a_raft_log_produces_the_state_that_its_release_computed() {
-    let dir = unpack("log");
+    let dir = unpack(RELEASE, "log");
     let mut state = State::default();
     for line in read(&dir, "log.jsonl").lines() {
         let entry: Value = serde_json::from_str(line).unwrap();
@@ -165,4 +173,37 @@ fn a_raft_log_produces_the_state_that_its_release_computed() {
     }
     assert_eq!(computed, expected);
     assert_eq!(State::from_json(stored.as_bytes()).unwrap(), state);
+}
+
+fn main() -> ExitCode {
+    let tests: [(&str, fn()); 6] = [
+        ("plain_data_directories_are_opened", plain_data_directories_are_opened),
+        ("sealed_data_directories_are_opened", sealed_data_directories_are_opened),
+        ("a_spill_is_written_to_kafka_once_and_in_order", a_spill_is_written_to_kafka_once_and_in_order),
+        (
+            "a_raft_log_produces_the_state_that_its_release_computed",
+            a_raft_log_produces_the_state_that_its_release_computed,
+        ),
+        (
+            "format_0::a_log_produces_the_same_state_from_every_snapshot",
+            format_0::a_log_produces_the_same_state_from_every_snapshot,
+        ),
+        (
+            "format_0::the_present_rules_apply_once_a_new_node_has_registered",
+            format_0::the_present_rules_apply_once_a_new_node_has_registered,
+        ),
+    ];
+    let trial = |name: &str, missing: fn() -> Option<Missing>, test: fn()| {
+        Tier::Default.trial(name, missing, move || {
+            test();
+            Ok(())
+        })
+    };
+    let mut trials = Vec::from(tests.map(|(name, test)| trial(name, || None, test)));
+    trials.push(trial(
+        "format_0::data_directories_are_opened_and_deliver",
+        || Missing::data(&shared(format_0::STORES)),
+        format_0::data_directories_are_opened_and_deliver,
+    ));
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }

@@ -96,7 +96,8 @@ class Cluster(contextlib.AbstractContextManager):
         return done.stdout
 
     def wait_members(self):
-        members = lambda: json.loads(self.wsctl("cluster", "members", "-o", "json", check=False) or "{}").get("items", [])
+        def members():
+            return json.loads(self.wsctl("cluster", "members", "-o", "json", check=False) or "{}").get("items", [])
         wait("all members", lambda: sum(member["voter"] and member["up"] for member in members()) == len(self.nodes))
 
     def remove(self, node):
@@ -110,7 +111,11 @@ class Cluster(contextlib.AbstractContextManager):
         wait("the removal", removed)
 
     def create(self, name, topic=None, state="RUNNING", **keys):
-        config = {"websocket.url": f"{FEED}/a?channel={name}", "twinfeed.websocket.secondary.url": f"{FEED}/b", "kafka.topic": topic or name}
+        config = {
+            "websocket.url": f"{FEED}/a?channel={name}",
+            "twinfeed.websocket.secondary.url": f"{FEED}/b",
+            "kafka.topic": topic or name,
+        }
         config.update({key.replace("_", "."): value for key, value in keys.items()})
         file = self.root / "connector.json"
         file.write_text(json.dumps({"name": name, "config": config, "initial_state": state}))
@@ -195,7 +200,8 @@ def spill(cluster, feed):
     cluster.wait_members()
     cluster.create("spilled", twinfeed_buffer_full="spill", twinfeed_redundancy="single")
     wait("the feed", lambda: json.load(urllib.request.urlopen(f"http://{feed}/ledger"))["finished"])
-    size = lambda: sum(file.stat().st_size for file in cluster.root.glob("n1/data/spill/*/*"))
+    def size():
+        return sum(file.stat().st_size for file in cluster.root.glob("n1/data/spill/*/*"))
     wait("the spill", lambda: size() >= SPILLED_MESSAGES * (60 + 45))
     cluster.nodes[1].terminate()
     cluster.nodes.pop(1).wait()

@@ -385,10 +385,18 @@ async fn a_backfill_begins_with_the_latest_messages() {
     assert!(payloads(&mut later, 100).await == all[400..]);
 }
 
+/// Writes a capture in which every tenth message is the same.
+fn write_capture(dir: &Path, messages: usize) -> PathBuf {
+    let line = |n: usize| format!("{}.5\t{{\"trade\":{}}}\n", 1_700_000_000 + n, if n % 10 == 9 { 0 } else { n + 1 });
+    let path = dir.join("capture.tsv");
+    std::fs::write(&path, (0..messages).map(line).collect::<String>()).expect("a capture");
+    path
+}
+
 #[tokio::test]
-async fn every_capture_is_replayed_line_by_line() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../dedup/tests/feeds");
-    let capture: PathBuf = dir.join("bitmex.tsv");
+async fn a_capture_is_replayed_line_by_line() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let capture = write_capture(dir.path(), 2_120);
     let mut args = args(20_000.0, Some(2_120 + 100));
     args.pattern.replay = Some(capture.clone());
     args.wait_subscribers = 1;
@@ -473,7 +481,8 @@ fn cpu_time() -> Duration {
 
 #[tokio::test]
 async fn a_late_subscriber_gets_welcome_acks_snapshot_and_replay_before_the_live_messages() {
-    let capture = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../dedup/tests/feeds/deribit.tsv"));
+    let dir = tempfile::tempdir().expect("a directory");
+    let capture = write_capture(dir.path(), 136);
     for replay in [None, Some(capture)] {
         let mut args = args(1_000.0, None);
         (args.pattern.book, args.pattern.replay, args.backfill) = (Some(10), replay, 30);

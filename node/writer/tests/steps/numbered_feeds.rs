@@ -1,4 +1,4 @@
-//! An owner of a feed whose messages are numbered, as captured from a venue: each of its two lines leaves some out. What one of them has is
+//! An owner of a feed whose messages are numbered: each of its two lines leaves some out. What one of them has is
 //! written once and in order, and what neither has is told, number by number.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -23,11 +23,16 @@ const SKEW: usize = 3;
 const HOLDBACK_MS: u64 = 250;
 const LOST_WAIT_MS: u64 = 1_000;
 
-/// Book updates of ten symbols; each names the update before.
+/// Book updates of eight symbols in turn. Each stands for a range of numbers, and names the update before it.
 fn feed() -> Vec<Bytes> {
-    let capture = include_str!("../../../../dedup/tests/feeds/binance-delivery.tsv");
-    let messages = capture.lines().filter_map(|line| line.split_once('\t')).map(|(_, message)| message);
-    messages.filter(|message| message.contains("depthUpdate")).map(|message| Bytes::from(message.to_owned())).collect()
+    let (mut number, mut previous) = (1_000, [0; 8]);
+    let update = |position: usize| {
+        let symbol = position % previous.len();
+        number += 100 + position % 7 * 50;
+        let before = std::mem::replace(&mut previous[symbol], number);
+        Bytes::from(format!(r#"{{"stream":"s{symbol}@depth@100ms","data":{{"u":{number},"pu":{before}}}}}"#))
+    };
+    (0..2_000).map(update).collect()
 }
 
 fn numbered() -> Numbered {
@@ -208,7 +213,7 @@ fn what_one_line_has_is_written_in_order_and_what_neither_has_is_told() {
 #[test]
 fn what_comes_late_is_put_in_its_place_or_told_when_that_was_over() {
     let feed = feed();
-    let is_of = |message: &&Bytes| name(message).starts_with("btcusd_211231@");
+    let is_of = |message: &&Bytes| name(message).starts_with("s3@");
     let feed: Vec<Bytes> = feed.iter().filter(is_of).take(8).cloned().collect();
     assert_eq!(feed.len(), 8);
     let mut scene = Scene::new();
@@ -231,7 +236,7 @@ fn what_comes_late_is_put_in_its_place_or_told_when_that_was_over() {
 /// Updates of one symbol.
 fn of_one(count: usize) -> Vec<Bytes> {
     let feed = feed();
-    feed.iter().filter(|message| name(message).starts_with("btcusd_211231@")).take(count).cloned().collect()
+    feed.iter().filter(|message| name(message).starts_with("s3@")).take(count).cloned().collect()
 }
 
 #[test]
@@ -250,7 +255,7 @@ fn what_neither_line_has_is_asked_for_elsewhere_and_written_once() {
     scene.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
     let numbers = |n: usize, m: usize| {
         let place = |n: usize| numbered().place(&feed[n]).expect("a number");
-        Numbers { channel: "btcusd_211231@depth@100ms".into(), from: place(n).from, to: place(m).to }
+        Numbers { channel: "s3@depth@100ms".into(), from: place(n).from, to: place(m).to }
     };
     let asked = |scene: &mut Scene| {
         scene.passes(300);
@@ -307,8 +312,7 @@ fn what_has_no_number_is_written_as_often_as_it_comes() {
 fn what_waits_is_written_when_its_node_stops() {
     let mut scene = Scene::new();
     let feed = feed();
-    let of_one: Vec<&Bytes> =
-        feed.iter().filter(|message| name(message).starts_with("btcusd_211231@")).take(3).collect();
+    let of_one: Vec<&Bytes> = feed.iter().filter(|message| name(message).starts_with("s3@")).take(3).collect();
     scene.own_line(of_one[0]);
     scene.own_line(of_one[2]);
     scene.passes(HOLDBACK_MS / 2);

@@ -1,0 +1,121 @@
+//! The three tiers of tests, and what becomes of a test that cannot run. `TWINFEED_TIER` selects the tier; `./dev test` sets it.
+
+use std::{
+    env,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+use anyhow::Result;
+use libtest_mimic::{Completion, Trial};
+
+/// Each tier includes the ones before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Tier {
+    /// What `cargo test` runs. It needs no root.
+    Default,
+    /// Adds one scenario for each class of fault.
+    Ci,
+    /// Everything.
+    Full,
+}
+
+/// Why a test cannot run on this machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Missing {
+    /// A program or a privilege, which the `ci` and `full` tiers must have.
+    Tool(String),
+    /// Data that is not part of the repository.
+    Data(PathBuf),
+}
+
+impl Tier {
+    const NAMES: [(&str, Self); 3] = [("default", Self::Default), ("ci", Self::Ci), ("full", Self::Full)];
+
+    /// The tier that is being run.
+    ///
+    /// # Panics
+    /// If `TWINFEED_TIER` names none.
+    pub fn current() -> Self {
+        let Ok(name) = env::var("TWINFEED_TIER") else { return Self::Default };
+        let found = Self::NAMES.into_iter().find(|(known, _)| *known == name);
+        found.unwrap_or_else(|| panic!("TWINFEED_TIER is `{name}`: expected default, ci or full")).1
+    }
+
+    /// A test of this tier. It is ignored, with the reason, in a lower tier and where something is `missing`.
+    pub fn trial(
+        self,
+        name: impl Into<String>,
+        missing: impl FnOnce() -> Option<Missing> + Send + 'static,
+        test: impl FnOnce() -> Result<()> + Send + 'static,
+    ) -> Trial {
+        Trial::ignorable_test(name, move || match self.reason_to_ignore(Self::current(), missing)? {
+            Some(reason) => Ok(Completion::ignored_with(reason)),
+            None => test().map(|()| Completion::Completed).map_err(|error| format!("{error:#}").into()),
+        })
+    }
+
+    /// An error if the test must run and cannot.
+    fn reason_to_ignore(
+        self,
+        current: Self,
+        missing: impl FnOnce() -> Option<Missing>,
+    ) -> Result<Option<String>, String> {
+        if current < self {
+            return Ok(Some(format!("runs in `./dev test {}`", Self::NAMES[self as usize].0)));
+        }
+        match missing() {
+            None => Ok(None),
+            Some(Missing::Data(path)) => Ok(Some(format!("needs {}", path.display()))),
+            Some(Missing::Tool(tool)) if current == Self::Default => Ok(Some(format!("needs {tool}"))),
+            Some(Missing::Tool(tool)) => Err(format!("needs {tool}, which this tier must have")),
+        }
+    }
+}
+
+impl Missing {
+    /// The first of these programs that is not on the `PATH`.
+    pub fn program(programs: &[&str]) -> Option<Self> {
+        let exists = |program: &str| {
+            Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
+        };
+        programs.iter().find(|program| !exists(program)).map(|program| Self::Tool((*program).to_owned()))
+    }
+
+    /// Root, or the programs with which tests make networks and disks.
+    pub fn root() -> Option<Self> {
+        let is_root = rustix::process::geteuid().is_root();
+        if is_root { Self::program(&["ip", "iptables", "mkfs.ext4"]) } else { Some(Self::Tool("root".to_owned())) }
+    }
+
+    /// The path, if it does not exist.
+    pub fn data(path: &Path) -> Option<Self> {
+        (!path.exists()).then(|| Self::Data(path.to_owned()))
+    }
+}
+
+/// A path in `../shared`, the optional directory beside the repository that holds third-party captures and the stores of old releases.
+pub fn shared(path: &str) -> PathBuf {
+    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared")).join(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_that_does_not_run_is_ignored_with_a_reason_or_fails() {
+        let tool = || Some(Missing::Tool("root".to_owned()));
+        let ignored = |reason: &str| Ok(Some(reason.to_owned()));
+        assert_eq!(Tier::Ci.reason_to_ignore(Tier::Full, || None), Ok(None));
+        assert_eq!(Tier::Full.reason_to_ignore(Tier::Ci, tool), ignored("runs in `./dev test full`"));
+        assert_eq!(Tier::Default.reason_to_ignore(Tier::Default, tool), ignored("needs root"));
+        assert!(Tier::Default.reason_to_ignore(Tier::Ci, tool).is_err());
+        assert_eq!(Tier::Ci.reason_to_ignore(Tier::Full, || Missing::data(Path::new("/none"))), ignored("needs /none"));
+    }
+
+    #[test]
+    fn a_program_is_missing_only_if_it_cannot_be_started() {
+        assert_eq!(Missing::program(&["false", "no-such-program"]), Some(Missing::Tool("no-such-program".to_owned())));
+    }
+}
