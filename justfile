@@ -4,7 +4,8 @@ _default:
     @just --list --unsorted
 
 # Everything a change must pass
-verify: fmt-check clippy scripts test doc deny alerts
+verify:
+    ./dev test ci
 
 # Formats, and applies what clippy can fix by itself
 fix:
@@ -25,10 +26,9 @@ clippy:
     cargo clippy --workspace --all-targets -- -D warnings
     cargo clippy --workspace --features twinfeed-node/faults --all-targets -- -D warnings
 
-# All tests; those of Kafka start a broker of their own, see docs/testing.md
-test:
-    cargo test --workspace
-    cargo test --workspace --features twinfeed-writer/faults --test takeover_simulation --test real_feeds each_
+# The tests of a tier: default, ci or full; see docs/testing.md
+test TIER="default":
+    ./dev test {{TIER}}
 
 # Only the rules of the house: levels, sizes, the single spawner
 layering:
@@ -61,7 +61,7 @@ scripts:
 
 # A cluster, a feed and a takeover on this machine
 demo:
-    cargo run --bin twinfeed -- demo
+    ./dev demo
 
 # One failover story against a real broker, such as `just chaos kill-owner --runs 20`; `just chaos list` names them
 chaos STORY *ARGS:
