@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+mod released;
+
 use std::{collections::BTreeSet, fs, path::Path};
 
 const METRICS: &str = include_str!("metrics.golden");
