@@ -87,6 +87,7 @@ pub struct Verdict {
     /// Records of a message as a further connection carried it, where the feed marks connections: other bytes, so no
     /// duplicates.
     pub copies: u64,
+    /// 0 if it was not measured, which [`Verdict::line`] shows as a dash.
     pub longest_silence_ms: u64,
     /// The longest first.
     pub silences: Vec<Silence>,
@@ -128,6 +129,7 @@ impl Verdict {
     /// The figures on one line.
     pub fn line(&self) -> String {
         let Self { sent, written, lost, duplicated, reordered, longest_silence_ms, .. } = self;
+        let longest_silence_ms = if *longest_silence_ms == 0 { "-".to_owned() } else { longest_silence_ms.to_string() };
         let mut line = format!(
             "sent={sent} written={written} lost={lost} duplicated={duplicated} reordered={reordered} \
              longest_silence_ms={longest_silence_ms}"
@@ -198,6 +200,8 @@ pub struct Verifier {
     last_n: HashMap<Partition, u64>,
     last_arrival_ms: Option<u64>,
     silences: Vec<Silence>,
+    /// Also where it is too short to be listed.
+    longest_silence_ms: u64,
     findings: Vec<String>,
 }
 
@@ -231,6 +235,7 @@ impl Verifier {
             last_n: HashMap::new(),
             last_arrival_ms: None,
             silences: Vec::new(),
+            longest_silence_ms: 0,
             findings: Vec::new(),
         }
     }
@@ -422,7 +427,7 @@ impl Verifier {
             first_n: self.first_n,
             empty: self.empty,
             copies: self.copies,
-            longest_silence_ms: silences.first().map_or(0, |silence| silence.ms),
+            longest_silence_ms: self.longest_silence_ms,
             silences,
             epochs: streams.iter().flat_map(|stream| stream.epochs.iter().copied()).collect(),
             streams,
@@ -491,6 +496,7 @@ impl Verifier {
         let now = record.arrived_at_ms;
         let before = self.last_arrival_ms.replace(now);
         let Some((from_ms, ms)) = before.map(|before| (before, now.saturating_sub(before))) else { return };
+        self.longest_silence_ms = self.longest_silence_ms.max(ms);
         if ms < SILENCE_LISTED_MS_MIN {
             return;
         }

@@ -184,6 +184,16 @@ fn without_stamps_the_numbers_tell_the_order() {
 }
 
 #[test]
+fn a_short_silence_is_reported_and_one_that_was_not_measured_is_a_dash() {
+    let mut verifier = Verifier::new(pattern());
+    assert!(verifier.verdict(&[], &[]).line().contains("longest_silence_ms=- "));
+    for (offset, arrived_at_ms) in (0..).zip([1_000, 1_012]) {
+        verifier.record(&Record { partition: (0, 0), offset, payload: b"x", provenance: None, arrived_at_ms });
+    }
+    assert!(verifier.verdict(&[], &[]).line().contains("longest_silence_ms=12 "));
+}
+
+#[test]
 fn silences_are_listed_by_length_with_their_place() {
     let mut verifier = Verifier::new(pattern());
     for (offset, arrived_at_ms) in (0..).zip([1_000, 1_010, 1_310, 1_320, 2_320, 2_340]) {
