@@ -95,6 +95,7 @@ fn observe(criterion: &mut Criterion) {
 }
 
 /// Captured messages of some hundred bytes each, and order books of many kilobytes.
+#[allow(clippy::disallowed_methods, reason = "the benchmark reads captures; the crate itself does no I/O")]
 fn identify(criterion: &mut Criterion) {
     let fields = |fields: Result<Fields, _>| Identity::Fields(fields.expect("pointers").into());
     let identities = [

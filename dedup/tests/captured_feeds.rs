@@ -2,6 +2,8 @@
 //!
 //! The second connection starts in the middle of things and, once, each connection drops and comes back.
 
+#![allow(clippy::disallowed_methods, reason = "the test reads captures; the crate itself does no I/O")]
+
 use std::{collections::HashMap, path::Path, process::ExitCode};
 
 use libtest_mimic::{Arguments, Completion, Trial};
