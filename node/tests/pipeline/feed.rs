@@ -87,6 +87,10 @@ impl Feed {
         self.cut.send_replace(path);
     }
 
+    pub(crate) fn has_subscriber(&self) -> bool {
+        self.first.load(Ordering::SeqCst) != u64::MAX
+    }
+
     fn due(&self, n: u64) -> Instant {
         self.start + Duration::from_micros(n * 1_000 / PER_MS)
     }

@@ -129,7 +129,7 @@ async fn a_feed_that_may_block_is_not_read_while_the_buffer_is_full() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_lets_in_one_line_at_a_time_gets_one_until_that_is_gone() {
-    let mut twins = Twins::start_at(Feed::serve_one().await);
+    let mut twins = Twins::start_at(Feed::serve_one().await).await;
     let stays_away = |report: WriterReport| {
         !report.subscription.connected && report.subscription.last_error.contains("twinfeed.redundancy=single")
     };

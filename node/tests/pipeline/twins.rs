@@ -78,13 +78,15 @@ pub(crate) struct Twins {
 impl Twins {
     /// An owner at epoch 1 and its standby.
     pub(crate) async fn start() -> Self {
-        Self::start_at(Feed::serve().await)
+        Self::start_at(Feed::serve().await).await
     }
 
-    pub(crate) fn start_at(feed: Feed) -> Self {
+    pub(crate) async fn start_at(feed: Feed) -> Self {
         let mut twins = Self::none_at(feed);
         let owner = twins.twin(Role::Owner { epoch: Epoch(1) });
         twins.owner = Some(owner);
+        // The topic starts with the owner's first frame, and the tests expect every message from the first subscription on.
+        wait_until("the owner to subscribe", || twins.feed.has_subscriber()).await;
         twins.new_standby(1);
         twins
     }
