@@ -32,6 +32,12 @@ impl<P> Merge<P> {
         })
     }
 
+    /// Whether the two subscriptions were aligned by equal messages, and not by a silence; `None` unless both are aligned.
+    pub fn is_aligned_by_messages(&self) -> Option<bool> {
+        let mut on_probation = self.members.iter().flatten().filter_map(|member| member.probation.as_ref());
+        self.lines().map(|_| !on_probation.any(|on| matches!(on.trust, Trust::Assumed(_))))
+    }
+
     /// Whether each subscription delivers messages that the other lacks, so that neither can replace the other.
     pub(super) fn subscriptions_differ(&self) -> bool {
         let on_probation = self.members.iter().flatten().filter_map(|member| member.probation.as_ref());

@@ -62,6 +62,10 @@ struct OpenGap {
     is_answered: bool,
     /// The subscription that is written is past its preamble. If it ends before that, it has covered nothing.
     is_live: bool,
+    /// When a second subscription was aligned with it, by a silence. It counts as subscribed from then on.
+    aligned_ms: u64,
+    /// A second subscription has delivered the same live messages, so the gap cannot grow.
+    is_confirmed: bool,
     events: u32,
 }
 
@@ -88,7 +92,15 @@ impl Coverage {
             (gap.from_ms, gap.to_ms, events) = (open.rest.from_ms, gap.to_ms.max(open.rest.to_ms), open.events);
         }
         let subscription = gap.subscription.take();
-        self.gap = Some(OpenGap { rest: gap, lacking, is_answered: false, is_live: false, events });
+        self.gap = Some(OpenGap {
+            rest: gap,
+            lacking,
+            is_answered: false,
+            is_live: false,
+            aligned_ms: u64::MAX,
+            is_confirmed: false,
+            events,
+        });
         subscription.into_iter().for_each(|id| self.written(id, gap.to_ms));
     }
 
@@ -142,6 +154,15 @@ impl Coverage {
         }
     }
 
+    /// Both subscriptions are aligned, `by_messages` or by a silence. The stream is about to be redundant, and a takeover then reports no
+    /// gap, so what is known of this one must be reported now.
+    pub(crate) fn aligned(&mut self, by_messages: bool, now_ms: u64) {
+        if let Some(gap) = &mut self.gap {
+            gap.is_confirmed |= by_messages;
+            gap.aligned_ms = gap.aligned_ms.min(if by_messages { u64::MAX } else { now_ms });
+        }
+    }
+
     /// The part of the gap that has become known since the last call.
     pub(crate) fn take_gap(&mut self, now_ms: u64) -> Option<Gap> {
         let open = self.gap.as_mut()?;
@@ -150,14 +171,14 @@ impl Coverage {
         if let Some(startup) = startup {
             let is_busy = startup.frames >= STARTUP_FRAMES;
             let is_uniform = startup.frames > CONTROL_FRAMES_MAX && startup.kinds.len() <= 1;
-            let subscribed_ms =
-                Some(startup.first_ms + SUBSCRIBE_MS).filter(|ms| *ms <= now_ms && !is_busy && !is_uniform);
+            let subscribed_ms = Some(open.aligned_ms.min(startup.first_ms + SUBSCRIBE_MS))
+                .filter(|ms| *ms <= now_ms && !is_busy && !is_uniform);
             if startup.live_ms > open.rest.to_ms {
                 open.rest.to_ms = startup.live_ms + if open.events > 1 { EXTENSION_MS } else { 0 };
             }
             open.rest.to_ms = open.rest.to_ms.max(subscribed_ms.unwrap_or(0));
             open.is_live = is_busy || is_uniform || subscribed_ms.is_some();
-            is_over = is_busy || now_ms > startup.first_ms + STARTUP_MS_MAX;
+            is_over = is_busy || open.is_confirmed || now_ms > startup.first_ms + STARTUP_MS_MAX;
         }
         let gap = open.rest;
         let is_news = open.events == 0 || gap.from_ms < gap.to_ms;

@@ -235,6 +235,11 @@ impl Owner {
             Notice::Unproven { .. } => self.resubscription.is_none(),
             _ => true,
         });
+        if notices.iter().any(|notice| matches!(notice, Notice::Aligned { .. }))
+            && let Some(by_messages) = self.merge.is_aligned_by_messages()
+        {
+            self.coverage.aligned(by_messages, now.wall_ms());
+        }
         if self.resubscription == Some(Resubscription::OwnerReconnects) && self.merge.status().own_aligned {
             self.resubscription = None;
         }

@@ -138,6 +138,16 @@ fn equal_acks_do_not_hide_an_outage() {
 }
 
 #[test]
+fn a_gap_is_reported_in_full_before_the_stream_is_redundant_again() {
+    let mut cluster = redundant(Feed { acks: 4, ..Feed::plain(2.0) }, 0);
+    cluster.outage(5_000);
+    await_redundant(&mut cluster);
+    let gaps = cluster.events("gap").len();
+    assert_loss_is_reported(&mut cluster);
+    assert_eq!(cluster.events("gap").len(), gaps);
+}
+
+#[test]
 fn an_empty_topic_does_not_hide_a_restart_or_an_outage() {
     let mut cluster = redundant(Feed::plain(50.0), 0);
     cluster.log_start = cluster.topic.len();

@@ -120,7 +120,7 @@ fn seeds_that_found_defects_pass() {
     for seed in [14_566, 15_276, 21_006, 22_308, 32_210, 38_802, 44_283, 116_265, 120_243] {
         assert_eq!(run(seed, false, &Options::default()).verdict, Verdict::default(), "single_faults, seed {seed}");
     }
-    for seed in [10_180, 10_606, 11_312, 13_848, 14_824, 15_695, 20_572, 36_366, 55_895, 62_698, 126_888] {
+    for seed in [10_180, 10_606, 11_312, 13_848, 14_824, 15_695, 20_572, 36_366, 55_895, 62_698, 117_912, 126_888] {
         let verdict = run(seed, true, &Options::default()).verdict;
         assert!(is_reported(&verdict), "any_faults, seed {seed}: {verdict:?}");
     }
