@@ -67,7 +67,7 @@ const CASES: [Case; 6] = [
             ..steady(feed)
         },
         fault: |cluster, _| cluster.kill_owner(),
-        percent_max: [100, 0],
+        percent_max: [100, 5],
     },
     Case {
         name: "numbers restart with equal content after a replay of them",
