@@ -29,6 +29,9 @@ const TRAFFIC_MIN: f64 = 100.0;
 const MISSING_SHOWN_MAX: usize = 10;
 /// A silence that begins later after the end of a fault is not its.
 const SILENCE_BEGINS_MS_MAX: u64 = 5_000;
+/// `twinfeed verify` lists this many silences, the longest first, and none below this length.
+const SILENCES_LISTED_MAX: usize = 100;
+const SILENCE_LISTED_MS_MIN: u64 = 25;
 const FINISHED_MAX: Duration = Duration::from_secs(60);
 const VERDICT_MAX: Duration = Duration::from_secs(120);
 /// How long the verifier waits for what is missing.
@@ -466,14 +469,16 @@ pub struct Roles {
     pub epoch: u64,
 }
 
-/// A silence belongs to the last fault before its end; faults without one that is long enough to be listed had none.
+/// The longest silence of each fault. A silence belongs to the last fault before its end. A fault without a listed silence counts as the
+/// longest that the verifier could have left out of its list.
 fn silences(books: &ReaderBooks, faults: &[Fault]) -> Vec<u64> {
+    let unlisted_ms = books.silences.get(SILENCES_LISTED_MAX - 1).map_or(SILENCE_LISTED_MS_MIN, |shortest| shortest.ms);
     let around = |n: usize| {
         let (fault, over) = (faults[n].at_ms, faults[n].over_at_ms);
         let until = faults.get(n + 1).map_or(u64::MAX, |next| next.at_ms);
         let its =
             |s: &&Silence| (fault..until).contains(&(s.from_ms + s.ms)) && s.from_ms < over + SILENCE_BEGINS_MS_MAX;
-        books.silences.iter().filter(its).map(|s| s.ms).max().unwrap_or(0)
+        books.silences.iter().filter(its).map(|s| s.ms).max().unwrap_or(unlisted_ms)
     };
     (0..faults.len()).map(around).collect()
 }
@@ -492,6 +497,8 @@ mod tests {
         let silence = |from_ms, ms| Silence { from_ms, ms };
         let silent = vec![silence(990, 60), silence(1_500, 40), silence(9_000, 500), silence(100, 30)];
         let books = ReaderBooks { silences: silent, ..ReaderBooks::default() };
-        assert_eq!(silences(&books, &[fault(1_000), fault(2_000)]), [60, 0]);
+        assert_eq!(silences(&books, &[fault(1_000), fault(2_000)]), [60, 25]);
+        let full = ReaderBooks { silences: vec![silence(100, 80); 100], ..ReaderBooks::default() };
+        assert_eq!(silences(&full, &[fault(1_000)]), [80]);
     }
 }

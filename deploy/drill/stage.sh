@@ -108,8 +108,10 @@ close_books() {
   sed -n 's/^  /  verifier: /p' "$WORK/books" | head -n "$FINDINGS_MAX"
   ((code == 0)) || broken "$(what_is_wrong)" || true
   silence=$(book longest_silence_ms)
-  if [[ -z $LENIENT && -n ${SILENCE_MS_MAX[$scenario]:-} ]] && ((silence > SILENCE_MS_MAX[$scenario])); then
-    broken "the topic was silent for $silence ms, more than ${SILENCE_MS_MAX[$scenario]}" || true
+  if [[ -z $LENIENT && -n ${SILENCE_MS_MAX[$scenario]:-} && $VERDICT == PASS ]]; then
+    [[ $silence != - ]] || invalid "the silence was not measured" || return
+    ((silence <= SILENCE_MS_MAX[$scenario])) ||
+      broken "the topic was silent for $silence ms, more than ${SILENCE_MS_MAX[$scenario]}" || true
   fi
   if [[ -n ${JUDGE_GAPS[$scenario]:-} && $VERDICT == PASS ]]; then
     (($(book missing_runs) > 0)) || invalid "no message is missing: the feeds were not both down" || return

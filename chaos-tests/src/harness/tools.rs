@@ -219,6 +219,8 @@ pub struct ReaderBooks {
     pub lost: u64,
     pub duplicated: u64,
     pub reordered: u64,
+    /// 0 if it was not measured.
+    #[serde(deserialize_with = "zero_if_null")]
     pub longest_silence_ms: u64,
     /// Records of an older epoch behind records of a newer one.
     pub zombies: u64,
@@ -254,6 +256,10 @@ pub struct ReaderBooks {
     /// The first things that are wrong, in words.
     #[serde(default)]
     pub findings: Vec<String>,
+}
+
+fn zero_if_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 impl ReaderBooks {

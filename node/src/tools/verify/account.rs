@@ -2,9 +2,12 @@
 //! their time of arrival, the ledger hands in what was sent; the verdict comes out. It trusts nothing that a node says
 //! except for order and epochs, which only the records' own stamps can tell.
 
-use std::collections::{HashMap, HashSet};
+use std::{
+    collections::{HashMap, HashSet},
+    num::NonZeroU64,
+};
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use super::{
     book::BookCheck,
@@ -87,7 +90,8 @@ pub struct Verdict {
     /// Records of a message as a further connection carried it, where the feed marks connections: other bytes, so no
     /// duplicates.
     pub copies: u64,
-    /// 0 if it was not measured, which [`Verdict::line`] shows as a dash.
+    /// 0 if it was not measured, which is a dash in [`Verdict::line`] and `null` in JSON.
+    #[serde(serialize_with = "null_if_zero")]
     pub longest_silence_ms: u64,
     /// The longest first.
     pub silences: Vec<Silence>,
@@ -103,6 +107,10 @@ pub struct Verdict {
     pub missing_elsewhere: u64,
     /// The first things that are wrong, in words.
     pub findings: Vec<String>,
+}
+
+fn null_if_zero<S: Serializer>(ms: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    NonZeroU64::new(*ms).serialize(serializer)
 }
 
 /// Neighbouring messages that are not in the topic: lost, or sent to nobody because nobody was connected.

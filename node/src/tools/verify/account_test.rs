@@ -187,6 +187,7 @@ fn without_stamps_the_numbers_tell_the_order() {
 fn a_short_silence_is_reported_and_one_that_was_not_measured_is_a_dash() {
     let mut verifier = Verifier::new(pattern());
     assert!(verifier.verdict(&[], &[]).line().contains("longest_silence_ms=- "));
+    assert!(serde_json::to_string(&verifier.verdict(&[], &[])).unwrap().contains(r#""longest_silence_ms":null"#));
     for (offset, arrived_at_ms) in (0..).zip([1_000, 1_012]) {
         verifier.record(&Record { partition: (0, 0), offset, payload: b"x", provenance: None, arrived_at_ms });
     }
