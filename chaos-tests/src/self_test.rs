@@ -27,7 +27,7 @@ const fn seeded(bug: &'static str, scenarios: &'static [(&'static str, usize)], 
 
 const SEEDED: &[Seeded] = &[
     seeded("no-fencing", &[("zombie-mid-transaction", 1), ("pause-owner", 2)], "I2 NoDuplicate"),
-    seeded("check-before-init", &[("zombie-before-init", 2)], "the rightful owner was not fenced"),
+    seeded("check-before-init", &[("zombie-before-init", 2)], "I4 SingleWriter"),
     seeded("no-alignment", &[("kill-owner-at-points", 1)], "I2 NoDuplicate"),
     seeded("prefix-acks", &[("kill-owner-interleaved", 3)], "I1 NoLoss"),
     seeded("release-before-commit", &[("kill-owner-at-points", 1)], "I1 NoLoss"),

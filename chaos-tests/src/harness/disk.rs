@@ -90,8 +90,10 @@ impl Disk {
         match &self.image {
             Some(image) => {
                 let image = image.display().to_string();
-                // Elsewhere, as in the namespace of another story, a copy of the mount may live on; mounting would then
-                // only join it again, dead as it is.
+                // The mount namespace of another scenario may hold a copy of the mount, which would keep the dead file system alive.
+                // Removing the mount point detaches it in every namespace.
+                fs::remove_dir(&self.at)?;
+                fs::create_dir(&self.at)?;
                 wait_for("the disk without power to be let go", LET_GO_MAX, || {
                     run("losetup", &["--associated", &image]).is_ok_and(|devices| devices.is_empty()).then_some(())
                 })?;

@@ -8,7 +8,7 @@
 
 use std::{fs, path::PathBuf, time::Duration};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
@@ -40,7 +40,7 @@ const REPLACED_MAX: Duration = Duration::from_secs(10);
 const TAKEN_OVER_MAX: Duration = Duration::from_secs(30);
 /// A zombie that may write reads the topic's tail and writes within this.
 const WRITES_MAX: Duration = Duration::from_secs(4);
-/// The zombie's init is felt by the rightful owner within this.
+/// The zombie initialises its producer within this, and the rightful owner opens a new one.
 const FELT_MAX: Duration = Duration::from_secs(20);
 
 impl Story for Zombie {
@@ -123,12 +123,15 @@ fn before_init(stage: &mut Stage, outlived: Duration) -> Result<()> {
     let (zombies, rightfuls) = (News::of(stage, &roles.standby), News::of(stage, &rightful));
     stage.cluster.pause(&rightful)?;
     zombie.release(&stage.cluster)?;
+    let initialised = zombies.wait("producer.opened", FELT_MAX);
     // A node that confirms as it should is held up by the cut; one that does not writes within moments.
     zombies.wait("event=writer.live", WRITES_MAX);
     stage.cluster.resume(&rightful)?;
-    let felt = rightfuls.wait("event=writer.interrupted", FELT_MAX);
+    // It need not learn that it was fenced: if the pause fell into a write, it replaces its producer because that write was slow.
+    let reopened = rightfuls.wait("writer.opened", FELT_MAX);
     proof(host.heal()? > 0, "no packet was dropped: nothing was cut")?;
-    proof(felt, &format!("the rightful owner was not fenced by the zombie's init within {FELT_MAX:?}"))?;
+    proof(initialised, "the zombie did not initialise its producer")?;
+    ensure!(reopened, "the rightful owner did not open a new producer within {FELT_MAX:?} of the zombie's init");
     Ok(())
 }
 
