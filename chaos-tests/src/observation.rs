@@ -57,6 +57,8 @@ pub struct Observation {
     pub nodes: Vec<NodeLife>,
     /// Connectors beside the one of every story.
     pub further_connectors: usize,
+    /// Buffers of further connectors that the scenario fills on purpose. They raise the cap on memory.
+    pub further_buffers_mib: u64,
     pub events: Vec<EventLine>,
     /// What a story itself found wrong, in words: properties that belong to this story alone.
     pub findings: Vec<String>,

@@ -15,7 +15,7 @@ const FDS_PER_SUBSCRIPTION: u64 = 1;
 
 pub(super) fn broken(seen: &Observation) -> Option<String> {
     let connectors = seen.further_connectors as u64;
-    let rss_mib_max = RSS_MIB_MAX + connectors / CONNECTORS_PER_MIB;
+    let rss_mib_max = RSS_MIB_MAX + connectors / CONNECTORS_PER_MIB + seen.further_buffers_mib;
     let fds_of_many_max = FDS_OF_MANY_MAX + FDS_PER_SUBSCRIPTION * connectors;
     let fds_max = (FDS_MAX + FDS_PER_CONNECTOR * connectors).min(fds_of_many_max);
     seen.nodes.iter().find_map(|node| {
@@ -41,6 +41,8 @@ mod tests {
         assert_eq!(broken(&seen(RSS_MIB_MAX, FDS_MAX)), None);
         assert!(broken(&seen(RSS_MIB_MAX + 1, 1)).is_some());
         assert!(broken(&seen(1, FDS_MAX + 1)).is_some());
+        let flooded = |rss_mib_max| broken(&Observation { further_buffers_mib: 256, ..seen(rss_mib_max, 1) });
+        assert!(flooded(RSS_MIB_MAX + 256).is_none() && flooded(RSS_MIB_MAX + 257).is_some());
         let many = |fds_max| Observation { further_connectors: 99, ..seen(1, fds_max) };
         assert_eq!(broken(&Observation { further_connectors: 99, ..seen(RSS_MIB_MAX + 12, 1) }), None);
         let fds_max = FDS_OF_MANY_MAX + 99 * FDS_PER_SUBSCRIPTION;

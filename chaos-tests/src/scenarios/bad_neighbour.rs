@@ -59,11 +59,11 @@ impl Story for BadNeighbour {
                 "a connector that shares the stream's writer floods, fails, changes, comes and goes",
                 300,
             ),
-            // As with a topic that is deleted, the stream waits for another producer; this one has to log in.
+            // As with a topic that is deleted, the stream waits up to 1 s for another producer. This one also has to log in.
             Self::Forbidden => (
                 "topic-forbidden-beside",
                 "a connector that shares the stream's writer may not write for a while",
-                1_000,
+                1_500,
             ),
         };
         Facts { silence_ms_max: Some(silence_ms_max), needs_all: true, ..Facts::new(name, &[24], tells) }

@@ -52,7 +52,8 @@ impl Story for Brokers {
         };
         let facts = Facts { faults_per_stage: 5, needs_all: true, ..Facts::new(name, row, tells) };
         match self {
-            Self::Rolled => Facts { faults_per_stage: 3, silence_ms_max: Some(1_000), ..facts },
+            // A write may meet a former partition leader and a former coordinator, and librdkafka waits 500 ms after each.
+            Self::Rolled => Facts { faults_per_stage: 3, silence_ms_max: Some(1_500), ..facts },
             _ => facts,
         }
     }

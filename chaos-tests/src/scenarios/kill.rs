@@ -92,8 +92,9 @@ impl Story for Kill {
                 silence_ms_max: Some(500),
                 ..Facts::new("kill-owner-protected", &[1], "kill -9 of the owner; nodes and callers speak TLS")
             },
+            // The takeover includes TLS handshakes and SCRAM logins, at a broker whose JVM has not warmed up.
             Self::OwnerWithRights => Facts {
-                silence_ms_max: Some(500),
+                silence_ms_max: Some(1_000),
                 ..Facts::new("kill-owner-with-rights", &[1], "kill -9 of the owner; Kafka wants TLS, SCRAM and rights")
             },
         }

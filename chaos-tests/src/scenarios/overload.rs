@@ -23,6 +23,8 @@ const CALM_RATE: u64 = 1_000;
 const MEASURED: Duration = Duration::from_secs(5);
 const DRAINED_MAX: Duration = Duration::from_secs(120);
 const MEMORY_BACK: Duration = Duration::from_secs(60);
+/// The default of `twinfeed.buffer.bytes.max`. No other scenario fills a buffer of this size beside another connector.
+const BUFFER_MIB: u64 = 256;
 
 impl Story for Overload {
     fn facts(&self) -> Facts {
@@ -52,6 +54,7 @@ impl Story for Overload {
         stage.cluster.wait_redundant(FLOOD)?;
         let_pass(MEASURED);
         let before = [("p99_before_ms", p99(stage)?), ("memory_before_mb", stage.cluster.memory_mb())];
+        stage.seen.further_buffers_mib = BUFFER_MIB;
         stage.fault("a flood");
         let began = Instant::now();
         feed.surge(RATE / CALM_RATE)?;
@@ -65,7 +68,7 @@ impl Story for Overload {
         })?;
         stage.fault_over();
         let (lasted, after) = (began.elapsed(), p99(stage)?);
-        let_pass(MEMORY_BACK.saturating_sub(MEASURED));
+        let_pass(stage.scale.pick(MEMORY_BACK / 3, MEMORY_BACK).saturating_sub(MEASURED));
         let memory_after = stage.cluster.memory_mb();
         stage.cluster.wait_redundant(FLOOD)?;
         feed.finish()?;

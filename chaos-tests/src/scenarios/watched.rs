@@ -32,6 +32,8 @@ const EVERY: Duration = Duration::from_secs(1);
 const CALL_P99_MS_MAX: f64 = 200.0;
 /// A stream is slower if the mean of its latency is higher by this factor in more than half of the rounds. One stall of the machine decides nothing.
 const SLOWER: f64 = 1.1;
+/// The same at full scale, where the streams saturate two cores and every call takes processor time from them.
+const SLOWER_SATURATED: f64 = 1.25;
 /// `{}` is a connector.
 const CALLERS: [(&str, [&str; 3]); 2] = [
     ("rest", ["/connectors?expand=status&expand=info", "/connectors/{}/status", "/connectors"]),
@@ -142,10 +144,11 @@ fn compare(stage: &mut Stage, alone: &Turns, watched: &Turns) -> Result<()> {
         let ratio = quantile(ratios.clone(), part).context("no stream")?;
         note(stage, &format!("{name}_stream_slower_percent"), (ratio - 1.0) * 100.0);
     }
-    let slower = ratios.iter().filter(|ratio| **ratio > SLOWER).count();
+    let bound = stage.scale.pick(SLOWER, SLOWER_SATURATED);
+    let slower = ratios.iter().filter(|ratio| **ratio > bound).count();
     if slower > 0 {
         stage.found(format!(
-            "{slower} of {streams} streams take more than {SLOWER} times as long while the nodes are asked"
+            "{slower} of {streams} streams take more than {bound} times as long while the nodes are asked"
         ));
     }
     Ok(())
