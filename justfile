@@ -49,15 +49,15 @@ advisories:
 sbom:
     cargo cyclonedx --format json --describe binaries
 
-# Alert rules and their tests; skipped without promtool
+# Alert rules and their tests; needs promtool
 alerts:
-    @if command -v promtool >/dev/null; then cd deploy/alerts && promtool check rules alert-rules.yml && promtool test rules alert-rules-test.yml; else echo "promtool is not installed: alert rules not checked"; fi
+    cd deploy/alerts && promtool check rules alert-rules.yml && promtool test rules alert-rules-test.yml
 
-# The shell scripts, Dockerfiles and the unit of deploy/; each skipped without its tool
+# The systemd unit, Dockerfiles and shell scripts of deploy/; needs systemd-analyze, hadolint and shellcheck
 scripts:
-    @if command -v systemd-analyze >/dev/null; then systemd-analyze security --offline=yes --threshold=20 deploy/systemd/twinfeed.service | tail -n 1; else echo "systemd-analyze is not installed: the unit not checked"; fi
-    @if command -v hadolint >/dev/null; then hadolint deploy/Dockerfile deploy/kafka/Dockerfile; else echo "hadolint is not installed: Dockerfiles not checked"; fi
-    @if command -v shellcheck >/dev/null; then shellcheck -x deploy/*.sh deploy/kafka/start-kafka node/fuzz/*.sh; else echo "shellcheck is not installed: scripts not checked"; fi
+    systemd-analyze security --offline=yes --threshold=20 deploy/systemd/twinfeed.service
+    hadolint deploy/Dockerfile deploy/kafka/Dockerfile
+    shellcheck -x deploy/*.sh deploy/kafka/start-kafka node/fuzz/*.sh
 
 # A cluster, a feed and a takeover on this machine
 demo:

@@ -35,8 +35,6 @@ pub struct Settings {
     pub protected: bool,
     /// Start the nodes with the binary of an older release; feed and verifier stay those of this build.
     pub old_node: bool,
-    /// Invalid runs that preceded this one; reported with its result.
-    pub retries: u64,
 }
 
 impl Default for Settings {
@@ -53,7 +51,6 @@ impl Default for Settings {
             bug: None,
             protected: false,
             old_node: false,
-            retries: 0,
         }
     }
 }
@@ -74,8 +71,8 @@ pub fn run(story: &dyn Story, settings: &Settings, mut report: impl FnMut(&RunRe
     worst
 }
 
-/// Runs of one story until one is valid, each with the next seed, at most so many: a run that proves nothing is not green,
-/// another has to prove it. One that fails has failed.
+/// Runs a scenario with consecutive seeds until a run is valid, at most `runs_max` times.
+#[deprecated(note = "a retry hides the cause of an INVALID run; use `run`")]
 pub fn until_valid(
     story: &dyn Story,
     settings: &Settings,
@@ -84,8 +81,7 @@ pub fn until_valid(
 ) -> Verdict {
     let mut verdict = Verdict::Invalid;
     for retry in 0..runs_max {
-        let (seed, retries) = (settings.seed + retry, settings.retries + retry);
-        verdict = run(story, &Settings { seed, retries, ..settings.clone() }, &mut report);
+        verdict = run(story, &Settings { seed: settings.seed + retry, ..settings.clone() }, &mut report);
         if verdict != Verdict::Invalid {
             break;
         }
@@ -97,7 +93,6 @@ fn stage(story: &dyn Story, settings: &Settings, seed: u64, faults: usize) -> Ru
     let (facts, began) = (story.facts(), Instant::now());
     let mut result = play(story, settings, seed, faults)
         .unwrap_or_else(|error| RunResult::invalid(&facts, seed, cause(&error, settings)));
-    result.retries = settings.retries;
     result.took_s = began.elapsed().as_secs();
     result.repeat = format!("just chaos {} --runs {faults} --seed {seed} --rate {}", facts.name, settings.rate);
     if let Some(streams) = settings.streams {

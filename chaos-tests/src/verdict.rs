@@ -46,9 +46,6 @@ pub struct RunResult {
     pub silence_ms: Vec<u64>,
     pub figures: BTreeMap<String, f64>,
     pub took_s: u64,
-    /// Invalid runs of the same scenario that preceded this one.
-    #[serde(default)]
-    pub retries: u64,
     /// The command that repeats it.
     pub repeat: String,
 }
@@ -99,7 +96,6 @@ impl RunResult {
             silence_ms: seen.silence_ms.clone(),
             figures: seen.figures.clone(),
             took_s: 0,
-            retries: 0,
             repeat: String::new(),
         }
     }
@@ -110,7 +106,7 @@ impl RunResult {
         let silence =
             if self.silence_ms.is_empty() { "-".to_owned() } else { format!("p50={p50} p99={p99} max={max}") };
         let mut line = format!(
-            "{:<7} {} seed={} faults={} silence_ms {silence} sent={} lost={} duplicated={} retries={} {}s",
+            "{:<7} {} seed={} faults={} silence_ms {silence} sent={} lost={} duplicated={} {}s",
             self.verdict.to_string(),
             self.story,
             self.seed,
@@ -118,7 +114,6 @@ impl RunResult {
             self.sent,
             self.lost,
             self.duplicated,
-            self.retries,
             self.took_s
         );
         for (name, figure) in &self.figures {

@@ -3,7 +3,7 @@
 //! The cases want their messages back, and a session sends no data. So the test sits between the two: it passes bytes on, and
 //! gives back each message that the session hands to its writer. What comes back is what a topic would get.
 //!
-//! Autobahn runs on Python 2.7 alone. `TWINFEED_PYTHON2` names it; without one the test is skipped, and says so.
+//! Autobahn runs on Python 2.7 alone. `TWINFEED_PYTHON2` names it; without one the test is reported as ignored.
 
 #![allow(clippy::disallowed_methods, reason = "tests spawn the session under test themselves")]
 

@@ -209,7 +209,6 @@ fn play(args: &Args) -> Result<ExitCode> {
         bug: args.bug.clone(),
         protected: args.protected,
         old_node: args.old,
-        retries: 0,
     };
     let mut ledger = Ledger::new(args.results.clone());
     stories.into_iter().for_each(|story| ledger.play(story, &settings));

@@ -8,15 +8,13 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use engine::Engine;
 use libtest_mimic::Arguments;
 use twinfeed_chaos::tier::Tier;
 
 const QUICK: [&str; 3] = ["kill-owner", "pause-owner", "cut-owner-from-peers"];
 
-/// A run that proves nothing is followed by another, so often.
-const ATTEMPTS_MAX: u64 = 3;
 const ABOVE_BASE_BYTES_MAX: u64 = 120_000_000;
 
 /// The drills of one cluster, played once for all tests.
@@ -28,17 +26,11 @@ struct Drills {
 impl Drills {
     /// The line with the verdict of a drill, and everything that was printed with it.
     fn verdict(&self, name: &str) -> Result<()> {
-        let mut output = self.output.get_or_init(|| self.play(&QUICK)).clone();
-        for _ in 0..ATTEMPTS_MAX {
-            let line = output.lines().find(|line| is_verdict_of(line, name)).with_context(|| output.clone())?;
-            eprintln!("{line}");
-            if line.starts_with("PASS") {
-                return Ok(());
-            }
-            ensure!(line.starts_with("INVALID"), "{output}");
-            output = self.play(&[name]);
-        }
-        bail!("{ATTEMPTS_MAX} runs proved nothing:\n{output}")
+        let output = self.output.get_or_init(|| self.play(&QUICK));
+        let line = output.lines().find(|line| is_verdict_of(line, name)).with_context(|| output.clone())?;
+        eprintln!("{line}");
+        ensure!(line.starts_with("PASS"), "{output}");
+        Ok(())
     }
 
     fn play(&self, names: &[&str]) -> String {

@@ -12,5 +12,4 @@ mod single;
 mod sizes;
 mod support;
 mod tail;
-mod throughput;
 mod topic;

@@ -1,6 +1,6 @@
 //! A writer with one stream, as most tests have it: the same calls, without the lists.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use twinfeed_node::kafka::{self, Batch, Error, Options, OutRecord, Tail, Target};
 
@@ -22,7 +22,6 @@ pub(crate) struct FencedProducer {
 pub(crate) struct Committed {
     pub(crate) next_offsets: Vec<(i32, i64)>,
     pub(crate) records: usize,
-    pub(crate) took: Duration,
     pub(crate) recycle: bool,
 }
 
@@ -42,9 +41,9 @@ impl FencedProducer {
             assert!(failed.streams_at_fault().all(|stream| stream == self.target.stream), "{failed:?}");
             failed.error
         })?;
-        let kafka::Committed { next_offsets, records, took, recycle, .. } = committed;
+        let kafka::Committed { next_offsets, records, recycle, .. } = committed;
         let next_offsets = next_offsets.into_iter().flat_map(|(_, offsets)| offsets).collect();
-        Ok(Committed { next_offsets, records, took, recycle })
+        Ok(Committed { next_offsets, records, recycle })
     }
 }
 

@@ -16,7 +16,7 @@ use twinfeed_chaos::{
 };
 use twinfeed_proto::admin::ConnectorStatus;
 
-use crate::venue::Venue;
+use super::venue::Venue;
 
 pub(crate) const NAME: &str = "prices";
 /// No test waits this out unless it fails.

@@ -1,14 +1,12 @@
 //! Planned changes are make-before-break, and the status is honest: real nodes and a real broker against a venue with channels.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 mod rig;
 mod venue;
 
 use twinfeed_chaos::harness::wait_for;
 use twinfeed_proto::admin::ConnectorState;
 
-use crate::rig::{NAME, Rig};
+use self::rig::{NAME, Rig};
 
 const SUBSCRIPTION: &str = "websocket.subscription.message";
 

@@ -18,7 +18,7 @@ use twinfeed_chaos::{
     harness::{Admin, Feed, FeedOptions, PATIENCE, Process, binary, let_pass, wait_for},
 };
 
-use crate::page::{Block, Page, Step};
+use super::page::{Block, Page, Step};
 
 const MACHINES: usize = 3;
 const SETTLE_MAX: Duration = Duration::from_secs(60);

@@ -5,8 +5,6 @@
 //! `# exit N`; lines shown under a `$ ` must be printed, figures aside. `sh not-run: reason`: only checked for commands
 //! that exist. `text` and other languages: nothing to type.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 mod machines;
 mod page;
 mod shape;

@@ -1,7 +1,5 @@
 //! Traces as a collector sees them: what real nodes send by OTLP, what they never send, and that a collector cannot harm them.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 mod collector;
 
 use std::{

@@ -1,8 +1,6 @@
 //! Secrets that are given to connectors and nodes, looked for in everything that comes out of a cluster: logs at the finest level, answers of each API,
 //! events, metrics, what `wsctl` prints, and the disks of nodes that were killed, started again and took snapshots.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 use std::{
     fs,
     io::{Read as _, Write as _},

@@ -6,8 +6,6 @@
 //! the worker of this test answers otherwise. Answers that the recording cut are long lists, compared by their status and their count
 //! of errors; `definitions.json` has the keys of one such answer.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 mod differences;
 mod worker;
 
