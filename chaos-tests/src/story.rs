@@ -73,6 +73,11 @@ impl Facts {
         }
     }
 
+    /// Whether other scenarios beside it would change its verdict or its figures. `strict` says whether silences are judged.
+    pub fn is_exclusive(&self, strict: bool) -> bool {
+        self.needs_all || self.rows.is_empty() || strict && self.silence_ms_max.is_some()
+    }
+
     /// What the scenario needs and this machine lacks.
     pub fn missing(&self) -> Option<Missing> {
         let captures = self.needs_captures.then(|| Missing::data(&shared("feeds"))).flatten();

@@ -54,7 +54,7 @@ static MACHINE: RwLock<()> = RwLock::new(());
 /// Fails unless every run passes. An INVALID run is a failure too.
 fn play(story: &dyn Story) -> Result<()> {
     let runs = std::env::var("TWINFEED_RUNS").ok().and_then(|n| n.parse().ok()).unwrap_or(1);
-    let is_exclusive = story.facts().needs_all;
+    let is_exclusive = story.facts().is_exclusive(false);
     let _exclusive = is_exclusive.then(|| MACHINE.write().unwrap_or_else(PoisonError::into_inner));
     let _shared = (!is_exclusive).then(|| MACHINE.read().unwrap_or_else(PoisonError::into_inner));
     let mut lines = Vec::new();
@@ -73,7 +73,7 @@ fn main() -> Result<ExitCode> {
     let names = DEFAULT.map(|name| (Tier::Default, name)).into_iter().chain(CI.map(|name| (Tier::Ci, name)));
     let mut stories = names.map(|(tier, name)| Ok((tier, scenarios::find(name)?))).collect::<Result<Vec<_>>>()?;
     // Exclusive scenarios run last, so that no other waits for them.
-    stories.sort_by_key(|(_, story)| story.facts().needs_all);
+    stories.sort_by_key(|(_, story)| story.facts().is_exclusive(false));
     let trial = |(tier, story): (Tier, &'static dyn Story)| {
         tier.trial(story.facts().name, move || story.facts().missing(), move || play(story))
     };

@@ -4,6 +4,11 @@
 use std::{
     path::PathBuf,
     process::ExitCode,
+    sync::{
+        atomic::{AtomicUsize, Ordering},
+        mpsc,
+    },
+    thread,
     time::{Duration, Instant},
 };
 
@@ -15,7 +20,7 @@ use twinfeed_chaos::{
     scenarios, self_test,
     story::{Facts, Scale, Story},
     tier::Missing,
-    verdict::Verdict,
+    verdict::{RunResult, Verdict},
 };
 
 /// Runs failover stories against a real broker. Exit code 0: all PASS; 1: a FAIL; 2: none, but an INVALID.
@@ -30,6 +35,9 @@ struct Args {
     /// Faults of each story.
     #[arg(long, default_value_t = 3)]
     runs: usize,
+    /// Run this many scenarios at once. One that measures or judges time always runs alone.
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..))]
+    jobs: u16,
     /// Seed of the first stage of each story.
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -152,14 +160,29 @@ impl Ledger {
         Self { results, worst: Verdict::Pass, unwritten: None }
     }
 
-    fn play(&mut self, story: &dyn Story, settings: &Settings) {
-        let verdict = run::run(story, settings, |result| {
-            println!("{}", result.line());
-            if let Some(path) = &self.results {
-                self.unwritten = results::append(path, result).err().or(self.unwritten.take());
+    fn record(&mut self, result: &RunResult) {
+        println!("{}", result.line());
+        if let Some(path) = &self.results {
+            self.unwritten = results::append(path, result).err().or(self.unwritten.take());
+        }
+        self.worst = self.worst.max(result.verdict);
+    }
+
+    /// Runs the scenarios in order, `jobs` at a time.
+    fn play(&mut self, stories: &[&dyn Story], settings: &Settings, jobs: u16) {
+        let next = AtomicUsize::new(0);
+        let (sender, results) = mpsc::channel();
+        thread::scope(|scope| {
+            for sender in vec![sender; jobs.into()] {
+                let next = &next;
+                scope.spawn(move || {
+                    while let Some(story) = stories.get(next.fetch_add(1, Ordering::Relaxed)) {
+                        run::run(*story, settings, |result| drop(sender.send(result.clone())));
+                    }
+                });
             }
+            results.iter().for_each(|result| self.record(&result));
         });
-        self.worst = self.worst.max(verdict);
     }
 
     fn exit_code(self) -> Result<ExitCode> {
@@ -177,7 +200,7 @@ fn soak(time: Duration, seed: u64, results: Option<PathBuf>) -> Result<ExitCode>
     let per_stage = story.facts().faults_per_stage;
     let (until, mut ledger) = (Instant::now() + time, Ledger::new(results));
     for seed in seed.. {
-        ledger.play(story, &Settings { runs: per_stage, seed, scale: Scale::Full, ..Settings::default() });
+        ledger.play(&[story], &Settings { runs: per_stage, seed, scale: Scale::Full, ..Settings::default() }, 1);
         if Instant::now() > until {
             break;
         }
@@ -211,6 +234,9 @@ fn play(args: &Args) -> Result<ExitCode> {
         old_node: args.old,
     };
     let mut ledger = Ledger::new(args.results.clone());
-    stories.into_iter().for_each(|story| ledger.play(story, &settings));
+    let (exclusive, others): (Vec<_>, Vec<_>) =
+        stories.into_iter().partition(|story| args.jobs == 1 || story.facts().is_exclusive(settings.strict));
+    ledger.play(&exclusive, &settings, 1);
+    ledger.play(&others, &settings, args.jobs);
     ledger.exit_code()
 }
