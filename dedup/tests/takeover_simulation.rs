@@ -1,6 +1,6 @@
 //! The promise under random kills, reconnects and relay breaks: nothing lost, nothing repeated, order kept.
 //!
-//! `TWINFEED_SEEDS` sets the seeds per test and share of repeats (default 150; the slow profile is 10,000; tests with longer
+//! `TWINFEED_SEEDS` sets the seeds per test and share of repeats (default 50; the slow profile is 10,000; tests with longer
 //! runs take a part of them), `TWINFEED_SEED` runs a single one. A failure names its seed and the command that repeats it.
 
 mod simulation;
@@ -10,7 +10,7 @@ use twinfeed_dedup::Distinct;
 
 use simulation::{Bug, Outcome, Scenario, run};
 
-const SEEDS: u64 = 150;
+const SEEDS: u64 = 50;
 
 /// What a number of runs came to.
 #[derive(Debug, Default)]

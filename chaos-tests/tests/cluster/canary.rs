@@ -82,6 +82,7 @@ fn connectors(feed: &Feed) -> [(&'static str, Vec<(&'static str, String)>); 2] {
 }
 
 #[test]
+#[ignore = "runs in `./dev test ci`"]
 fn no_secret_comes_out_of_a_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let feed = FeedOptions { rate: Some(200), ..FeedOptions::default() };

@@ -20,11 +20,12 @@ const INSIDE: &str = "TWINFEED_TEST_REBINDING";
 const SCRIPT: &str = r#"
 ip link set lo up && ip addr add 93.184.215.14/32 dev lo &&
 printf 'nameserver 127.0.0.1\noptions attempts:1 timeout:2\n' > "$1" && mount --bind "$1" /etc/resolv.conf &&
-exec "$2" --exact rebinding::inside --nocapture
+exec "$2" --ignored --exact rebinding::inside --nocapture
 "#;
 const ATTEMPTS: usize = 6;
 
 #[test]
+#[ignore = "needs a network namespace; runs in `./dev test ci`"]
 fn the_address_that_was_checked_is_the_one_connected_to() {
     let resolver = tempfile::NamedTempFile::new().expect("a file");
     let test = std::env::current_exe().expect("a name");
@@ -51,12 +52,10 @@ fn answer(question: &[u8], asked: &AtomicUsize) -> Vec<u8> {
     answer
 }
 
-/// Only does something in the namespace.
 #[tokio::test]
+#[ignore = "started in a namespace by the_address_that_was_checked_is_the_one_connected_to"]
 async fn inside() {
-    if std::env::var_os(INSIDE).is_none() {
-        return;
-    }
+    assert!(std::env::var_os(INSIDE).is_some(), "this test must not use the host's network");
     let asked = Arc::new(AtomicUsize::new(0));
     let (names, counting) = (UdpSocket::bind("127.0.0.1:53").expect("port 53"), Arc::clone(&asked));
     std::thread::spawn(move || {

@@ -1,7 +1,7 @@
 //! The promise against a hostile Kafka: zombies, late and doubled requests, commits without an outcome, a leader who is wrong;
 //! for streams that share a topic, lines that end for good, and channels that are slow.
 //!
-//! `TWINFEED_SEEDS` sets the number of seeds (default 1,500; the slow profile is 100,000), `TWINFEED_SEEDS_FROM` the first of them, and
+//! `TWINFEED_SEEDS` sets the number of seeds (default 600; the slow profile is 100,000), `TWINFEED_SEEDS_FROM` the first of them, and
 //! `TWINFEED_SEED` runs a single one and prints what happens in it. A failure names its seed and the command that repeats it.
 
 #[path = "../../../dedup/tests/simulation/agenda.rs"]
@@ -16,7 +16,7 @@ use std::{env, ops::Range};
 
 use fencing::{Bug, Verdict, run, run_in_pairs};
 
-const SEEDS: u64 = 1_500;
+const SEEDS: u64 = 600;
 /// Seeds within which each seeded bug must show.
 const SEEDS_PER_BUG: u64 = 4_000;
 

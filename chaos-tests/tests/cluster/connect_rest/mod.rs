@@ -159,6 +159,7 @@ impl Stage {
 }
 
 #[test]
+#[ignore = "runs in `./dev test ci`"]
 fn three_nodes_answer_as_a_distributed_worker_does() {
     let exchanges: Vec<Exchange> = serde_json::from_str(include_str!("exchanges.json")).unwrap();
     let worker = Worker::start(Broker::shared().bootstrap()).unwrap();

@@ -193,6 +193,7 @@ fn every_configuration_is_accepted() {
 }
 
 #[test]
+#[ignore = "runs in `./dev test ci`"]
 fn every_command_does_what_its_page_says() {
     let pages = pages();
     let readme = pages.iter().find(|page| page.name == "README.md").unwrap();
