@@ -114,7 +114,8 @@ impl Peers {
                 Ok(_) => return Probed::Refused,
                 Err(status) if is_refused(&status) => return Probed::Refused,
                 Err(status) if status.code() == Code::DeadlineExceeded => return Probed::Unanswered,
-                Err(_) => {}
+                // The channel may not have noticed yet that its connection is broken, and would use it again.
+                Err(_) => drop(self.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(address)),
             }
         }
         Probed::Unanswered
