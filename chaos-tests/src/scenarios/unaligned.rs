@@ -37,7 +37,8 @@ struct Shape {
 impl Unaligned {
     fn shape(&self, scale: Scale) -> Shape {
         let (rate, size_bytes, buffer_bytes_max, quick_s, full_s) = match self {
-            Self::LeastMemory => (2_000, 200, Some(1_048_576), 7, 60),
+            // The buffer holds 2,300 messages. The quick form sends more than that, slowly enough to outlast 5 s of a stalled broker.
+            Self::LeastMemory => (scale.pick(450, 2_000), 200, Some(1_048_576), 11, 60),
             Self::LargeMessages => (100, 40_000, scale.pick(Some(16 * 1_048_576), None), 7, 600),
         };
         Shape { rate, size_bytes, buffer_bytes_max, lasts: Duration::from_secs(scale.pick(quick_s, full_s)) }
