@@ -32,7 +32,7 @@ const SEEDED: &[Seeded] = &[
     seeded("prefix-acks", &[("kill-owner-interleaved", 3)], "I1 NoLoss"),
     seeded("release-before-commit", &[("kill-owner-at-points", 1)], "I1 NoLoss"),
     seeded("dedup-off", &[("kill-owner", 1)], "I2 NoDuplicate"),
-    seeded("flush-without-fdatasync", &[("power-cut", 2), ("power-cut-all", 2)], "cannot be trusted"),
+    seeded("flush-without-fdatasync", &[("power-cut-all", 1)], "I6: "),
     seeded("unknown-commit-is-success", &[("commit-unanswered", 1)], "I1 NoLoss"),
     seeded("self-promotion", &[("isolate-owner-from-standby", 2), ("kill-owner", 5)], "I4 SingleWriter"),
 ];

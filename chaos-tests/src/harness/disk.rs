@@ -16,6 +16,8 @@ use super::wait_for;
 /// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`: what was not synced is gone, every later write fails.
 const CUT: &str = "import fcntl, os, struct, sys; \
     fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack('I', 2))";
+/// By default ext4 commits its journal every 5 s, which would save data that the node has not synced.
+const MOUNT_OPTIONS: &str = "loop,commit=600";
 const BALLAST: &str = "ballast";
 const LET_GO_MAX: Duration = Duration::from_secs(10);
 
@@ -40,7 +42,7 @@ impl Disk {
         let text = image.display().to_string();
         run("truncate", &["-s", "128M", &text])?;
         run("mkfs.ext4", &["-q", "-F", &text])?;
-        Self::under(data, Some(image), &["-o", "loop", &text])
+        Self::under(data, Some(image), &["-o", MOUNT_OPTIONS, &text])
     }
 
     fn under(data: &Path, image: Option<PathBuf>, mount: &[&str]) -> Result<Self> {
@@ -51,6 +53,8 @@ impl Disk {
         run("mount", &[mount, &[at.as_str()]].concat())?;
         let disk = Self { at: data.to_owned(), image };
         copy(&aside, data)?;
+        // The node had synced these files, so their copies must survive a power cut too.
+        run("sync", &["--file-system", &at])?;
         fs::remove_dir_all(&aside)?;
         Ok(disk)
     }
@@ -97,7 +101,7 @@ impl Disk {
                 wait_for("the disk without power to be let go", LET_GO_MAX, || {
                     run("losetup", &["--associated", &image]).is_ok_and(|devices| devices.is_empty()).then_some(())
                 })?;
-                run("mount", &["-o", "loop", &image, &at]).map(drop)
+                run("mount", &["-o", MOUNT_OPTIONS, &image, &at]).map(drop)
             }
             None => bail!("a disk in memory does not survive its power"),
         }
