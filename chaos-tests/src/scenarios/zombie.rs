@@ -8,7 +8,7 @@
 
 use std::{fs, path::PathBuf, time::Duration};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
@@ -40,7 +40,7 @@ const REPLACED_MAX: Duration = Duration::from_secs(10);
 const TAKEN_OVER_MAX: Duration = Duration::from_secs(30);
 /// A zombie that may write reads the topic's tail and writes within this.
 const WRITES_MAX: Duration = Duration::from_secs(4);
-/// The zombie initialises its producer within this, and the rightful owner opens a new one.
+/// The zombie initialises its producer within this, and another node then opens a new one.
 const FELT_MAX: Duration = Duration::from_secs(20);
 
 impl Story for Zombie {
@@ -120,19 +120,21 @@ fn before_init(stage: &mut Stage, outlived: Duration) -> Result<()> {
     })?;
     let_pass(outlived);
     // Its successor's next init must not come before it has written what it has.
-    let (zombies, rightfuls) = (News::of(stage, &roles.standby), News::of(stage, &rightful));
+    let zombies = News::of(stage, &roles.standby);
+    let nodes = network.hosts().iter().map(Host::name);
+    let others: Vec<_> = nodes.filter(|name| *name != roles.standby).map(|name| News::of(stage, name)).collect();
     stage.cluster.pause(&rightful)?;
     zombie.release(&stage.cluster)?;
     let initialised = zombies.wait("producer.opened", FELT_MAX);
     // A node that confirms as it should is held up by the cut; one that does not writes within moments.
     zombies.wait("event=writer.live", WRITES_MAX);
     stage.cluster.resume(&rightful)?;
-    // It need not learn that it was fenced: if the pause fell into a write, it replaces its producer because that write was slow.
-    let reopened = rightfuls.wait("writer.opened", FELT_MAX);
+    // The zombie has fenced the rightful owner. Either that node opens a new producer, or the leader has replaced it during its pause.
+    let recovered =
+        wait_for("another producer", FELT_MAX, || others.iter().any(|log| log.has("writer.opened")).then_some(()));
     proof(host.heal()? > 0, "no packet was dropped: nothing was cut")?;
     proof(initialised, "the zombie did not initialise its producer")?;
-    ensure!(reopened, "the rightful owner did not open a new producer within {FELT_MAX:?} of the zombie's init");
-    Ok(())
+    recovered.context("no other node has opened a producer since the zombie was released")
 }
 
 /// Cuts a node off from its peers: only Kafka and the feed are left to it.
@@ -157,9 +159,13 @@ impl News {
         Self { log, from }
     }
 
+    fn has(&self, text: &str) -> bool {
+        let log = fs::read(&self.log).unwrap_or_default();
+        String::from_utf8_lossy(log.get(self.from..).unwrap_or_default()).contains(text)
+    }
+
     /// Whether it came in time.
     fn wait(&self, text: &str, limit: Duration) -> bool {
-        let came = || String::from_utf8_lossy(fs::read(&self.log).ok()?.get(self.from..)?).contains(text).then_some(());
-        wait_for(text, limit, came).is_ok()
+        wait_for(text, limit, || self.has(text).then_some(())).is_ok()
     }
 }
