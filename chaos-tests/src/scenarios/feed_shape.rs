@@ -26,6 +26,9 @@ pub(super) enum FeedShape {
 
 /// Of the stories about skew, milliseconds.
 const SPAN_MS: u64 = 2_000;
+/// Messages a second of the skewed feed. Subscriptions align only while they are fewer than 8,192 messages apart (docs/guarantee.md);
+/// the largest skew is 7,200 messages at this rate.
+const SKEWED_RATE: u64 = 4_000;
 /// A stage begins with a redundant stream, and alignment needs places that no message crosses: dozens among the latest 8,192
 /// messages. Two hundred milliseconds of disorder leave too few of them; such a stream says that it is at risk.
 const REORDER_MS: u64 = 20;
@@ -49,7 +52,7 @@ impl Story for FeedShape {
         let (feed, span_ms) = match self {
             Self::Skewed => {
                 let skew_ms = pick(&[SPAN_MS / 2, SPAN_MS * 9 / 10, 0]);
-                (FeedOptions { skew_ms, ..usual }, Some(SPAN_MS))
+                (FeedOptions { skew_ms, rate: Some(SKEWED_RATE), ..usual }, Some(SPAN_MS))
             }
             Self::Backfilling => {
                 let more = vec!["--backfill".to_owned(), pick(&[500, 10, 5_000]).to_string()];
