@@ -1,5 +1,6 @@
-//! What to move so that nodes carry alike: one writer at a time, where that harms nobody. Pure, and without a memory: each step leaves
-//! the cluster more even, so whoever goes on asking comes to an end. The coordinator asks when nothing else is to be done.
+//! Chooses moves that balance the load across nodes: one writer at a time, and only where the move is harmless.
+//! Pure and stateless: each step makes the cluster more even, so repeated calls terminate. The coordinator calls it
+//! when it has nothing else to do.
 
 use super::{
     load::Load,
@@ -8,8 +9,8 @@ use super::{
 };
 use crate::model::ids::NodeId;
 
-/// The step that evens out most, if there is one. Standbys go first, to nodes that have few roles: no stream notices that, and
-/// then owner and standby change places in as few writers as possible.
+/// Returns the step that improves the balance most, if any. Standbys move first, to nodes with few roles: no stream
+/// notices that, and afterwards as few writers as possible have to swap owner and standby.
 pub fn even_out(nodes: &[NodeFacts], writers: &[WriterFacts]) -> Option<Placement> {
     let load = Load::new(nodes, writers.iter().filter_map(roles));
     let free = || writers.iter().filter_map(movable);
@@ -26,7 +27,7 @@ pub fn even_out(nodes: &[NodeFacts], writers: &[WriterFacts]) -> Option<Placemen
     Some(Placement { writer: writer.id.clone(), owner: Some(owner), standby: Some(standby) })
 }
 
-/// Owner and standby of a writer that balance may touch. Where an operator has put it is where it belongs.
+/// Returns owner and standby of a writer that balancing may move. A writer that an operator placed stays where it is.
 fn movable(writer: &WriterFacts) -> Option<(&WriterFacts, NodeId, NodeId)> {
     let now = writer.assignment.as_ref()?;
     let is_free = writer.running && writer.harmless && !writer.hold && !now.by_hand && writer.wanted_owner.is_none();

@@ -1,5 +1,5 @@
-//! What the nodes that can take work carry already, and who of them is next. `placement` keeps it true while it decides.
-//! Nodes are kept in the order in which they are chosen, so a choice looks at a few of them, however many there are.
+//! The current load of the nodes that can take work, and which of them to choose next. `placement` updates it as it
+//! decides. Nodes are sorted by preference, so a choice examines only a few of them, whatever the cluster size.
 
 use std::{
     cmp::Reverse,
@@ -12,7 +12,7 @@ use crate::model::ids::NodeId;
 /// Owner and standby of one writer.
 pub(super) type Roles = (NodeId, Option<NodeId>);
 
-/// A node that can take work, with the writers it owns and all its roles.
+/// A node that can take work, with the number of writers it owns and its total number of roles.
 struct Free<'a> {
     node: &'a NodeFacts,
     owned: i64,
@@ -31,14 +31,15 @@ impl Free<'_> {
 
 type OwnerRank = (i64, bool, i64, NodeId);
 type StandbyRank = (i64, Reverse<i64>, NodeId);
-/// Whether it is in the owner's zone, all its roles, those for this owner, then as in its rank.
+/// Sort key: in the owner's zone, total roles, standby roles for this owner, then the rest of the standby rank.
 type Candidate = (bool, i64, i64, Reverse<i64>, NodeId);
 
-/// All roles, as they are while writers are placed one after the other.
+/// Role counts of all nodes, updated as writers are placed one by one.
 #[derive(Default)]
 pub(super) struct Load<'a> {
     free: BTreeMap<NodeId, Free<'a>>,
-    /// By owner, how many of its writers each standby has: one that had all would have twice its work when the owner dies.
+    /// Per owner, how many of its writers each standby has. A standby with all of them would get twice the work when
+    /// the owner dies.
     pairs: BTreeMap<NodeId, BTreeMap<NodeId, i64>>,
     owners: BTreeSet<OwnerRank>,
     /// By zone.
@@ -60,33 +61,32 @@ impl<'a> Load<'a> {
         self.free.contains_key(&id)
     }
 
-    /// The owner for a writer: who owns the fewest.
+    /// Returns the node that owns the fewest writers.
     pub(super) fn next_owner(&self, except: Option<NodeId>) -> Option<NodeId> {
         self.owners.iter().map(|(.., id)| *id).find(|id| Some(*id) != except)
     }
 
-    /// The standby for a writer of an owner in `zone`: in another one if possible, with the fewest roles, and among equals who
-    /// stands by for this owner the least. `last_choice` is taken only when no other node can.
+    /// Returns the standby for an owner in `zone`: in another zone if possible, with the fewest roles, and on a tie the
+    /// one that is standby for this owner least often. `last_choice` is used only if no other node is available.
     pub(super) fn next_standby(&self, owner: NodeId, zone: &str, last_choice: Option<NodeId>) -> Option<NodeId> {
         let best = self.candidates(owner, zone, last_choice).min();
         best.map(|(.., id)| id).or(last_choice.filter(|id| *id != owner && self.takes_work(*id)))
     }
 
-    /// How much more an owner has than its standby, in halves of a writer, if it is less uneven once they have changed places in one:
-    /// that takes four halves off. The leader counts as owning half a writer more.
+    /// Returns how much more an owner owns than its standby, in half writers, if swapping their roles in one writer
+    /// improves the balance: a swap reduces the difference by four halves. The leader counts as owning one half more.
     pub(super) fn excess(&self, owner: NodeId, standby: NodeId) -> Option<i64> {
         let halves = |id| self.free.get(&id).map(|free| 2 * free.owned + i64::from(free.node.leads));
         Some(halves(owner)? - halves(standby)?).filter(|excess| *excess > 2)
     }
 
-    /// Who should stand by for this owner instead, and what that gains: another zone than the owner's, or less unevenness in all
-    /// roles.
+    /// Returns a better standby for this owner and the gain: a zone other than the owner's, or more even role totals.
     pub(super) fn better_standby(&self, owner: NodeId, standby: NodeId) -> Option<((bool, i64), NodeId)> {
         let zone = self.free.get(&owner)?.node.zone.as_str();
         let place = |id| self.free.get(&id).map(|free| (!zone.is_empty() && free.node.zone == zone, free.total));
         let (is_near, total) = place(standby)?;
         let fewest = self.standbys.values().filter_map(BTreeSet::first).map(|(total, ..)| *total).min()?;
-        // Mostly nobody can be better, which is to cost nothing.
+        // Usually no node is better, and that case must be cheap.
         if !is_near && total - fewest <= 1 {
             return None;
         }
@@ -96,7 +96,7 @@ impl<'a> Load<'a> {
         (is_farther || (is_near == is_next_near && fewer > 1)).then_some(((is_farther, fewer), next))
     }
 
-    /// The best one is among these, which are few: of each zone some of those with the fewest roles.
+    /// Returns a short list that contains the best standby: from each zone, some of the nodes with the fewest roles.
     fn candidates(&self, owner: NodeId, zone: &str, last_choice: Option<NodeId>) -> impl Iterator<Item = Candidate> {
         let pairs = self.pairs.get(&owner);
         self.standbys.iter().flat_map(move |(its_zone, ranked)| {
@@ -104,7 +104,7 @@ impl<'a> Load<'a> {
             let fewest = others.clone().next().map(|(total, ..)| *total);
             let equals = others.take_while(move |(total, ..)| Some(*total) == fewest);
             let is_same = !zone.is_empty() && *its_zone == zone;
-            // One more than the owner has standbys: one of them is none yet.
+            // One more than the owner has standbys, so that at least one is not its standby yet.
             equals.take(1 + pairs.map_or(0, BTreeMap::len)).map(move |(total, owned, id)| {
                 let writers_with_owner = pairs.and_then(|pairs| pairs.get(id)).copied().unwrap_or_default();
                 (is_same, *total, writers_with_owner, *owned, *id)
@@ -112,7 +112,7 @@ impl<'a> Load<'a> {
         })
     }
 
-    /// A writer has other roles than before.
+    /// Records a change in a writer's roles.
     pub(super) fn change(&mut self, before: Option<Roles>, now: Option<Roles>) {
         let touched =
             || [before, now].into_iter().flatten().flat_map(|(owner, standby)| [Some(owner), standby]).flatten();
@@ -152,7 +152,7 @@ mod tests {
     use super::{super::placement_model::Liveness, *};
 
     #[test]
-    fn a_choice_looks_at_as_few_of_a_thousand_nodes_as_of_thirty() {
+    fn a_choice_examines_as_few_candidates_among_a_thousand_nodes_as_among_thirty() {
         let looks = |nodes: u64| {
             let node = |id| NodeFacts {
                 id,

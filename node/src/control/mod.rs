@@ -1,7 +1,8 @@
-//! Pure decisions of the cluster: what a command does to the state, where writers live, what a node must start or stop.
+//! Pure cluster decisions: how a command changes the state, where writers run, and what a node must start or stop.
 //!
-//! `raft` applies log entries through [`State`], `coordinator` asks [`solve`], [`reserves`] and [`even_out`], `worker` asks [`diff`]. No clock, no
-//! randomness, no runtime, no IO: time is an argument and comes with the log entry, so every replica decides alike.
+//! `raft` applies log entries through [`State`], `coordinator` calls [`solve`], [`reserves`] and [`even_out`], and
+//! `worker` calls [`diff`]. No clock, randomness, runtime or IO: time is an argument and comes from the log entry, so
+//! every replica reaches the same result.
 
 mod balance;
 mod limits;

@@ -1,7 +1,7 @@
-//! Where writers live: pure and stable, so that asking twice moves nothing.
+//! Placement of writers on nodes. Pure and stable: a second call with the same facts moves nothing.
 //!
-//! The coordinator of the leader calls [`solve`] whenever a fact changes and proposes the differences. What works is
-//! never moved here for the sake of balance: balance and zones decide only where something new goes. `balance` does that.
+//! The leader's coordinator calls [`solve`] whenever a fact changes and proposes the differences. A working writer is
+//! never moved for balance here (see `balance`): load and zones only decide where a new role goes.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +18,10 @@ use crate::model::{
 ///
 /// # Invariants
 /// - Owner and standby are never the same node; a dual writer has both whenever two nodes can take work.
-/// - A silent node keeps what it may hold alone: its place as standby, and, while its standby would lose messages by
-///   taking over, as owner, unless an operator wants it elsewhere. A dead one keeps nothing that another can take, except
-///   for a while a writer whose backlog is on its disk alone.
-/// - With unchanged facts the answer, once in effect, stays the answer.
+/// - A silent node keeps a role in which it may hold the only copy of messages: as standby, and as owner while a
+///   takeover by its standby would lose messages, unless an operator wants the writer elsewhere. A dead node keeps no
+///   role that another node can take, except, for a limited time, a writer whose backlog is only on its disk.
+/// - Once a placement is in effect, it stays the same as long as the facts do.
 /// - A draining node is given nothing new. A healthy owner is moved for an operator only once its target is redundant.
 pub fn solve(nodes: &[NodeFacts], writers: &[WriterFacts]) -> Vec<Placement> {
     let load = Load::new(nodes, writers.iter().filter_map(roles));
@@ -41,12 +41,12 @@ pub(super) fn roles(writer: &WriterFacts) -> Option<Roles> {
     writer.assignment.as_ref().map(|assignment| (assignment.owner, assignment.standby))
 }
 
-/// Owner and standby, if anybody can be.
+/// Owner and standby, where a node is available.
 type Choice = (Option<NodeId>, Option<NodeId>);
 
 struct Cluster<'a> {
     nodes: BTreeMap<NodeId, &'a NodeFacts>,
-    /// The roles of the writer that is being placed are counted, too: whoever has one is kept, left, or taken as a last choice.
+    /// Includes the roles of the writer being placed: a node that has one keeps it, loses it, or is the last choice.
     load: Load<'a>,
 }
 
@@ -73,30 +73,31 @@ impl Cluster<'_> {
         let next = match standby {
             _ if self.awaits_word(writer, now) => return (Some(now.owner), now.standby),
             _ if self.better_reserve(writer, now).is_some() => self.better_reserve(writer, now),
-            // Even a draining standby: it alone holds the frames that the owner had not committed.
+            // Even a draining standby: only it holds the frames that the owner had not committed.
             Some(standby) if self.up(standby) && (owner_is_dead || writer.standby_holds == Some(true)) => Some(standby),
-            // Either of the two may come back with what nobody else holds. Meanwhile a standby that is up reads on.
+            // Either node may return with messages that no other holds. Meanwhile a live standby keeps reading.
             Some(standby) => return (Some(now.owner), Some(standby)),
-            // As long as the owner may come back, somebody else only reads, if two are to read.
+            // While the owner may return, another node only becomes standby, if the writer wants one.
             None if !owner_is_dead => return (Some(now.owner), self.pick_standby(writer, now.owner, None)),
             None => self.load.next_owner(None),
         };
         match next {
             Some(owner) => (Some(owner), self.next_standby(writer, owner, None)),
-            // Nobody can take it. Kept, so that a returning owner goes on at once.
+            // No node can take it. Keep the assignment, so that a returning owner continues at once.
             None => (Some(now.owner), None),
         }
     }
 
-    /// The third node, where it holds everything and the standby, which is gone or has begun anew, does not.
+    /// Returns the second standby if it holds everything and the standby, being gone or restarted, does not.
     fn better_reserve(&self, writer: &WriterFacts, now: &Assignment) -> Option<NodeId> {
         let is_standby_whole = now.standby.is_some_and(|id| self.up(id)) && writer.standby_holds == Some(true);
         let is_better = writer.reserve_holds == Some(true) && !is_standby_whole;
         now.reserve.filter(|reserve| is_better && self.up(*reserve))
     }
 
-    /// Two of three are left, and one of them has yet to say what it holds, as a new leader has heard nobody: the standby is the better
-    /// choice if it holds everything, as the third node can stand by at once for whoever owns the writer, and the standby cannot.
+    /// Returns whether to wait because one of the two standbys has not yet reported what it holds, as after a leader
+    /// change. The first standby is the better owner if it holds everything: the second can become standby of any new
+    /// owner at once, and the first cannot.
     fn awaits_word(&self, writer: &WriterFacts, now: &Assignment) -> bool {
         let Some(reserve) = now.reserve else { return false };
         let may_speak = self.liveness(reserve) != Liveness::Dead && writer.reserve_holds.is_none();
@@ -136,7 +137,7 @@ impl Cluster<'_> {
         (Some(now.owner), standby.or_else(|| self.pick_standby(writer, now.owner, None)))
     }
 
-    /// The node that a healthy owner shall be moved to: an operator's choice, or off a draining node.
+    /// Returns the node to move a healthy owner to: the operator's choice, or another node if the owner is draining.
     fn move_target(&self, writer: &WriterFacts, owner: NodeId, standby: Option<NodeId>) -> Option<NodeId> {
         let wanted = writer.wanted_owner.filter(|id| *id != owner && self.takes_work(*id));
         if wanted.is_some() {
@@ -146,7 +147,7 @@ impl Cluster<'_> {
         if self.draining(owner) { standby.or_else(|| self.load.next_owner(Some(owner))) } else { None }
     }
 
-    /// The standby of a new owner: at once the target, where the writer is to move on.
+    /// Returns the standby for a new owner. If the writer is to move again, that is the target of the move.
     fn next_standby(&self, writer: &WriterFacts, owner: NodeId, last_choice: Option<NodeId>) -> Option<NodeId> {
         self.move_target(writer, owner, None).or_else(|| self.pick_standby(writer, owner, last_choice))
     }
@@ -155,14 +156,15 @@ impl Cluster<'_> {
         if writer.redundancy == Redundancy::Single {
             return None;
         }
-        // Who reads the feed already has more of it than anyone new: the third node, or the standby where that one takes over.
+        // A node that already reads the feed holds more than a new one: the second standby, or the first if the second
+        // takes over.
         let reads = |now: &Assignment| if now.reserve == Some(owner) { now.standby } else { now.reserve };
         let reader = writer.assignment.as_ref().and_then(reads).filter(|id| *id != owner && self.takes_work(*id));
         let zone = self.nodes.get(&owner).map_or("", |node| node.zone.as_str());
         reader.or_else(|| self.load.next_standby(owner, zone, last_choice))
     }
 
-    /// One that is no member any more is dead.
+    /// A node that is no longer a member counts as dead.
     fn liveness(&self, id: NodeId) -> Liveness {
         self.nodes.get(&id).map_or(Liveness::Dead, |node| node.liveness)
     }

@@ -1,17 +1,17 @@
-//! What `placement` is told about nodes and writers, and what it answers. Plain values: the coordinator fills them from
-//! cluster state and the nodes' reports, and proposes the answer.
+//! Input and output of `placement`. Plain values: the coordinator builds the facts from the cluster state and the
+//! nodes' reports, and proposes the result.
 
 use crate::model::{
     connector::{Assignment, Redundancy},
     ids::{NodeId, WriterId},
 };
 
-/// Whether a member lives, as far as the leader can know.
+/// Liveness of a member, as far as the leader can know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Liveness {
     Up,
-    /// It says nothing, which frozen, cut-off and slow nodes do as well as dead ones: it may still hold what nobody else
-    /// does.
+    /// It sends no reports. It may be frozen, partitioned or slow instead of dead, and may still hold messages that no
+    /// other node has.
     Silent,
     /// Its address refuses connections, or it has been silent for too long to wait for it.
     Dead,
@@ -25,12 +25,12 @@ pub struct NodeFacts {
     pub zone: String,
     pub liveness: Liveness,
     pub draining: bool,
-    /// It leads Raft: when it dies, its streams wait for an election, too.
+    /// It is the Raft leader: if it dies, its streams also have to wait for an election.
     pub leads: bool,
 }
 
 impl NodeFacts {
-    /// Whether it may be given something new.
+    /// Returns whether the node may be given new roles.
     pub fn takes_work(&self) -> bool {
         self.liveness == Liveness::Up && !self.draining
     }
@@ -40,7 +40,7 @@ impl NodeFacts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WriterFacts {
     pub id: WriterId,
-    /// Wants an assignment: running or paused. False when stopped.
+    /// The writer needs an assignment: it is running or paused. False when stopped.
     pub running: bool,
     pub redundancy: Redundancy,
     pub assignment: Option<Assignment>,
@@ -48,29 +48,29 @@ pub struct WriterFacts {
     pub wanted_owner: Option<NodeId>,
     /// The standby is aligned and could take over now without loss, as both nodes see it.
     pub redundant: bool,
-    /// The standby says that it could take over now without loss; None while it says nothing.
+    /// Whether the standby reports that it could take over now without loss; None until it reports.
     pub standby_holds: Option<bool>,
-    /// The reserve says the same of itself.
+    /// The same for the second standby.
     pub reserve_holds: Option<bool>,
-    /// Somebody has said nothing of the writer for so long that nobody waits for his word.
+    /// A node has not reported on the writer for so long that placement no longer waits for it.
     pub waited_enough: bool,
-    /// The owner's memory is gone: whoever holds what it had is a better one.
+    /// The owner has lost its in-memory state, so a node that holds those messages is a better owner.
     pub owner_forgot: bool,
-    /// The owner is gone or has forgotten, and its disk has what nobody else holds: it keeps the writer.
+    /// The owner is gone or has lost its in-memory state, but only its disk has the backlog: it keeps the writer.
     pub owner_has_backlog: bool,
-    /// Whether records of the owner reach Kafka; None while nobody knows yet.
+    /// Whether the owner's records reach Kafka; None while unknown.
     pub owner_delivers: Option<bool>,
     /// The standby's subscription is connected and it could deliver.
     pub standby_ready: bool,
-    /// Damped: the owner moved too often lately, so nothing but its death or an operator moves it now.
+    /// Damped: the owner has changed too often recently, so only its death or an operator moves the writer.
     pub hold: bool,
-    /// A move would interrupt none of its streams for longer than a commit takes, and lose nothing of any.
+    /// A move would lose no message and interrupt no stream for longer than one commit.
     pub harmless: bool,
-    /// A fault would lose messages of a stream that has some, and is read twice.
+    /// A fault would lose messages of a stream that has traffic and two subscriptions.
     pub at_risk: bool,
 }
 
-/// Where one writer shall live. A standby implies an owner on another node.
+/// The desired placement of one writer. A standby implies an owner on another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Placement {
     pub writer: WriterId,

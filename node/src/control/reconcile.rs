@@ -1,5 +1,5 @@
-//! What this node must start, change and stop so that it runs what the cluster state asks of it.
-//! `worker` calls it on every new state with what it runs; applying the answer makes the next one empty.
+//! The roles that this node must start, change and stop to match the cluster state.
+//! `worker` calls it with its running roles on every new state; once the changes are applied, the next diff is empty.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use crate::model::{
     report::Role,
 };
 
-/// A role with everything whose change the running writer must hear of.
+/// A role, with every value whose change must be passed to the running writer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoleSpec {
     pub role: Role,
     pub epoch: Epoch,
     /// The standby for an owner, the owner for a standby.
     pub peer: Option<NodeId>,
-    /// The third node, for the owner and for itself: it hears what the topic holds, and relays nothing.
+    /// The second standby; set on the owner and on that node itself. It is sent what the topic holds and relays nothing.
     pub reserve: Option<NodeId>,
     /// The URL to read. It never changes under a running writer: a promoted standby keeps its own.
     pub line: Line,
@@ -28,11 +28,11 @@ pub struct RoleSpec {
 /// A stream that runs here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamSpec {
-    /// The epoch at which owner and standby have begun anew together. Who runs an earlier life of the stream begins again.
+    /// The epoch at which owner and standby last restarted together. A node that runs an earlier one restarts the stream.
     pub since: Epoch,
-    /// Of the connector's configuration, or of its last restart. It is taken up while the stream runs.
+    /// Revision of the connector's configuration or last restart. It is applied while the stream runs.
     pub revision: u64,
-    /// That for which its connection was made anew last.
+    /// The latest revision that required a reconnect.
     pub lines: u64,
 }
 
@@ -78,8 +78,8 @@ pub fn diff(state: &State, me: NodeId, running: &BTreeMap<WriterId, RoleSpec>) -
     changes
 }
 
-/// A new revision alone changes no owner, nor a standby on its way to becoming one: its line may be the only one that delivers.
-/// It goes on with what it has until the coordinator has seen that its standby delivers under the new one.
+/// A new revision alone does not change an owner, or a standby being promoted: its subscription may be the only one
+/// that delivers. It keeps its revision until the coordinator has seen its standby deliver under the new one.
 fn keep_revisions(state: &State, from: &RoleSpec, to: &mut RoleSpec) {
     for (name, stream) in &mut to.streams {
         let runs = from.streams.get(name).filter(|runs| runs.since == stream.since);
@@ -90,12 +90,12 @@ fn keep_revisions(state: &State, from: &RoleSpec, to: &mut RoleSpec) {
     }
 }
 
-/// What node `me` should run for a writer, from scratch.
+/// Returns the role that node `me` should have for a writer, ignoring what it runs now.
 pub fn role(state: &State, me: NodeId, id: &WriterId) -> Option<RoleSpec> {
     let writer = state.writers().get(id)?;
     let assignment = writer.assignment.as_ref()?;
     let is_reserve = assignment.reserve == Some(me);
-    // The reserve of a writer that wants no third subscription is about to replace the standby, and reads what that one reads.
+    // Without triple redundancy, a second standby is about to replace the standby, so it reads the same streams.
     let is_next_standby = is_reserve && state.reads(writer) != Redundancy::Triple;
     let (role, peer, line) = if assignment.owner == me {
         (Role::Owner, assignment.standby, assignment.owner_line)

@@ -1,5 +1,5 @@
-//! The memory that makes a repeated command have one effect: request id -> what was asked and the first outcome, oldest first.
-//! Owned by `state`; age is counted in proposers' time, never in this node's.
+//! Deduplication of repeated commands: request id -> digest of the request and its first outcome, oldest first.
+//! Owned by `state`. Age is measured by the proposers' timestamps, never by this node's clock.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -24,19 +24,20 @@ struct Remembered {
 pub(super) struct Requests(VecDeque<Arc<Remembered>>);
 
 impl Requests {
-    /// Returns the first outcome of this request id, or that it stands for something else. An empty id has no memory.
+    /// Returns the first outcome for this request id, or `RequestReused` if the id belongs to a different request.
+    /// An empty id is never remembered.
     pub(super) fn recall(&self, proposal: &Proposal) -> Option<Outcome> {
         let Proposal { request_id, asked, .. } = proposal;
         if request_id.is_empty() {
             return None;
         }
-        // Repeats come soon after the original: the newest first.
+        // Retries follow soon after the original, so search the newest first.
         let known = self.0.iter().rev().find(|r| r.request_id == *request_id)?;
         let same = known.asked == *asked;
         Some(if same { known.outcome.clone() } else { Outcome::RequestReused { request_id: request_id.clone() } })
     }
 
-    /// Remembers an outcome and forgets those beyond the bounds.
+    /// Remembers an outcome and drops those beyond the limits.
     pub(super) fn remember(&mut self, proposal: &Proposal, outcome: &Outcome) {
         let Proposal { request_id, asked, proposed_at_ms, .. } = proposal;
         let (asked, proposed_at_ms) = (*asked, *proposed_at_ms);
@@ -69,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn the_memory_is_bounded_and_forgets_the_oldest_first() {
+    fn remembered_outcomes_are_bounded_and_the_oldest_is_dropped_first() {
         let mut requests = Requests::default();
         for i in 0..REQUESTS_MAX as u64 + 10 {
             requests.remember(&proposal(&format!("r{i}"), 1_000), &outcome(i));
@@ -91,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_far_ahead_does_not_erase_the_recent_memory() {
+    fn a_clock_far_ahead_does_not_erase_recent_outcomes() {
         let mut requests = Requests::default();
         requests.remember(&proposal("a", 1_000), &outcome(1));
         requests.remember(&proposal("b", u64::MAX), &outcome(2));

@@ -1,7 +1,7 @@
-//! Who stands by in reserve, for writers whose streams have three subscriptions: a third node beside owner and standby. Pure and stable.
+//! Chooses the second standby of writers whose streams have three subscriptions. Pure and stable.
 //!
-//! `placement` decides about the two and takes the reserve first where one of them is gone; here the third place is filled again. Nobody
-//! waits for it, so it comes when everything else is settled.
+//! `placement` chooses owner and standby, and prefers the second standby when one of them is gone; this module refills
+//! the third role. Nothing waits for it, so it runs once everything else has settled.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::model::{
     ids::{Epoch, NodeId, WriterId},
 };
 
-/// A writer that is to have another reserve, or none, under this epoch.
+/// A change of a writer's second standby to another node or to none, valid under this epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reserve {
     pub writer: WriterId,
@@ -19,8 +19,8 @@ pub struct Reserve {
     pub node: Option<NodeId>,
 }
 
-/// The writers whose reserve has to change. Who has one that may live keeps it; a new one is in a zone of its own if there is one, and then
-/// whoever stands by in reserve for the fewest.
+/// Returns the writers whose second standby must change. One that may be alive is kept. A new one is chosen from a
+/// separate zone if possible, and then by the fewest second-standby roles.
 pub fn reserves(nodes: &[NodeFacts], writers: &[WriterFacts]) -> Vec<Reserve> {
     let mut roles: BTreeMap<NodeId, usize> = BTreeMap::new();
     let assigned = || writers.iter().filter_map(|writer| Some((writer, writer.assignment.as_ref()?)));

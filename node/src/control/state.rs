@@ -29,13 +29,13 @@ use crate::model::{
     version::{SPEAKS, Speaks, Unspoken},
 };
 
-/// Everything the cluster agrees on. Persisted in snapshots as JSON: never rename a field. A new one has a default and is left out while
-/// it holds that, or belongs to a new version.
+/// The replicated cluster state. Persisted in snapshots as JSON: never rename a field. A new field must either have a
+/// default and be omitted while it has that value, or belong to a new cluster version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
-    /// Of this JSON as of everything else that members share. An old binary must not drop what it cannot see.
+    /// Version of this JSON and of all else that members share. An old binary must not drop fields it does not know.
     cluster_version: u32,
-    /// The entries so far are from before cluster versions: see `format_0`.
+    /// The entries so far predate cluster versions: see `format_0`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_format_0: bool,
     cluster_id: ClusterId,
@@ -44,7 +44,7 @@ pub struct State {
     nodes: BTreeMap<NodeId, NodeRecord>,
     /// Ids of removed nodes with the log index of their removal.
     removed_nodes: BTreeMap<NodeId, u64>,
-    /// Shared with the states before: each entry makes a new one while others still look at the last.
+    /// Shared with earlier states: each entry creates a new state while readers still hold the previous one.
     connectors: BTreeMap<String, Arc<Connector>>,
     writers: BTreeMap<WriterId, Writer>,
     #[serde(default, skip_serializing_if = "Tokens::is_empty")]
@@ -52,7 +52,7 @@ pub struct State {
     requests: Requests,
 }
 
-/// Why stored bytes are not a state.
+/// An error in decoding a stored state.
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
     #[error("cluster state cannot be decoded: it is damaged or was written by an incompatible version")]
@@ -64,7 +64,7 @@ pub enum StateError {
 impl Default for State {
     fn default() -> Self {
         Self {
-            // Nothing has been agreed on yet, and those who found a cluster are of one release.
+            // Nothing has been agreed yet, and the nodes that bootstrap a cluster run the same release.
             cluster_version: SPEAKS.min,
             is_format_0: false,
             cluster_id: ClusterId::default(),
@@ -84,7 +84,7 @@ impl State {
     /// Decodes a state from snapshot bytes.
     ///
     /// # Errors
-    /// [`StateError::Unspoken`] before anything else is looked at; [`StateError::Malformed`] otherwise.
+    /// [`StateError::Unspoken`] for an unsupported version, which is checked first; [`StateError::Malformed`] otherwise.
     pub fn from_json(bytes: &[u8]) -> Result<Self, StateError> {
         #[derive(Deserialize)]
         struct Versioned {
@@ -113,18 +113,18 @@ impl State {
         &self.cluster_name
     }
 
-    /// Returns the version of everything that its members share.
+    /// Returns the cluster version, which covers everything that the members share.
     pub fn cluster_version(&self) -> u32 {
         self.cluster_version
     }
 
-    /// Returns what every epoch is above.
+    /// Returns the epoch floor. Every epoch is above it.
     pub fn epoch_floor(&self) -> Epoch {
         self.epoch_floor
     }
 
-    /// The epoch that begins with this log entry. There is no other way to one: a cluster that goes on where another has ended begins
-    /// with a new log, and must not repeat what its topics hold.
+    /// Returns the epoch that begins with this log entry. Every epoch must come from here: a cluster that replaces
+    /// another starts with a new log, and must not reuse the epochs in its topics.
     pub fn epoch_at(&self, log_index: u64) -> Epoch {
         Epoch(self.epoch_floor.0.saturating_add(log_index))
     }
@@ -139,7 +139,7 @@ impl State {
         self.nodes.values().find(|node| node.name == name)
     }
 
-    /// Says whether this id was a member once and has been removed for good.
+    /// Returns whether this id belongs to a permanently removed member.
     pub fn is_removed(&self, id: NodeId) -> bool {
         self.removed_nodes.contains_key(&id)
     }
@@ -154,22 +154,22 @@ impl State {
         &self.writers
     }
 
-    /// Returns the tokens by name, also those that open nothing any more. With the first one, whoever comes must show who he is.
+    /// Returns the tokens by name, including revoked and expired ones. Once one exists, callers must authenticate.
     pub fn tokens(&self) -> &BTreeMap<String, Token> {
         self.tokens.all()
     }
 
-    /// Says whether a command of this version may be proposed: see [`Command::needs`].
+    /// Checks that a command of this version may be proposed: see [`Command::needs`].
     ///
     /// # Errors
-    /// The refusal that whoever wants it gets.
+    /// The refusal to return to the caller.
     pub fn admits(&self, needs: u32) -> Result<(), Outcome> {
         if needs <= self.cluster_version {
             return Ok(());
         }
         let version = self.cluster_version;
         Err(refused(format!(
-            "it needs version {needs} of the cluster, which has {version}: run `wsctl cluster upgrade`"
+            "this needs cluster version {needs}, but the cluster has version {version}: run `wsctl cluster upgrade`"
         )))
     }
 
@@ -223,7 +223,7 @@ impl State {
                     c.configured = log_index;
                 };
                 let rolls = match self.connector_at(name, *expected_revision) {
-                    // Whoever applies a configuration again and again interrupts nobody.
+                    // Applying the same configuration again must not interrupt the stream.
                     Ok(now) if now.config == *config => return Outcome::Done { revision: now.revision },
                     Ok(now) => now.revision == *rolls_from,
                     Err(outcome) => return outcome,
@@ -272,7 +272,7 @@ impl State {
                 "no epoch would be left above {epoch_floor}: the highest floor is {EPOCH_FLOOR_MAX}"
             ));
         }
-        // First, as an empty id is also that of a state that is not founded yet: it would raise a floor that the founding lowers again.
+        // Checked first: an uninitialised state also has an empty id, and would raise a floor that initialisation lowers.
         if let Err(outcome) = check_text("cluster id", &id.0) {
             return outcome;
         }
@@ -381,13 +381,13 @@ impl State {
         Outcome::Done { revision: stamp.log_index }
     }
 
-    /// The writer of a new connector. It stays with it for life, so that its records are fenced without a break.
+    /// Chooses the writer of a new connector. It never changes, so that the connector's records are always fenced.
     fn writer_for(&self, name: &str, config: &Config, log_index: u64) -> WriterId {
         if let Some(shared) = self.shared_writer(config) {
             return shared.clone();
         }
-        // Named after its first connector, which may be gone and come again while the others are still there. No connector has a
-        // slash in its name, and no two entries the same index.
+        // Named after its first connector, which may be deleted and recreated while the writer still exists. The suffix is
+        // unique: connector names have no slash, and no two entries have the same index.
         let id = WriterId(name.to_owned());
         if self.writers.contains_key(&id) { WriterId(format!("{name}/{log_index}")) } else { id }
     }
@@ -396,7 +396,7 @@ impl State {
         writer.connectors.iter().filter_map(|name| self.connectors.get(name))
     }
 
-    /// How many subscriptions the connectors of a writer want: as many as the one that wants the most.
+    /// Returns the highest redundancy among the connectors of a writer.
     pub fn reads(&self, writer: &Writer) -> Redundancy {
         let most = self
             .members(writer)
@@ -405,7 +405,7 @@ impl State {
         most.unwrap_or(Redundancy::Single)
     }
 
-    /// A new configuration may want another kind of writer. Only who has it alone can have that.
+    /// Switches the writer between shared and own if a new configuration asks for it. Only its sole connector may.
     fn keep_writer(&mut self, name: &str, config: &Config) -> Result<(), Outcome> {
         let writer = self.connectors.get(name).and_then(|connector| self.writers.get_mut(&connector.writer));
         let Some(writer) = writer.filter(|writer| writer.shared == config.wants_own_writer()) else { return Ok(()) };
@@ -436,8 +436,8 @@ impl State {
         Outcome::Done { revision: stamp.log_index }
     }
 
-    /// The same where neither begins anew: both make their records in another way from here on. An earlier change that the owner has yet
-    /// to take up goes on waiting, and this one with it.
+    /// Changes a connector without a reconnect: owner and standby only build their records differently from now on. If
+    /// the owner has yet to apply an earlier change, this one waits with it.
     fn convert_connector(&mut self, name: &str, stamp: Stamp, change: impl FnOnce(&mut Connector)) -> Outcome {
         let lines = self.connectors.get(name).map_or(0, |connector| connector.lines);
         self.change_connector(name, stamp, |connector| {
@@ -450,7 +450,7 @@ impl State {
         })
     }
 
-    /// The same where owner and standby begin anew at once. Sequences are dense per epoch, so the stream has a new one.
+    /// Changes a connector and restarts owner and standby at once. Sequences are dense per epoch, so it gets a new epoch.
     fn reopen_connector(&mut self, name: &str, stamp: Stamp, change: impl FnOnce(&mut Connector)) -> Outcome {
         let epoch = self.epoch_at(stamp.log_index);
         self.change_connector(name, stamp, |connector| {
@@ -460,7 +460,7 @@ impl State {
         })
     }
 
-    /// The same where a running pair takes it over one after the other, if it `rolls`, and reopens at once otherwise.
+    /// Changes a connector by rolling update if `rolls` is set and a pair is running, and reopens it at once otherwise.
     fn roll_connector(
         &mut self,
         rolls: bool,
@@ -484,8 +484,8 @@ impl State {
         connector.target == TargetState::Running && is_read_twice
     }
 
-    /// Whether the standby of its writer, if there is one, subscribes it as well: a connector that wants one subscription has two
-    /// only for as long as it is on its way to another node.
+    /// Returns whether the writer's standby, if any, also subscribes to this connector. A connector with single
+    /// redundancy has a second subscription only while it is moving to another node.
     pub fn is_read_at_standby(&self, writer: &Writer, connector: &Connector) -> bool {
         let is_moving = || {
             let standby = writer.assignment.as_ref().and_then(|now| now.standby);
@@ -494,8 +494,8 @@ impl State {
         connector.config.redundancy() != Redundancy::Single || is_moving()
     }
 
-    /// The coordinator's word that the owner may run a revision that its standby runs already, or, `anew`, that both begin again, as
-    /// what they read cannot be matched.
+    /// Records the coordinator's decision that the owner may apply a revision that its standby already runs or, with
+    /// `anew`, that both restart because their subscriptions cannot be aligned.
     fn take_up(&mut self, log_index: u64, name: &str, revision: u64, anew: bool) -> Outcome {
         let epoch = self.epoch_at(log_index);
         let Some(connector) = self.connectors.get_mut(name).map(Arc::make_mut) else { return no_connector(name) };

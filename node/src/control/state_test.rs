@@ -1,4 +1,4 @@
-//! The state as bytes, its version, and where its epochs begin. What commands do to it is in `tests/control/state.rs`.
+//! Tests of the state's encoding, version and epoch floor. Commands are tested in `tests/control/state.rs`.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -14,7 +14,7 @@ fn node(id: NodeId, speaks: Speaks) -> Command {
     Command::PutNode { node: NodeRecord { id, name: format!("n{id}"), speaks, ..NodeRecord::default() } }
 }
 
-/// Two nodes that speak 1 and 2, and a connector that the first one owns; its epochs are above 100.
+/// Two nodes that support versions 1 and 2, and a connector owned by the first. The epoch floor is 100.
 fn founded() -> State {
     let mut state = State::default();
     let both = Speaks { min: 1, max: 2 };
@@ -44,11 +44,11 @@ fn assignment(state: &State) -> Assignment {
     state.writers()[&WriterId("c".to_owned())].assignment.clone().unwrap()
 }
 
-/// Persisted and sent to members of other releases: a change of these bytes needs a new version of the cluster.
+/// Persisted and sent to members of other releases: changing these bytes needs a new cluster version.
 #[test]
 fn version_1_is_golden() {
     let mut state = founded();
-    // Its outcomes are held by the commands' own test.
+    // The encoding of outcomes is covered by the commands' golden test.
     state.requests = Requests::default();
     apply(&mut state, 8, Command::SetDraining { id: 2, draining: true });
     let golden = concat!(
@@ -65,7 +65,7 @@ fn version_1_is_golden() {
 }
 
 #[test]
-fn a_founding_without_an_id_is_refused_and_leaves_no_floor_to_sink_from() {
+fn initialising_without_an_id_is_refused_and_sets_no_epoch_floor() {
     let mut state = State::default();
     let outcome = apply(&mut state, 1, Command::found(ClusterId::default(), "x".to_owned(), Epoch(100)));
     assert_eq!((outcome, state.epoch_floor()), (refused("cluster id is empty".to_owned()), Epoch(0)));
@@ -82,15 +82,15 @@ fn every_epoch_is_above_the_floor_and_a_raised_floor_moves_those_that_follow() {
         state.requests = Requests::default();
         state.epoch_floor()
     };
-    assert_eq!((floor(7), floor(500), floor(0)), (Epoch(100), Epoch(500), Epoch(500)), "it never sinks");
+    assert_eq!((floor(7), floor(500), floor(0)), (Epoch(100), Epoch(500), Epoch(500)), "the floor never decreases");
     assert_eq!(floor(u64::MAX), Epoch(500), "no epoch would be left");
-    assert_eq!(epoch(&state), (Epoch(106), Epoch(107)), "who writes is not disturbed");
+    assert_eq!(epoch(&state), (Epoch(106), Epoch(107)), "the running writer is not affected");
     apply(&mut state, 9, Command::NewEpoch { writer: WriterId("c".to_owned()), expected_epoch: Epoch(107) });
     assert_eq!(assignment(&state).epoch, Epoch(509));
 }
 
 #[test]
-fn a_raised_version_keeps_out_who_does_not_speak_it_and_lets_in_its_commands() {
+fn a_raised_version_refuses_nodes_that_do_not_support_it_and_admits_its_commands() {
     let mut state = founded();
     let is_refused = |outcome| matches!(outcome, Outcome::Refused { .. });
     assert!(is_refused(apply(&mut state, 8, Command::RaiseVersion { to: 3 })));
@@ -98,7 +98,7 @@ fn a_raised_version_keeps_out_who_does_not_speak_it_and_lets_in_its_commands() {
     let refusal = state.admits(2).unwrap_err();
     assert!(matches!(&refusal, Outcome::Refused { why } if why.contains("wsctl cluster upgrade")), "{refusal:?}");
 
-    // An older node that came first keeps the version down.
+    // An older node that joined first blocks the upgrade.
     assert!(!is_refused(apply(&mut state, 9, node(4, Speaks { min: 1, max: 1 }))));
     assert!(is_refused(apply(&mut state, 10, Command::RaiseVersion { to: 2 })));
     apply(&mut state, 11, Command::RemoveNode { id: 4 });
@@ -108,7 +108,7 @@ fn a_raised_version_keeps_out_who_does_not_speak_it_and_lets_in_its_commands() {
 }
 
 #[test]
-fn a_state_of_a_later_version_is_refused_with_the_way_out() {
+fn a_state_of_a_later_version_is_refused_with_advice_to_upgrade() {
     let mut state = founded();
     state.cluster_version = SPEAKS.max + 1;
     let error = State::from_json(&state.to_json()).unwrap_err();

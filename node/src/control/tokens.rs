@@ -1,4 +1,4 @@
-//! The tokens of a cluster by their names. Part of its state: pure, bounded, and the same on every replica.
+//! The cluster's access tokens by name. Part of the state: pure, bounded, and the same on every replica.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ impl Tokens {
         &self.0
     }
 
-    /// Adds a token. The name of one that opens nothing any more is free again.
+    /// Adds a token. The name of a revoked or expired token can be reused.
     pub(super) fn create(&mut self, log_index: u64, at_ms: u64, name: &str, token: &Token) -> Outcome {
         let refused = |why: &str| Outcome::Refused { why: why.to_owned() };
         if name.is_empty() || name.len() > NAME_BYTES_MAX || token.connectors.as_str().len() > NAME_BYTES_MAX {
@@ -40,13 +40,13 @@ impl Tokens {
         Outcome::Done { revision: log_index }
     }
 
-    /// From now on it opens nothing.
+    /// Revokes a token with immediate effect.
     pub(super) fn revoke(&mut self, log_index: u64, at_ms: u64, name: &str) -> Outcome {
         match self.0.get_mut(name) {
             None => Outcome::NotFound { what: format!("token `{name}`") },
             Some(token) => {
                 if token.revoked_at_ms == 0 {
-                    // 0 would mean that it has not been.
+                    // 0 means not revoked.
                     token.revoked_at_ms = at_ms.max(1);
                 }
                 Outcome::Done { revision: log_index }
@@ -54,7 +54,7 @@ impl Tokens {
         }
     }
 
-    /// Makes room: of those that open nothing the oldest goes.
+    /// Removes the oldest revoked or expired token. Returns whether there was one.
     fn forget_one(&mut self, at_ms: u64) -> bool {
         let dead = self.0.iter().filter(|(_, token)| !token.is_valid(at_ms));
         let oldest = dead.min_by_key(|(_, token)| token.created_at_ms).map(|(name, _)| name.clone());
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_taken_while_its_token_opens_something() {
+    fn a_name_is_taken_while_its_token_is_valid() {
         let mut tokens = Tokens::default();
         let done = |revision| Outcome::Done { revision };
         assert_eq!(tokens.create(1, 10, "a", &token(1, 20)), done(1));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_dead_one_makes_room_and_no_living_one() {
+    fn the_oldest_invalid_token_is_dropped_for_space_and_never_a_valid_one() {
         let mut tokens = Tokens::default();
         for n in 0..TOKENS_MAX as u16 {
             tokens.create(1, 1, &format!("t{n}"), &token(n, 0));

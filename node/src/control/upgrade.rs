@@ -1,22 +1,22 @@
-//! The version of the cluster against what its members speak: who may be one, and how far the version can be raised. `state` asks it
-//! for every entry, `api` before it proposes one, `raft` before it lets a node in.
+//! Checks of the cluster version against the versions that nodes support: which node may join, and how far the version
+//! can be raised. Called by `state` for every entry, by `api` before it proposes, and by `raft` before it admits a node.
 
 use std::collections::BTreeMap;
 
 use crate::model::{connector::NodeRecord, ids::NodeId};
 
-/// What `wsctl cluster upgrade` can do now.
+/// The effect that `wsctl cluster upgrade` would have now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Upgrade {
-    /// Every member speaks this version, which is higher than the present one.
+    /// Every member supports this version, which is higher than the current one.
     To(u32),
-    /// No member speaks a higher one.
+    /// No member supports a higher version.
     Newest,
-    /// Some do, and these do not: by name.
+    /// Some members support a higher version, but the named ones do not.
     HeldBy(Vec<String>),
 }
 
-/// Decides it for a cluster of this version.
+/// Returns the upgrade that is possible for a cluster of this version.
 pub fn upgrade(version: u32, nodes: &BTreeMap<NodeId, NodeRecord>) -> Upgrade {
     let spoken = || nodes.values().map(|node| node.speaks.max);
     let (by_all, by_some) = (spoken().min().unwrap_or(version), spoken().max().unwrap_or(version));
@@ -29,7 +29,7 @@ pub fn upgrade(version: u32, nodes: &BTreeMap<NodeId, NodeRecord>) -> Upgrade {
     }
 }
 
-/// The version after the entry that raises it; an error names whom it would leave behind. It never goes back.
+/// Returns the version after a `RaiseVersion` entry, which is never lower. An error names the nodes that lack support.
 pub(super) fn raise(version: u32, nodes: &BTreeMap<NodeId, NodeRecord>, to: u32) -> Result<u32, String> {
     let spoken = nodes.values().map(|node| node.speaks.max).min();
     if to <= version {
@@ -46,10 +46,10 @@ fn behind(nodes: &BTreeMap<NodeId, NodeRecord>, version: u32) -> Vec<String> {
     nodes.values().filter(|node| node.speaks.max < version).map(|node| node.name.clone()).collect()
 }
 
-/// Whether a node can be a member of a cluster of this version.
+/// Checks that a node can be a member of a cluster of this version.
 ///
 /// # Errors
-/// The text says who speaks what, and what to upgrade.
+/// A message that names both versions and what to upgrade.
 pub fn check_member(version: u32, node: &NodeRecord) -> Result<(), String> {
     node.speaks.check(version).map_err(|why| format!("node `{}` {why}", node.name))
 }
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn the_version_rises_as_far_as_every_member_speaks_and_names_whom_it_waits_for() {
+    fn the_version_rises_as_far_as_all_members_support_and_blocking_nodes_are_named() {
         for (version, speak, wanted) in [
             (1, [(1, 1), (1, 1)], Upgrade::Newest),
             (1, [(1, 2), (1, 1)], Upgrade::HeldBy(vec!["n2".to_owned()])),
@@ -79,7 +79,7 @@ mod tests {
             let nodes = nodes(speak);
             let found = upgrade(version, &nodes);
             assert_eq!(found, wanted, "version {version}, {speak:?}");
-            // The entry holds when the log comes to it, though another node may have joined meanwhile.
+            // The check is repeated when the entry is applied, since another node may have joined meanwhile.
             let raised = raise(version, &nodes, version + 1);
             assert_eq!(raised.is_ok(), matches!(found, Upgrade::To(_)), "{raised:?}");
         }
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_speak_the_version_of_the_cluster_is_no_member() {
+    fn a_node_that_does_not_support_the_cluster_version_cannot_be_a_member() {
         let nodes = nodes([(1, 1), (2, 3)]);
         let check = |version, id| check_member(version, &nodes[&id]);
         assert_eq!((check(1, 1), check(2, 2)), (Ok(()), Ok(())));

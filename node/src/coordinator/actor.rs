@@ -1,5 +1,5 @@
-//! The actor behind the coordinator's handle: hears reports, keeps verdicts, and while its node leads it proposes
-//! the assignments that placement asks for.
+//! The coordinator actor: receives reports, tracks liveness and, while its node is the leader, proposes the
+//! assignments that placement computes.
 
 use std::{
     collections::BTreeMap,
@@ -39,15 +39,15 @@ use crate::{
     supervise::{Spawner, TaskKind},
 };
 
-/// How often silence is looked for.
+/// Interval between checks for silent nodes.
 const TICK: Duration = Duration::from_millis(50);
-/// A probe that takes longer has no answer.
+/// Timeout for a probe.
 const PROBE_MS_MAX: u64 = 200;
-/// Under way at once: the writers of a node. Each is a write to the leader's disk, which heartbeats wait for.
+/// Maximum concurrent proposals: one node's writers. Each is a write to the leader's disk, which delays heartbeats.
 const PROPOSALS_MAX: usize = 8;
 const INBOX_MAX: usize = 1_024;
 
-/// What can happen to the coordinator besides time and Raft.
+/// An input of the coordinator, other than ticks and Raft changes.
 #[derive(Debug)]
 pub(super) enum Heard {
     Report { stream: u64, report: Arc<NodeReport>, suspects: Vec<NodeId> },
@@ -55,7 +55,7 @@ pub(super) enum Heard {
     Probed { node: NodeId, probed: Probed },
 }
 
-/// The cheap handle.
+/// A handle to the coordinator, cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Handle {
     inbox: mpsc::Sender<Heard>,
@@ -65,7 +65,7 @@ pub struct Handle {
 
 impl Handle {
     pub(super) async fn tell(&self, heard: Heard) {
-        // The actor lives as long as the node; at its end nobody needs the message.
+        // The actor lives as long as the node, and at shutdown the message is not needed.
         let _ = self.inbox.send(heard).await;
     }
 
@@ -99,14 +99,14 @@ pub struct Coordinator {
     patience: Patience,
     stagger: Stagger,
     backlogs: Backlogs,
-    /// What this node hears from whoever leads.
+    /// The cluster view that this node receives from the current leader.
     followed: watch::Receiver<ClusterView>,
     reports: Reports,
     was_up: BTreeMap<NodeId, bool>,
     born: Instant,
 }
 
-/// Makes a coordinator and its handle.
+/// Creates a coordinator and its handle.
 pub fn coordinator(
     (raft, followed): (RaftHandle, watch::Receiver<ClusterView>),
     name: String,
@@ -147,7 +147,7 @@ pub fn coordinator(
 }
 
 impl Coordinator {
-    /// Whether it moves writers for balance while its node leads; by default it does.
+    /// Sets whether writers are moved for balance while this node is the leader. On by default.
     #[must_use]
     pub fn rebalancing(self, is_on: bool) -> Self {
         Self { balance: Balance::new(is_on), ..self }
@@ -181,7 +181,7 @@ impl Coordinator {
         }
     }
 
-    /// Who lives, as far as is known now.
+    /// Returns the current liveness of every member.
     fn judge(&mut self) -> Vec<(NodeId, Liveness)> {
         let now_ms = self.now_ms();
         let members: Vec<NodeId> = self.raft.state().borrow().nodes().keys().copied().collect();
@@ -201,9 +201,9 @@ impl Coordinator {
             let status = status.borrow();
             (status.is_leader, status.leader == Some(status.node_id), status.term)
         };
-        // Raft lets a restarted leader lead on until it hears of its successor.
+        // Raft lets a restarted leader continue as leader until it learns of its successor.
         if is_followed && self.announced_term.replace(term) != Some(term) {
-            self.event("raft.leader", format!("{} leads at term {term}", self.name));
+            self.event("raft.leader", format!("{} is the leader in term {term}", self.name));
         }
         if leads == *self.leads.borrow() {
             return;
@@ -235,7 +235,7 @@ impl Coordinator {
                     }
                 }
                 self.health.heard(report.id, stream, now_ms);
-                // One that says nothing new is the same one: `ReportChange::apply_shared`.
+                // An unchanged report is the same `Arc`: see `ReportChange::apply_shared`.
                 let before = self.reports.insert(report.id, Arc::clone(&report));
                 if !before.is_some_and(|before| Arc::ptr_eq(&before, &report)) {
                     self.rounds.want();
@@ -261,7 +261,7 @@ impl Coordinator {
         });
     }
 
-    /// Compares what should be with what is assigned, and proposes the differences.
+    /// Compares the desired placement with the assignments, and proposes the differences.
     async fn decide(&mut self) {
         let now_ms = self.now_ms();
         let state = self.raft.state().borrow().clone();
@@ -285,12 +285,12 @@ impl Coordinator {
             let (kind, text) = if anew {
                 (
                     "changeover.forced",
-                    "both lines begin anew: the owner had failed, or no standby could be matched with it",
+                    "both subscriptions restart at once: the owner had failed, or no standby could be aligned with it",
                 )
             } else {
                 (
                     "changeover.taken",
-                    "the owner's line begins anew, as the standby's has; the standby's carries the stream",
+                    "the standby has restarted and the owner's subscription restarts now; the standby's subscription carries the stream",
                 )
             };
             if self.propose(Command::TakeUp { name: connector.clone(), revision, anew }).await {
@@ -309,7 +309,7 @@ impl Coordinator {
         }
     }
 
-    /// Proposes the next step for each writer that placement wants elsewhere; whether there is any.
+    /// Proposes the next step for each writer whose placement differs. Returns whether there is any.
     async fn place(&mut self, state: &State, nodes: &[NodeFacts], writers: &[WriterFacts], now_ms: u64) -> bool {
         let cluster = Cluster { state, reports: &self.reports, nodes };
         let (mut changes, mut reserves) = (Vec::new(), Vec::new());
@@ -341,14 +341,14 @@ impl Coordinator {
         let begun = self.backlogs.judge((state, &self.reports), writers, |id| self.health.is_up(id, now_ms), now_ms);
         for connector in begun.iter().filter_map(|writer| state.writers().get(writer)?.connectors.first()) {
             let text = format!(
-                "its owner is away, and may have messages on disk that no other node has: it is waited for, {} s at most; start it again",
+                "the owner is down and may have messages on disk that no other node has; waiting up to {} s for it: restart that node",
                 backlog::WAIT_MS_MAX / 1_000
             );
             self.event_of(connector, "owner.awaited", text);
         }
     }
 
-    /// Takes the next step of a move for balance, if it is time for that.
+    /// Takes the next step of a balancing move, if one is due.
     async fn even_out(&mut self, state: &State, (nodes, writers): (&[NodeFacts], &[WriterFacts]), may_move: bool) {
         let now_ms = self.now_ms();
         let Some(to) = self.balance.next((nodes, writers), may_move, now_ms) else { return };
@@ -376,7 +376,7 @@ impl Coordinator {
         }
     }
 
-    /// Gives an owner that is still the same, and lives, a new epoch; true when it has one.
+    /// Proposes a new epoch if the assignment is unchanged and the owner is up. Returns whether it was applied.
     async fn renew(&self, writer: &WriterId, expected_epoch: Epoch, now_ms: u64) -> bool {
         let is_up = |now: &Assignment| now.epoch == expected_epoch && self.health.is_up(now.owner, now_ms);
         let now = self.raft.state().borrow().writers().get(writer).and_then(|w| w.assignment.clone());
@@ -384,7 +384,7 @@ impl Coordinator {
             && self.propose(Command::NewEpoch { writer: writer.clone(), expected_epoch }).await
     }
 
-    /// Says why an owner that lives was moved away from, and damps what nobody asked for.
+    /// Emits an event when a writer is moved off a live but stalled owner, and counts the move for damping.
     fn tell_move(&mut self, facts: &WriterFacts, to: Option<NodeId>, now_ms: u64) {
         let Some(from) = facts.assignment.as_ref().map(|a| a.owner).filter(|from| Some(*from) != to) else { return };
         let Some(report) = self.reports.get(&from).filter(|_| self.health.is_up(from, now_ms)) else { return };
@@ -399,7 +399,7 @@ impl Coordinator {
         }
     }
 
-    /// True when it was done.
+    /// Proposes a command. Returns whether it was applied.
     async fn propose(&self, command: Command) -> bool {
         let text = format!("{command:?}");
         let proposal = Proposal { request_id: String::new(), asked: 0, proposed_at_ms: wall_ms(), command };
@@ -408,7 +408,7 @@ impl Coordinator {
                 tracing::info!(revision, command = %text, "coordinator.assigned");
                 return true;
             }
-            // Somebody was quicker, or the state moved on: the next round sees it.
+            // Another change came first; the next round sees it.
             Ok(outcome) => tracing::debug!(?outcome, command = %text, "coordinator.refused"),
             Err(error) => tracing::warn!(%error, command = %text, "coordinator.unproposed"),
         }
@@ -419,7 +419,8 @@ impl Coordinator {
         for (id, record) in state.nodes() {
             let up = self.health.is_up(*id, now_ms);
             if self.was_up.insert(*id, up).is_some_and(|was| was != up) {
-                let (kind, text) = if up { ("node.up", "reports again") } else { ("node.down", "does not answer") };
+                let (kind, text) =
+                    if up { ("node.up", "is reporting again") } else { ("node.down", "is not responding") };
                 self.event(kind, format!("node {} {text}", record.name));
             }
         }
@@ -455,8 +456,8 @@ impl Coordinator {
     }
 }
 
-/// Each change of an assignment is a log entry, and a stream that is to have another owner is mostly silent until
-/// its own is written. A new standby can wait.
+/// Sorts changes of owner first. Each assignment is a log entry, and a stream that needs a new owner is usually
+/// silent until its entry is written. A new standby can wait.
 fn owners_first(placements: Vec<Placement>, writers: &[WriterFacts]) -> Vec<(Placement, &WriterFacts)> {
     let mut placed: Vec<_> = placements.into_iter().zip(writers).collect();
     placed.sort_by_key(|(placement, facts)| facts.assignment.as_ref().map(|now| now.owner) == placement.owner);
@@ -484,7 +485,7 @@ mod tests {
     use super::{super::facts::tests::scene, *};
 
     #[test]
-    fn a_silent_stream_is_helped_before_a_standby_is_replaced() {
+    fn a_new_owner_is_assigned_before_a_standby_is_replaced() {
         let (state, reports) = scene(|_, _| {});
         let one = facts::writers(&state, &reports, |_| false).remove(0);
         let named = |name: &str| WriterFacts { id: WriterId(name.to_owned()), ..one.clone() };

@@ -1,5 +1,5 @@
-//! When a writer waits for an owner that is gone or has forgotten: its disk has a backlog that no other node holds (docs/adr/0031).
-//! Whoever took over would write on without it, and it could never be written in its place. Pure.
+//! Decides when a writer waits for an owner that is down or restarted, because only that owner's disk has its backlog
+//! (docs/adr/0031). A new owner would continue without the backlog, which could then never be written in order. Pure.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +13,13 @@ use crate::{
     },
 };
 
-/// A process is restarted within seconds, a pod or a small machine within this. Meanwhile nobody reads a feed with one subscription.
+/// Maximum wait. A process restarts within seconds, a pod or a small machine within this time. A feed with a single
+/// subscription is not read meanwhile.
 pub(super) const WAIT_MS_MAX: u64 = 60_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Backlogs {
-    /// What the former leader knew: an owner that has died with it has said nothing to this one.
+    /// The previous leader's view: an owner that died together with that leader has never reported to this one.
     inherited: ClusterView,
     since: BTreeMap<WriterId, u64>,
 }
@@ -28,7 +29,7 @@ impl Backlogs {
         Self { inherited, since: BTreeMap::new() }
     }
 
-    /// Marks the writers that wait; returns those that have just begun to.
+    /// Marks the writers that wait for their owner, and returns those that have just started waiting.
     pub(super) fn judge(
         &mut self,
         (state, reports): (&State, &Reports),
@@ -55,12 +56,13 @@ impl Backlogs {
         begun
     }
 
-    /// After a start of the whole cluster nobody has heard the owner.
+    /// After a restart of the whole cluster there is no report from the owner, so the configuration decides.
     fn may_have_backlog(&self, pair: &Pair<'_>) -> bool {
         self.owner(pair).map_or_else(|| spec::spills(&pair.connector.config), |owner| owner.spilled_bytes > 0)
     }
 
-    /// Another node holds everything of this stream, or it was flowing: it is owed a takeover, whatever its neighbours have.
+    /// Returns whether the stream needs a takeover despite the backlogs of the writer's other streams: another node
+    /// holds all of its messages, or it was delivering.
     fn would_suffer(&self, pair: &Pair<'_>) -> bool {
         let flows = |owner: &WriterReport| {
             owner.spilled_bytes == 0 && owner.delivering && owner.records_per_second > 0.0 && !facts::stalls(owner)
@@ -93,16 +95,16 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_owner_is_waited_for_while_it_alone_has_a_backlog_and_not_for_ever() {
+    fn a_dead_owner_with_the_only_backlog_is_awaited_for_a_limited_time() {
         let mut backlogs = Backlogs::default();
-        assert!(!waits(&mut backlogs, &with(0, false), 0), "it has none");
+        assert!(!waits(&mut backlogs, &with(0, false), 0), "no backlog");
         assert!(!waits(&mut backlogs, &with(9, true), 0), "its standby has the same");
         let waited = [1, WAIT_MS_MAX, WAIT_MS_MAX + 1].map(|now_ms| waits(&mut backlogs, &with(9, false), now_ms));
         assert_eq!(waited, [true, true, false]);
     }
 
     #[test]
-    fn a_new_leader_goes_by_what_the_former_one_had_heard() {
+    fn a_new_leader_uses_the_view_of_the_previous_leader() {
         for spilled_bytes in [0, 9] {
             let (state, reports) = with(spilled_bytes, false);
             let nodes = reports.into_iter().map(|(id, report)| (id, NodeView { report, ..NodeView::default() }));

@@ -1,5 +1,5 @@
-//! When writers are moved for balance alone, which can always wait: one at a time, and only while nothing else happens. Pure: time is
-//! an argument. `control` says which one.
+//! Decides when to move a writer for balance alone, which can always wait: one writer at a time, and only while the
+//! cluster is otherwise stable. `control` chooses the writer. Pure: time is an argument.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +11,18 @@ use crate::{
     },
 };
 
-/// After a node came or went, or a writer lost its redundancy. Longer than a node is away in a rolling restart. What lasts longer (a
-/// node that is drained for a week, lines that never match) is no reason to leave everybody else uneven.
+/// Pause after a node joins or leaves, or a writer loses redundancy. Longer than a node's downtime in a rolling
+/// restart. Anything that lasts longer (a node drained for a week, subscriptions that never align) must not block
+/// balancing.
 const CALM_MS: u64 = 60_000;
-/// In a large cluster somebody's feed reconnects all the time, so one writer of so many may be at risk. In a small one none may.
+/// One in this many writers may be at risk, since in a large cluster some feed is always reconnecting. In a small
+/// cluster none may be.
 const AT_RISK_ONE_OF: usize = 32;
-/// Above the time until reports speak of what was moved last. Looking costs as much as placing all writers.
+/// Minimum interval between searches, so that reports reflect the last move. A search costs as much as a placement.
 const APART_MS: u64 = 1_000;
 
-/// The first pause of a writer whose standby could not be replaced; it doubles. The cause may be a server that closes one connection
-/// when a third arrives, so attempts must become rare.
+/// Initial backoff for a writer whose standby could not be replaced; it doubles. The cause may be a server that closes
+/// one connection when a third arrives, so attempts must become rare.
 const POSTPONED_MS_MIN: u64 = 60_000;
 const POSTPONED_MS_MAX: u64 = 86_400_000;
 
@@ -30,15 +32,15 @@ struct Postponed {
     until_ms: u64,
 }
 
-/// What has happened lately.
+/// The recent history that decides whether a balancing move may start.
 #[derive(Debug, Default)]
 pub(super) struct Balance {
-    /// Who takes work, and since when it is these.
+    /// The nodes that take work, and when that set last changed.
     nodes: Vec<NodeId>,
     since_ms: u64,
-    /// Since when, by writer.
+    /// Since when each writer has been at risk.
     at_risk: BTreeMap<WriterId, u64>,
-    /// The one that was moved last, until it is redundant again: without that, there is no next one, ever.
+    /// The last writer moved, until it is redundant again. No other move starts before that, however long it takes.
     moved: Option<WriterId>,
     looked_at_ms: u64,
     /// The step that has been chosen and not yet assigned, and the assignment that it starts from.
@@ -48,12 +50,12 @@ pub(super) struct Balance {
 }
 
 impl Balance {
-    /// `cluster.rebalance`.
+    /// `is_on` is the `cluster.rebalance` setting.
     pub(super) fn new(is_on: bool) -> Self {
         Self { is_off: !is_on, ..Self::default() }
     }
 
-    /// Takes note of what is the matter. True when that is nothing new.
+    /// Records node changes and writers at risk. Returns true if none of them is recent.
     pub(super) fn is_calm(&mut self, nodes: &[NodeFacts], writers: &[WriterFacts], now_ms: u64) -> bool {
         let nodes: Vec<NodeId> = nodes.iter().filter(|node| node.takes_work()).map(|node| node.id).collect();
         if nodes != self.nodes {
@@ -68,8 +70,8 @@ impl Balance {
         self.moved.is_none() && is_well && now_ms >= self.since_ms + CALM_MS
     }
 
-    /// The step to work on: the same one in every round until it is assigned or abandoned. `may_move`: the cluster is calm and has
-    /// nothing else to do.
+    /// Returns the current step, which stays the same until it is assigned or abandoned. `may_move` means that the
+    /// cluster is stable and has nothing else to do.
     pub(super) fn next(
         &mut self,
         (nodes, writers): (&[NodeFacts], &[WriterFacts]),
@@ -98,12 +100,12 @@ impl Balance {
         Some(step)
     }
 
-    /// The pending step is in effect.
+    /// Records that the pending step is in effect.
     pub(super) fn assigned(&mut self, now_ms: u64) {
         (self.moved, self.looked_at_ms) = (self.pending.take().map(|(step, _)| step.writer), now_ms);
     }
 
-    /// Abandons the writer's step, and leaves the writer alone for a while.
+    /// Abandons the writer's step and backs off before moving that writer again.
     pub(super) fn postpone(&mut self, writer: &WriterId, now_ms: u64) {
         let for_ms =
             self.postponed.get(writer).map_or(POSTPONED_MS_MIN, |last| (2 * last.for_ms).min(POSTPONED_MS_MAX));
@@ -111,13 +113,13 @@ impl Balance {
         self.pending = None;
     }
 
-    /// What a former leadership saw says nothing any more.
+    /// Drops the history, which is stale after a leader change.
     pub(super) fn clear(&mut self) {
         *self = Self::new(!self.is_off);
     }
 }
 
-/// Says why, in numbers that an operator can look up.
+/// Returns the reason for a move, with counts that an operator can verify.
 pub(super) fn reason(
     step: &Placement,
     writers: &[WriterFacts],
@@ -126,15 +128,15 @@ pub(super) fn reason(
 ) -> Option<String> {
     let now = writers.iter().find(|writer| writer.id == step.writer)?.assignment.as_ref()?;
     let (from, to, does, did) = if step.owner == Some(now.owner) {
-        (now.standby?, step.standby?, "stands by", "carried")
+        (now.standby?, step.standby?, "is the standby", "had roles in")
     } else {
-        (now.owner, step.owner?, "owns it", "owned")
+        (now.owner, step.owner?, "is the owner", "owned")
     };
-    let counts = |now: &Assignment, id| now.owner == id || (did == "carried" && now.standby == Some(id));
+    let counts = |now: &Assignment, id| now.owner == id || (did == "had roles in" && now.standby == Some(id));
     let had = |id| writers.iter().filter_map(|w| w.assignment.as_ref()).filter(|now| counts(now, id)).count();
     let (from_name, to_name) = (name(from), name(to));
     let leads =
-        if did == "owned" && from == leader { format!(", and {from_name} leads the cluster") } else { String::new() };
+        if did == "owned" && from == leader { format!(", and {from_name} is the leader") } else { String::new() };
     Some(format!(
         "for balance, {to_name} {does} instead of {from_name}: they {did} {} and {} writers{leads}",
         had(to),
@@ -148,7 +150,7 @@ mod tests {
     use crate::coordinator::facts::{self, tests::scene};
 
     #[test]
-    fn few_of_many_may_be_at_risk_and_who_stays_so_is_not_waited_for() {
+    fn a_few_writers_of_many_may_be_at_risk_and_lasting_risk_does_not_block_balancing() {
         let (state, reports) = scene(|_, _| {});
         let one = facts::writers(&state, &reports, |_| false).remove(0);
         let is_calm = |at_risk: usize, of: usize| {
@@ -183,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_is_abandoned_when_its_stream_is_at_risk_and_tried_again_less_and_less_often() {
+    fn a_step_is_abandoned_when_its_stream_is_at_risk_and_retried_with_backoff() {
         let (nodes, mut writers) = uneven();
         let (mut balance, mut attempts) = (Balance::default(), Vec::new());
         for now_ms in (APART_MS..8 * POSTPONED_MS_MIN).step_by(APART_MS as usize) {
@@ -206,8 +208,8 @@ mod tests {
             let step = Placement { writer: writers[1].id.clone(), owner: Some(owner), standby: Some(standby) };
             reason(&step, &writers, leader, |id| format!("n{id}")).expect("it is assigned")
         };
-        assert_eq!(told(2, 1, 3), "for balance, n2 owns it instead of n1: they owned 0 and 2 writers");
-        assert!(told(2, 1, 1).ends_with("they owned 0 and 2 writers, and n1 leads the cluster"));
-        assert_eq!(told(1, 3, 2), "for balance, n3 stands by instead of n2: they carried 0 and 2 writers");
+        assert_eq!(told(2, 1, 3), "for balance, n2 is the owner instead of n1: they owned 0 and 2 writers");
+        assert!(told(2, 1, 1).ends_with("they owned 0 and 2 writers, and n1 is the leader"));
+        assert_eq!(told(1, 3, 2), "for balance, n3 is the standby instead of n2: they had roles in 0 and 2 writers");
     }
 }

@@ -1,6 +1,6 @@
-//! How a new configuration, or a restart, reaches a running pair: the standby takes it up at once, the owner goes on as it is
-//! until the standby, redundant again, carries the stream meanwhile. Nobody changes places, and no other stream of the writer
-//! notices. Pure.
+//! Rolling update of a running pair after a configuration change or a restart. The standby applies it at once; the
+//! owner keeps its revision until the standby is redundant again and can carry the stream during the owner's
+//! reconnect. Roles do not change, and the writer's other streams are not affected. Pure.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,33 +10,33 @@ use crate::{
     model::{connector::Connector, ids::NodeId, report::WriterReport},
 };
 
-/// Two subscriptions that differ in their channels align, and may never be redundant. `aligned` counts once it has lasted so long,
-/// as the owner's report may still describe the standby's former connection. Below the default `behind` timeout of 5 s, after which
-/// the subscription that lacks a channel is reconnected.
+/// Minimum time for which `aligned` must hold, since the owner's report may still describe the standby's previous
+/// connection. Subscriptions with different channels align but may never be redundant. Shorter than the default
+/// `behind` timeout of 5 s, after which the subscription that lacks a channel is reconnected.
 const ALIGNED_MS_MIN: u64 = 2_000;
-/// Subscriptions that have each delivered so many messages and are not aligned after so long have nothing in common: both are
-/// reopened, as waiting would save nothing.
+/// Subscriptions that have each delivered this many messages and are not aligned after `UNMATCHED_MS_MAX` have
+/// nothing in common. Both are reopened, since waiting would not help.
 const UNMATCHED_FRAMES_MIN: u64 = 32;
 const UNMATCHED_MS_MAX: u64 = 15_000;
-/// The same on a slower feed, which needs longer to show what they have in common.
+/// The same timeout for a slower feed, on which common messages take longer to appear.
 const UNMATCHED_SLOWLY_MS_MAX: u64 = 45_000;
-/// So many messages may be a server's greeting.
+/// Up to this many messages may be just the server's greeting.
 const GREETING_FRAMES_MAX: u64 = 2;
 
-/// An owner that may take up what waits for it.
+/// A connector whose owner may now apply the pending revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Due {
     pub(super) connector: String,
     pub(super) revision: u64,
-    /// Both begin again.
+    /// Both owner and standby restart.
     pub(super) anew: bool,
 }
 
-/// The changeovers that wait, by connector.
+/// The pending rolling updates, by connector.
 #[derive(Debug, Default)]
 pub(super) struct Changeovers {
     waits: BTreeMap<String, Wait>,
-    /// That of the last round, which has the configuration from before an update.
+    /// The state of the last round, which has the configuration from before an update.
     previous: Option<Arc<State>>,
 }
 
@@ -47,7 +47,7 @@ struct Wait {
     /// The subscription messages have changed, or this leader has not seen the owner's configuration.
     may_resubscribe: bool,
     aligned_since_ms: Option<u64>,
-    /// For how long both have worked. It adds up, as a subscription that seems to be behind is reconnected again and again.
+    /// Total time for which both have worked. Cumulative, since a subscription that seems behind is reconnected repeatedly.
     worked_ms: u64,
     worked_at_ms: Option<u64>,
     /// The owner's records and the standby's frames when both first worked.
@@ -56,7 +56,7 @@ struct Wait {
 
 impl Changeovers {
     pub(super) fn due(&mut self, state: &Arc<State>, reports: &Reports, now_ms: u64) -> Vec<Due> {
-        // One that was told so is about to do it.
+        // An owner that is already allowed to apply the revision is about to do so.
         let waits = |pair: &Pair<'_>| pair.is_outdated() && pair.connector.taken_up < pair.connector.revision;
         let (mut before, mut due) = (std::mem::take(&mut self.waits), Vec::new());
         for pair in pairs(state, reports).filter(waits) {
@@ -88,14 +88,14 @@ impl Changeovers {
         })
     }
 
-    /// What a former leadership saw says nothing any more.
+    /// Drops the history, which is stale after a leader change.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }
 }
 
 impl Wait {
-    /// Whether the standby's subscription delivers all that is still wanted while the owner's is reopened.
+    /// Returns whether the standby's subscription delivers everything still wanted while the owner's reconnects.
     fn standby_carries(&mut self, pair: &Pair<'_>, now_ms: u64) -> bool {
         let is_aligned = |owner: &WriterReport| owner.aligned && owner.standby == pair.assignment.standby;
         let is_aligned = both_work(pair) && pair.owner.is_some_and(is_aligned);
@@ -104,9 +104,9 @@ impl Wait {
         (pair.is_redundant() && standby_works(pair)) || (self.may_resubscribe && stays_aligned)
     }
 
-    /// Whether waiting is of no use.
+    /// Returns whether further waiting is pointless.
     fn is_in_vain(&mut self, pair: &Pair<'_>, now_ms: u64) -> bool {
-        // Nothing is left to interrupt or to forget, and the new configuration may be what mends it.
+        // Nothing can be interrupted or lost, and the new configuration may fix the failure.
         let is_idle = |owner: &WriterReport| !owner.delivering && owner.unacked_records + owner.retained_frames == 0;
         if pair.owner.is_some_and(|owner| owner.failed.is_some() && is_idle(owner)) {
             return true;
@@ -127,20 +127,21 @@ impl Wait {
     }
 }
 
-/// Whether the owner has failed, and its standby's line is matched: what waits is written under the new configuration, if that helps.
+/// Returns whether the owner has failed and the standby is aligned. Pending records are then retried under the new
+/// configuration.
 fn mends(pair: &Pair<'_>) -> bool {
     let reads = |standby: &WriterReport| standby.subscription.connected;
     let has_failed = |owner: &WriterReport| owner.failed.is_some() && owner.aligned;
     pair.owner.is_some_and(has_failed) && pair.present_standby().is_some_and(reads)
 }
 
-/// One that does not reach Kafka with the new configuration would deliver nothing.
+/// A standby that cannot reach Kafka with the new configuration would deliver nothing.
 fn standby_works(pair: &Pair<'_>) -> bool {
     pair.present_standby().is_some_and(|standby| standby.subscription.connected && is_warm(standby))
 }
 
-/// Whether both work, each under its configuration, which is when waiting for a match has an end. An owner that does not
-/// commit holds what would be forgotten; a standby that lacks its feed or Kafka is the best reason to leave the owner alone.
+/// Returns whether both work under their own configurations; only then does the wait for alignment time out. An owner
+/// that does not commit holds records that would be lost, and a standby without its feed or Kafka cannot replace it.
 fn both_work(pair: &Pair<'_>) -> bool {
     pair.delivers() && standby_works(pair)
 }
@@ -156,7 +157,7 @@ mod tests {
     };
     use crate::model::command::{Command, Proposal};
 
-    /// What is due of the one connector: nothing, or whether both begin anew.
+    /// Returns None if nothing is due for the connector, otherwise whether both nodes restart.
     fn due(change: impl Fn(&mut WriterReport, &mut WriterReport)) -> Option<bool> {
         let (state, reports) = scene(|owner, standby| {
             outdated(owner, standby);
@@ -169,24 +170,24 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_takes_a_configuration_up_once_both_call_its_standby_redundant_with_it() {
+    fn an_owner_applies_a_configuration_once_both_report_the_standby_redundant_under_it() {
         assert_eq!(due(|_, _| {}), Some(false));
         assert_eq!(due(|owner, _| owner.revision = NEWEST), None, "nothing to do");
-        assert_eq!(due(|owner, _| owner.revision = 0), None, "a node that does not say what it runs");
-        assert_eq!(due(|_, standby| standby.revision = 1), None, "the standby has not taken it up yet");
+        assert_eq!(due(|owner, _| owner.revision = 0), None, "the node does not report its revision");
+        assert_eq!(due(|_, standby| standby.revision = 1), None, "the standby has not applied it yet");
         assert_eq!(due(|_, standby| standby.kafka_connected = false), None, "it could not deliver");
         let idle = |_: &mut WriterReport, standby: &mut WriterReport| {
             (standby.kafka_connected, standby.frames_received) = (false, 0);
         };
         assert_eq!(due(idle), Some(false), "it connects to Kafka with its first message");
         assert_eq!(due(|owner, _| owner.redundant = false), None);
-        assert_eq!(due(|_, standby| standby.redundant = false), None, "the owner speaks of its former line");
-        assert_eq!(due(|owner, _| owner.standby = Some(3)), None, "the owner speaks of a former standby");
+        assert_eq!(due(|_, standby| standby.redundant = false), None, "the owner reports on the previous subscription");
+        assert_eq!(due(|owner, _| owner.standby = Some(3)), None, "the owner reports on a previous standby");
     }
 
-    /// What it cannot write keeps its standby from being redundant, and may be what the new configuration mends.
+    /// Records that the owner cannot write keep the standby from being redundant, and the new configuration may fix them.
     #[test]
-    fn an_owner_that_has_failed_takes_it_up_as_soon_as_the_other_line_is_matched() {
+    fn a_failed_owner_applies_the_update_as_soon_as_the_standby_is_aligned() {
         let failed = |owner: &mut WriterReport| {
             (owner.failed, owner.delivering, owner.redundant) = (Some("no JSON".to_owned()), false, false);
             (owner.unacked_records, owner.aligned) = (5, true);
@@ -196,7 +197,7 @@ mod tests {
             failed(owner);
             owner.aligned = false;
         };
-        assert_eq!(due(not_matched), None, "nobody would carry the stream meanwhile");
+        assert_eq!(due(not_matched), None, "no subscription would carry the stream meanwhile");
         let no_line = |owner: &mut WriterReport, standby: &mut WriterReport| {
             failed(owner);
             standby.subscription.connected = false;
@@ -204,8 +205,8 @@ mod tests {
         assert_eq!(due(no_line), None);
     }
 
-    /// After how many seconds a changeover without redundancy is due, and whether it reopens both. The update has changed `key`;
-    /// `change` gets the seconds since then.
+    /// Returns the seconds until an update without redundancy is due, and whether it reopens both. The update changed
+    /// `key`; `change` receives the seconds since the update.
     fn first_due(key: &str, change: impl Fn(&mut WriterReport, &mut WriterReport, u64)) -> Option<(u64, bool)> {
         let mut changeovers = Changeovers::default();
         let (mut state, _) = scene(|_, _| {});
@@ -235,7 +236,7 @@ mod tests {
     const SUBSCRIPTION: &str = "websocket.subscription.message";
     const URL: &str = "websocket.url";
 
-    /// Messages a minute of the owner's and of the standby's subscription.
+    /// Sets the messages per minute of the owner's and of the standby's subscription.
     fn at_rates(own: u64, other: u64) -> impl Fn(&mut WriterReport, &mut WriterReport, u64) {
         move |owner, standby, seconds| {
             (owner.records_committed, standby.frames_received) = (own * seconds / 60, other * seconds / 60);
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn subscriptions_with_channels_in_common_change_over_once_they_stay_aligned() {
+    fn subscriptions_with_channels_in_common_are_updated_once_they_stay_aligned() {
         let aligned = |owner: &mut WriterReport, standby: &mut WriterReport, seconds| {
             at_rates(600, 600)(owner, standby, seconds);
             // At first the report describes the former connection.
@@ -273,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn changeovers_reopen_only_what_cannot_be_interrupted_or_will_never_match() {
+    fn an_update_reopens_only_streams_that_cannot_be_interrupted_or_will_never_align() {
         let due_at = |now_ms: &[u64], change: &dyn Fn(&mut WriterReport, &mut WriterReport)| {
             let mut changeovers = Changeovers::default();
             let due = |now_ms: &u64| {
@@ -307,15 +308,15 @@ mod tests {
             failed(owner, standby);
             (owner.redundant, owner.unacked_records) = (false, 1);
         };
-        assert_eq!(due_at(&times, &holding), [0, 0, 0], "what it holds is written once the cause is mended");
+        assert_eq!(due_at(&times, &holding), [0, 0, 0], "its records are written once the cause is fixed");
         let opening = |owner: &mut WriterReport, _: &mut WriterReport| {
             (owner.redundant, owner.delivering) = (false, false);
         };
-        assert_eq!(due_at(&times, &opening), [0, 0, 0], "it may hold what nobody else has");
+        assert_eq!(due_at(&times, &opening), [0, 0, 0], "it may hold records that no other node has");
         let waiting = |owner: &mut WriterReport, _: &mut WriterReport| {
             owner.redundant = false;
             owner.stalled_ms = STALLED_MS_MAX;
         };
-        assert_eq!(due_at(&times, &waiting), [0, 0, 0], "what waits for Kafka would be forgotten");
+        assert_eq!(due_at(&times, &waiting), [0, 0, 0], "records waiting for Kafka would be lost");
     }
 }

@@ -1,5 +1,5 @@
-//! What is new in a report or a view since it was last told: nodes tell each other differences, so that ten thousand quiet
-//! streams cost nothing. Pure; `pieces` makes messages of it.
+//! Deltas of node reports and cluster views. Nodes send only what changed since the last message, so ten thousand
+//! quiet streams cost nothing. Pure; `pieces` splits the result into messages.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,24 +14,25 @@ use crate::model::{
     report::{ClusterView, NodeReport, NodeView, SubscriptionReport, WriterReport},
 };
 
-/// Streams of one node whose samples of differing messages travel: some 8 KiB each. Of the others only what was found does.
+/// Maximum streams per node whose samples of differing messages are sent, at about 8 KiB each. The others send only
+/// the result of the comparison.
 const SAMPLED_STREAMS_MAX: usize = 500;
-/// A shorter wait is that for the next commit, or for the slower line.
+/// A shorter wait is normal: for the next commit, or for the slower subscription.
 const LASTING_MS_MIN: u64 = 500;
 const REACHED_MS_MIN: u64 = 100;
 
-/// Counts move with every message and decide nothing. They are told so often, and less often where there are many, so that those of
-/// one listener cost no more than two hundred and fifty streams a second; but never later than this.
+/// Minimum interval between sending counters, which change with every message and affect no decision. It grows with the
+/// number of streams, to at most 250 streams a second per receiver, but never beyond `COUNTS_LATEST`.
 const COUNTS_EVERY: Duration = Duration::from_millis(500);
 const COUNTS_PER_STREAM: Duration = Duration::from_millis(4);
 const COUNTS_LATEST: Duration = Duration::from_secs(10);
 
-/// When counts were told last.
+/// The time at which counters were last sent.
 #[derive(Debug, Default)]
 pub(super) struct CountsPace(Option<Instant>);
 
 impl CountsPace {
-    /// Whether those of so many streams are to be told now; if so, they count as told.
+    /// Returns whether the counters of this many streams are due, and if so records them as sent.
     pub(super) fn is_due(&mut self, streams: usize) -> bool {
         let every = COUNTS_PER_STREAM * u32::try_from(streams).unwrap_or(u32::MAX);
         let is_due = self.0.is_none_or(|at| at.elapsed() >= every.clamp(COUNTS_EVERY, COUNTS_LATEST));
@@ -40,27 +41,27 @@ impl CountsPace {
     }
 }
 
-/// From one report of a node to its next.
+/// The delta between two consecutive reports of a node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct ReportChange {
-    /// Nothing that was told before counts any more.
+    /// This is a full report, which replaces all earlier ones.
     whole: bool,
-    /// Everything but its streams, which are only those that have changed.
+    /// The report, with only the streams that have changed.
     node: NodeReport,
-    /// Streams that do not run there any more.
+    /// Streams that no longer run on the node.
     gone: BTreeSet<String>,
-    /// Streams whose comparison is the one that was told before, and is not told again: it is the larger part of a report.
+    /// Streams whose comparison is unchanged and therefore omitted: it is the larger part of a report.
     #[serde(default)]
     compared_as_before: BTreeSet<String>,
 }
 
 impl ReportChange {
-    /// Whose report it is.
+    /// Returns the id of the reporting node.
     pub(super) fn node_id(&self) -> NodeId {
         self.node.id
     }
 
-    /// Makes the known report the present one; None when the change does not say enough for that.
+    /// Applies the delta to the known report. Returns None if it needs a base report and there is none.
     pub(super) fn apply(self, known: Option<NodeReport>) -> Option<NodeReport> {
         if self.whole {
             return Some(self.node);
@@ -77,7 +78,7 @@ impl ReportChange {
         Some(NodeReport { streams, ..self.node })
     }
 
-    /// The same for one that others hold, too: it stays the same one while nothing in it has changed.
+    /// Like `apply`, for a shared report. Returns the same `Arc` if nothing has changed.
     pub(super) fn apply_shared(self, known: Option<Arc<NodeReport>>) -> Option<Arc<NodeReport>> {
         let unchanged = known.as_ref().is_some_and(|known| {
             let streams = BTreeMap::new();
@@ -91,12 +92,12 @@ impl ReportChange {
     }
 }
 
-/// What one listener has been told of one node's streams; None before it has been told anything.
+/// The stream reports of one node as last sent to one receiver; None before the first message.
 #[derive(Debug, Default)]
 pub(super) struct ToldReport(Option<Streams>);
 
 impl ToldReport {
-    /// What to tell next. Where nothing but counts has moved, only if those are wanted: they move with every message.
+    /// Returns the next delta. Streams in which only counters changed are included only if `counts` is set.
     pub(super) fn tell(&mut self, now: &NodeReport, counts: bool) -> ReportChange {
         let whole = self.0.is_none();
         let told = self.0.get_or_insert_default();
@@ -125,8 +126,8 @@ impl ToldReport {
 
 type Streams = BTreeMap<String, Arc<WriterReport>>;
 
-/// What has changed since it was told, and which streams are gone. Both are in order, so they are gone through side by side: to look
-/// each up in the other costs several times as much, and there may be thousands, many times a second.
+/// Returns the changed and the removed streams. Both maps are sorted, so they are walked in step: lookups would cost
+/// several times as much, with thousands of streams and many calls a second.
 fn news(told: &Streams, now: &Streams, counts: bool) -> (Streams, BTreeSet<String>) {
     let (mut news, mut gone, mut told) = (Streams::new(), BTreeSet::new(), told.iter().peekable());
     for (id, report) in now {
@@ -142,8 +143,8 @@ fn news(told: &Streams, now: &Streams, counts: bool) -> (Streams, BTreeSet<Strin
     (news, gone)
 }
 
-/// What decisions rest on, and so is told at once: states, and what lasts for long enough to matter. Counts move with every
-/// message, and short waits with every commit.
+/// Returns the fields that decisions depend on, whose changes are sent at once: states, and waits long enough to
+/// matter. Counters change with every message, and short waits with every commit.
 fn decisive(report: &WriterReport) -> impl PartialEq + '_ {
     let WriterReport {
         role,
@@ -176,10 +177,10 @@ fn decisive(report: &WriterReport) -> impl PartialEq + '_ {
         latency_p99_ms: _,
         tally: _,
     } = report;
-    // Told at half a second, one, two, four: what waits for long waits on, and would be news all the time.
+    // Sent at 0.5 s, 1 s, 2 s, 4 s and so on; otherwise a long wait would be a change in every report.
     let lasting = |ms: u64| (ms / LASTING_MS_MIN).checked_ilog2();
     let reached = (kafka_reached_ms / REACHED_MS_MIN).checked_ilog2();
-    // Only where nothing more comes does it matter whether something waits.
+    // Pending records matter only once the subscription is disconnected.
     let holds = !subscription.connected && unacked_records + retained_frames > 0;
     (
         (role, epoch, revision, standby, needs_epoch, failed, trouble),
@@ -204,7 +205,7 @@ fn connection(subscription: &SubscriptionReport) -> impl PartialEq + '_ {
     (connected, connected_since_ms, reconnects, last_error, url, gave_up)
 }
 
-/// From one view of the cluster to the next.
+/// The delta between two consecutive cluster views.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct ViewChange {
     leader: NodeId,
@@ -220,7 +221,7 @@ struct NodeChange {
 }
 
 impl ViewChange {
-    /// Makes the known view the present one; false when it does not say enough for that.
+    /// Applies the delta to the known view. Returns false if a base report is missing.
     pub(super) fn apply(self, view: &mut ClusterView) -> bool {
         let mut known = std::mem::take(&mut view.nodes);
         view.leader = self.leader;
@@ -234,7 +235,7 @@ impl ViewChange {
     }
 }
 
-/// What one listener has been told of the cluster.
+/// The cluster view as last sent to one receiver.
 #[derive(Debug, Default)]
 pub(super) struct ToldView {
     nodes: BTreeMap<NodeId, ToldReport>,
@@ -242,7 +243,7 @@ pub(super) struct ToldView {
 }
 
 impl ToldView {
-    /// What to tell next.
+    /// Returns the next delta.
     pub(super) fn tell(&mut self, now: &ClusterView) -> ViewChange {
         self.nodes.retain(|id, _| now.nodes.contains_key(id));
         let counts = self.pace.is_due(now.nodes.values().map(|node| node.report.streams.len()).sum());
@@ -276,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_changed_is_told_and_counts_at_their_own_pace() {
+    fn only_changes_are_sent_and_counters_at_their_own_pace() {
         let mut teller = ToldReport::default();
         let first = teller.tell(&report(&[("a", 1, true), ("b", 1, true)]), false);
         assert_eq!(told(&first), ["a", "b"]);
@@ -296,10 +297,10 @@ mod tests {
         }
     }
 
-    /// The largest cluster there may be, all on one node. Whatever the bytes, `pieces` carries them; what must stay small is
-    /// what is told ten times a second.
+    /// The largest possible cluster, all on one node. `pieces` carries a full report of any size; the deltas, sent ten
+    /// times a second, must stay small.
     #[test]
-    fn a_report_of_ten_thousand_writers_is_told_once_and_then_nearly_nothing() {
+    fn a_report_of_ten_thousand_writers_is_sent_once_and_later_deltas_are_small() {
         let bytes = |change: &ReportChange| serde_json::to_vec(change).expect("plain data").len();
         let names: Vec<String> = (0..10_000).map(|i| format!("exchange-{i}-trades")).collect();
         let mut now = report(&names.iter().map(|name| (name.as_str(), 1, true)).collect::<Vec<_>>());
@@ -312,14 +313,14 @@ mod tests {
         assert!((5_000_000..10_000_000).contains(&whole), "{whole} bytes: above tonic's own limit of 4 MiB");
         assert!(bytes(&teller.tell(&now, true)) < 300, "nothing happened");
         now.streams.values_mut().map(Arc::make_mut).for_each(|report| report.records_committed += 100);
-        assert!(bytes(&teller.tell(&now, false)) < 300, "counts wait for their time");
+        assert!(bytes(&teller.tell(&now, false)) < 300, "counters are not due");
         now.streams.values_mut().take(10).map(Arc::make_mut).for_each(|report| report.redundant = true);
         let ten = bytes(&teller.tell(&now, false));
         assert!((1_000..20_000).contains(&ten), "{ten} bytes for ten that changed");
     }
 
     #[test]
-    fn a_comparison_is_told_once_with_the_counts_and_stays_known() {
+    fn a_comparison_is_sent_once_with_the_counters_and_is_kept() {
         let compared = |committed, advice: &str| {
             let mut report = report(&[("a", committed, true)]);
             let comparison = Comparison { advice: advice.to_owned(), ..Comparison::default() };
@@ -328,7 +329,7 @@ mod tests {
         };
         let mut teller = ToldReport::default();
         let mut known = teller.tell(&report(&[("a", 1, true)]), true).apply(None);
-        assert_eq!(told(&teller.tell(&compared(1, "x"), false)), Vec::<&str>::new(), "it decides nothing");
+        assert_eq!(told(&teller.tell(&compared(1, "x"), false)), Vec::<&str>::new(), "it affects no decision");
         for (now, is_told) in [
             (compared(2, "x"), true),
             (compared(3, "x"), false),
@@ -341,7 +342,7 @@ mod tests {
             known = change.apply(known);
             assert_eq!(known.as_ref(), Some(&now));
         }
-        assert_eq!(teller.tell(&compared(7, "y"), true).apply(None), None, "it rests on one that did not come");
+        assert_eq!(teller.tell(&compared(7, "y"), true).apply(None), None, "the base report is missing");
     }
 
     #[test]
@@ -364,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn that_something_waits_is_told_at_once() {
+    fn pending_records_are_reported_at_once() {
         let mut teller = ToldReport::default();
         let waiting = |unacked_records, stalled_ms, connected| {
             let mut report = report(&[("a", 0, true)]);

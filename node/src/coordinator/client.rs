@@ -1,5 +1,5 @@
-//! Every node's end of its presence stream to the leader: what changes in its report several times a second, at once when
-//! something is suspected or has happened; in return the leader's view. Events go both ways: whatever the other end lacks.
+//! The client end of a node's presence stream to the leader. It sends report deltas several times a second, and at once
+//! on a suspected failure or an event, and receives the leader's view. Each end sends the events that the other lacks.
 
 use std::time::Duration;
 
@@ -33,16 +33,16 @@ use crate::{
 const REPORT_EVERY: Duration = Duration::from_millis(100);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_millis(50);
-/// A leader that says nothing, or takes nothing, for this long is left, and asked for anew.
+/// Timeout after which a stream on which the leader sends or accepts nothing is closed and reconnected.
 const LEADER_SILENT_MAX: Duration = Duration::from_millis(1_500);
-/// Messages on their way to the leader.
+/// Maximum number of messages queued for the leader.
 const MESSAGES_MAX: usize = 16;
 
-/// What this node says about itself, and where it puts what it hears.
+/// The sources of this node's reports, and the destinations of the leader's replies.
 pub struct Local {
     pub raft: RaftHandle,
     pub name: String,
-    /// URL of its status page; empty where none is served.
+    /// URL of the node's status page; empty if it serves none.
     pub page: String,
     pub streams: watch::Receiver<StreamReports>,
     pub pulse: Pulse,
@@ -50,11 +50,11 @@ pub struct Local {
     pub events: EventLog,
     pub suspects: mpsc::Receiver<NodeId>,
     pub view: watch::Sender<ClusterView>,
-    /// Limit of one message between nodes, both ways.
+    /// Maximum size of a message between nodes, in both directions.
     pub message_bytes_max: usize,
 }
 
-/// Keeps a presence stream to whoever leads, for as long as it is polled.
+/// Keeps a presence stream open to the current leader, for as long as it is polled.
 pub async fn keep_present(mut local: Local) {
     loop {
         let Some((leader, address)) = leader_address(&local.raft) else {
@@ -71,7 +71,7 @@ pub async fn keep_present(mut local: Local) {
     }
 }
 
-/// Before the next attempt. A new leader is told at once: takeovers wait for what standbys say.
+/// Waits before the next attempt. Returns at once for a new leader, since takeovers wait for the standbys' reports.
 async fn pause(raft: &RaftHandle, tried: Option<NodeId>) {
     let mut status = raft.status();
     let is_new = async {
@@ -105,12 +105,12 @@ async fn session(local: &mut Local, leader: NodeId, address: &str) -> Result<(),
     let mut client = PresenceServiceClient::new(channel)
         .max_decoding_message_size(local.message_bytes_max)
         .max_encoding_message_size(local.message_bytes_max);
-    // The first report may be larger than what is on its way at once.
+    // The first report may be larger than the queue, so it is sent while the call starts.
     let first = said.say(local, Vec::new());
     let answer = async { client.presence(ReceiverStream::new(reports)).await };
     let (first, answer) = timeout(LEADER_SILENT_MAX, async { tokio::join!(first, answer) })
         .await
-        .map_err(|_| Status::deadline_exceeded("the leader does not answer"))?;
+        .map_err(|_| Status::deadline_exceeded("the leader did not respond"))?;
     let mut views = answer?.into_inner();
     first?;
     let mut tick = tokio::time::interval(REPORT_EVERY);
@@ -130,7 +130,7 @@ async fn session(local: &mut Local, leader: NodeId, address: &str) -> Result<(),
                 }
                 None => return Ok(()),
             },
-            // A frozen leader keeps its connections; its successor is known before the silence is long enough.
+            // A frozen leader keeps its connections open, and its successor is known before the timeout expires.
             changed = raft.changed() => {
                 let now = raft.borrow_and_update().leader;
                 if changed.is_err() || now.is_some_and(|now| now != leader) {
@@ -139,7 +139,7 @@ async fn session(local: &mut Local, leader: NodeId, address: &str) -> Result<(),
                 continue;
             }
             () = tokio::time::sleep_until(heard_at + LEADER_SILENT_MAX) => {
-                return Err(Status::deadline_exceeded("the leader fell silent"));
+                return Err(Status::deadline_exceeded("the leader stopped sending updates"));
             }
             _ = tick.tick() => {}
             Some(suspect) = local.suspects.recv() => suspects.push(suspect),
@@ -151,17 +151,17 @@ async fn session(local: &mut Local, leader: NodeId, address: &str) -> Result<(),
         said_at = Instant::now();
         timeout(LEADER_SILENT_MAX, said.say(local, suspects))
             .await
-            .map_err(|_| Status::unavailable("the leader takes no reports"))??;
+            .map_err(|_| Status::unavailable("the leader is not accepting reports"))??;
     }
 }
 
-/// What the leader has been told in one session.
+/// The sending side of one session, with what the leader has received so far.
 struct Said {
     out: mpsc::Sender<PresenceReport>,
     envelope: Envelope,
     report: ToldReport,
     pace: CountsPace,
-    /// What the leader has of the events; None until it has said so.
+    /// The events that the leader has; None until its first message.
     events: Option<Through>,
 }
 
@@ -186,7 +186,7 @@ impl Said {
         let body = serde_json::to_vec(&told).map_err(|error| Status::internal(error.to_string()))?;
         for (body, more) in pieces::cut(body) {
             let report = PresenceReport { envelope: Some(self.envelope.clone()), body, more };
-            self.out.send(report).await.map_err(|_| Status::unavailable("the leader takes no reports"))?;
+            self.out.send(report).await.map_err(|_| Status::unavailable("the leader is not accepting reports"))?;
         }
         Ok(())
     }
@@ -215,16 +215,16 @@ impl Local {
         }
     }
 
-    /// True when the leader lacks events now that it does not know of.
+    /// Handles a message from the leader. Returns true for the first bulletin, which shows the events the leader lacks.
     fn hear(&self, said: &mut Said, pieces: &mut Pieces, view: &PresenceView) -> Result<bool, Status> {
         let Some(body) = pieces.add(&view.body, view.more)? else { return Ok(false) };
-        // After a bulletin that was not understood, the next differences are differences from nothing known.
+        // An undecodable bulletin ends the session: the following deltas would have no base.
         let bulletin: Bulletin = serde_json::from_slice(&body)
-            .map_err(|error| Status::internal(format!("a bulletin of the leader cannot be read: {error}")))?;
+            .map_err(|error| Status::internal(format!("cannot decode an update from the leader: {error}")))?;
         let mut view_is_whole = true;
         self.view.send_modify(|known| view_is_whole = bulletin.view.apply(known));
         if !view_is_whole {
-            return Err(Status::internal("a bulletin of the leader rests on one that did not come"));
+            return Err(Status::internal("an update from the leader depends on an earlier one that was not received"));
         }
         bulletin.events.into_iter().for_each(|event| self.events.hear(event));
         let is_first = said.events.is_none();

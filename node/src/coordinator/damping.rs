@@ -1,17 +1,17 @@
-//! How long a stream that was taken from a living owner stays where it is. Pure: time is an argument.
+//! Damping of moves: how long a writer stays in place after it was moved off a live owner. Pure: time is an argument.
 //!
-//! A network that comes and goes would otherwise move a stream at each turn, and each move is a takeover. The first
-//! hold is 10 s; each further move within the memory doubles it, up to 5 min. A crash is never held: `facts` asks only
-//! about owners that live. A new leader remembers nothing, which costs at most one move more per election.
+//! A flapping network would otherwise move the writer on every flap, and each move is a takeover. The first hold is
+//! 10 s, and each further move before the history expires doubles it, up to 5 min. A crash is never damped: `facts` asks
+//! only about live owners. A new leader starts without history, which costs at most one extra move per election.
 
 use std::collections::BTreeMap;
 
 use crate::model::ids::WriterId;
 
-/// Above the silence of a move (a second or two) and the time in which the new pair aligns.
+/// Longer than the interruption of a move (a second or two) plus the time that the new pair needs to align.
 const HOLD_FIRST_MS: u64 = 10_000;
 const HOLD_MS_MAX: u64 = 300_000;
-/// A stream that was not moved for this long after its last hold begins anew.
+/// A writer's history expires this long after its last hold ends.
 const CALM_MS: u64 = 600_000;
 
 #[derive(Debug, Clone, Copy)]
@@ -20,14 +20,14 @@ struct Hold {
     until_ms: u64,
 }
 
-/// The holds of all streams that were moved lately.
+/// The holds of all recently moved writers.
 #[derive(Debug, Default)]
 pub(super) struct Damping {
     holds: BTreeMap<WriterId, Hold>,
 }
 
 impl Damping {
-    /// The stream was taken from a living owner.
+    /// Records that the writer was moved off a live owner.
     pub(super) fn moved(&mut self, writer: &WriterId, now_ms: u64) {
         let length_ms = match self.holds.get(writer) {
             Some(hold) if now_ms < hold.until_ms + CALM_MS => (hold.length_ms * 2).min(HOLD_MS_MAX),
@@ -37,17 +37,18 @@ impl Damping {
         self.holds.retain(|_, hold| now_ms < hold.until_ms + CALM_MS);
     }
 
-    /// Whether the stream stays for now, although its owner does not deliver.
+    /// Returns whether the writer must stay in place for now, even if its owner does not deliver.
     pub(super) fn holds(&self, writer: &WriterId, now_ms: u64) -> bool {
         self.holds.get(writer).is_some_and(|hold| now_ms < hold.until_ms)
     }
 
-    /// Whether no stream was taken from a living owner lately: what troubled that one may be back, so it is given nothing yet.
+    /// Returns whether no writer was recently moved off a live owner. Until then that node's fault may recur, so
+    /// balancing must not give it work.
     pub(super) fn is_calm(&self, now_ms: u64) -> bool {
         self.holds.values().all(|hold| now_ms >= hold.until_ms + CALM_MS)
     }
 
-    /// Forgets everything: this node begins to lead.
+    /// Drops the history. Called when this node becomes the leader.
     pub(super) fn clear(&mut self) {
         self.holds.clear();
     }
@@ -79,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_was_calm_begins_anew_and_others_are_free() {
+    fn the_hold_resets_after_a_calm_period_and_other_writers_are_not_held() {
         let (mut damping, calm) = (Damping::default(), writer("calm"));
         damping.moved(&calm, 0);
         damping.moved(&calm, HOLD_FIRST_MS);
@@ -91,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_calm_is_forgotten() {
+    fn expired_holds_are_dropped() {
         let mut damping = Damping::default();
         (0..100).for_each(|n| damping.moved(&writer(&n.to_string()), n));
         damping.moved(&writer("late"), HOLD_FIRST_MS + CALM_MS + 100);

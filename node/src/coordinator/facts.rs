@@ -1,4 +1,4 @@
-//! From cluster state and the nodes' reports to what placement is told. Pure.
+//! Derives the input of placement from the cluster state and the nodes' reports. Pure.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -11,28 +11,28 @@ use crate::{
     },
 };
 
-/// An owner that lives but has not committed what waits for this long is replaced by a standby that reaches Kafka and
-/// holds everything. A slow commit takes 0.4 s, a takeover of an open transaction 1 s, a broker's pause about as much:
-/// longer than these, and far below the 20 s after which the broker itself would end the transaction. A standby that does
-/// not hold everything never replaces it: that would lose messages, and waiting loses none.
+/// A live owner that has not committed pending records for this long is replaced by a standby that reaches Kafka and
+/// holds everything. It exceeds a slow commit (0.4 s), a takeover of an open transaction (1 s) and a broker pause
+/// (about 1 s), and is far below the 20 s after which the broker would abort the transaction. A standby that does not
+/// hold everything never replaces a live owner: that would lose messages, and waiting loses none.
 pub(super) const STALLED_MS_MAX: u64 = 1_800;
-/// The same of one whose usual record has taken long lately: so many times as long as it, and at most this. The slowest say nothing: for a
-/// minute they are those that a takeover kept waiting.
+/// For a slow owner the threshold is this multiple of its median latency, up to `STALLED_SLOWLY_MS_MAX`. High
+/// percentiles are no guide: for a minute after a takeover they reflect the records that it delayed.
 const SLOW: f64 = 10.0;
 const STALLED_SLOWLY_MS_MAX: u64 = 7_200;
-/// When Kafka comes back for everybody, the standby may see it first, as an owner tries in growing intervals. So it must
-/// have reached Kafka for a part of the owner's wait, which gives the owner the time to come back by itself.
+/// The standby must have reached Kafka for the owner's stall time divided by this. When Kafka returns for all nodes, the
+/// standby may notice first because the owner backs off, and the owner needs time to recover by itself.
 const REACHED_SHARE: u64 = 3;
-/// The largest such time: above the owner's longest pause and one opening.
+/// Upper limit of that time: more than the owner's longest backoff plus one producer initialisation.
 const REACHED_MS_MAX: u64 = 10_000;
-/// A stream whose two lines could not be matched for so long keeps the others of its writer no longer where they are. Alone it
-/// stays: a move would cost it messages, and nobody else gains.
+/// A stream whose subscriptions have been unaligned for this long no longer blocks a move of the writer's other
+/// streams. A writer with only that stream stays: a move would lose messages and benefit no other stream.
 const UNMATCHED_MS_MAX: u64 = 15_000;
 
 /// The last report of every node that has one.
 pub(super) type Reports = BTreeMap<NodeId, Arc<NodeReport>>;
 
-/// `me` leads: nobody else asks.
+/// Returns the facts of all members. `me` is the leader, since only the leader calls this.
 pub(super) fn nodes(
     state: &State,
     reports: &Reports,
@@ -53,7 +53,7 @@ pub(super) fn nodes(
         .collect()
 }
 
-/// A running connector with what the two nodes of its writer say of it under its present epoch.
+/// A running connector with the reports of its writer's nodes under the current epoch.
 pub(super) struct Pair<'a> {
     pub(super) connector: &'a Connector,
     pub(super) assignment: &'a Assignment,
@@ -75,30 +75,30 @@ impl<'a> Pair<'a> {
         Self { connector, assignment, owner, standby, reserve }
     }
 
-    /// The owner goes on with an older revision than the stored one: another configuration, or a restart, waits.
+    /// Returns whether the owner runs an older revision than the stored one: a configuration or restart is pending.
     pub(super) fn is_outdated(&self) -> bool {
         self.owner.is_some_and(|owner| !owner.needs_epoch && owner.is_older_than(self.connector.revision))
     }
 
-    /// The standby under the stored revision: one that is about to begin anew has nothing to offer.
+    /// Returns the standby's report if it runs the stored revision. A standby that is about to restart is of no use.
     pub(super) fn present_standby(&self) -> Option<&'a WriterReport> {
         self.standby.filter(|standby| !standby.is_older_than(self.connector.revision))
     }
 
-    /// The standby could take over now without loss, as both see it: either alone may not have noticed yet that the
-    /// standby began anew. What the owner had with a former standby says nothing about the present one.
+    /// Returns whether both nodes report that the standby could take over now without loss. Either one may not yet have
+    /// noticed that the standby restarted. The owner's report counts only if it refers to the current standby.
     pub(super) fn is_redundant(&self) -> bool {
         let (Some(owner), Some(standby)) = (self.owner, self.present_standby()) else { return false };
         owner.redundant && owner.standby == self.assignment.standby && standby.redundant
     }
 
-    /// Redundant, and the owner's own subscription keeps up too: either one can be closed or lost.
+    /// Returns whether the pair is redundant and the owner's subscription keeps up too, so that either can be lost.
     pub(super) fn is_covered(&self) -> bool {
         self.is_redundant() && self.owner.is_some_and(|owner| owner.covered)
     }
 
-    /// It could take over without a pause as well: what would make one is that its producer has yet to connect. While the owner
-    /// writes nothing, or the feed is silent, there is nothing that a move would interrupt.
+    /// Returns whether the standby could take over without a pause, which needs a connected producer. While the owner
+    /// writes nothing or the feed is silent, a move has nothing to interrupt.
     fn is_at_hand(&self) -> bool {
         !self.delivers() || self.is_idle() || self.is_quiet() || self.standby.is_some_and(is_warm)
     }
@@ -107,14 +107,14 @@ impl<'a> Pair<'a> {
         self.owner.is_some_and(|owner| owner.delivering && !stalls(owner))
     }
 
-    /// Nothing has come yet on either line, and both are up: there is nothing that a move or a fault could lose. It may stay so for
-    /// days, and must not keep a node from being drained.
+    /// Returns whether both subscriptions are connected and have received nothing, so that no move or fault can lose
+    /// anything. This may last for days, and must not block a drain.
     pub(super) fn is_idle(&self) -> bool {
         self.present_standby().is_some()
             && self.owner.is_some_and(|owner| owner.lines.idle && owner.standby == self.assignment.standby)
     }
 
-    /// Neither line brings anything, and nothing waits: there is nothing that a move could lose.
+    /// Returns whether neither subscription is connected and nothing is pending, so that a move cannot lose anything.
     pub(super) fn is_quiet(&self) -> bool {
         let is_quiet = |report: &WriterReport| {
             !report.subscription.connected && report.unacked_records + report.retained_frames == 0
@@ -127,12 +127,12 @@ impl<'a> Pair<'a> {
     }
 }
 
-/// Whether a standby has reached Kafka, or has had no reason to try: it connects when it receives its first message.
+/// Returns whether a standby has reached Kafka or has not needed to yet: it connects on its first message.
 pub(super) fn is_warm(standby: &WriterReport) -> bool {
     standby.kafka_connected || standby.frames_received == 0
 }
 
-/// Every running connector that is assigned.
+/// Returns every running connector that has an assignment.
 pub(super) fn pairs<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item = Pair<'a>> {
     state.writers().values().flat_map(|writer| pairs_of(state, reports, writer))
 }
@@ -148,7 +148,7 @@ pub(super) fn pairs_of<'a>(
     assigned.filter_map(|(connector, assignment)| Some(Pair::of(reports, connector, assignment?)))
 }
 
-/// `held` says which writers stay with a living owner for now, whether it delivers or not.
+/// Returns the facts of all writers. `held` selects those that stay with a live owner even if it does not deliver.
 pub(super) fn writers(state: &State, reports: &Reports, held: impl Fn(&WriterId) -> bool) -> Vec<WriterFacts> {
     let of = |(id, writer)| {
         let facts = writer_facts(state, reports, (id, writer));
@@ -157,12 +157,12 @@ pub(super) fn writers(state: &State, reports: &Reports, held: impl Fn(&WriterId)
     state.writers().iter().map(of).collect()
 }
 
-/// A writer moves as a whole: it can where none of its streams would lose anything by it.
+/// A writer moves as a whole, so it can move only if none of its streams would lose anything.
 fn writer_facts(state: &State, reports: &Reports, (id, writer): (&WriterId, &Writer)) -> WriterFacts {
     let targets = writer.connectors.iter().filter_map(|name| state.connectors().get(name)).map(|c| c.target);
     let pairs: Vec<Pair<'_>> = pairs_of(state, reports, writer).collect();
     let owners = || pairs.iter().filter_map(|pair| pair.owner);
-    // What only the owner reads is interrupted by any move, and keeps nobody from it.
+    // A stream that only the owner reads is interrupted by any move, so it does not block one.
     let twice = || pairs.iter().filter(|pair| state.is_read_at_standby(writer, pair.connector));
     let holds = |pair: &Pair<'_>| pair.is_idle() || pair.present_standby().is_some_and(|standby| standby.redundant);
     let needs_epoch = owners().any(|owner| owner.needs_epoch);
@@ -186,13 +186,13 @@ fn writer_facts(state: &State, reports: &Reports, (id, writer): (&WriterId, &Wri
         owner_forgot: needs_epoch,
         owner_delivers: owners().next().map(|_| !needs_epoch && !owners().any(stalls)),
         standby_ready: if needs_epoch {
-            // An owner that lost its memory holds nothing: its standby is the better one even while Kafka is away.
+            // A restarted owner holds nothing in memory, so its standby is better even while Kafka is unavailable.
             pairs.iter().any(|pair| pair.standby.is_some_and(|standby| standby.subscription.connected))
         } else {
             let mut waiting = pairs.iter().filter(|pair| pair.owner.is_some_and(stalls));
             twice().all(|pair| holds(pair) || pair.is_quiet()) && waiting.all(could_deliver)
         },
-        // A crash is never held.
+        // A crash is never damped.
         hold: owners().next().is_some() && !needs_epoch,
         harmless: twice().count() == pairs.len()
             && pairs.iter().all(|pair| (pair.is_covered() || pair.is_quiet()) && pair.delivers() && pair.is_at_hand()),
@@ -200,14 +200,14 @@ fn writer_facts(state: &State, reports: &Reports, (id, writer): (&WriterId, &Wri
     }
 }
 
-/// Whether the owner writes nothing, rather than slowly: where Kafka has much to do, another owner would be as slow, and would have to
-/// open its producer first.
+/// Returns whether the owner is stalled, as opposed to slow. When Kafka is overloaded another owner would be just as
+/// slow, and would have to initialise its producer first.
 pub(super) fn stalls(owner: &WriterReport) -> bool {
     let slow_ms = (owner.latency_p50_ms * SLOW) as u64;
     owner.stalled_ms >= slow_ms.clamp(STALLED_MS_MAX, STALLED_SLOWLY_MS_MAX)
 }
 
-/// Whether the standby could deliver what the owner waits with.
+/// Returns whether the standby could deliver the owner's pending records.
 fn could_deliver(pair: &Pair<'_>) -> bool {
     pair.owner.zip(pair.present_standby()).is_some_and(|(owner, standby)| {
         let reached_ms = (owner.stalled_ms / REACHED_SHARE).clamp(1, REACHED_MS_MAX);
@@ -215,7 +215,7 @@ fn could_deliver(pair: &Pair<'_>) -> bool {
     })
 }
 
-/// Writers whose owner has lost its memory, waits for a new epoch, and has no standby that could take over.
+/// Returns the writers whose owner has restarted, needs a new epoch, and has no standby that could take over.
 pub(super) fn restarted_owners(
     state: &State,
     reports: &Reports,
@@ -223,7 +223,7 @@ pub(super) fn restarted_owners(
 ) -> Vec<(WriterId, Epoch)> {
     let waits = |writer: &Writer| {
         let pairs: Vec<Pair<'_>> = pairs_of(state, reports, writer).collect();
-        // Placement moves the writer to a standby that speaks; one that does not yet may hold the only copy.
+        // Placement handles a standby that reports. One that has not reported yet may hold the only copy.
         let speaks = pairs.iter().any(|pair| pair.standby.is_some());
         let may_speak = |now: &Assignment| {
             [now.standby, now.reserve].into_iter().flatten().any(|id| liveness(id) != Liveness::Dead)
@@ -247,7 +247,7 @@ pub(super) mod tests {
 
     const OWNER: NodeId = 1;
     const STANDBY: NodeId = 2;
-    /// The revision of the connector's present configuration: its log index. The owner was never told to take it up.
+    /// The revision (log index) of the connector's current configuration. The owner has not been allowed to apply it.
     pub(in crate::coordinator) const NEWEST: u64 = 6;
 
     /// One running connector owned by node 1 with node 2 as standby, both connected to their feed.
@@ -317,7 +317,7 @@ pub(super) mod tests {
         placed.first().unwrap().owner
     }
 
-    /// The standby has taken over a configuration that the owner has not, and both call it redundant.
+    /// The standby has applied a configuration that the owner has not, and both report it redundant.
     pub(in crate::coordinator) fn outdated(owner: &mut WriterReport, standby: &mut WriterReport) {
         (owner.revision, owner.standby, owner.redundant) = (1, Some(STANDBY), true);
         (standby.revision, standby.redundant, standby.kafka_connected) = (NEWEST, true, true);
@@ -325,31 +325,31 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_silent_owner_is_waited_for_until_its_standby_says_that_it_holds_everything() {
+    fn a_silent_owner_is_awaited_until_its_standby_reports_that_it_holds_everything() {
         let after = |state: &State, reports: &Reports| {
             next_owner(state, reports, false, |id| if id == OWNER { Liveness::Silent } else { Liveness::Up })
         };
         let (state, mut reports) = scene(|_, standby| standby.redundant = true);
         assert_eq!(after(&state, &reports), Some(STANDBY));
         reports.remove(&STANDBY);
-        assert_eq!(after(&state, &reports), Some(OWNER), "a new leader has not heard it yet");
+        assert_eq!(after(&state, &reports), Some(OWNER), "a new leader has no report from the standby yet");
         let (state, reports) = scene(|owner, _| (owner.redundant, owner.standby) = (true, Some(STANDBY)));
-        assert_eq!(after(&state, &reports), Some(OWNER), "what the owner said before proves nothing now");
+        assert_eq!(after(&state, &reports), Some(OWNER), "the owner's last report is stale");
     }
 
     #[test]
-    fn an_owner_without_memory_begins_anew_only_when_no_standby_may_hold_the_copy() {
+    fn a_restarted_owner_gets_a_new_epoch_only_when_no_standby_may_hold_the_copy() {
         let (state, mut reports) = scene(|owner, _| owner.needs_epoch = true);
         let begins = |reports: &Reports, liveness| restarted_owners(&state, reports, |_| liveness).len();
         assert_eq!(begins(&reports, Liveness::Up), 1, "placement has left it where it is");
         reports.remove(&STANDBY);
-        assert_eq!(begins(&reports, Liveness::Up), 0, "it will say in a moment");
+        assert_eq!(begins(&reports, Liveness::Up), 0, "the standby will report soon");
         assert_eq!(begins(&reports, Liveness::Silent), 0, "it may be back");
         assert_eq!(begins(&reports, Liveness::Dead), 1);
     }
 
     #[test]
-    fn nothing_is_moved_to_a_standby_that_is_about_to_begin_anew() {
+    fn nothing_is_moved_to_a_standby_that_is_about_to_restart() {
         let stale = |owner: &mut WriterReport, standby: &mut WriterReport| {
             outdated(owner, standby);
             (owner.stalled_ms, standby.kafka_reached_ms, standby.revision) = (STALLED_MS_MAX, STALLED_MS_MAX, 1);
@@ -373,19 +373,19 @@ pub(super) mod tests {
             writers(&state, &reports, |_| false)[0].redundant
         };
         assert!(moves(|_, _| {}));
-        assert!(!moves(|_, standby| standby.kafka_connected = false), "it would be a silence");
+        assert!(!moves(|_, standby| standby.kafka_connected = false), "the stream would pause");
         assert!(
             moves(|owner, standby| (owner.lines.idle, standby.kafka_connected) = (true, false)),
-            "of a silent feed"
+            "the feed is silent"
         );
         assert!(
             moves(|owner, standby| (owner.stalled_ms, standby.kafka_connected) = (STALLED_MS_MAX, false)),
-            "Kafka is away for all"
+            "Kafka is down for all nodes"
         );
     }
 
     #[test]
-    fn balance_moves_what_would_not_notice_and_then_waits_for_it() {
+    fn balancing_moves_only_harmless_writers_and_waits_for_those_at_risk() {
         let facts = |change: fn(&mut WriterReport, &mut WriterReport)| {
             let (state, reports) = scene(|owner, standby| {
                 outdated(owner, standby);
@@ -396,9 +396,9 @@ pub(super) mod tests {
             (facts.harmless, facts.at_risk)
         };
         assert_eq!(facts(|_, _| {}), (true, false));
-        assert_eq!(facts(|owner, _| owner.delivering = false), (false, false), "it has trouble enough");
-        assert_eq!(facts(|owner, _| owner.stalled_ms = STALLED_MS_MAX), (false, false), "Kafka is away");
-        assert_eq!(facts(|_, standby| standby.kafka_connected = false), (false, false), "it would be a silence");
+        assert_eq!(facts(|owner, _| owner.delivering = false), (false, false), "the owner does not deliver");
+        assert_eq!(facts(|owner, _| owner.stalled_ms = STALLED_MS_MAX), (false, false), "Kafka is down");
+        assert_eq!(facts(|_, standby| standby.kafka_connected = false), (false, false), "the stream would pause");
         assert_eq!(facts(|owner, _| owner.standby = Some(3)), (false, true), "it has a new standby");
         let never_spoke = |owner: &mut WriterReport, _: &mut WriterReport| {
             (owner.redundant, owner.lines.idle) = (false, true);
@@ -408,7 +408,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_feed_that_never_spoke_keeps_nobody_where_it_is() {
+    fn a_feed_that_never_sent_anything_does_not_block_a_move() {
         let idle = |owner: &mut WriterReport, standby: &mut WriterReport| {
             outdated(owner, standby);
             (owner.delivering, owner.redundant, owner.lines.idle) = (true, false, true);
@@ -462,7 +462,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn when_kafka_comes_back_for_all_the_owner_gets_time_to_go_on() {
+    fn when_kafka_returns_for_all_nodes_the_owner_gets_time_to_recover() {
         let reached = |kafka_reached_ms| {
             owner_after(false, |owner, standby| {
                 owner.stalled_ms = 60_000;
@@ -475,7 +475,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_restarted_owner_is_replaced_even_while_kafka_is_away_or_the_stream_is_held() {
+    fn a_restarted_owner_is_replaced_even_while_kafka_is_down_or_the_writer_is_damped() {
         assert_eq!(owner_after(true, |owner, _| owner.needs_epoch = true), Some(STANDBY));
     }
 }

@@ -1,6 +1,6 @@
-//! Ten minutes of a cluster: facts, damping, placement, balance and state together, as the actor uses them. First the network between
-//! the nodes and Kafka comes and goes: each turn is a reason to move every stream that it hits, and damping allows a few. Then all is
-//! well but uneven, as restarts leave it.
+//! Simulates ten minutes of a cluster with facts, damping, placement, balance and state combined as in the actor. In the
+//! first test the network to Kafka flaps: each flap would move every affected stream, and damping allows only a few
+//! moves. In the second the cluster is healthy but unbalanced, as after restarts.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,13 +18,13 @@ use crate::{
 const NODES: NodeId = 9;
 const STEP_MS: u64 = 1_000;
 const LASTS_MS: u64 = 600_000;
-/// A node cannot reach Kafka for a third of each such time, the nodes one after the other.
+/// Flap period. Each node cannot reach Kafka for a third of it, one node after the other.
 const TURN_MS: u64 = 30_000;
 const ALIGNED_AFTER_MS: u64 = 2_000;
 /// Holds of 10, 20, 40, 80, 160 and 300 s end after more than ten minutes.
 const MOVES_MAX: usize = 6;
 
-/// For how long the node has reached Kafka, or has not.
+/// Returns for how long the node has been able (`Ok`) or unable (`Err`) to reach Kafka.
 fn reach(node: NodeId, now_ms: u64) -> Result<u64, u64> {
     let in_turn_ms = (now_ms + node * TURN_MS / NODES) % TURN_MS;
     if in_turn_ms < TURN_MS / 3 { Err(in_turn_ms) } else { Ok(in_turn_ms - TURN_MS / 3) }
@@ -59,7 +59,7 @@ impl Cluster {
         assert_eq!(self.state.apply(self.log_index, &proposal), Outcome::Done { revision: self.log_index });
     }
 
-    /// What an owner and its standby say of a stream.
+    /// Returns the reports of a stream's owner and standby.
     fn reports_of(&self, connector: &Connector, now: &Assignment, now_ms: u64) -> [(NodeId, WriterReport); 2] {
         let redundant = now_ms >= self.assigned_at_ms[&connector.writer] + ALIGNED_AFTER_MS;
         let report = |role| WriterReport {
@@ -107,7 +107,7 @@ impl Cluster {
         });
     }
 
-    /// Returns the writers that were taken from a living owner.
+    /// Returns the writers that were moved off a live owner.
     fn decide(&mut self, damping: &Damping, now_ms: u64) -> Vec<WriterId> {
         let reports = self.reports(now_ms);
         let nodes = facts::nodes(&self.state, &reports, 1, |_| Liveness::Up);
@@ -133,7 +133,7 @@ impl Cluster {
         moved
     }
 
-    /// How many writers each node owns, and for how many it stands by.
+    /// Returns each node's number of owner roles and standby roles.
     fn carried(&self) -> Vec<(usize, usize)> {
         let now: Vec<&Assignment> = self.state.writers().values().filter_map(|w| w.assignment.as_ref()).collect();
         let owned = |id| now.iter().filter(|now| now.owner == id).count();
@@ -141,7 +141,7 @@ impl Cluster {
     }
 }
 
-/// How often each writer was moved.
+/// Returns how often each writer was moved.
 fn moves(is_damped: bool) -> Vec<usize> {
     let (mut cluster, mut damping) = (Cluster::new(true), Damping::default());
     let mut moves: BTreeMap<WriterId, usize> = BTreeMap::new();
@@ -157,17 +157,17 @@ fn moves(is_damped: bool) -> Vec<usize> {
 }
 
 #[test]
-fn a_network_that_comes_and_goes_moves_each_stream_a_few_times_only() {
+fn a_flapping_network_moves_each_stream_only_a_few_times() {
     let (damped, undamped) = (moves(true), moves(false));
     assert!(damped.len() > 8 * NODES as usize / 2, "a standby that reaches Kafka helps");
     assert!(damped.iter().all(|moves| *moves <= MOVES_MAX), "{damped:?}");
-    assert!(undamped.iter().any(|moves| *moves > 3 * MOVES_MAX), "the scene gives no reason to move: {undamped:?}");
+    assert!(undamped.iter().any(|moves| *moves > 3 * MOVES_MAX), "the scenario causes too few moves: {undamped:?}");
 }
 
 #[test]
 fn after_restarts_owners_spread_out_again_one_after_the_other() {
     let (mut cluster, damping) = (Cluster::new(false), Damping::default());
-    // Shares its writer with one that is read twice.
+    // It shares its writer with a connector that has two subscriptions.
     let (name, config) = ("c99".to_owned(), [("twinfeed.redundancy".to_owned(), "single".to_owned())]);
     let config = config.into_iter().collect();
     cluster.apply(Command::UpdateConnector { name, config, expected_revision: 0, rolls_from: 0, keeps_lines: false });
@@ -181,14 +181,14 @@ fn after_restarts_owners_spread_out_again_one_after_the_other() {
     let mut moves: BTreeMap<WriterId, usize> = BTreeMap::new();
     for now_ms in (0..LASTS_MS).step_by(STEP_MS as usize) {
         for writer in cluster.decide(&damping, now_ms) {
-            assert!(now_ms >= 60_000, "moved before anybody knows whether more is to come");
+            assert!(now_ms >= 60_000, "moved before the calm period ended");
             *moves.entry(writer).or_default() += 1;
         }
         let in_move =
             cluster.assigned_at_ms.values().filter(|at_ms| **at_ms > 0 && **at_ms + ALIGNED_AFTER_MS > now_ms);
-        assert!(in_move.count() <= 1, "a second one is at risk");
+        assert!(in_move.count() <= 1, "a second writer is at risk");
     }
     assert_eq!(cluster.carried(), vec![(writers / NODES as usize, writers / NODES as usize); NODES as usize]);
     assert!(moves.values().all(|moves| *moves == 1), "{moves:?}");
-    assert!(!moves.contains_key(&read_once), "its reader would miss messages");
+    assert!(!moves.contains_key(&read_once), "a single subscription would miss messages");
 }

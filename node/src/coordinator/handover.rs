@@ -1,6 +1,6 @@
-//! Makes a planned change of placement make-before-break: a node that is to replace a live standby first reads the feed as the
-//! writer's reserve, and the standby is closed only when that node can stand in for it (docs/adr/0017). `actor` passes every change
-//! through here; one that answers a fault passes unchanged. Pure: time is an argument.
+//! Make-before-break for planned placement changes (docs/adr/0017). A node that is to replace a live standby first reads
+//! the feed as the writer's second standby, and the old standby is closed only once the new one is ready. `actor` passes
+//! every change through here; a reaction to a fault passes unchanged. Pure: time is an argument.
 
 use std::collections::BTreeMap;
 
@@ -15,31 +15,31 @@ use crate::{
 
 /// Connecting, subscribing and finding a position in the topic take two or three seconds.
 const WAIT_MS_MAX: u64 = 10_000;
-/// A stopping node waits ten seconds in all, and may have had to give up its role as owner first.
+/// A stopping node waits ten seconds in total, and may have had to give up its role as owner first.
 const STOPPING_WAIT_MS_MAX: u64 = 6_000;
-/// A feed with fewer records a second writes too few in that time to find a position by.
+/// A feed with fewer records per second writes too few within the timeout to find a position.
 const SLOW_PER_SECOND: f64 = 2.0;
-/// On such a feed it is enough that both have been connected for so long: the new one has all that the old one could still deliver.
-/// The merge allows a server the same time to act on a subscription.
+/// On a slow feed it is enough that both have been connected for this long: the new standby then has everything that
+/// the old one could still deliver. The merge allows a server the same time to act on a subscription.
 const OVERLAP_MS: u64 = 4_000;
 
-/// What the leader knows in one round.
+/// The leader's inputs for one round.
 pub(super) struct Cluster<'a> {
     pub(super) state: &'a State,
     pub(super) reports: &'a Reports,
     pub(super) nodes: &'a [NodeFacts],
 }
 
-/// What happens to a change whose new standby does not get ready.
+/// Whether a change goes ahead if its new standby does not become ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Need {
-    /// A drain, a stop or a failover: it is made anyway.
+    /// A drain, a stop or a failover: the change is made anyway.
     Required,
-    /// For balance: it is abandoned.
+    /// A balancing move: the change is abandoned.
     Optional,
 }
 
-/// What to do next about a change.
+/// The next step of a placement change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
     Assign(Placement),
@@ -52,11 +52,11 @@ pub(super) enum Step {
 struct Handover {
     to: Option<NodeId>,
     since_ms: u64,
-    /// Since when all subscriptions of the reserve have been connected.
+    /// Since when all subscriptions of the second standby have been connected.
     connected_since_ms: Option<u64>,
 }
 
-/// The replacements of standbys that are under way. One that is not asked about in a round is forgotten.
+/// The standby replacements in progress. One that is not stepped during a round is dropped.
 #[derive(Debug, Default)]
 pub(super) struct Handovers {
     last_round: BTreeMap<WriterId, Handover>,
@@ -68,7 +68,7 @@ impl Handovers {
         self.last_round = std::mem::take(&mut self.this_round);
     }
 
-    /// Whether this round needs the writer's reserve as it is.
+    /// Returns whether this round uses the writer's second standby, which must then not be changed.
     pub(super) fn involves(&self, writer: &WriterId) -> bool {
         self.this_round.contains_key(writer)
     }
@@ -77,7 +77,7 @@ impl Handovers {
         self.this_round.is_empty()
     }
 
-    /// The next step towards `to`.
+    /// Returns the next step towards `to`.
     pub(super) fn step(
         &mut self,
         cluster: &Cluster<'_>,
@@ -94,7 +94,7 @@ impl Handovers {
         if to.owner != Some(now.owner) {
             let reads_already = to.standby == now.reserve && writer.redundancy == Redundancy::Triple;
             let is_planned = to.owner == Some(standby) && writer.owner_delivers != Some(false);
-            // Changing places closes no connection. The former owner is replaced next, like any standby.
+            // Swapping roles closes no connection. The previous owner is replaced next, like any standby.
             let standby = if is_planned && is_supported && !reads_already { Some(now.owner) } else { to.standby };
             return Step::Assign(Placement { standby, ..to });
         }
@@ -125,14 +125,14 @@ impl Handovers {
 }
 
 impl Cluster<'_> {
-    /// Assignment and standby of a writer that wants two subscriptions and has two nodes that are up.
+    /// Returns the assignment and standby of a redundant writer whose owner and standby are both up.
     fn live_pair<'a>(&self, writer: &'a WriterFacts) -> Option<(&'a Assignment, NodeId)> {
         let is_up = |id| self.nodes.iter().any(|node| node.id == id && node.liveness == Liveness::Up);
         let now = writer.assignment.as_ref().filter(|_| writer.running && writer.redundancy != Redundancy::Single)?;
         Some((now, now.standby.filter(|standby| is_up(*standby) && is_up(now.owner))?))
     }
 
-    /// Those of a writer that want more than one subscription.
+    /// Returns the writer's streams that want more than one subscription.
     fn streams(&self, writer: &WriterId) -> Vec<Pair<'_>> {
         let pairs = self.state.writers().get(writer).into_iter().flat_map(|w| pairs_of(self.state, self.reports, w));
         pairs.filter(|pair| pair.connector.config.redundancy() != Redundancy::Single).collect()
@@ -152,7 +152,7 @@ fn reserve_reads(pair: &Pair<'_>) -> bool {
     pair.reserve.is_some_and(|reserve| reserve.subscription.connected)
 }
 
-/// Whether the stream is not at risk, and stays so without its present standby.
+/// Returns whether the stream is not at risk, and would not be without its current standby.
 fn is_ready(pair: &Pair<'_>, overlap_ms: u64) -> bool {
     let has_position = pair.reserve.is_some_and(|reserve| reserve.redundant);
     let is_slow = pair.owner.is_some_and(|owner| owner.records_per_second < SLOW_PER_SECOND);

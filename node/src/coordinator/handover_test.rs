@@ -1,4 +1,4 @@
-//! The steps by which node 3 replaces node 2 as the standby of node 1.
+//! Tests of the steps by which node 3 replaces node 2 as the standby of node 1.
 
 use std::sync::Arc;
 
@@ -36,10 +36,12 @@ impl Case {
         case
     }
 
-    /// The same once the third node is the reserve, connected and without a position.
+    /// Like `new`, with the third node as second standby, connected but without a position.
     fn with_reserve(need: Need) -> Self {
         let mut case = Self::new(need);
-        let Step::Reserve(Reserve { writer, epoch, node }) = case.replace(0) else { panic!("no reserve is named") };
+        let Step::Reserve(Reserve { writer, epoch, node }) = case.replace(0) else {
+            panic!("no second standby was chosen")
+        };
         assert_eq!(node, Some(3));
         case.apply(Command::Reserve { writer, expected_epoch: epoch, node });
         assert_eq!(case.replace(0), Step::Wait);
@@ -109,7 +111,7 @@ fn a_successor_that_never_gets_ready_ends_a_move_for_balance_and_only_delays_a_d
     for (need, last) in [(Need::Optional, Step::Abandon), (Need::Required, replaced())] {
         let mut case = Case::with_reserve(need);
         assert_eq!([case.replace(WAIT_MS_MAX - 1), case.replace(WAIT_MS_MAX)], [Step::Wait, last]);
-        assert_eq!(case.handovers.is_empty(), need == Need::Optional, "an abandoned reserve is released");
+        assert_eq!(case.handovers.is_empty(), need == Need::Optional, "an abandoned second standby is released");
     }
     let mut case = Case::with_reserve(Need::Required);
     case.node(2).leaving = true;
@@ -130,12 +132,12 @@ fn the_only_connected_subscription_is_never_closed() {
 }
 
 #[test]
-fn a_drained_owner_changes_places_with_its_standby_first() {
+fn a_drained_owner_swaps_roles_with_its_standby_first() {
     assert_eq!(Case::new(Need::Required).step(placed(2, Some(3)), 0), Step::Assign(placed(2, Some(1))));
 }
 
 #[test]
-fn the_answer_to_a_fault_is_not_delayed() {
+fn the_reaction_to_a_fault_is_not_delayed() {
     for (dead, to) in [(2, placed(1, Some(3))), (1, placed(2, Some(3)))] {
         let mut case = Case { dead: Some(dead), ..Case::new(Need::Required) };
         assert_eq!(case.step(to.clone(), 0), Step::Assign(to));

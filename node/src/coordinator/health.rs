@@ -1,9 +1,9 @@
-//! Which nodes are up, as the leader sees it. Pure: time is an argument, probes are asked for and answered.
+//! The leader's failure detector. Pure: time is an argument, and the caller runs the probes.
 //!
-//! A node is silent when its presence has said nothing for `cluster.dead_after` (frozen, cut off), or at once when its
-//! connection was lost and one probe had no answer. It is dead when that probe was refused, which only a process that
-//! is gone does, or when it has been silent for twice as long. The difference is what a late packet may cost: a silent
-//! node may hold messages that nobody else has.
+//! A node is silent when its presence stream has sent nothing for `cluster.dead_after` (frozen or partitioned), or as
+//! soon as its connection is lost and one probe goes unanswered. It is dead when that probe is refused, which means that
+//! the process is gone, or after twice that silence. The distinction matters because a silent node may return with
+//! messages that no other node has.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ struct Node {
     heard_at_ms: u64,
     /// The live presence stream, 0 when there is none.
     stream: u64,
-    /// What the last probe since then has shown.
+    /// The result of the last probe since the last report.
     probed: Probed,
     probing: bool,
 }
@@ -25,7 +25,7 @@ impl Node {
     }
 }
 
-/// The leader's verdicts.
+/// The liveness of all members, as the leader sees it.
 #[derive(Debug)]
 pub(super) struct Health {
     silent_ms_max: u64,
@@ -33,20 +33,20 @@ pub(super) struct Health {
     looked_at_ms: u64,
 }
 
-/// A leader that did not look for longer than this was frozen itself; it looks every 50 ms.
+/// A longer interval between checks means that the leader itself was frozen; it checks every 50 ms.
 const LOOKS_WITHIN_MS: u64 = 500;
-/// Silences of `dead_after` after which nobody waits for a node any more.
+/// A node counts as dead after this multiple of `dead_after`.
 const DEAD_SILENCES: u64 = 2;
 
 impl Health {
-    /// `silent_ms_max`: silence after which a node counts as down. By default 1.5 s: six missed reports would be 600 ms,
-    /// but a pause of a second is usual on a loaded machine, and a wrong verdict costs a takeover.
+    /// `silent_ms_max` is the silence after which a node counts as down, by default 1.5 s. Six missed reports would be
+    /// 600 ms, but a one-second pause is common on a loaded machine, and a false positive costs a takeover.
     pub(super) fn new(silent_ms_max: u64) -> Self {
         Self { silent_ms_max, nodes: BTreeMap::new(), looked_at_ms: 0 }
     }
 
-    /// This node has just become the leader: nobody has reported to it yet, so everybody gets the time of a silence
-    /// and a probe. Returns whom to probe.
+    /// Resets the detector when this node becomes the leader. No node has reported yet, so each gets a full timeout and
+    /// a probe. Returns the nodes to probe.
     pub(super) fn lead(&mut self, members: impl IntoIterator<Item = NodeId>, now_ms: u64) -> Vec<NodeId> {
         self.nodes.clear();
         self.looked_at_ms = now_ms;
@@ -56,9 +56,9 @@ impl Health {
         self.nodes.keys().copied().collect()
     }
 
-    /// Verdicts are about to be passed. A time in which this node itself stood still is nobody's silence: what was said
-    /// meanwhile may not have been read yet. Where a quorum went on, another leads by now; where none did, a leader that
-    /// wakes up must not take everybody for dead, itself included, and move what need not be moved.
+    /// Must be called before liveness is evaluated. Time during which this node was frozen does not count as silence,
+    /// since reports from that time may still be unread. If a quorum continued, there is a new leader by now. If not, a
+    /// leader that resumes must not declare every node dead, itself included, and cause needless moves.
     pub(super) fn look(&mut self, now_ms: u64) {
         let away_ms = now_ms.saturating_sub(self.looked_at_ms);
         if away_ms > LOOKS_WITHIN_MS {
@@ -69,7 +69,7 @@ impl Health {
         self.looked_at_ms = now_ms;
     }
 
-    /// Members that joined or left.
+    /// Updates the set of members.
     pub(super) fn members(&mut self, members: &[NodeId], now_ms: u64) {
         self.nodes.retain(|id, _| members.contains(id));
         for &id in members {
@@ -77,14 +77,14 @@ impl Health {
         }
     }
 
-    /// A report came in on a presence stream.
+    /// Records a report received on a presence stream.
     pub(super) fn heard(&mut self, id: NodeId, stream: u64, now_ms: u64) {
         if let Some(node) = self.nodes.get_mut(&id) {
             *node = Node::heard(now_ms, stream, node.probing);
         }
     }
 
-    /// A presence stream ended. True: probe the node now.
+    /// Records the end of a presence stream. Returns true if the node should be probed now.
     pub(super) fn stream_ended(&mut self, id: NodeId, stream: u64) -> bool {
         match self.nodes.get_mut(&id) {
             Some(node) if node.stream == stream => {
@@ -95,23 +95,23 @@ impl Health {
         }
     }
 
-    /// Somebody lost its connection to this node. True: probe it now.
+    /// Records that another node lost its connection to this one. Returns true if it should be probed now.
     pub(super) fn suspected(&mut self, id: NodeId) -> bool {
         self.nodes.get_mut(&id).is_some_and(ask)
     }
 
-    /// A probe came back. A live answer proves the process, not that it reports: the silence keeps running.
+    /// Records a probe result. An answer proves only that the process runs, so it does not reset the silence timer.
     pub(super) fn probed(&mut self, id: NodeId, probed: Probed) {
         if let Some(node) = self.nodes.get_mut(&id) {
             node.probing = false;
-            // A report that arrived while the probe was on its way is the stronger evidence.
+            // A report that arrived during the probe is stronger evidence.
             if probed != Probed::Alive && node.stream == 0 {
                 node.probed = probed;
             }
         }
     }
 
-    /// The verdict on a node; one that is no member is dead.
+    /// Returns the liveness of a node. A non-member counts as dead.
     pub(super) fn liveness(&self, id: NodeId, now_ms: u64) -> Liveness {
         let silent_ms = self.silent_ms(id, now_ms);
         let Some(node) = self.nodes.get(&id) else { return Liveness::Dead };
@@ -124,12 +124,12 @@ impl Health {
         }
     }
 
-    /// Whether the node takes part.
+    /// Returns whether the node is up.
     pub(super) fn is_up(&self, id: NodeId, now_ms: u64) -> bool {
         self.liveness(id, now_ms) == Liveness::Up
     }
 
-    /// Milliseconds since the node was heard.
+    /// Returns the milliseconds since the node's last report.
     pub(super) fn silent_ms(&self, id: NodeId, now_ms: u64) -> u64 {
         self.nodes.get(&id).map_or(u64::MAX, |n| now_ms.saturating_sub(n.heard_at_ms))
     }
@@ -175,11 +175,11 @@ mod tests {
         health.probed(2, Probed::Unanswered);
         assert_eq!(health.liveness(2, 1_001), Liveness::Silent);
         assert_eq!(health.liveness(2, 1_000 + 2 * SILENT_MAX_MS), Liveness::Silent);
-        assert_eq!(health.liveness(2, 1_001 + 2 * SILENT_MAX_MS), Liveness::Dead, "nobody waits for ever");
-        assert!(health.suspected(2), "it may be asked again");
+        assert_eq!(health.liveness(2, 1_001 + 2 * SILENT_MAX_MS), Liveness::Dead, "the wait is limited");
+        assert!(health.suspected(2), "it may be probed again");
         health.probed(2, Probed::Refused);
         assert_eq!(health.liveness(2, 1_002), Liveness::Dead);
-        assert!(!health.suspected(2), "who refuses is asked no more");
+        assert!(!health.suspected(2), "a node that refused is not probed again");
     }
 
     #[test]
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_an_old_stream_says_nothing_about_the_new_one() {
+    fn the_end_of_an_old_stream_does_not_affect_the_new_one() {
         let mut health = leading();
         health.heard(2, 22, 1_100);
         assert!(!health.stream_ended(2, 20));
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_was_frozen_takes_nobody_for_dead() {
+    fn a_leader_that_was_frozen_declares_no_node_dead() {
         let mut health = leading();
         health.look(1_050);
         health.look(1_050 + 60_000);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_gives_everybody_a_probe_and_a_silence() {
+    fn a_new_leader_gives_every_node_a_probe_and_a_full_timeout() {
         let mut health = Health::new(SILENT_MAX_MS);
         health.lead([1, 2], 5_000);
         health.probed(1, Probed::Refused);

@@ -1,6 +1,6 @@
-//! How long a planned move waits for an idle stream to become redundant. A takeover without redundancy reports a gap even if the
-//! feed sent nothing. The owner calls two silent subscriptions redundant after a few seconds; one of an older release never does, and
-//! that must not block a drain. Called by `actor`. Pure: time is an argument.
+//! Limits how long a planned move waits for an idle stream to become redundant. A takeover without redundancy reports a
+//! gap even if the feed sent nothing. The owner reports two silent subscriptions as redundant after a few seconds, but an
+//! older release never does, and that must not block a drain. Called by `actor`. Pure: time is an argument.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use crate::{
 /// The owner needs about five seconds from the standby's connect, and a stopping node waits ten.
 const WAIT_MS_MAX: u64 = 8_000;
 
-/// By connector, epoch and standby: since when the stream has been idle and not redundant.
+/// Since when each stream has been idle and not redundant, by connector, epoch and standby.
 #[derive(Debug, Default)]
 pub(super) struct IdleStreams {
     since_ms: BTreeMap<(String, Epoch, Option<NodeId>), u64>,
 }
 
 impl IdleStreams {
-    /// Holds back planned moves of the writers with such a stream. `writers` are in the order of their ids.
+    /// Holds back planned moves of the writers with such a stream. `writers` must be sorted by id.
     pub(super) fn judge(&mut self, (state, reports): (&State, &Reports), writers: &mut [WriterFacts], now_ms: u64) {
         let before = std::mem::take(&mut self.since_ms);
         for pair in pairs(state, reports).filter(|pair| pair.is_idle() && !pair.is_redundant()) {
@@ -45,7 +45,7 @@ mod tests {
     };
 
     #[test]
-    fn an_idle_stream_is_moved_once_it_is_redundant_or_has_had_its_time() {
+    fn an_idle_stream_is_moved_once_it_is_redundant_or_the_wait_times_out() {
         let may_move = |is_redundant: bool| {
             let (state, reports) = scene(|owner, standby| {
                 outdated(owner, standby);

@@ -1,6 +1,6 @@
-//! How a node leaves its cluster: it says so, waits for its writers to be moved, and then for what it owned to be
-//! delivered by others. Make before break, and the break includes Raft: a new owner confirms its assignment with the
-//! leader before it writes, so a leader that goes first makes it wait for an election.
+//! Graceful departure of a node: it announces that it is leaving, waits for its writers to move, and then waits until
+//! their new owners deliver. Raft must keep running until then: a new owner confirms its assignment with the leader
+//! before it writes, so a leader that left first would make it wait for an election.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,22 +18,22 @@ use crate::{
     },
 };
 
-/// All of it. Writers that have not moved by then are taken over when the node is gone.
+/// Timeout for the whole departure. Writers that have not moved by then are taken over once the node is gone.
 const LEAVE_MAX: Duration = Duration::from_secs(10);
-/// The last part: a new owner that does not reach Kafka will not reach it sooner for being waited for.
+/// Timeout for new owners to deliver. Waiting longer would not help one that cannot reach Kafka.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(3);
 
-/// What a node needs to leave.
+/// The handles that a node needs to leave.
 pub struct Leaving {
     pub me: NodeId,
-    /// Tells `Local`, and through its reports the leader.
+    /// Sets the leaving flag, which `Local` reports to the leader.
     pub say: watch::Sender<bool>,
     pub state: watch::Receiver<Arc<State>>,
     pub view: watch::Receiver<ClusterView>,
 }
 
 impl Leaving {
-    /// Returns once the others can do without this node, or would not be served by waiting any longer.
+    /// Returns once the other nodes no longer need this one, or a timeout expires.
     pub async fn leave(mut self) {
         let deadline = Instant::now() + LEAVE_MAX;
         let owned = owned(&self.state.borrow(), self.me);
@@ -41,7 +41,9 @@ impl Leaving {
         let me = self.me;
         let moved = self.view.wait_for(|view| is_alone(view, me) || is_idle(view, me));
         if timeout_at(deadline, moved).await.is_err() {
-            tracing::warn!("node.left_with_writers: they are taken over once this node is gone");
+            tracing::warn!(
+                "node.left_with_writers: writers did not move in time and are taken over once this node is gone"
+            );
             return;
         }
         let state = &self.state;
@@ -49,18 +51,20 @@ impl Leaving {
             is_alone(view, me) || owned.iter().all(|writer| is_settled(view, &state.borrow(), me, writer))
         });
         if timeout_at(deadline.min(Instant::now() + DELIVERED_WITHIN), delivered).await.is_err() {
-            tracing::warn!("node.left_early: not every new owner delivers yet; see the state of the connectors");
+            tracing::warn!(
+                "node.left_early: not every new owner is delivering yet; check the status of the connectors"
+            );
         }
     }
 }
 
-/// What runs here as owner; a paused writer keeps its assignment and runs nowhere.
+/// Returns the writers that run here as owner. A paused writer keeps its assignment but runs nowhere.
 fn owned(state: &State, me: NodeId) -> Vec<WriterId> {
     let is_mine = |id: &&WriterId| control::role(state, me, id).is_some_and(|spec| spec.role == Role::Owner);
     state.writers().keys().filter(is_mine).cloned().collect()
 }
 
-/// Nobody is there to move anything to.
+/// Returns whether no other node is up to take the writers.
 fn is_alone(view: &ClusterView, me: NodeId) -> bool {
     !view.nodes.iter().any(|(id, node)| *id != me && node.up)
 }
@@ -69,7 +73,7 @@ fn is_idle(view: &ClusterView, me: NodeId) -> bool {
     view.nodes.get(&me).is_none_or(|node| node.report.streams.is_empty())
 }
 
-/// Whether a writer needs nothing from this node any more.
+/// Returns whether a writer no longer needs this node.
 fn is_settled(view: &ClusterView, state: &State, me: NodeId, id: &WriterId) -> bool {
     // Deleted or stopped meanwhile.
     let Some(writer) = state.writers().get(id) else { return true };

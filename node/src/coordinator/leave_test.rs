@@ -1,4 +1,4 @@
-//! When a leaving node may go, on a paused clock.
+//! Tests of when a leaving node may exit, on a paused clock.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -17,7 +17,7 @@ use crate::model::{
 const ME: NodeId = 1;
 const OTHER: NodeId = 2;
 
-/// A cluster of two nodes with one connector, as the leaving node hears of it.
+/// A cluster of two nodes with one connector, as the leaving node sees it.
 struct Scene {
     state: watch::Sender<Arc<State>>,
     view: watch::Sender<ClusterView>,
@@ -99,7 +99,7 @@ async fn a_node_stays_until_the_new_owner_delivers() {
     let said = leaving.say.subscribe();
     let mut leave = pin!(leaving.leave());
     assert!(poll!(&mut leave).is_pending());
-    assert!(*said.borrow(), "nobody would move its writers");
+    assert!(*said.borrow(), "the leader would not move its writers");
     scene.assign(OTHER);
     scene.reports(ME, |_| {});
     assert!(poll!(&mut leave).is_pending(), "the writer still runs here");
@@ -132,7 +132,7 @@ async fn a_new_owner_that_failed_or_has_nothing_to_do_is_not_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_paused_stream_keeps_nobody() {
+async fn a_paused_stream_does_not_delay_leaving() {
     let mut scene = Scene::new();
     scene.apply(Command::SetTarget { name: "prices".to_owned(), target: TargetState::Paused });
     scene.nothing_runs();
@@ -140,11 +140,11 @@ async fn a_paused_stream_keeps_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_is_waited_for_longer_than_the_limits() {
+async fn leaving_waits_no_longer_than_the_timeouts() {
     let mut scene = Scene::new();
     let (began, leave) = (Instant::now(), scene.leaving().leave());
     leave.await;
-    assert_eq!(began.elapsed().as_secs(), LEAVE_MAX.as_secs(), "nobody moved it");
+    assert_eq!(began.elapsed().as_secs(), LEAVE_MAX.as_secs(), "the writer was never moved");
 
     scene.assign(ME);
     let (began, mut leave) = (Instant::now(), pin!(scene.leaving().leave()));
@@ -156,7 +156,7 @@ async fn nobody_is_waited_for_longer_than_the_limits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_node_goes_at_once() {
+async fn the_last_node_leaves_at_once() {
     let scene = Scene::new();
     scene.view.send_modify(|view| view.nodes.get_mut(&OTHER).unwrap().up = false);
     assert!(poll!(pin!(scene.leaving().leave())).is_ready());

@@ -1,13 +1,16 @@
-//! Who lives, and who should own what: presence of all nodes at the leader, and the leader's assignments.
+//! Failure detection and writer assignment: all nodes report to the leader, and the leader assigns the writers.
 //!
-//! Every node keeps one `client` stream to the leader; `server` feeds them to the `actor`, which runs on every node and
-//! decides only while its node leads; `leave` is a node's way out. `health` (who is up), `facts` (what placement is told),
-//! `damping` (how long a moved stream stays), `changeover` (new configurations), `balance` (moves that can
-//! wait), `handover` (make before break), `idle` (moves of idle streams) and `changes` (what is new in a report) are
-//! pure. The same streams carry events from log to log: both ends say up to where they have heard, and tell what the other
-//! lacks, so an event needs nobody's memory to arrive but that of one node that has it.
-//! Taking a healthy owner for dead costs one takeover and no data where its standby holds everything, because Kafka fences;
-//! there this room prefers to be quick, and elsewhere it waits. It never stops a writer: it only proposes assignments.
+//! Every node keeps one `client` stream to the leader. `server` feeds these streams to the `actor`, which runs on every
+//! node but decides only on the leader. `leave` handles a graceful departure. These modules are pure: `health` (failure
+//! detector), `facts` (input of placement), `damping` (holds after a move), `changeover` (rolling updates), `balance`
+//! (balancing moves), `handover` (make before break), `idle` (moves of idle streams) and `changes` (report deltas).
+//!
+//! The same streams replicate the event logs: each end states which events it has and sends those that the other
+//! lacks, so an event arrives as long as one node still has it.
+//!
+//! Because Kafka fences, wrongly declaring an owner dead costs one takeover and no data if its standby holds
+//! everything. In that case the coordinator acts quickly, and otherwise it waits. It never stops a writer: it only
+//! proposes assignments.
 
 mod actor;
 mod backlog;
@@ -47,38 +50,38 @@ use crate::model::{
     ids::NodeId,
 };
 
-/// Takes what happens at the leader for the event log.
+/// A callback that adds the coordinator's events to the event log.
 pub type Emit = Arc<dyn Fn(Event) + Send + Sync>;
 
-/// Events in one message, in bytes; the next message has the next ones.
+/// Maximum bytes of events in one message. The rest follow in the next.
 const EVENTS_BYTES_MAX: usize = 256 * 1024;
 
-/// Events that come together are told together: each message says what is new of every stream, too.
+/// Minimum interval before a message with new events, to batch them: each message also carries a report delta.
 const NEWS_APART: Duration = Duration::from_millis(100);
 
-/// Waits until there are events that were not told at `said_at`.
+/// Waits until there are new events and `NEWS_APART` has passed since `said_at`.
 async fn news(added: &mut watch::Receiver<u64>, said_at: Instant) {
     // The log lives as long as the node.
     let _ = added.changed().await;
     tokio::time::sleep_until(said_at + NEWS_APART).await;
 }
 
-/// What a node tells the leader, as JSON in `PresenceReport`.
+/// A node's message to the leader, sent as JSON in `PresenceReport`.
 #[derive(Debug, Serialize, Deserialize)]
 struct Told {
     report: ReportChange,
-    /// Owners whose relay this node, as standby, just lost: probe them at once.
+    /// Owners to which this node, as standby, has just lost its relay. The leader probes them at once.
     suspects: Vec<NodeId>,
-    /// Up to where it has heard of events.
+    /// The events that the node already has.
     through: Through,
     events: Vec<Numbered>,
 }
 
-/// What the leader tells every node, as JSON in `PresenceView`.
+/// The leader's message to every node, sent as JSON in `PresenceView`.
 #[derive(Debug, Serialize, Deserialize)]
 struct Bulletin {
     view: ViewChange,
-    /// Up to where it has heard of events: what a node has beyond that is to be told.
+    /// The events that the leader already has. A node sends any that it has beyond these.
     through: Through,
     events: Vec<Numbered>,
 }

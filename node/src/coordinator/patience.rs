@@ -1,21 +1,21 @@
-//! How long a writer with three nodes waits for their word. Where its owner is gone, the better of the two that are left takes over, and a new
-//! leader has heard neither. One that lives and says nothing of the writer must not keep the other from it for ever.
+//! Timeout for the reports of a writer's two standbys. When the owner is gone the better of the two takes over, but a
+//! new leader has no report from either. A live node that never reports on the writer must not block the other for ever.
 
 use std::collections::BTreeMap;
 
 use crate::{control::WriterFacts, model::ids::WriterId};
 
-/// Reports come every few hundred milliseconds, and at once when something has changed.
+/// Reports arrive every few hundred milliseconds, and at once on a change.
 const WORD_MS_MAX: u64 = 5_000;
 
-/// Since when somebody's word is missing.
+/// Since when a standby's report has been missing, by writer.
 #[derive(Debug, Default)]
 pub(super) struct Patience {
     since: BTreeMap<WriterId, u64>,
 }
 
 impl Patience {
-    /// Marks the writers for which nobody waits any longer.
+    /// Marks the writers whose wait has timed out.
     pub(super) fn judge(&mut self, writers: &mut [WriterFacts], now_ms: u64) {
         let is_missing = |writer: &&mut WriterFacts| {
             let has_reserve = writer.assignment.as_ref().is_some_and(|now| now.reserve.is_some());
@@ -40,7 +40,7 @@ mod tests {
     use crate::coordinator::facts::{self, tests::scene};
 
     #[test]
-    fn a_word_is_waited_for_and_not_for_ever() {
+    fn a_missing_report_is_awaited_for_a_limited_time() {
         let (state, reports) = scene(|_, _| {});
         let mut silent = facts::writers(&state, &reports, |_| false).remove(0);
         silent.assignment.as_mut().expect("it has an owner").reserve = Some(9);
@@ -54,6 +54,6 @@ mod tests {
         };
         assert!(!waited(&silent, 1_000) && !waited(&silent, 1_000 + WORD_MS_MAX - 1));
         assert!(waited(&silent, 1_000 + WORD_MS_MAX));
-        assert!(!waited(&heard, 7_000) && !waited(&silent, 7_100), "the next silence begins anew");
+        assert!(!waited(&heard, 7_000) && !waited(&silent, 7_100), "a report resets the timer");
     }
 }

@@ -1,14 +1,14 @@
-//! Bodies of presence messages in pieces: how many writers a node runs must not decide whether its report fits a message.
+//! Chunking of presence messages, so that a report is never too large to send, however many writers a node runs.
 
 use bytes::{Bytes, BytesMut};
 use tonic::Status;
 
-/// Far below the smallest limit of a message that can be configured, which is 1 MiB.
+/// Maximum chunk size. Well below the smallest configurable message limit, which is 1 MiB.
 const PIECE_BYTES_MAX: usize = 512 * 1024;
-/// Ten thousand connectors on two nodes with 6 KiB of report for each role, the samples of some, and events beside them.
+/// Maximum body size. Enough for ten thousand connectors on two nodes at 6 KiB per role, plus samples and events.
 const BODY_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// Cuts a body; each piece with whether more follows.
+/// Splits a body into chunks, each with a flag that is set if more follow.
 pub(super) fn cut(body: Vec<u8>) -> impl Iterator<Item = (Bytes, bool)> {
     let mut rest = Some(Bytes::from(body));
     std::iter::from_fn(move || {
@@ -20,12 +20,12 @@ pub(super) fn cut(body: Vec<u8>) -> impl Iterator<Item = (Bytes, bool)> {
     })
 }
 
-/// The body that is on its way.
+/// A partly received body.
 #[derive(Debug, Default)]
 pub(super) struct Pieces(BytesMut);
 
 impl Pieces {
-    /// Adds a piece; the body once it is whole.
+    /// Adds a chunk, and returns the body once it is complete.
     pub(super) fn add(&mut self, piece: &[u8], more: bool) -> Result<Option<Bytes>, Status> {
         if self.0.len() + piece.len() > BODY_BYTES_MAX {
             return Err(Status::resource_exhausted(format!("a presence message has more than {BODY_BYTES_MAX} bytes")));
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_of_any_size_comes_together_again() {
+    fn a_body_of_any_size_is_reassembled() {
         let mut pieces = Pieces::default();
         for bytes in [0, 1, PIECE_BYTES_MAX, PIECE_BYTES_MAX + 1, 5 * PIECE_BYTES_MAX] {
             let body: Vec<u8> = (0..bytes).map(|i| i as u8).collect();
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_without_end_is_refused() {
+    fn an_endless_body_is_refused() {
         let (mut pieces, piece) = (Pieces::default(), vec![0; PIECE_BYTES_MAX]);
         assert!((0..BODY_BYTES_MAX / PIECE_BYTES_MAX + 1).any(|_| pieces.add(&piece, true).is_err()));
     }

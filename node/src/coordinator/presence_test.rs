@@ -1,4 +1,4 @@
-//! What nodes tell each other over presence, as bytes: releases differ while a cluster is upgraded.
+//! Golden tests of the presence messages, which nodes of different releases exchange during an upgrade.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -119,7 +119,7 @@ fn report_and_bulletin_are_golden() {
     let golden: Vec<&str> = GOLDEN.lines().collect();
     assert_eq!(written.each_ref().map(String::as_str), golden[..]);
 
-    // What was read back is written as it was.
+    // Decoding and encoding again gives the same bytes.
     let told: Told = serde_json::from_str(golden[0]).unwrap();
     let bulletin: Bulletin = serde_json::from_str(golden[1]).unwrap();
     assert_eq!([serde_json::to_string(&told).unwrap(), serde_json::to_string(&bulletin).unwrap()], written);

@@ -1,7 +1,7 @@
-//! Whether the runtime of the streams still runs anything. Presence has another one, and reports only while this one does.
+//! Watchdog of the streams' runtime. Presence runs on another runtime, and reports only while this one makes progress.
 //!
-//! A node whose streams stand still must fall silent, or nobody would replace it. One whose streams are merely late must not: its writers
-//! would move to nodes that have as much to do, these would be late in turn, and no stream would become redundant again.
+//! A node whose streams hang must stop reporting, or it would never be replaced. A node whose streams are merely late
+//! must not: its writers would move to equally busy nodes and make those late too, and no stream would become redundant.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use tokio::{
 use crate::supervise::{Spawner, TaskKind};
 
 const BEAT: Duration = Duration::from_millis(500);
-/// Several times what a task waits for its turn beside a thousand busy feeds on two processors. `cluster.dead_after` begins only then.
+/// Several times the scheduling delay with a thousand busy feeds on two cores. `cluster.dead_after` starts only after it.
 const STILL_MAX: Duration = Duration::from_secs(5);
 
-/// When that runtime was last seen to run. Cheap to clone.
+/// The last time at which the streams' runtime ran the watchdog task. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Pulse(watch::Sender<Instant>);
 
@@ -25,7 +25,7 @@ impl Pulse {
         Self(watch::Sender::new(at))
     }
 
-    /// Has that runtime show it from now on.
+    /// Starts the watchdog task on the runtime of `spawner`.
     pub fn beat(&self, spawner: &Spawner) {
         let seen = self.0.clone();
         spawner.spawn(TaskKind::Pulse, "pulse", |_| async move {

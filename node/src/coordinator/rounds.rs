@@ -1,16 +1,16 @@
-//! When the leader goes through all streams again. With ten thousand of them a round takes a while, and reports come all the time,
-//! most of which say nothing new. Pure.
+//! Pacing of the leader's rounds over all streams. With ten thousand streams a round takes a while, and reports arrive
+//! constantly, most of them unchanged. Pure.
 
 use crate::{control::Liveness, model::ids::NodeId};
 
-/// Between two rounds lies so many times what the last one took.
+/// The pause between rounds is this multiple of the last round's duration.
 const REST_SHARE: u64 = 5;
-/// But no more than this, and as much where nothing has happened: all that only time brings about may be so late.
+/// Maximum pause, also used when nothing has changed. A timeout may be noticed this much later.
 const REST_MS_MAX: u64 = 250;
 
 #[derive(Debug, Default)]
 pub(super) struct Rounds {
-    /// Those of the last round.
+    /// Liveness of the members in the last round.
     verdicts: Vec<(NodeId, Liveness)>,
     has_work: bool,
     ended_ms: u64,
@@ -18,12 +18,12 @@ pub(super) struct Rounds {
 }
 
 impl Rounds {
-    /// Something has changed since the last round, or that one has left something to do.
+    /// Requests a round, because something has changed or the last round left work to do.
     pub(super) fn want(&mut self) {
         self.has_work = true;
     }
 
-    /// Whether one begins now. What may be somebody's death is never kept waiting.
+    /// Returns whether a round starts now. A change in liveness starts one at once.
     pub(super) fn begins(&mut self, verdicts: Vec<(NodeId, Liveness)>, now_ms: u64) -> bool {
         let rest_ms = if self.has_work { self.rest_ms } else { REST_MS_MAX };
         let is_due = verdicts != self.verdicts || now_ms >= self.ended_ms + rest_ms;
@@ -42,7 +42,7 @@ impl Rounds {
 mod tests {
     use super::*;
 
-    /// When the next begins, after a round that took so long and ended at 1,000.
+    /// Returns when the next round starts, after one that took `took_ms` and ended at 1,000.
     fn next_ms(took_ms: u64, is_wanted: bool, then: Liveness) -> Option<u64> {
         let mut rounds = Rounds::default();
         rounds.want();
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_death_waits_for_nothing_news_for_the_rest_and_time_for_the_longest() {
+    fn a_death_starts_a_round_at_once_a_change_after_the_pause_and_time_after_the_maximum() {
         assert_eq!(next_ms(10, false, Liveness::Dead), Some(1_000));
         assert_eq!(next_ms(10, true, Liveness::Up), Some(1_050));
         assert_eq!(next_ms(900, true, Liveness::Up), Some(1_250));

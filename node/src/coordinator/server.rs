@@ -32,14 +32,14 @@ use crate::{
     supervise::{Spawner, TaskKind},
 };
 
-/// How often a node hears from the leader, beside events.
+/// Interval between the leader's messages to a node, apart from those for events.
 const BULLETIN_EVERY: Duration = Duration::from_millis(200);
-/// A stream whose first report does not come within this time is ended.
+/// Timeout for the first report of a stream.
 const FIRST_REPORT_WITHIN: Duration = Duration::from_secs(2);
-/// Messages on their way to a node.
+/// Maximum number of messages queued for a node.
 const MESSAGES_MAX: usize = 16;
 
-/// The gRPC service; it refuses while this node does not lead.
+/// The gRPC presence service. It refuses streams while this node is not the leader.
 pub struct PresenceServer {
     raft: RaftHandle,
     coordinator: Handle,
@@ -77,7 +77,7 @@ impl PresenceService for PresenceServer {
         let first = timeout(FIRST_REPORT_WITHIN, inbound.next())
             .await
             .map_err(|_| Status::deadline_exceeded("no report within 2 s"))??
-            .ok_or_else(|| Status::invalid_argument("a first report is missing"))?;
+            .ok_or_else(|| Status::invalid_argument("the stream ended before its first report"))?;
         let stream = self.streams.fetch_add(1, Ordering::Relaxed) + 1;
         let node = first.report.node_id();
         let session = Session { stream, coordinator: self.coordinator.clone(), events: self.events.clone() };
@@ -89,7 +89,7 @@ impl PresenceService for PresenceServer {
                 () = session.announce(&out, through) => {}
                 ended = session.listen(inbound, known) => if let Err(status) = ended {
                     tracing::warn!(node, error = status.message(), "presence.refused");
-                    // Whoever has gone away needs no answer.
+                    // A node that has disconnected needs no answer.
                     let _ = out.send(Err(status)).await;
                 }
             }
@@ -100,18 +100,18 @@ impl PresenceService for PresenceServer {
     }
 }
 
-/// The reports of one stream, each checked: all are of the node that began it, and meant for this one.
+/// The incoming reports of one stream. Each must come from the node that opened it and be addressed to this node.
 struct Inbound {
     raft: RaftHandle,
     peer: Option<Peer>,
     reports: Streaming<PresenceReport>,
     pieces: Pieces,
-    /// Who began it.
+    /// The node that opened the stream.
     from: Option<NodeId>,
 }
 
 impl Inbound {
-    /// The next report; None at the end of the stream.
+    /// Returns the next report, or None at the end of the stream.
     async fn next(&mut self) -> Result<Option<Told>, Status> {
         while let Some(message) = self.reports.message().await? {
             self.raft.check(self.peer.as_ref(), message.envelope.as_ref())?;
@@ -122,7 +122,9 @@ impl Inbound {
                 let reported = told.report.node_id();
                 if sender != Some(reported) || *self.from.get_or_insert(reported) != reported {
                     let sender = sender.unwrap_or_default();
-                    let text = format!("node {sender} sends a report of node {reported}: a stream is one node's");
+                    let text = format!(
+                        "node {sender} sent a report of node {reported}: a stream may carry only its own node's reports"
+                    );
                     return Err(Status::invalid_argument(text));
                 }
                 return Ok(Some(told));
@@ -140,18 +142,18 @@ struct Session {
 }
 
 impl Session {
-    /// Returns the whole report after this.
+    /// Handles one message and returns the node's updated full report.
     async fn hear(&self, told: Told, known: Option<Arc<NodeReport>>) -> Result<Arc<NodeReport>, Status> {
-        // Before the bulletin that confirms them.
+        // Store the events before a bulletin can acknowledge them.
         told.events.into_iter().for_each(|event| self.events.hear(event));
         let report = told.report.apply_shared(known);
-        let report = report.ok_or_else(|| Status::invalid_argument("a stream must begin with a whole report"))?;
+        let report = report.ok_or_else(|| Status::invalid_argument("a stream must begin with a full report"))?;
         let heard = Heard::Report { stream: self.stream, report: report.clone(), suspects: told.suspects };
         self.coordinator.tell(heard).await;
         Ok(report)
     }
 
-    /// Hands reports on until the stream ends or goes bad.
+    /// Forwards reports to the coordinator until the stream ends or fails.
     async fn listen(&self, mut inbound: Inbound, mut known: Arc<NodeReport>) -> Result<(), Status> {
         while let Some(told) = inbound.next().await? {
             known = self.hear(told, Some(known)).await?;
@@ -159,7 +161,7 @@ impl Session {
         Ok(())
     }
 
-    /// Sends what changes in the view at intervals, and events at once, for as long as this node leads.
+    /// Sends view deltas at intervals, and events at once, for as long as this node is the leader.
     async fn announce(&self, out: &mpsc::Sender<Result<PresenceView, Status>>, mut told: Through) {
         let mut added = self.events.added();
         let mut tick = tokio::time::interval(BULLETIN_EVERY);
@@ -170,7 +172,7 @@ impl Session {
                 () = news(&mut added, said_at) => {}
             }
             said_at = Instant::now();
-            // More than fit one message follow at once.
+            // Events that do not fit into one message follow at once.
             loop {
                 if !self.coordinator.leads() {
                     return;
@@ -191,7 +193,7 @@ impl Session {
     }
 }
 
-/// False when nobody listens any more.
+/// Sends a bulletin. Returns false if it cannot be encoded or the node has disconnected.
 async fn send(out: &mpsc::Sender<Result<PresenceView, Status>>, bulletin: &Bulletin) -> bool {
     let body = match serde_json::to_vec(bulletin) {
         Ok(body) => body,

@@ -1,5 +1,5 @@
-//! A node that is drained gives up its writers one after the other. Two dozen producers that open together each take as long as all of them,
-//! and their streams are silent meanwhile; one that waits for its turn writes on. Pure.
+//! Staggers the moves off a draining node. Two dozen producers that initialise together each take as long as all of them,
+//! and their streams are silent meanwhile, whereas a writer that waits for its turn keeps writing. Pure.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,12 @@ use crate::{
     model::ids::WriterId,
 };
 
-/// About what one takeover lasts.
+/// Interval between moves: about the duration of one takeover.
 const APART_MS: u64 = 100;
-/// Nobody waits longer, however many there are: a node that leaves has ten seconds for everything.
+/// Maximum wait of a writer, however many there are: a leaving node has ten seconds in total.
 const WAIT_MS_MAX: u64 = 2_500;
 
-/// When it is whose turn.
+/// The scheduled time of each writer's move.
 #[derive(Debug, Default)]
 pub(super) struct Stagger {
     turns: BTreeMap<WriterId, u64>,
@@ -21,7 +21,7 @@ pub(super) struct Stagger {
 }
 
 impl Stagger {
-    /// Gives turns to the writers that placement wants elsewhere. What has another reason than a drain never waits.
+    /// Schedules the writers whose placement changes. Only moves caused by a drain wait.
     pub(super) fn plan<'a>(
         &mut self,
         nodes: &[NodeFacts],
@@ -45,7 +45,7 @@ impl Stagger {
     }
 }
 
-/// It writes, all its nodes are up, and one of them is drained.
+/// Returns whether the writer delivers, its owner and standby are up, and one of them is draining.
 fn can_wait(writer: &WriterFacts, nodes: &[NodeFacts]) -> bool {
     let Some(now) = writer.assignment.as_ref().filter(|_| writer.running) else { return false };
     let up = |id| nodes.iter().find(|node| node.id == id && node.liveness == Liveness::Up);
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
     use crate::coordinator::facts::{self, tests::scene};
 
-    /// How many of so many writers of a drained owner are due at 0, 250 and 2,500 ms; `change` comes after the first.
+    /// Returns how many of `many` writers of a draining owner are due at 0, 250 and 2,500 ms. `change` runs after 0 ms.
     fn due(many: usize, change: impl Fn(&mut [NodeFacts], &mut WriterFacts)) -> [usize; 3] {
         let (state, reports) = scene(|_, _| {});
         let mut nodes = facts::nodes(&state, &reports, 1, |_| Liveness::Up);
@@ -74,16 +74,16 @@ mod tests {
     }
 
     #[test]
-    fn a_drain_takes_turns_and_no_longer_with_a_thousand_writers() {
+    fn a_drain_is_staggered_and_takes_bounded_time_with_a_thousand_writers() {
         assert_eq!(due(8, |_, _| {}), [1, 3, 8]);
         assert_eq!(due(1_000, |_, _| {}), [1, 84, 1_000]);
     }
 
     #[test]
-    fn a_fault_waits_for_no_turn() {
+    fn a_move_after_a_fault_is_not_staggered() {
         assert_eq!(due(8, |nodes, _| nodes[0].liveness = Liveness::Dead), [1, 8, 8]);
         assert_eq!(due(8, |nodes, _| nodes[1].liveness = Liveness::Dead), [1, 8, 8]);
         assert_eq!(due(8, |_, writer| writer.owner_delivers = Some(false)), [1, 8, 8]);
-        assert_eq!(due(8, |nodes, _| nodes[0].draining = false), [1, 8, 8], "nor does an operator's move");
+        assert_eq!(due(8, |nodes, _| nodes[0].draining = false), [1, 8, 8], "nor is an operator's move");
     }
 }

@@ -1,4 +1,4 @@
-//! Who owns a writer and who stands by: the entries by which that changes, and the epoch with it.
+//! The commands that change a writer's owner and standbys, and its epoch with them.
 
 use super::{State, no_node, no_writer, refused};
 use crate::model::{
@@ -47,14 +47,14 @@ impl State {
         if current.and_then(|a| a.standby) != expected_standby {
             return refused(format!("the standby of writer `{id}` has changed since the decision"));
         }
-        // A new standby alone fences nobody, so it must not cost the owner its producer.
+        // Changing only the standby fences no node, so the owner must keep its epoch and its producer.
         let same_owner = current.is_some_and(|a| Some(a.owner) == owner);
         let promoted = owner.is_some() && current.and_then(|a| a.standby) == owner;
         let epoch = if same_owner { epoch } else { next };
-        // A promoted standby keeps its connection, so the other line becomes the standby's.
+        // A promoted standby keeps its connection, so the new standby gets the other URL.
         let owner_line = current.map_or(Line::Primary, |a| if promoted { a.owner_line.other() } else { a.owner_line });
         let by_hand = writer.wanted_owner == owner || (same_owner && current.is_some_and(|a| a.by_hand));
-        // The third node stays, unless it is one of the two now.
+        // The second standby stays, unless it has become owner or standby.
         let reserve = current.and_then(|a| a.reserve).filter(|id| owner != Some(*id) && standby != Some(*id));
         writer.assignment = owner.map(|owner| Assignment { owner, standby, reserve, epoch, owner_line, by_hand });
         writer.wanted_owner = writer.wanted_owner.filter(|wanted| owner != Some(*wanted));
@@ -90,8 +90,8 @@ impl State {
     }
 }
 
-/// The assignment once a node is gone for good. The standby holds the frames nobody else has, so it takes over at once
-/// rather than leaving the choice open; and so does the reserve, where it is the only one left.
+/// Returns the assignment after a node is removed. The standby holds frames that no other node has, so it takes over
+/// at once without waiting for placement. So does the second standby if it is the only node left.
 pub(super) fn without_node(assignment: Assignment, gone: NodeId, epoch: Epoch) -> Option<Assignment> {
     let stays = |id: &NodeId| *id != gone;
     let (standby, reserve) = (assignment.standby.filter(stays), assignment.reserve.filter(stays));

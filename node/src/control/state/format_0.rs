@@ -1,7 +1,7 @@
 //! Format 0: the logs and snapshots of releases from before cluster versions.
 //!
-//! Such a log is replayed under the rules that wrote it, because its entries name the writers and epochs that those rules produced. The
-//! first node of a later release that registers ends them, at the same entry on every replica.
+//! Such a log is replayed under the rules that wrote it, because its entries refer to the writers and epochs that those
+//! rules produced. They end, at the same entry on every replica, when the first node of a later release registers.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,11 +17,11 @@ use crate::{
     },
 };
 
-/// Snapshots of format 0 do not say when a connector was created, and all replicas must agree on it.
+/// Snapshots of format 0 do not record when a connector was created, and all replicas must agree on a value.
 const CREATED: Epoch = Epoch(0);
 
 impl State {
-    /// Corrects what the present rules have made of an entry of format 0.
+    /// Adjusts the state to the rules of format 0, after an entry has been applied under the current rules.
     pub(super) fn follow_format_0(&mut self, log_index: u64, command: &Command) {
         let epoch = self.epoch_at(log_index);
         match command {

@@ -1,5 +1,5 @@
-//! Which writer a new connector joins (docs/adr/0013). Every replica must come to the same one, also when it replays its log: another rule
-//! needs another version of the cluster.
+//! Chooses the writer that a new connector joins (docs/adr/0013). Every replica must choose the same one, also when it
+//! replays its log, so changing the rule needs a new cluster version.
 
 use super::State;
 use crate::{
@@ -13,13 +13,13 @@ use crate::{
 };
 
 impl State {
-    /// None: it gets a new one.
+    /// Returns the shared writer to join, or None if the connector gets a new writer.
     pub(super) fn shared_writer(&self, config: &Config) -> Option<&WriterId> {
         if config.wants_own_writer() || self.is_format_0 {
             return None;
         }
         let (redundancy, topic, nodes) = (config.redundancy(), config.topic(), self.nodes.len().max(1));
-        // The first speaks for all, so that a creation takes no longer where there are thousands.
+        // Only the first connector is checked, so that creation stays fast with thousands of them.
         let is_alike =
             |writer: &Writer| self.members(writer).next().is_some_and(|first| first.config.redundancy() == redundancy);
         let writes_there = |writer: &Writer| {
@@ -32,7 +32,7 @@ impl State {
         let mut beside = pool.iter().filter(|(_, writer)| writes_there(writer));
         let smallest = beside.next();
         let joined = if pool.len() < SHARED_WRITERS_PER_NODE * nodes {
-            // Readers of a topic wait for every open transaction: more writers than nodes make it slower, and spread nothing.
+            // Consumers wait for every open transaction: more writers than nodes add latency and spread no load.
             smallest.filter(|writer| {
                 size(writer) < FILLED_FOR_TOPIC && 1 + beside.count() >= nodes.max(WRITERS_FOR_TOPIC_MIN)
             })
