@@ -1,5 +1,5 @@
-//! A relay session as `relay`, which keeps it open, and `pipeline`, which speaks over it, see it: ordered messages each way,
-//! and how many bytes of them may wait. A session that has no room keeps nobody waiting but the message that does not fit.
+//! The relay session type shared by `relay`, which keeps a session open, and `pipeline`, which uses it: an ordered,
+//! byte-bounded queue in each direction. A full session blocks only the message that does not fit.
 
 use crate::{
     model::{
@@ -9,47 +9,47 @@ use crate::{
     queue::{Receiver, Sender, Weight, channel},
 };
 
-/// Bytes that wait in one direction of a session, at either end, or one message that is larger: as much as HTTP/2 lets be
-/// under way between the two.
+/// Maximum bytes queued in one direction at each end; a single larger message is also admitted. Equal to the session's
+/// HTTP/2 window.
 pub const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// A word of each of a writer's streams. More belongs to the writer, which may still merge or drop what it speaks of.
+/// Room for about one message per stream. Any more stay with the writer, which can still merge or drop them.
 const WAITING_MESSAGES_MAX: usize = 128;
 
-/// One session; either end closing ends it.
+/// A relay session. It ends when either end closes.
 #[derive(Debug)]
 pub struct Session<In, Out> {
     pub incoming: Receiver<In>,
     pub outgoing: Sender<Out>,
 }
 
-/// A message and the stream that it speaks of: a session carries those of all streams of a writer.
+/// A message tagged with its stream: one session carries all streams of a writer.
 #[derive(Debug)]
 pub struct Of<M> {
     pub stream: StreamId,
     pub message: M,
 }
 
-/// A standby's session as the owner's writer sees it.
+/// The owner's end of a session with a standby.
 pub type StandbySession = Session<Of<StandbyMessage>, Of<OwnerMessage>>;
 
-/// The owner's session as the standby's writer sees it.
+/// The standby's end of a session with the owner.
 pub type OwnerSession = Session<Of<OwnerMessage>, Of<StandbyMessage>>;
 
-/// A relay session offered to a running writer; one of another epoch is dropped, and tried again by the standby.
+/// A relay session offered to a running writer. One for another epoch is dropped, and the standby retries.
 #[derive(Debug)]
 pub enum Offer {
-    /// Standby `node` connected to this owner, to relay its lines or as the third node.
+    /// Standby `node` has connected to this owner, to relay its frames or as the second standby.
     Standby { session: StandbySession, epoch: Epoch, node: NodeId, is_reserve: bool },
-    /// This standby connected to its owner, to relay its lines or in reserve.
+    /// This standby has connected to its owner, to relay its frames or as the second standby.
     Owner { session: OwnerSession, epoch: Epoch, in_reserve: bool },
 }
 
-/// What takes of a session's bytes.
+/// A message whose size counts against a session's limits.
 pub trait Weigh {
-    /// What it holds of memory.
+    /// Returns its size in memory.
     fn bytes(&self) -> usize;
 
-    /// What it takes of a direction's bounds.
+    /// Returns its weight in a session's queue.
     fn weight(&self) -> Weight {
         Weight { items: 1, bytes: self.bytes() }
     }
@@ -67,7 +67,7 @@ impl Weigh for Of<OwnerMessage> {
     }
 }
 
-/// One direction of a session at one end.
+/// Creates the queue for one direction of a session at one end.
 pub fn direction<M: Weigh>() -> (Sender<M>, Receiver<M>) {
     channel(WAITING_MESSAGES_MAX, WAITING_BYTES_MAX)
 }

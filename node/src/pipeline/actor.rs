@@ -1,8 +1,8 @@
-//! The loop of a writer: everything that can happen to it becomes an input of its decisions, everything they ask for is done here.
+//! The event loop of a writer: turns every event into an input of the pure `Writer`, and executes the outputs.
 //!
-//! Control comes before traffic, and of the traffic neither feeds nor relay come before the other: a busy feed must not keep the
-//! acks away, nor a busy relay the own lines. Work that the writer has let go of is dropped with its future, so that no result of it
-//! can arrive any more.
+//! Control has priority over traffic. Feeds and relay have equal priority: a busy feed must not starve the acks, nor a
+//! busy relay this node's own subscriptions. Work that the writer has cancelled is dropped with its future, so its
+//! result can no longer arrive.
 
 use std::{
     pin::pin,
@@ -42,21 +42,22 @@ use crate::{
     telemetry::traces::Span,
 };
 
-/// How often reports, quiet cuts and limits are looked after.
+/// Interval of the tick that updates reports, flushes quiet streams and checks limits.
 const LOOK: Duration = Duration::from_millis(50);
-/// Events that are taken in before control is asked again, which costs more than a small one. Large ones take a tenth of a millisecond.
+/// Maximum number of events handled before control is polled again. That poll costs more than a small event; a large
+/// event takes about 0.1 ms.
 const CARRIED_MAX: usize = 8;
-/// A reader of topics that nobody needed for so long is closed.
+/// Idle time after which the tail reader is closed.
 const TAILS_KEPT: Duration = Duration::from_secs(10);
-/// Looks at topics that are under way at once, each with a reader of its own: one may have to wait for somebody's transaction, and a
-/// hundred streams that come together are looked at together.
+/// Maximum number of concurrent topic lookups, each with its own reader. One may block on another producer's
+/// transaction; more are not needed, as streams that join together share a lookup.
 const FINDINGS_MAX: usize = 2;
-/// A stopping owner commits what it has for at most this long.
+/// Timeout for a stopping owner to commit its pending messages.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 
-/// What a look at topics has found, and the reader that it was done with.
+/// A topic lookup in progress. Yields the reader that it used and the result.
 type Finding = BoxFuture<'static, (Option<Tails>, Opened)>;
-/// Where missing messages were looked for, and what was found.
+/// The result of a backfill request for a stream's missing messages.
 type Backfilled = (StreamId, Result<Vec<Frame>, String>);
 type WriteResult = (FencedProducer, Result<kafka::Committed, kafka::WriteError>);
 
@@ -71,17 +72,17 @@ pub(super) struct Actor {
     offers: mpsc::Receiver<Offer>,
     cancel: CancellationToken,
     relay: Option<Relay>,
-    /// An owner's session with its third node.
+    /// An owner's relay session with its second standby.
     reserve: Option<Relay>,
-    /// When what was read as a standby goes to the owner, if there is any.
+    /// When a standby next sends its pending frames to the owner, if it has any.
     speak_at: Option<Instant>,
-    /// Of a standby that was quicker than this owner's producer: it waits for that, instead of dialling again and again.
+    /// A standby's session that arrived before this owner's producer was ready. Held, so that the standby need not redial.
     early: Option<Offer>,
     warm: Option<Warm>,
     producer: Option<FencedProducer>,
-    /// An owner's, for streams that come later, and when it was used last: seldom comes one alone.
+    /// An owner's tail reader and when it was last used. Kept because streams usually join in groups.
     tails: Option<(Tails, Instant)>,
-    /// Kafka is to be reached in another way than this producer does.
+    /// The Kafka client options have changed since this producer was created.
     is_producer_outdated: bool,
     opening: Pending<Result<opening::Opened, opening::Error>>,
     finding: FuturesUnordered<Finding>,
@@ -129,7 +130,7 @@ impl Actor {
 
     pub(super) async fn run(mut self, streams: Vec<StreamOptions>) {
         streams.into_iter().for_each(|stream| self.join(stream));
-        // Last: what it has to open for its streams is then known, and asked for at once.
+        // The role comes last, so that one producer initialisation covers all initial streams.
         self.obey(Command::Assume(self.members.role));
         let mut look = tokio::time::interval(LOOK);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -170,7 +171,7 @@ impl Actor {
                 speak(&mut self.relay, &mut self.writer, now);
             }
         }
-        // The feeds' farewells take what their servers leave them; the batch in flight does not wait for that.
+        // Close handshakes take as long as the feed servers need; the batch in flight must not wait for them.
         let lines = std::mem::replace(&mut self.lines, Lines::new(self.options.spawner.clone()));
         tokio::join!(lines.stop(), self.drain());
     }
@@ -188,7 +189,7 @@ impl Actor {
         outputs.into_iter().for_each(|output| self.act(output));
     }
 
-    // --- what it is told -------------------------------------------------------------------------------------------
+    // --- commands --------------------------------------------------------------------------------------------------
 
     fn obey(&mut self, command: Command) {
         match command {
@@ -254,7 +255,7 @@ impl Actor {
         self.members.publish_one(id, &self.writer);
     }
 
-    /// Switches streams to their new topics between two writes. Must run before the next cut.
+    /// Switches streams to their new topics between two writes. Must run before the next flush.
     fn retarget(&mut self) {
         while self.writing.is_none()
             && let Some((stream, topic)) = self.members.next_retargeted()
@@ -264,7 +265,7 @@ impl Actor {
         }
     }
 
-    /// What waits for a takeover is connected to where the streams write.
+    /// Points the pre-connected takeover clients at the streams' current topics.
     fn aim(&self) {
         if let Some(warm) = &self.warm {
             warm.aim(self.members.targets());
@@ -277,7 +278,7 @@ impl Actor {
         self.warm = warm.inspect_err(|error| tracing::warn!(writer = %self.options.id, %error, "writer.not_warm")).ok();
     }
 
-    // --- what it asks for ------------------------------------------------------------------------------------------
+    // --- outputs of the writer -------------------------------------------------------------------------------------
 
     fn act(&mut self, output: Output) {
         match output {
@@ -347,7 +348,7 @@ impl Actor {
         }
     }
 
-    /// Looks at the topics of all streams that wait for it.
+    /// Starts one topic lookup for all streams that are waiting for one.
     fn find(&mut self) {
         if self.to_find.is_empty() || self.finding.len() >= FINDINGS_MAX {
             return;
@@ -373,7 +374,7 @@ impl Actor {
                     (None, Opened { streams: failed.collect() })
                 }
             };
-            // The writer waits for an answer for each, or would never ask for one that comes again.
+            // The writer needs a result for every stream, or it would never look up one that joins again.
             found.streams.extend(gone.into_iter().map(|id| (id, Err(failure::of(&kafka::Error::Closed)))));
             (tails, found)
         }));
@@ -386,7 +387,7 @@ impl Actor {
         self.opening = Some(Box::pin(opening::start(self.options.clone(), plan, asked, warm)));
     }
 
-    // --- what becomes of it ----------------------------------------------------------------------------------------
+    // --- results and traffic ---------------------------------------------------------------------------------------
 
     fn opened(&mut self, result: Result<opening::Opened, opening::Error>) {
         let result = result.map_err(|error| error.into_writers()).map(|opened| {
@@ -422,7 +423,7 @@ impl Actor {
         self.step(Input::Written(result));
     }
 
-    /// A session of another epoch or role is dropped here, which ends it.
+    /// Accepts a relay session. One for another epoch or role is dropped, which ends it.
     fn offered(&mut self, offer: Offer) {
         match offer {
             Offer::Standby { session, epoch, is_reserve: true, .. } => {
@@ -444,12 +445,12 @@ impl Actor {
         }
     }
 
-    /// With what else is there already.
+    /// Handles `first` and any further traffic that is ready, up to [`CARRIED_MAX`] events.
     fn carry_all(&mut self, first: Traffic) {
         self.carry(first);
         for _ in 1..CARRIED_MAX {
             match self.junction.next(&mut self.lines, &mut self.relay).now_or_never() {
-                // The next turn says more, and listens again.
+                // The next loop iteration sends more and then polls again.
                 None | Some(Traffic::Relayed(Relayed::Room)) => return,
                 Some(more) => self.carry(more),
             }
@@ -494,7 +495,7 @@ impl Actor {
                 self.members.touched(stream);
                 self.step(Input::FromOwner { stream, message });
             }
-            // What is held goes now: there would be room again with every turn, until it does.
+            // Send the held message now, or `Room` would fire on every iteration until it is sent.
             Traffic::Relayed(Relayed::Room) => self.speak_at = None,
             Traffic::Relayed(Relayed::Ended) => {
                 let stood = matches!(self.relay.take(), Some(Relay::Owner { stood: true, .. }));
@@ -509,7 +510,7 @@ impl Actor {
         }
     }
 
-    /// To whoever listens in.
+    /// Copies frames to the open taps.
     fn show(&self, traffic: &Traffic) {
         if let Traffic::Fed((stream, place), FeedEvent::Frames { frames, .. }) = traffic
             && let Some((connector, _)) = self.members.feed(*stream)
@@ -530,7 +531,7 @@ impl Actor {
         due.into_iter().for_each(|id| self.members.publish_one(id, &self.writer));
     }
 
-    /// Commits what a stopping owner still has. Politeness only: a standby holds the same frames.
+    /// Commits a stopping owner's pending messages. Not needed for safety: a standby holds the same frames.
     async fn drain(mut self) {
         self.step(Input::Drain);
         let (deadline, mut cut) = (Instant::now() + DRAIN_MAX, Alarm::new());

@@ -1,4 +1,4 @@
-//! Which topics a takeover looks at, of a stream whose topics follow the time (docs/adr/0032).
+//! Selects the topics that a takeover reads for a stream with time-based topic names (docs/adr/0032).
 
 use std::collections::BTreeSet;
 
@@ -6,17 +6,17 @@ use twinfeed_writer::StreamPlan;
 
 use crate::{kafka, model::calendar::Calendar};
 
-/// By so much two nodes may differ in when they have read a message: their lines and their clocks together.
+/// Maximum difference between two nodes' receive times for one message: subscription skew plus clock skew.
 const APART_MS_MAX: u64 = 600_000;
-/// The last record is looked for in the topics of so many earlier periods: the latest may have been made and never written.
+/// Number of earlier periods searched for the last record: the latest topic may exist but be empty.
 const EARLIER_MAX: usize = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Dated {
-    /// Where copies of what this node holds may be.
+    /// Topics that may hold copies of the frames on this node.
     pub(super) read: BTreeSet<String>,
-    /// Those whose ends are learned, and told with every ack. They reach further than any successor reads: it would take old records of a
-    /// topic that no ack has named for new ones, and repeats for their copies.
+    /// Topics whose end offsets are fetched and sent with every ack. They cover more time than any successor reads: in a
+    /// topic that no ack has named, it would mistake old records for new ones, and repeats for their copies.
     pub(super) known: BTreeSet<String>,
 }
 

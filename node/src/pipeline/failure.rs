@@ -1,10 +1,10 @@
-//! What Kafka's errors mean to a writer: the one table from an error to its remedy.
+//! The one mapping from Kafka errors to the writer's remedies.
 
 use twinfeed_writer::{Failure, Remedy, StreamId};
 
 use crate::kafka::{Error, Retry, WriteError};
 
-/// The failure of an opening, or of a look at a topic, as the writer understands it.
+/// Converts the error of a producer initialisation or a topic lookup into a writer [`Failure`].
 pub(super) fn of(error: &Error) -> Failure {
     let remedy = match error {
         Error::Rejected { record: Some((stream, sequence)), .. } => {
@@ -15,7 +15,7 @@ pub(super) fn of(error: &Error) -> Failure {
         other => match other.retry() {
             Retry::Never => Remedy::Operator,
             Retry::Now => Remedy::Reopen,
-            // It asks for the assignment first, as every reopening does.
+            // Like every re-initialisation, this checks the assignment first.
             Retry::Fenced => Remedy::Fenced,
             Retry::Backoff => Remedy::Wait,
         },
@@ -23,7 +23,7 @@ pub(super) fn of(error: &Error) -> Failure {
     Failure { text: error.to_string(), remedy, at_fault: Vec::new(), undone: false }
 }
 
-/// The same of a write. `undone`: the transaction was aborted, and its producer can write on.
+/// Converts the error of a write. `undone`: the transaction was aborted and the producer is still usable.
 pub(super) fn of_write(failed: &WriteError, undone: bool) -> Failure {
     let at_fault = failed.at_fault.iter().map(|(stream, error)| (StreamId(*stream), of(error))).collect();
     Failure { at_fault, undone, ..of(&failed.error) }
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_error_has_the_remedy_of_its_consequence() {
+    fn every_error_maps_to_its_remedy() {
         let why = || "why".to_owned();
         let rejected = |record| Error::Rejected { what: why(), why: why(), record };
         for (error, remedy) in [

@@ -1,4 +1,4 @@
-//! The cheap handle of a running writer, and how one is made.
+//! Starts a writer and provides its handle.
 
 use std::future::Future;
 
@@ -15,7 +15,7 @@ use crate::{kafka, model::ids::StreamId, relay_session::Offer};
 /// Commands and relay sessions waiting for the actor.
 const COMMANDS_MAX: usize = 64;
 
-/// What a writer is told, in order.
+/// A command for a writer. Commands are applied in order.
 pub(super) enum Command {
     Assume(Role),
     Join(Box<StreamOptions>),
@@ -27,7 +27,7 @@ pub(super) enum Command {
     Reach(Box<kafka::Options>),
 }
 
-/// The cheap handle of a running writer. One that has ended ignores everything; the worker sees the end by itself.
+/// A cheap handle to a running writer. Calls are ignored once the writer has ended; the worker detects that separately.
 #[derive(Clone)]
 pub struct WriterHandle {
     commands: mpsc::Sender<Command>,
@@ -41,37 +41,37 @@ impl WriterHandle {
         self.tell(Command::Assume(role)).await;
     }
 
-    /// A stream belongs to the writer from here on. One of the same id that is leaving is waited for.
+    /// Adds a stream to the writer. If a stream with the same id is still leaving, the new one joins after it has left.
     pub async fn join(&self, stream: StreamOptions) {
         self.tell(Command::Join(Box::new(stream))).await;
     }
 
-    /// The stream that joined last under this id may have been read before, from `since_ms` (milliseconds since 1970) on.
+    /// Notes that the stream that last joined under this id may have been read before, since `since_ms` (Unix time).
     pub async fn resumes(&self, stream: StreamId, since_ms: u64) {
         self.tell(Command::Resumes { stream, since_ms }).await;
     }
 
-    /// The stream's standby changes its subscription messages, and this owner will follow.
+    /// Notes that the stream's standby is changing its subscription messages, and that this owner will follow.
     pub async fn resubscribes(&self, stream: StreamId) {
         self.tell(Command::Resubscribes(stream)).await;
     }
 
-    /// A stream goes on under these, with a new connection.
+    /// Applies new options to a stream and reconnects it.
     pub async fn configure(&self, stream: StreamOptions) {
         self.tell(Command::Configure(Box::new(stream))).await;
     }
 
-    /// The same where only its recipe or its topic changes: the connection stays.
+    /// Applies new options in which only the recipe or the topic differs. The connection stays open.
     pub async fn convert(&self, stream: StreamOptions) {
         self.tell(Command::Convert(Box::new(stream))).await;
     }
 
-    /// A stream belongs to the writer no more; an owner commits what it has of it.
+    /// Removes a stream from the writer. An owner first commits the stream's pending messages.
     pub async fn leave(&self, stream: StreamId) {
         self.tell(Command::Leave(stream)).await;
     }
 
-    /// Kafka is reached in another way from here on; what is under way is finished first.
+    /// Replaces the Kafka client options. Work in flight is finished first.
     pub async fn reach(&self, kafka: kafka::Options) {
         self.tell(Command::Reach(Box::new(kafka))).await;
     }
@@ -80,7 +80,7 @@ impl WriterHandle {
         let _ = self.commands.send(command).await;
     }
 
-    /// Where relay sessions are offered.
+    /// Returns the channel on which relay sessions are offered to the writer.
     pub fn offers(&self) -> mpsc::Sender<Offer> {
         self.offers.clone()
     }
@@ -91,8 +91,8 @@ impl WriterHandle {
     }
 }
 
-/// Makes a writer; the returned future is its life and belongs into a supervised task. Role and first streams come together: a writer
-/// without a role keeps nothing of what its feeds bring, and a feed may speak before the next command has come.
+/// Creates a writer. The returned future runs it and belongs in a supervised task. The role and the first streams are
+/// passed together: a writer without a role discards frames, and a feed may deliver before the next command arrives.
 pub fn start(
     options: Options,
     role: Role,

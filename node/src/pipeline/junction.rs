@@ -1,7 +1,8 @@
-//! Who is heard next where feeds and relay both have something: they take turns by frames, not by events.
+//! Fair scheduling between feeds and relay when both are ready: they alternate by frame count, not by event count.
 //!
-//! A standby's messages are larger than the events of a connection. By events an overloaded owner would write the stream from the relay, its
-//! own line would fall behind by more than the window, and all of that would be written again once the standby has no room any more.
+//! A standby's messages hold more frames than a connection's events. Alternating by events, an overloaded owner would
+//! write the stream from the relay, its own subscription would fall behind by more than the window, and all of that
+//! would be written again once the standby's buffer is full.
 
 use super::{
     lines::{Lines, Place},
@@ -12,10 +13,10 @@ use crate::{
     relay_session::Of,
 };
 
-/// The relay waits for at most so many frames of the feeds, and only for those that are there: a fifth of a second.
+/// Maximum number of feed frames (about 0.2 s of work) that the relay yields to. It only yields to frames that are ready.
 const LEAD_MAX: usize = 65_536;
 
-/// What the lines bring.
+/// An event from a feed connection or from the relay.
 pub(super) enum Traffic {
     Fed((StreamId, Place), FeedEvent),
     Relayed(Relayed),
@@ -23,7 +24,8 @@ pub(super) enum Traffic {
 
 #[derive(Default)]
 pub(super) struct Junction {
-    /// Whole frames that the relay has brought more than the feeds. Fingerprints are of what the feeds have brought.
+    /// How many more full frames the relay has delivered than the feeds. Fingerprints do not count: the feeds deliver
+    /// those frames.
     lead: usize,
 }
 
@@ -74,7 +76,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_relay_that_is_ahead_waits_for_as_many_frames_of_the_feeds_and_never_for_silent_ones() {
+    async fn a_relay_that_is_ahead_yields_to_as_many_feed_frames_but_never_waits_for_silent_feeds() {
         let (stream, mut junction) = (StreamId(1), Junction::default());
         let fed = || Traffic::Fed((stream, Place::Own), FeedEvent::Frames { subscription: 1, frames: frames(4) });
         let message = || StandbyMessage::Frames { subscription: 2, first_index: 1, frames: frames(256) };

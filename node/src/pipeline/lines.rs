@@ -1,5 +1,5 @@
-//! The connections of a writer's streams, and what they bring: one each, and a stand-in where the writer asks for it. Each has an inbox
-//! with bounds of its own, and they are heard in turn: a feed that is hastier than the others fills its own inbox.
+//! The feed connections of a writer's streams: one per stream, plus a local secondary where the writer requests it.
+//! Each has its own bounded inbox and they are polled in turn, so a faster feed only fills its own inbox.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,17 +20,17 @@ use crate::{
     supervise::{Spawner, TaskHandle, TaskKind},
 };
 
-/// Which connection of a stream.
+/// Identifies one of a stream's two connections on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Place {
     Own,
     StandIn,
 }
 
-/// What a connection brings.
+/// An event and the connection that it came from.
 struct Brought {
     id: (StreamId, Place),
-    /// Of the connection, see [`Line::number`].
+    /// The connection's [`Line::number`].
     number: u64,
     event: FeedEvent,
 }
@@ -39,13 +39,13 @@ pub(super) struct Lines {
     lines: BTreeMap<(StreamId, Place), Line>,
     brought: SelectAll<BoxStream<'static, Brought>>,
     made: u64,
-    /// Streams whose feeds are not read.
+    /// Streams whose feeds are not being read.
     blocked: watch::Sender<BTreeSet<StreamId>>,
     spawner: Spawner,
 }
 
 struct Line {
-    /// Tells it from former ones of the stream: what these still bring is nobody's any more.
+    /// Distinguishes this connection from the stream's earlier ones, whose remaining events are discarded.
     number: u64,
     handle: feed::SessionHandle,
     session: TaskHandle,
@@ -64,7 +64,7 @@ impl Lines {
         Self { lines: BTreeMap::new(), brought: SelectAll::new(), made: 0, blocked: watch::Sender::default(), spawner }
     }
 
-    /// Connects a stream, instead of any former connection in this place.
+    /// Opens a connection, replacing any earlier one with the same `id`.
     pub(super) fn connect(&mut self, id: (StreamId, Place), connector: &str, subscription: feed::Subscription) {
         self.made += 1;
         let number = self.made;
@@ -77,14 +77,14 @@ impl Lines {
         });
         let waits = (inbox, self.blocked.subscribe());
         let brought = stream::unfold(waits, move |(mut inbox, mut blocked)| async move {
-            // Whoever could block it is gone with an error, and so is whoever asks.
+            // An error means that `Lines` was dropped, and then nothing polls this stream.
             let _ = blocked.wait_for(|blocked| !blocked.contains(&id.0)).await;
             let event = inbox.recv().await?;
             Some((Brought { id, number, event }, (inbox, blocked)))
         });
         self.brought.push(brought.boxed());
         let status = handle.status();
-        // A handle that is dropped ends its session.
+        // Dropping a replaced handle ends its session.
         self.lines.insert(id, Line { number, handle, session, status, inbox: gauge });
     }
 
@@ -94,7 +94,7 @@ impl Lines {
         self.block(stream, false);
     }
 
-    /// Its connections fill their inboxes, and are not read then.
+    /// Pauses or resumes reading a stream. While it is paused, its connections fill their inboxes and then stop reading.
     pub(super) fn block(&self, stream: StreamId, is_blocked: bool) {
         self.blocked
             .send_if_modified(|blocked| if is_blocked { blocked.insert(stream) } else { blocked.remove(&stream) });
@@ -116,7 +116,7 @@ impl Lines {
         }
     }
 
-    /// The next event of any stream; `None` while there is no connection at all. Cancel safe.
+    /// Returns the next event of any stream, or `None` while there is no connection. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<((StreamId, Place), FeedEvent)> {
         loop {
             let Brought { id, number, event } = self.brought.next().await?;
@@ -126,13 +126,13 @@ impl Lines {
         }
     }
 
-    /// What can be seen of a stream's connections from outside.
+    /// Returns a snapshot of a stream's connections.
     pub(super) fn sight(&self, stream: StreamId) -> Option<LineSight> {
         let stand_in = self.lines.get(&(stream, Place::StandIn)).map(|line| Box::new(line.sight()));
         Some(LineSight { stand_in, ..self.lines.get(&(stream, Place::Own))?.sight() })
     }
 
-    /// Ends all, and returns when their sockets are closed. A farewell takes what its server leaves it.
+    /// Closes all connections and waits for their sockets to close. A close handshake takes as long as its server needs.
     pub(super) async fn stop(self) {
         let farewells = self.lines.into_values().map(|line| async move {
             line.handle.stop().await;

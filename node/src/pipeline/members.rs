@@ -1,5 +1,5 @@
-//! The streams of a writer as its actor knows them: where their records go, where their reports go, and which of them are on their
-//! way out or in.
+//! The actor's table of a writer's streams: their Kafka targets, their report channels, and which of them are joining
+//! or leaving.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,20 +16,20 @@ use crate::{
     model::ids::StreamId,
 };
 
-/// Who has heard nothing is looked at with every so many looks: what it says of itself goes by larger steps. So it does where there are
-/// more streams than these: a look costs as much as some ten messages, and many streams have few each.
+/// An idle stream is checked only once in this many ticks, as its report changes slowly. The same applies to every
+/// stream above [`OFTEN_LOOKED_AT_MAX`] streams: a check costs as much as about ten messages, and each stream has few.
 const QUIET_LOOKS: u32 = 4;
 const OFTEN_LOOKED_AT_MAX: usize = 8;
-/// What a standby has read goes out together with what comes within so many milliseconds. The owner reads the same feeds: it needs these
-/// frames only where its own line lacks them, and this node keeps them until they are written. Each stream costs a message each time, so
-/// many wait longer.
+/// Minimum and maximum time for which a standby batches frames before it sends them. The delay is harmless: the owner
+/// reads the same feeds and only needs frames that its own subscription lacks, and the standby keeps them until they
+/// are written. Each send costs one message per stream, so the delay grows with the number of streams.
 const TOGETHER_MS: (u64, u64) = (10, 100);
 const TOGETHER_MS_PER_STREAM: u64 = 2;
 
 pub(super) struct Members {
     pub(super) role: Assigned,
     streams: BTreeMap<StreamId, Box<Member>>,
-    /// Streams that come once one of the same id has left, and since when they may have been read.
+    /// Streams waiting for one with the same id to leave, each with the time since which it may have been read.
     arriving: BTreeMap<StreamId, (StreamOptions, Option<u64>)>,
     /// Streams whose topic has changed and has not been looked up since.
     retargeted: BTreeSet<StreamId>,
@@ -39,12 +39,12 @@ pub(super) struct Members {
 struct Member {
     options: StreamOptions,
     target: Arc<Target>,
-    /// Where it wrote before the last change of its topic.
+    /// The target before the last topic change.
     former_target: Option<Arc<Target>>,
     accounts: Accounts,
-    /// Until when it may commit what it has; it is leaving.
+    /// Set while the stream is leaving: the deadline for committing its pending messages.
     leaves_by: Option<Instant>,
-    /// Something has come since the last look.
+    /// Traffic has arrived since the last tick.
     is_touched: bool,
 }
 
@@ -53,9 +53,9 @@ impl Members {
         Self { role, streams: BTreeMap::new(), arriving: BTreeMap::new(), retargeted: BTreeSet::new(), looks: 0 }
     }
 
-    // --- coming and going ------------------------------------------------------------------------------------------
+    // --- joining and leaving ---------------------------------------------------------------------------------------
 
-    /// Gives the stream back if it can join at once.
+    /// Returns the stream if it can join immediately; otherwise queues it.
     pub(super) fn arrives(&mut self, stream: StreamOptions) -> Option<StreamOptions> {
         let id = stream.settings.stream;
         if self.streams.contains_key(&id) {
@@ -79,7 +79,7 @@ impl Members {
         self.streams.insert(id, Box::new(member));
     }
 
-    /// Gives the stream back if one of its id is there and stays.
+    /// Returns the stream if one with its id has joined and is not leaving.
     pub(super) fn reconfigured(&mut self, stream: StreamOptions) -> Option<StreamOptions> {
         let id = stream.settings.stream;
         if let Some((arriving, _)) = self.arriving.get_mut(&id) {
@@ -89,40 +89,40 @@ impl Members {
         self.streams.get(&id).is_some_and(|member| member.leaves_by.is_none()).then_some(stream)
     }
 
-    /// False: the stream has yet to join, and the time is kept until then.
+    /// Returns false if the stream has yet to join; the time is then stored until it does.
     pub(super) fn resumes(&mut self, id: StreamId, since_ms: u64) -> bool {
         self.arriving.get_mut(&id).map(|(_, known)| *known = Some(since_ms)).is_none()
     }
 
-    /// False: it is not there, or is leaving already.
+    /// Marks the stream as leaving. Returns false if it is unknown or already leaving.
     pub(super) fn leaves(&mut self, id: StreamId, by: Instant) -> bool {
         self.arriving.remove(&id);
         let stays = self.streams.get_mut(&id).filter(|member| member.leaves_by.is_none());
         stays.map(|member| member.leaves_by = Some(by)).is_some()
     }
 
-    /// Those that could not commit in time what they have.
+    /// Returns the leaving streams that have missed their commit deadline.
     pub(super) fn overdue(&self, now: Instant) -> Vec<StreamId> {
         let is_overdue = |member: &Member| member.leaves_by.is_some_and(|by| by <= now);
         self.streams.iter().filter(|(_, member)| is_overdue(member)).map(|(id, _)| *id).collect()
     }
 
-    /// Returns who was waiting for it.
+    /// Removes the stream, and returns the one that was waiting for its id.
     pub(super) fn left(&mut self, id: StreamId) -> Option<(StreamOptions, Option<u64>)> {
         self.streams.remove(&id);
         self.arriving.remove(&id)
     }
 
-    /// Name of the connector, and what it subscribes to.
+    /// Returns the connector's name and its subscription.
     pub(super) fn feed(&self, id: StreamId) -> Option<(&str, &feed::Subscription)> {
         let StreamOptions { settings, feed, .. } = &self.streams.get(&id)?.options;
         Some((&settings.connector, feed))
     }
 
-    // --- where they write ------------------------------------------------------------------------------------------
+    // --- Kafka targets ---------------------------------------------------------------------------------------------
 
-    /// With former ones: a new topic does not exist until the owner switches to it, and a standby has to show before then that it
-    /// reaches Kafka.
+    /// Returns all targets, including former ones: a new topic does not exist until the owner switches to it, and a
+    /// standby has to show before then that it can reach Kafka.
     pub(super) fn targets(&self) -> Vec<Target> {
         let targets = self.streams.values().flat_map(|member| member.former_target.iter().chain([&member.target]));
         targets.map(|target| Target::clone(target)).collect()
@@ -134,7 +134,7 @@ impl Members {
             let both = topic_change::translate(&mut plan.tail_from, &options.target, former_target.as_deref());
             let new_target = both.is_some().then(|| options.target.clone());
             let mut target = both.unwrap_or_else(|| options.target.clone());
-            // Until a moment ago its records may have had keys, and be anywhere.
+            // Until recently the stream's records may have had keys, so they may be in any partition.
             target.by_key |= plan.tail_from.offsets().is_some_and(|known| known.len() > 1);
             Some(Asked {
                 plan,
@@ -163,7 +163,7 @@ impl Members {
         }
     }
 
-    /// The next stream whose new topic has to be looked up, and that topic.
+    /// Returns the next stream whose new topic has to be looked up, and that topic.
     pub(super) fn next_retargeted(&mut self) -> Option<(StreamId, String)> {
         std::iter::from_fn(|| self.retargeted.pop_first())
             .find_map(|id| Some((id, self.streams.get(&id)?.target.topic.clone())))
@@ -180,7 +180,7 @@ impl Members {
         records.into_iter().filter_map(batch).collect()
     }
 
-    // --- what they say ---------------------------------------------------------------------------------------------
+    // --- relay batching and reports --------------------------------------------------------------------------------
 
     pub(super) fn sent_together(&self) -> Duration {
         Duration::from_millis((TOGETHER_MS_PER_STREAM * self.streams.len() as u64).clamp(TOGETHER_MS.0, TOGETHER_MS.1))
@@ -192,7 +192,7 @@ impl Members {
         }
     }
 
-    /// Who is to be looked at now.
+    /// Returns the streams to check in this tick.
     pub(super) fn due(&mut self) -> Vec<StreamId> {
         self.looks = self.looks.wrapping_add(1);
         let (looks, are_few) = (self.looks, self.streams.len() <= OFTEN_LOOKED_AT_MAX);

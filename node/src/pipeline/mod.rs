@@ -1,8 +1,11 @@
 //! One actor per writer and node: runs the decisions of `twinfeed-writer` against a real feed, relay and Kafka.
 //!
-//! `actor` is the loop, `members` its streams, `lines` their connections, `spilled` their files; `opening` is the takeover sequence, `tails` what the topics
-//! hold, `dated` which of them where they follow the time, `failure` what Kafka's errors mean to a writer. It decides nothing: the actor learns its role from the worker and whether it is still the assigned owner through a closure, and hands both on. This
-//! room does not know that Raft exists.
+//! `actor` is the event loop, `members` its streams, `lines` their connections and `spilled` their spill files.
+//! `opening` is the takeover sequence, `tails` reads the topics, `dated` selects among time-based topics, and `failure`
+//! maps Kafka errors to remedies.
+//!
+//! This module makes no decisions and does not depend on Raft. The actor gets its role from the worker, checks through
+//! a closure whether it is still the assigned owner, and passes both to the writer.
 
 mod actor;
 mod dated;

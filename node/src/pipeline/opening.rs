@@ -1,18 +1,19 @@
-//! Becoming the writer of some topics: the takeover sequence (docs/adr/0001), in its exact order.
+//! Producer initialisation: the takeover sequence (docs/adr/0001), whose order is essential.
 //!
 //! 1. `init_transactions`: from here on every earlier producer of this `transactional.id` is fenced, and its open
-//!    transaction is either committed or aborted with its markers written. (A marker that Kafka has forgotten leaves records
-//!    open that the tail does not show; the first write undoes them before it commits: `kafka::markers`.)
+//!    transaction is either committed or aborted with its markers written. (If Kafka has lost a marker, records stay
+//!    open that the tail does not show; the first write aborts them before it commits: `kafka::markers`.)
 //! 2. Only then the linearizable check that the assignment still holds. Kafka fences by "last init wins", not by
 //!    "highest epoch wins". Suppose an old owner N1 (epoch 1) could commit after N2 (epoch 2 > 1) had: then N1's init
 //!    came after N2's init, hence after epoch 2 was committed in Raft, and N1's check, which comes after N1's init, sees
 //!    epoch 2 and fails. With the check before the init this argument breaks.
-//! 3. Only then the tails of the topics, `read_committed`: after step 1 nobody else can add to them, so they are complete.
+//! 3. Only then read the topic tails, `read_committed`: after step 1 no other producer can add to them, so they are
+//!    complete.
 //!
-//! Should they hold an epoch that has not begun yet, somebody has done all this since step 2, which is then asked again. If it still holds,
-//! the cluster has forgotten that epoch, and the stream says so.
+//! If a tail holds an epoch that this node has not begun yet, another node may have taken over since step 2, so step 2
+//! is repeated. If the assignment still holds, the cluster has lost track of that epoch, and the stream reports it.
 //!
-//! A pause between 2 and the first produce is harmless: whoever became the owner meanwhile did its own step 1.
+//! A pause between step 2 and the first produce is harmless: any node that became the owner meanwhile ran its own step 1.
 
 use std::{
     future::Future,
@@ -37,40 +38,40 @@ use crate::{
     telemetry::traces::Span,
 };
 
-/// Why the assignment could not be confirmed; the text says what to do.
+/// The assignment could not be confirmed. The text includes the cause and the remedy.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct ConfirmError(pub String);
 
-/// Linearizable: is this node still the owner of this writer at this epoch?
+/// A linearizable check that this node still owns the writer at the given epoch.
 pub type Confirm =
     Arc<dyn Fn(WriterId, Epoch) -> Pin<Box<dyn Future<Output = Result<bool, ConfirmError>> + Send>> + Send + Sync>;
 
-/// Bounds a whole opening; what hangs longer is tried again from the start.
+/// Timeout for the whole takeover sequence, after which it is retried from the start.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A producer that may write, and what the writer has to know of it.
+/// A producer that is ready to write, with the tail reader and what it found in the topics.
 pub(super) struct Opened {
     pub(super) producer: kafka::FencedProducer,
     pub(super) tails: Tails,
     pub(super) facts: Facts,
 }
 
-/// Why the writer may not write now.
+/// The reason why the takeover sequence failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
-    #[error("the assignment has moved on: epoch {0} is not this node's any more")]
+    #[error("the assignment has changed: this node is no longer the owner at epoch {0}")]
     NotOwner(Epoch),
     #[error("the assignment could not be confirmed: {0}")]
     Unconfirmed(#[source] ConfirmError),
     #[error(transparent)]
     Kafka(#[from] kafka::Error),
-    #[error("opening the producer took longer than {} s; it is tried again", OPENING_TIMEOUT.as_secs())]
+    #[error("producer initialisation timed out after {} s; retrying", OPENING_TIMEOUT.as_secs())]
     TimedOut,
 }
 
 impl Error {
-    /// As a span says it.
+    /// Returns the error label for a trace span.
     fn word(&self) -> &'static str {
         match self {
             Self::NotOwner(_) => "not_owner",
@@ -80,7 +81,7 @@ impl Error {
         }
     }
 
-    /// As the writer understands it.
+    /// Converts to the writer's error type.
     pub(super) fn into_writers(self) -> OpenError {
         match self {
             Self::NotOwner(_) => OpenError::NotOwner,
@@ -90,33 +91,33 @@ impl Error {
     }
 }
 
-/// Pre-connected clients of a standby: nothing initialised, nobody fenced.
+/// A standby's pre-connected Kafka clients. Transactions are not initialised, so no producer is fenced.
 pub(super) struct Warm {
     pub(super) producer: kafka::Warm,
     pub(super) tails: Tails,
 }
 
 impl Warm {
-    /// Connects in the background; an unreachable Kafka shows when the producer is opened.
+    /// Connects in the background. If Kafka is unreachable, the error surfaces when the producer is initialised.
     pub(super) fn connect(options: &Options, targets: Vec<kafka::Target>) -> Result<Self, kafka::Error> {
         let producer = kafka::FencedProducer::warm(&options.kafka, &options.transactional_id, &targets)?;
         Ok(Self { producer, tails: Tails::connect(&options.kafka, targets)? })
     }
 
-    /// Streams have come or gone.
+    /// Updates the targets after streams have joined or left.
     pub(super) fn aim(&self, targets: Vec<kafka::Target>) {
         self.producer.aim(targets.clone());
         self.tails.aim(targets);
     }
 
-    /// Whether the producer reached Kafka when it was last tried.
+    /// Returns whether the producer's last attempt to reach Kafka succeeded.
     pub(super) fn is_connected(&self) -> bool {
         self.producer.is_connected()
     }
 }
 
-/// Starts the takeover sequence; it ends when the future is dropped. It is a task of its own: as a part of the writer's it would wait behind
-/// all feeds of the node with each of its steps.
+/// Starts the takeover sequence; dropping the future cancels it. It runs as a separate task, because in the writer's
+/// task each of its steps would queue behind all feeds of the node.
 pub(super) fn start(
     options: Options,
     plan: Plan,
@@ -126,7 +127,7 @@ pub(super) fn start(
     let (mut tell, told) = oneshot::channel();
     options.spawner.clone().spawn(TaskKind::Opening, format!("opening of {}", options.id), |_| async move {
         tokio::select! {
-            // First, so that whoever has been let go of fences nobody any more.
+            // Checked first, so that a cancelled sequence does not go on to fence another producer.
             biased;
             () = tell.closed() => {}
             opened = open(options, plan, streams, warm) => drop(tell.send(opened)),
@@ -170,7 +171,7 @@ async fn sequence(
     let producer = producer.open(targets).await?;
     step.end(None);
     let fenced = Instant::now();
-    // Not while the tails are read: that may wait for transactions which only another opening ends.
+    // Release the permit before reading tails: that may wait for transactions which only another initialisation ends.
     drop(place);
     faults::pass(Point::OpeningAfterInit).await;
     let step = span.step("confirm");
@@ -194,7 +195,7 @@ async fn sequence(
     Ok(Opened { producer, tails, facts })
 }
 
-/// Whoever gets the error drops its producer.
+/// Fails unless the assignment was confirmed. On an error the caller drops its producer.
 fn holds(confirmed: Result<bool, ConfirmError>, epoch: Epoch) -> Result<(), Error> {
     match confirmed {
         Ok(true) => Ok(()),

@@ -1,4 +1,4 @@
-//! What a writer's actor is told: once of the writer, and of each stream when it comes or is configured anew.
+//! Options of a writer's actor: set once for the writer, and for each stream when it joins or is reconfigured.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use crate::{
     taps::Taps,
 };
 
-/// Takes events for the cluster's event log.
+/// Sink for the cluster's event log.
 pub type Emit = Arc<dyn Fn(Event) + Send + Sync>;
 
-/// Everything that the streams of a writer have in common.
+/// Options shared by all streams of a writer.
 #[derive(Clone)]
 pub struct Options {
     pub id: WriterId,
@@ -27,22 +27,22 @@ pub struct Options {
     pub confirm: Confirm,
     pub emit: Emit,
     pub spawner: Spawner,
-    /// Who is shown what the lines bring.
+    /// Observers that receive copies of incoming frames.
     pub taps: Taps,
     pub spills: Spills,
 }
 
-/// A stream of a writer.
+/// Options of one stream.
 pub struct StreamOptions {
-    /// What its decisions depend on.
+    /// Settings for the pure writer.
     pub settings: Settings,
     pub feed: feed::Subscription,
     pub target: kafka::Target,
-    /// Where its topics follow the time.
+    /// Set if the stream's topic names are time-based.
     pub calendar: Option<Arc<Calendar>>,
     pub creation: kafka::TopicCreation,
-    /// How its messages become records; None: as they are.
+    /// Transforms and converters that turn messages into records. `None`: messages are written unchanged.
     pub recipe: Option<Arc<kafka::Recipe>>,
-    /// Where it says how it fares.
+    /// Channel on which the stream's status is published.
     pub report: watch::Sender<Arc<WriterReport>>,
 }

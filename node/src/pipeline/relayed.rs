@@ -1,4 +1,4 @@
-//! The relay session that a writer has, whichever end of it this node is: messages in, and messages out as far as there is room.
+//! A writer's relay session, at either end: receives messages, and sends them while the session has capacity.
 
 use twinfeed_writer::{Message, Now, Writer};
 
@@ -8,30 +8,31 @@ use crate::{
     relay_session::{Of, OwnerSession, Session, StandbySession, Weigh},
 };
 
-/// An open session.
+/// An open session, named after the peer's role.
 pub(super) enum Relay {
     Standby(Open<Of<StandbyMessage>, Of<OwnerMessage>>),
-    /// With the third node of an owner, which has nothing to say.
+    /// An owner's session with its second standby, which sends nothing.
     Reserve(Open<Of<StandbyMessage>, Of<OwnerMessage>>),
     Owner {
         open: Open<Of<OwnerMessage>, Of<StandbyMessage>>,
-        /// The owner has said something, so it took the session.
+        /// The owner has sent a message, so it has accepted the session.
         stood: bool,
     },
 }
 
-/// One end of it.
+/// This node's end of a session.
 pub(super) struct Open<In, Out> {
     session: Session<In, Out>,
-    /// The session has no room for it, so the writer is asked for no more. Lost with the session, as what is under way.
+    /// A message that did not fit; no more are taken from the writer until it is sent. Like messages in flight, it is lost
+    /// if the session ends.
     held: Option<Out>,
 }
 
-/// What a session brings.
+/// An event of a relay session.
 pub(super) enum Relayed {
     FromStandby(Of<StandbyMessage>),
     FromOwner(Of<OwnerMessage>),
-    /// There is room again in a session that was full.
+    /// A full session has capacity again.
     Room,
     Ended,
 }
@@ -56,7 +57,7 @@ impl Relay {
     }
 }
 
-/// Waits for the session; for ever without one.
+/// Waits for the session's next event. Never completes without a session.
 pub(super) async fn hear(relay: &mut Option<Relay>) -> Relayed {
     match relay {
         None => std::future::pending().await,
@@ -83,7 +84,7 @@ pub(super) async fn hear(relay: &mut Option<Relay>) -> Relayed {
     }
 }
 
-/// Moves what the writer has to say into the session, as far as there is room.
+/// Moves the writer's outgoing messages into the session while it has capacity.
 pub(super) fn speak(relay: &mut Option<Relay>, writer: &mut Writer, now: Now) {
     match relay {
         None => {}
@@ -117,14 +118,14 @@ impl<In, Out: Weigh> Open<In, Out> {
         };
         tokio::select! {
             message = incoming.recv() => message.map_or(Heard::Ended, Heard::Message),
-            // Nobody receives any more: the end of what comes in is heard in a moment.
+            // Also fires if the receiver is gone; the incoming direction then ends shortly.
             _ = room => Heard::Room,
         }
     }
 
-    /// What does not fit is held; it never waits.
+    /// Sends messages without waiting, and holds the first one that does not fit.
     fn speak(&mut self, mut next: impl FnMut() -> Option<Out>) {
-        // Asked first: the writer must not be asked for what nobody would receive.
+        // Checked first: a message taken from the writer would be lost if the receiver is gone.
         while !self.session.outgoing.is_closed() {
             let Some(message) = self.held.take().or_else(&mut next) else { return };
             let weight = message.weight();
@@ -147,7 +148,7 @@ mod tests {
     use crate::relay_session::{WAITING_BYTES_MAX, direction};
     use futures_util::FutureExt;
 
-    /// A message of a quarter of the bound, with its number.
+    /// A numbered message that weighs a quarter of the limit.
     #[derive(Debug, PartialEq)]
     struct Large(u64);
 
@@ -169,7 +170,7 @@ mod tests {
         };
         open.speak(&mut next);
         assert_eq!((sent.bytes(), &open.held), (WAITING_BYTES_MAX, &Some(Large(5))));
-        assert!(open.hear().now_or_never().is_none(), "no room, and nothing said");
+        assert!(open.hear().now_or_never().is_none(), "no capacity and no incoming message");
         open.speak(&mut next);
         assert_eq!(open.held, Some(Large(5)));
 
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_session_that_nobody_receives_takes_nothing_from_the_writer() {
+    async fn a_session_without_a_receiver_takes_nothing_from_the_writer() {
         let (outgoing, sent) = direction::<Large>();
         let (far, incoming) = direction::<Large>();
         let mut open = Open::new(Session { incoming, outgoing });
@@ -195,8 +196,8 @@ mod tests {
             Some(Large(asked))
         });
         drop(sent);
-        assert!(matches!(open.hear().now_or_never(), Some(Heard::Room)), "it does not wait for ever");
-        open.speak(|| panic!("it would be lost"));
+        assert!(matches!(open.hear().now_or_never(), Some(Heard::Room)), "must not wait for ever");
+        open.speak(|| panic!("the message would be lost"));
         assert_eq!((asked, open.held.is_none()), (5, true));
         drop(far);
         assert!(matches!(open.hear().await, Heard::Ended));

@@ -1,4 +1,4 @@
-//! The spills of a writer's streams, and what is heard of them. A stream has its files only from when it needs them: most never do.
+//! The spills of a writer's streams, and their results. A stream's spill is opened on first use; most never need one.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::{
 pub(super) struct Spilled {
     spills: Spills,
     taken: BTreeMap<StreamId, Spill>,
-    /// A channel for each time that a stream is here: it hears nothing that was meant for a former one.
+    /// One channel each time a stream joins, so that it receives no results meant for an earlier stream with its id.
     news: StreamMap<StreamId, UnboundedReceiverStream<SpillNews>>,
 }
 
@@ -24,7 +24,7 @@ impl Spilled {
         Self { spills, taken: BTreeMap::new(), news: StreamMap::new() }
     }
 
-    /// What a stream that has just joined is to be told.
+    /// Returns the input that reports existing segments to a stream that has just joined, if there are any.
     pub(super) fn joined(&mut self, stream: StreamId) -> Option<Input> {
         (self.spills.bytes(stream) > 0).then(|| Input::Spilled { stream, news: self.take(stream) })
     }
@@ -41,7 +41,7 @@ impl Spilled {
         self.taken[&stream].order(order);
     }
 
-    /// `None` while no stream has files. Cancel safe.
+    /// Returns the next result, or `None` while no spill is open. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<Input> {
         self.news.next().await.map(|(stream, news)| Input::Spilled { stream, news })
     }

@@ -1,5 +1,5 @@
-//! What the topics of a writer's streams hold of them: asked for all at once, answered for each on its own, so that a topic that is
-//! gone keeps no other stream waiting.
+//! Reads the topic tails of a writer's streams. All are requested together, but each gets its own result, so that a
+//! deleted topic does not block the other streams.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -14,20 +14,20 @@ use crate::{
     model::{calendar::Calendar, ids::Epoch},
 };
 
-/// Records read back when a takeover holds frames that the acked offsets say nothing of: a best effort, as such a standby was
-/// not redundant, but it keeps the overlap from being written twice.
+/// Number of records read back when a takeover holds frames that the acked offsets do not cover. This is best effort,
+/// as such a standby was not redundant, but it keeps the overlap from being written twice.
 const RECENT_RECORDS: usize = 10_000;
 
-/// A stream whose topic is to be looked at.
+/// A request to look up a stream's topic.
 pub(super) struct Asked {
     pub(super) plan: StreamPlan,
-    /// What is read.
+    /// The topics to read.
     pub(super) target: kafka::Target,
     /// Where the stream writes from now on, if `target` also includes the topics from before a change of `kafka.topic`.
     pub(super) new_target: Option<kafka::Target>,
     pub(super) creation: kafka::TopicCreation,
     pub(super) calendar: Option<Arc<Calendar>>,
-    /// [`Dated::read`], once [`create`] has seen to it.
+    /// [`Dated::read`], filled in by [`create`].
     pub(super) dated_to_read: BTreeSet<String>,
 }
 
@@ -40,21 +40,22 @@ impl Asked {
         Ok(())
     }
 
-    /// Whether the stream is known to have written to its present topic.
+    /// Returns whether the stream is known to have written to its current topic.
     fn has_written(&self) -> bool {
         self.new_target.is_none() && self.plan.tail_from.offsets().is_some_and(|known| !known.is_empty())
     }
 
-    /// Whether copies of what this node holds may be in this partition.
+    /// Returns whether this partition may hold copies of the frames on this node.
     fn reads(&self, number: i32) -> bool {
         self.target.dated_topic(number).is_none_or(|topic| self.dated_to_read.contains(&topic))
     }
 }
 
-/// What a look at the topics has found.
+/// The result of a topic lookup.
 pub(super) struct Looked {
     pub(super) facts: Opened,
-    /// There are records under epochs that have not begun: somebody has taken a stream over since, or the cluster has forgotten them.
+    /// A topic holds records of an epoch that this node has not begun: another node has taken the stream over since, or
+    /// the cluster has lost track of that epoch.
     pub(super) is_outrun: bool,
 }
 
@@ -73,7 +74,7 @@ impl Tails {
         self.0.aim(targets);
     }
 
-    /// Whether Kafka answers for the topics.
+    /// Returns whether Kafka answers a metadata request for the topics.
     pub(super) async fn reaches_kafka(&self) -> bool {
         match self.0.ask() {
             Ok(answer) => answer.await.unwrap_or(false),
@@ -81,7 +82,7 @@ impl Tails {
         }
     }
 
-    /// Looks at the topics of all these streams, once [`create`] has seen to them.
+    /// Looks up the topics of these streams. Takes the result of [`create`].
     pub(super) async fn look(
         &self,
         kafka: &kafka::Options,
@@ -111,7 +112,7 @@ impl Tails {
         Looked { facts, is_outrun }
     }
 
-    /// Reads what may be among what this node holds.
+    /// Reads the records that may be copies of frames on this node.
     async fn read(&self, streams: &[Asked], found: &mut [Found<Read>]) {
         let (mut from, mut last) = (Vec::new(), Vec::new());
         for (position, (asked, found)) in streams.iter().zip(found.iter()).enumerate() {
@@ -138,8 +139,8 @@ impl Tails {
         }
     }
 
-    /// Where something can be missing, the time of the last record bounds the gap, however long ago it was. Who holds everything
-    /// does not ask for it, as it costs a moment of silence.
+    /// Reads the last record of each stream that may have a gap: its time bounds the gap, however long ago it was.
+    /// Redundant streams skip this, as it delays their first write.
     async fn bound_gaps(&self, streams: &[Asked], found: &mut [Found<Read>]) {
         let is_unbounded = |asked: &Asked, found: &Found<Read>| {
             found.as_ref().is_ok_and(|read| read.received_at_ns == 0 && !asked.plan.redundant)
@@ -164,8 +165,8 @@ impl Tails {
     }
 }
 
-/// Creates the topics of streams that have never written, where they are missing and may be created. One that is gone later was
-/// deleted by somebody, who should hear of it. Names those that follow the time.
+/// Creates missing topics, where allowed, for streams that have never written. A topic that disappears later was
+/// deleted, and the operator should be notified. Also resolves time-based topic names.
 pub(super) async fn create(kafka: &kafka::Options, mut streams: Vec<Asked>) -> (Vec<Asked>, Vec<Found<()>>) {
     let new = streams.iter().filter(|asked| !asked.has_written());
     let wanted = new.map(|asked| (asked.target.topic.clone(), asked.creation.clone())).collect();
@@ -183,18 +184,20 @@ pub(super) async fn create(kafka: &kafka::Options, mut streams: Vec<Asked>) -> (
 
 fn gone(asked: &Asked, error: kafka::Error) -> kafka::Error {
     match error {
-        kafka::Error::TopicMissing { topic, .. } if asked.has_written() => {
-            kafka::Error::TopicMissing { topic, why: "is gone, though this stream has written to it".to_owned() }
-        }
+        kafka::Error::TopicMissing { topic, .. } if asked.has_written() => kafka::Error::TopicMissing {
+            topic,
+            why: "no longer exists, although this stream has written to it".to_owned(),
+        },
         error => error,
     }
 }
 
-/// Nothing is written then: the same epoch would come twice, and with it numbers by which records are known to be in the topic.
+/// Builds the failure for a topic that is ahead of the cluster. The stream must not write: it would reuse an epoch, and
+/// with it the ids that identify records in the topic.
 fn outrun(topic: &str, found: Epoch) -> Failure {
     let text = format!(
-        "topic {topic} holds records of epoch {found} of this stream, which the cluster does not remember: it was put back to an older \
-         state; set cluster.epoch_floor to {found} or more on a node, restart that node, then the connector"
+        "topic {topic} holds this stream's records of epoch {found}, which is unknown to the cluster because its state was \
+         rolled back; set cluster.epoch_floor to {found} or more on a node, restart that node, then the connector"
     );
     Failure { text, remedy: Remedy::Operator, at_fault: Vec::new(), undone: false }
 }
@@ -204,7 +207,7 @@ struct Read {
     offsets: Offsets,
     unknown: Unknown,
     tail: kafka::Tail,
-    /// Of the stream's newest record, where one was read.
+    /// Receive time of the stream's newest record, if one was read.
     received_at_ns: u64,
     epoch_max: Epoch,
 }
@@ -223,9 +226,9 @@ impl Read {
         self.tail = tail;
     }
 
-    /// Whether the topic holds an epoch that is only to begin.
+    /// Returns whether the topic holds an epoch that this node has not begun yet.
     fn outruns(&self, plan: &StreamPlan) -> bool {
-        // Who has asked too early would hear it here, too.
+        // Disabled under the injected bug, which this check would otherwise mask.
         self.epoch_max >= plan.unwritten_from && !faults::bug(Bug::CheckBeforeInit)
     }
 
@@ -250,14 +253,14 @@ impl Read {
     }
 }
 
-/// Which records of the stream may be among what this node holds. Earlier ones must not be matched: a repeat would be taken for
-/// one of them.
+/// The stream's records that may be copies of frames on this node. Earlier records must not be matched: a repeated
+/// message would be mistaken for one of them.
 #[derive(Debug, PartialEq, Eq)]
 enum Unknown {
     Nothing,
-    /// Those from these offsets on.
+    /// The records from these offsets on.
     From(Vec<(i32, i64)>),
-    /// The last ones.
+    /// The most recent records.
     Last,
 }
 
@@ -271,8 +274,8 @@ impl Unknown {
         if !ends.keys().any(|partition| acked.contains_key(partition)) {
             return Self::Last;
         }
-        // The owner has told of all partitions that there were. What it has written since to one that is new, as the topic of the first dead
-        // letter, is at its end.
+        // The owner's ack named every partition that existed then. Records written since to a new partition (for example,
+        // the first dead letter) are at its end.
         let recent = |end: i64| (end - RECENT_RECORDS as i64).max(0);
         let from = ends
             .iter()
@@ -297,24 +300,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_takeover_reads_what_is_unknown_to_it_and_nothing_else() {
+    fn a_takeover_reads_only_the_records_it_does_not_know() {
         let ends = Offsets::from([(0, 50_000), (1, 7)]);
         let acked = |first, second| Unknown::of(&TailFrom::Offsets(Offsets::from([(0, first), (1, second)])), &ends);
         assert_eq!(acked(49_990, 7), Unknown::From(vec![(0, 49_990)]), "nothing was written to the other since");
         assert_eq!(acked(50_000, 7), Unknown::Nothing);
-        assert_eq!(acked(60_000, 7), Unknown::From(vec![(0, 60_000)]), "the topic was made anew: all of it is later");
+        assert_eq!(acked(60_000, 7), Unknown::From(vec![(0, 60_000)]), "the topic was recreated: all of it is newer");
         let half = TailFrom::Offsets(Offsets::from([(0, 50_000)]));
         assert_eq!(Unknown::of(&half, &ends), Unknown::From(vec![(1, 0)]), "the other is new");
         let ends_later = Offsets::from([(0, 50_000), (1, 70_000)]);
         assert_eq!(Unknown::of(&half, &ends_later), Unknown::From(vec![(1, 60_000)]));
         let other = TailFrom::Offsets(Offsets::from([(2, 7)]));
-        assert_eq!(Unknown::of(&other, &ends), Unknown::Last, "nothing is known of them");
+        assert_eq!(Unknown::of(&other, &ends), Unknown::Last, "no ack covers these partitions");
         assert_eq!(Unknown::of(&TailFrom::Recent(Offsets::from([(0, 50_000), (1, 7)])), &ends), Unknown::Last);
         assert_eq!(Unknown::of(&TailFrom::End, &ends), Unknown::Nothing);
     }
 
     #[test]
-    fn whose_topic_is_ahead_of_the_cluster_hears_which_floor_mends_it() {
+    fn a_topic_ahead_of_the_cluster_fails_with_the_epoch_floor_that_fixes_it() {
         let (offsets, tail, received_at_ns, epoch_max) = (Offsets::new(), kafka::Tail::default(), 0, Epoch(0));
         let mut read = Read { offsets, unknown: Unknown::Last, tail, received_at_ns, epoch_max };
         read.has(kafka::Tail { epoch_max: 900, ..kafka::Tail::default() });
@@ -324,7 +327,7 @@ mod tests {
         };
         assert_eq!([899, 900, 901].map(outruns), [true, true, false]);
         let failure = outrun("trades", Epoch(900));
-        assert_eq!(failure.remedy, Remedy::Operator, "anew under the same epoch it would be the same");
+        assert_eq!(failure.remedy, Remedy::Operator, "a retry under the same epoch would fail again");
         assert!(failure.text.contains("of epoch 900") && failure.text.contains("cluster.epoch_floor to 900 or more"));
     }
 }

@@ -14,17 +14,17 @@ use crate::{
     relay_session::{Offer, Session, Weigh, direction},
 };
 
-/// Pauses between attempts: short, because until the session stands the stream is at risk.
+/// Backoff between attempts: short, because the stream is at risk until the session is established.
 const RETRY_MIN: Duration = Duration::from_millis(20);
 const RETRY_MAX: Duration = Duration::from_millis(500);
 
-const WRITER_ENDED: &str = "this node's writer has ended it";
+const WRITER_ENDED: &str = "closed by this node's writer";
 
-/// Whose session this is and where it goes.
+/// The identity and destination of a relay session.
 #[derive(Debug, Clone)]
 pub struct Target {
     pub cluster: ClusterId,
-    /// Of the cluster: what the session speaks.
+    /// The cluster version, which the session uses.
     pub version: u32,
     pub me: NodeId,
     pub owner: NodeId,
@@ -32,14 +32,14 @@ pub struct Target {
     pub writer: WriterId,
     pub epoch: Epoch,
     pub links: Links,
-    /// As the third node, which relays nothing.
+    /// This node is the second standby, which relays nothing.
     pub is_reserve: bool,
-    /// Largest message either way.
+    /// Maximum message size in either direction.
     pub message_bytes_max: usize,
 }
 
 /// Connects to the owner and offers every session to the writer, for as long as it is polled. `lost` is called when
-/// a session that stood has ended: the owner may be dead.
+/// an established session has ended: the owner may be dead.
 pub async fn keep_connected(target: Target, offers: mpsc::Sender<Offer>, lost: impl Fn(NodeId) + Send) {
     let mut pause = RETRY_MIN;
     loop {
@@ -61,7 +61,7 @@ pub async fn keep_connected(target: Target, offers: mpsc::Sender<Offer>, lost: i
     }
 }
 
-/// Why a session that stood has ended; an error when it never did.
+/// Runs one session and returns why it ended. Fails if it was never established.
 async fn session(target: &Target, offers: &mpsc::Sender<Offer>) -> Result<String, tonic::Status> {
     let link = target.links.to(&target.owner_address);
     let mut client = RelayServiceClient::new(link.channel().await?)
@@ -83,12 +83,12 @@ async fn session(target: &Target, offers: &mpsc::Sender<Offer>) -> Result<String
         };
         let message = match message {
             Ok(Some(message)) => message,
-            Ok(None) => return Ok("the owner has ended it".to_owned()),
+            Ok(None) => return Ok("closed by the owner".to_owned()),
             Err(status) => return Ok(super::reason(&status)),
         };
         let number = message.number;
         let Some(message) = convert::owner_from_wire(message) else {
-            return Ok(format!("message {number} of the owner is {}", super::UNKNOWN_KIND));
+            return Ok(format!("message {number} from the owner is {}", super::UNKNOWN_KIND));
         };
         let weight = message.weight();
         if to_writer.send(message, weight).await.is_err() {
@@ -97,7 +97,7 @@ async fn session(target: &Target, offers: &mpsc::Sender<Offer>) -> Result<String
     }
 }
 
-/// First of every session.
+/// Builds the first message of a session.
 fn opening(target: &Target) -> wire::StandbyMessage {
     let Target { cluster, version, me, owner, writer, epoch, is_reserve, .. } = target;
     let envelope = Envelope { cluster_id: cluster.0.clone(), to_node: *owner, from_node: *me, version: *version };
@@ -113,9 +113,9 @@ mod tests {
 
     use super::*;
 
-    /// Two releases meet here before they know anything of each other.
+    /// Different releases exchange this message before they know each other's version.
     #[test]
-    fn the_opening_is_golden() {
+    fn the_opening_message_matches_its_golden_bytes() {
         let target = Target {
             cluster: ClusterId("c".to_owned()),
             version: 1,

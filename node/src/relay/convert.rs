@@ -1,5 +1,5 @@
-//! Wire messages to values and back; pure. Both ends are of one release or its neighbour. A message of a kind that this one does
-//! not know ends the session: skipping it would be a hole that nobody sees, as the next one confirms it.
+//! Pure conversion between wire messages and model values. The two ends are at most one release apart. A message of an
+//! unknown kind ends the session: skipping it would be a silent loss, because the next message confirms it.
 
 use prost::Message as _;
 use twinfeed_dedup::{Ack, Fingerprint, RecordId, Resolved, SubscriptionId, ToStandby};
@@ -18,7 +18,8 @@ use crate::{
     relay_session::Of,
 };
 
-/// Frames that one message may resolve: more than a batch of the owner's has, and what a peer can make this node hold.
+/// Maximum number of frames that one message may resolve. Larger than any batch; bounds the memory that a peer can make
+/// this node allocate.
 const RESOLVED_MAX: u64 = 1_000_000;
 
 pub(super) fn standby_to_wire(Of { stream, message }: Of<StandbyMessage>) -> wire::StandbyMessage {
@@ -44,7 +45,7 @@ pub(super) fn standby_to_wire(Of { stream, message }: Of<StandbyMessage>) -> wir
     wire::StandbyMessage { stream: stream.0, kind: Some(kind) }
 }
 
-/// Frames of one read share their moment.
+/// Encodes frames. A receive time equal to the previous frame's (the same socket read) is sent as 0.
 fn frames_to_wire(frames: Vec<Frame>) -> Vec<RelayedFrame> {
     let mut before = 0;
     let frames = frames.into_iter().map(|frame| RelayedFrame {
@@ -70,12 +71,12 @@ fn frames_from_wire(frames: Vec<RelayedFrame>) -> Vec<Frame> {
     frames.collect()
 }
 
-/// None: of an unknown kind.
+/// Decodes a standby's message. Returns `None` if it is malformed or of an unknown kind.
 pub(super) fn standby_from_wire(message: wire::StandbyMessage) -> Option<Of<StandbyMessage>> {
     use standby_message::Kind;
     let stream = StreamId(message.stream);
     let message = match message.kind? {
-        // There is one, at the beginning.
+        // Only valid as the first message, which the server has already consumed.
         Kind::Opening(_) => return None,
         Kind::Hello(hello) => StandbyMessage::Hello { incarnation: hello.incarnation },
         Kind::ReceivedThrough(number) => StandbyMessage::ReceivedThrough(number),
@@ -179,7 +180,7 @@ fn ack_to_wire(ack: Ack, committed: Vec<PartitionOffset>) -> wire::Ack {
     }
 }
 
-/// None: of an unknown kind.
+/// Decodes an owner's message. Returns `None` if it is malformed or of an unknown kind.
 pub(super) fn owner_from_wire(message: wire::OwnerMessage) -> Option<Of<OwnerMessage>> {
     use owner_message::Kind;
     let (stream, number) = (StreamId(message.stream), message.number);
@@ -228,14 +229,14 @@ fn unseen_from_wire(unseen: UnseenRecord) -> (RecordId, Fingerprint) {
     (RecordId { epoch: unseen.epoch, sequence: unseen.sequence }, Fingerprint::from_u128(fingerprint))
 }
 
-/// Whether these bytes are a message of either side; for fuzzing.
+/// Returns whether the bytes decode as a standby's or an owner's message. For fuzzing.
 pub fn is_message(bytes: &[u8]) -> bool {
     let from_standby = wire::StandbyMessage::decode(bytes).ok().and_then(standby_from_wire);
     let from_owner = wire::OwnerMessage::decode(bytes).ok().and_then(owner_from_wire);
     from_standby.is_some() || from_owner.is_some()
 }
 
-/// None: it says more than anybody means.
+/// Expands runs into single frames. Returns `None` if they exceed [`RESOLVED_MAX`].
 fn resolved_from_wire(runs: Vec<ResolvedRun>) -> Option<Vec<Resolved>> {
     let total = runs.iter().fold(0, |total: u64, run| total.saturating_add(run.frames));
     let frames = runs.into_iter().flat_map(|run| {
@@ -253,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_resolved_in_order_is_one_run_and_comes_back_frame_by_frame() {
+    fn consecutive_resolved_frames_encode_as_one_run_and_decode_frame_by_frame() {
         let resolved = |subscription, index, epoch, sequence| Resolved {
             subscription: SubscriptionId(subscription),
             index,
@@ -282,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_of_one_read_share_their_moment_on_the_wire() {
+    fn frames_of_one_read_share_their_receive_time_on_the_wire() {
         let frame = |received_at_ns| Frame { kind: FrameKind::Text, payload: "x".into(), received_at_ns };
         let frames: Vec<Frame> = [5, 5, 9, 5].map(frame).into();
         let message = StandbyMessage::Frames { subscription: 1, first_index: 1, frames: frames.clone() };

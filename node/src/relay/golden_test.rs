@@ -1,4 +1,4 @@
-//! What owner and standby say to each other, as bytes: releases differ while a cluster is upgraded.
+//! Golden bytes of the relay messages: owner and standby run different releases during an upgrade.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -16,7 +16,7 @@ use crate::{
     relay_session::Of,
 };
 
-/// A message in a line: its name, and its bytes.
+/// One message per line: its name and its bytes.
 const GOLDEN: &str = include_str!("../../tests/relay.golden");
 
 /// No field holds its default, so that none can be left out unnoticed.
@@ -68,7 +68,7 @@ fn bytes(hex: &str) -> Vec<u8> {
 }
 
 #[test]
-fn what_is_said_over_the_relay_is_golden() {
+fn relay_messages_match_their_golden_bytes() {
     let stream = StreamId(1);
     let standbys = standbys()
         .into_iter()

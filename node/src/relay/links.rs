@@ -1,5 +1,5 @@
-//! One connection to each owner, for the sessions of all writers that this node stands by for. HTTP/2 gives each session a window of its
-//! own and sends their frames in turn, so one that is stalled or hasty holds up no other.
+//! One connection per owner, shared by the sessions of all writers that this node is a standby for. HTTP/2 gives each
+//! session its own flow-control window and interleaves them, so a stalled or busy session does not block the others.
 
 use std::{
     collections::HashMap,
@@ -14,9 +14,9 @@ use tonic::{
 };
 use twinfeed_wire::Dialer;
 
-/// The frames of a busy feed in flight between two nodes.
+/// HTTP/2 window of one session, sized for the in-flight frames of a busy feed.
 pub const SESSION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
-/// So many writers may stop reading before that keeps anything from the others.
+/// HTTP/2 window of a connection: 32 writers must stop reading before the others are blocked.
 pub const LINK_WINDOW_BYTES: u32 = 32 * SESSION_WINDOW_BYTES;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A silent peer is noticed by HTTP/2 pings.
@@ -29,7 +29,7 @@ pub struct Links {
     open: Arc<Mutex<HashMap<String, Weak<Link>>>>,
 }
 
-/// Closed with its last session.
+/// A connection to one owner. Closed when its last session ends.
 #[derive(Debug)]
 pub(super) struct Link {
     address: String,
@@ -56,7 +56,7 @@ impl Links {
 }
 
 impl Link {
-    /// One session dials, and the others wait for it.
+    /// Returns the channel, connecting if necessary. One session connects while the others wait.
     pub(super) async fn channel(&self) -> Result<Channel, Status> {
         self.channel.get_or_try_init(|| self.connect()).await.cloned()
     }

@@ -1,9 +1,9 @@
-//! The relay: standby to owner frames, owner to standby acks, one bidirectional gRPC stream per writer, for all
-//! its streams, and one connection from a standby to an owner for all their writers.
+//! The relay carries frames from standby to owner, and acks back. Each writer has one bidirectional gRPC stream for all
+//! its streams, and all writers share one connection from a standby to an owner.
 //!
-//! It carries `model::relay` values and knows nothing of what they mean. Order is kept within a session; what a broken
-//! session loses is repeated by the two writers themselves (numbers, next indices). Sessions of a wrong cluster, node
-//! or epoch are refused.
+//! It transports `model::relay` values without interpreting them. Order is kept within a session; the two writers
+//! resend what a broken session lost (using message numbers and next indices). Sessions for the wrong cluster, node or
+//! epoch are refused.
 
 mod client;
 mod convert;
@@ -18,10 +18,10 @@ pub use convert::is_message;
 pub use links::{LINK_WINDOW_BYTES, Links, SESSION_WINDOW_BYTES};
 pub use server::{Accepts, Owned, Registry, RelayServer};
 
-/// What a message is that a later version has sent.
-const UNKNOWN_KIND: &str = "of a kind that this version does not know: run one version on all nodes";
+/// End of the error text for a message from a later version.
+const UNKNOWN_KIND: &str = "of a kind that this version does not support: run the same version on all nodes";
 
-/// A status as one line: gRPC's own failures say most in their sources.
+/// Formats a status on one line, including its sources, which hold the detail of gRPC's own errors.
 fn reason(status: &tonic::Status) -> String {
     let mut text = format!("{:?}: {}", status.code(), status.message());
     let mut source = std::error::Error::source(status);
@@ -33,6 +33,6 @@ fn reason(status: &tonic::Status) -> String {
     text
 }
 
-/// What a relay message holds besides its largest frame: further frames, resolved positions, framing. A connector whose
-/// frames do not fit `limits.internal_message_bytes_max` with it is refused.
+/// Size of a relay message beyond its largest frame: further frames, resolved positions and framing. A connector is
+/// refused if its largest frame plus this overhead exceeds `limits.internal_message_bytes_max`.
 pub const OVERHEAD_BYTES_MAX: usize = 4 * 1024 * 1024;

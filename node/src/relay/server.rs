@@ -25,10 +25,10 @@ use crate::{
     supervise::{Spawner, TaskKind},
 };
 
-/// A session whose opening does not come within this time is ended.
+/// Timeout for a session's opening message.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Which writers run on this node as owners, and how to reach them. The worker fills it.
+/// The writers that this node owns, and how to reach them. Maintained by the worker.
 #[derive(Debug, Clone, Default)]
 pub struct Registry {
     owners: Arc<Mutex<Owners>>,
@@ -40,21 +40,21 @@ type Owners = HashMap<WriterId, Owned>;
 #[derive(Debug, Clone)]
 pub struct Owned {
     pub epoch: Epoch,
-    /// The assigned standby. The epoch does not change with it, so a former one that has not heard of its end yet must
-    /// be told apart by its id: two standbys would take the place from each other for ever.
+    /// The assigned standby. A change of standby does not change the epoch, so a former standby that is unaware of its
+    /// removal must be recognised by its id: otherwise the two would displace each other for ever.
     pub standby: Option<NodeId>,
-    /// The same of the third node.
+    /// The assigned second standby, checked in the same way.
     pub reserve: Option<NodeId>,
     pub offers: mpsc::Sender<Offer>,
 }
 
 impl Registry {
-    /// Sessions for `writer` are offered to it from now on.
+    /// Registers `writer`, so that its sessions are offered to it.
     pub fn put(&self, writer: WriterId, owned: Owned) {
         self.lock().insert(writer, owned);
     }
 
-    /// This node does not own `writer` any more.
+    /// Unregisters a writer that this node no longer owns.
     pub fn remove(&self, writer: &WriterId) {
         self.lock().remove(writer);
     }
@@ -71,13 +71,13 @@ impl Registry {
     }
 }
 
-/// Says of an envelope whether it was meant for this node, and comes from the node that it names; the error says what is wrong.
+/// Checks that an envelope is addressed to this node and comes from the node that it names.
 pub type Accepts = Arc<dyn Fn(Option<&Peer>, &Envelope) -> Result<(), Status> + Send + Sync>;
 
 /// The gRPC service.
 #[derive(Clone)]
 pub struct RelayServer {
-    /// Whether a message was meant for this node of this cluster.
+    /// Checks that a session is meant for this node of this cluster.
     pub accepts: Accepts,
     pub registry: Registry,
     pub spawner: Spawner,
@@ -100,7 +100,7 @@ impl RelayService for RelayServer {
         let (writer, epoch, is_reserve) = (WriterId(opening.writer), Epoch(opening.epoch), opening.reserve);
         let offers = self.registry.find(&writer, epoch, (node, is_reserve)).ok_or_else(|| {
             Status::unavailable(format!(
-                "this node does not own writer `{writer}` at epoch {epoch} with node {node} in this place; try again"
+                "this node does not own writer `{writer}` at epoch {epoch} with node {node} in that standby role; try again"
             ))
         })?;
         let (to_writer, incoming) = direction();
@@ -120,7 +120,7 @@ impl RelayService for RelayServer {
                         Ok(reason) => reason.to_owned(),
                         Err(status) => {
                             let reason = super::reason(&status);
-                            // Whoever has gone away needs no answer.
+                            // The send fails only if the standby has disconnected.
                             let _ = refuse.send(Err(status)).await;
                             reason
                         }
@@ -131,7 +131,7 @@ impl RelayService for RelayServer {
             Ok(())
         });
         let outbound = from_writer.map(|message| Ok(convert::owner_to_wire(message)));
-        // The writer lets go of a session whose messages have ended; then the standby hears why.
+        // The writer drops a session whose incoming side has ended; the error is then sent to the standby.
         Ok(Response::new(Box::pin(outbound.chain(ReceiverStream::new(refusal)))))
     }
 }
@@ -139,7 +139,7 @@ impl RelayService for RelayServer {
 impl RelayServer {
     fn check(&self, peer: Option<&Peer>, envelope: Option<&Envelope>) -> Result<NodeId, Status> {
         let envelope = envelope.ok_or_else(|| {
-            Status::invalid_argument("a relay session must begin with an opening that names its cluster")
+            Status::invalid_argument("a relay session must begin with an opening message that names its cluster")
         })?;
         (self.accepts)(peer, envelope)?;
         Ok(envelope.from_node)
@@ -149,15 +149,15 @@ impl RelayServer {
 async fn opening(inbound: &mut Streaming<wire::StandbyMessage>) -> Result<StandbyOpening, Status> {
     let first = tokio::time::timeout(OPENING_TIMEOUT, inbound.message())
         .await
-        .map_err(|_| Status::deadline_exceeded("no opening within 2 s"))??;
+        .map_err(|_| Status::deadline_exceeded("no opening message within 2 s"))??;
     match first.and_then(|message| message.kind) {
         Some(Kind::Opening(opening)) => Ok(opening),
-        _ => Err(Status::invalid_argument("a relay session must begin with an opening")),
+        _ => Err(Status::invalid_argument("a relay session must begin with an opening message")),
     }
 }
 
-/// Hands messages to the writer until either side ends; dropping the sender tells the writer. Returns why it ended; an error
-/// is for the standby, too.
+/// Forwards messages to the writer until either side closes; dropping the sender notifies the writer. Returns why the
+/// session ended. An error is also sent to the standby.
 async fn pump(
     mut inbound: Streaming<wire::StandbyMessage>,
     to_writer: queue::Sender<Of<StandbyMessage>>,
@@ -165,14 +165,14 @@ async fn pump(
     loop {
         let message = tokio::select! {
             message = inbound.message() => message?,
-            () = to_writer.closed() => return Ok("this node's writer has ended it"),
+            () = to_writer.closed() => return Ok("closed by this node's writer"),
         };
-        let Some(message) = message else { return Ok("the standby has ended it") };
+        let Some(message) = message else { return Ok("closed by the standby") };
         let message = convert::standby_from_wire(message)
-            .ok_or_else(|| Status::unimplemented(format!("a message of the standby is {}", super::UNKNOWN_KIND)))?;
+            .ok_or_else(|| Status::unimplemented(format!("a message from the standby is {}", super::UNKNOWN_KIND)))?;
         let weight = message.weight();
         if to_writer.send(message, weight).await.is_err() {
-            return Ok("this node's writer has ended it");
+            return Ok("closed by this node's writer");
         }
     }
 }

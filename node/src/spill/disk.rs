@@ -1,7 +1,8 @@
-//! The thread behind the spills. Everything here blocks.
+//! The spill I/O thread. Everything here blocks.
 //!
-//! A chunk is with the kernel at once, which outlives the process, and on the disk within a second. What the disk refuses stays in
-//! memory as part of its segment and is tried again: its stream hears no `Written`, and sends no more than it may have under way.
+//! A chunk is written to the kernel immediately, so it survives a process crash, and is synced within a second. A chunk
+//! whose write fails stays in memory as part of its segment and is retried. Its stream receives no `Written`, and so
+//! stops sending once it reaches its in-flight limit.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -31,7 +32,7 @@ pub(super) enum Job {
 }
 
 pub(super) struct Append {
-    /// Where in the file: an attempt that failed half-way is overwritten by the next.
+    /// Offset in the file, so that a retry overwrites a partial write.
     pub(super) at: u64,
     pub(super) chunk: Bytes,
     pub(super) news: UnboundedSender<SpillNews>,
@@ -41,7 +42,7 @@ pub(super) struct Disk {
     dir: PathBuf,
     free_bytes_min: u64,
     unwritten: BTreeMap<Segment, VecDeque<Append>>,
-    /// Files and directories.
+    /// Files and directories that still need a sync.
     unsynced: BTreeSet<PathBuf>,
 }
 
@@ -50,7 +51,7 @@ impl Disk {
         Self { dir, free_bytes_min, unwritten: BTreeMap::new(), unsynced: BTreeSet::new() }
     }
 
-    /// The bytes of each segment of each stream.
+    /// Returns the size of every segment of every stream.
     pub(super) fn list(&self) -> io::Result<BTreeMap<StreamId, BTreeMap<u64, u64>>> {
         let mut streams: BTreeMap<StreamId, BTreeMap<u64, u64>> = BTreeMap::new();
         for (stream, dir) in unless_gone(numbered(&self.dir))? {
@@ -61,7 +62,7 @@ impl Disk {
         Ok(streams)
     }
 
-    /// Until nobody can ask any more.
+    /// Runs jobs until all senders are dropped.
     pub(super) fn run(mut self, jobs: &Receiver<Job>) {
         let mut settled = Instant::now();
         loop {
@@ -99,7 +100,7 @@ impl Disk {
         while let Some(append) = appends.pop_front() {
             if let Err(error) = self.append(&path, append.at, &append.chunk) {
                 let why = format!(
-                    "cannot write {}: {error}; messages wait in memory, and are dropped when that is full: make room on the disk",
+                    "cannot write {}: {error}; messages wait in memory and are dropped when the buffer is full: make room on the disk",
                     path.display()
                 );
                 tell(&append.news, SpillNews::Refused(why));
@@ -116,11 +117,12 @@ impl Disk {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         let disk = rustix::fs::statvfs(dir)?;
         if disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(chunk.len() as u64) < self.free_bytes_min {
-            let why = format!("the last {} MiB of the disk are left to the cluster's state", self.free_bytes_min >> 20);
+            let why =
+                format!("the last {} MiB of the disk are reserved for the cluster state", self.free_bytes_min >> 20);
             return Err(io::Error::new(ErrorKind::StorageFull, why));
         }
         File::options().write(true).create(true).truncate(at == 0).mode(0o600).open(path)?.write_all_at(chunk, at)?;
-        // A new file is found after a loss of power only if the three directories above it know of it.
+        // A new file survives a power loss only if the three directories above it are synced too.
         self.unsynced.extend(path.ancestors().take(if at == 0 { 4 } else { 1 }).map(Path::to_owned));
         Ok(())
     }
@@ -131,7 +133,7 @@ impl Disk {
         let read = if is_in_memory { Ok(Vec::new()) } else { unless_gone(fs::read(&path)) };
         let mut bytes = read.map_err(|error| {
             format!(
-                "cannot read {}: {error}; the stream waits for it: mend that, or remove the file to go on with a gap",
+                "cannot read {}: {error}; the stream waits until you fix the cause, or remove the file to continue with a gap",
                 path.display()
             )
         })?;
@@ -150,7 +152,7 @@ impl Disk {
         if let Err(error) = unless_gone(fs::remove_file(&path)) {
             tracing::warn!(path = %path.display(), %error, "spill.not_removed");
         }
-        // Refused while it has further segments.
+        // Fails while the directory holds other segments.
         let _ = path.parent().map(fs::remove_dir);
     }
 
@@ -159,7 +161,7 @@ impl Disk {
             self.write(segment);
         }
         for path in std::mem::take(&mut self.unsynced) {
-            // What is lost by it, the checksums find.
+            // Checksums detect any data that a failed sync loses.
             if let Err(error) = unless_gone(File::open(&path).and_then(|file| file.sync_data())) {
                 tracing::error!(path = %path.display(), %error, "spill.not_synced");
             }
@@ -171,12 +173,12 @@ impl Disk {
     }
 }
 
-/// Persisted.
+/// Returns the file name for a stream id or segment number. Part of the stored format.
 pub(super) fn name(number: u64) -> String {
     format!("{number:016x}")
 }
 
-/// What has such a name in a directory; anything else is somebody else's.
+/// Lists the entries of a directory that are named by [`name`]. Other entries are ignored.
 fn numbered(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     let paths = fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
     let number = |text: &str| u64::from_str_radix(text, 16).ok().filter(|number| name(*number) == text);
@@ -188,7 +190,7 @@ fn unless_gone<T: Default>(result: io::Result<T>) -> io::Result<T> {
 }
 
 fn tell(stream: &UnboundedSender<SpillNews>, news: SpillNews) {
-    // One that has left needs none.
+    // The send fails only if the stream has left.
     let _ = stream.send(news);
 }
 
@@ -197,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_full_disk_refuses_is_read_from_memory_and_written_when_there_is_room() {
+    fn a_chunk_refused_by_a_full_disk_is_read_from_memory_and_written_when_there_is_space() {
         let (dir, (tell, mut news)) = (tempfile::tempdir().unwrap(), tokio::sync::mpsc::unbounded_channel());
         let (mut disk, segment) = (Disk::new(dir.path().to_owned(), 0), (StreamId(1), 0));
         let append =
@@ -216,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_gone_is_empty_and_one_that_cannot_be_read_is_not() {
+    fn a_missing_file_reads_as_empty_and_an_unreadable_one_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let (disk, segment) = (Disk::new(dir.path().to_owned(), 0), (StreamId(1), 0));
         assert_eq!(disk.read(segment), Ok(Bytes::new()));

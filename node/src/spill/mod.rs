@@ -1,7 +1,7 @@
-//! The files in which streams keep what waits for Kafka: `spill/STREAM/SEGMENT` in the data directory (docs/adr/0031). `pipeline`
-//! passes on what its writers ask for, `worker` has those removed that nobody will ask for. It knows nothing of what is in them.
+//! Spill files, in which streams keep their Kafka backlog: `spill/STREAM/SEGMENT` in the data directory (docs/adr/0031).
+//! `pipeline` forwards its writers' requests, and `worker` triggers the removal of unused files. Contents are opaque here.
 //!
-//! One thread does all of it in the order of asking, so a read finds what was appended before, and a disk that hangs stops no writer.
+//! One thread runs all requests in order, so a read sees earlier appends, and a hanging disk blocks no writer.
 
 mod disk;
 
@@ -20,12 +20,12 @@ use twinfeed_writer::{SpillNews, SpillOrder};
 use self::disk::{Disk, Job};
 use crate::model::ids::StreamId;
 
-/// Raft's log lies on the same disk, and a node that cannot write that ends.
+/// Disk space that spills leave free: the Raft log is on the same disk, and a node exits if it cannot write that.
 const FREE_BYTES_MIN: u64 = 256 * 1024 * 1024;
 
-/// Why a node cannot keep spills.
+/// The spill directory could not be opened.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot read the spills in {}: mend the directory's rights, or move it away and lose what it holds", dir.display())]
+#[error("cannot read the spill directory {}: fix its permissions, or move it away and lose the messages in it", dir.display())]
 pub struct Error {
     dir: PathBuf,
     source: io::Error,
@@ -34,20 +34,20 @@ pub struct Error {
 /// The spills of a node. Cheap to clone.
 #[derive(Clone)]
 pub struct Spills {
-    /// Bounded by who sends: a stream has one read and 16 MiB of appends under way at most.
+    /// Bounded by the senders: a stream has at most one read and 16 MiB of appends in flight.
     jobs: mpsc::Sender<Job>,
     known: Arc<Mutex<BTreeMap<StreamId, Known>>>,
 }
 
-/// The files of a stream, as they are once all that was asked for is done.
+/// A stream's files, as they will be once all queued jobs are done.
 struct Known {
-    /// Bytes by number.
+    /// Size in bytes, by segment number.
     segments: BTreeMap<u64, u64>,
-    /// Since when no writer has them.
+    /// Since when no writer has used the files.
     unused_since: Option<Instant>,
 }
 
-/// One stream's way to its files, while it is with a writer.
+/// A stream's handle to its files, held while the stream belongs to a writer.
 pub struct Spill {
     stream: StreamId,
     spills: Spills,
@@ -55,10 +55,10 @@ pub struct Spill {
 }
 
 impl Spills {
-    /// Finds what a former process has left. Blocks.
+    /// Lists the files left by an earlier process and starts the I/O thread. Blocks.
     ///
     /// # Errors
-    /// When that cannot be listed.
+    /// If the spill directory cannot be listed.
     pub fn open(data_dir: &Path) -> Result<Self, Error> {
         let dir = data_dir.join("spill");
         let failed = |source| Error { dir: dir.clone(), source };
@@ -70,7 +70,7 @@ impl Spills {
         Ok(Self { jobs, known: Arc::new(Mutex::new(known)) })
     }
 
-    /// Hands a stream its files, and says which there are. What becomes of its orders goes to `news`.
+    /// Returns a stream's handle and its existing segments. The results of its requests are sent to `news`.
     pub fn take(&self, stream: StreamId, news: UnboundedSender<SpillNews>) -> (Spill, SpillNews) {
         let found = self.known().get_mut(&stream).map(|known| {
             known.unused_since = None;
@@ -83,7 +83,8 @@ impl Spills {
         self.known().get(&stream).map_or(0, |known| known.segments.values().sum())
     }
 
-    /// Removes the files that no writer has had for as long as `kept_for` says of their stream. While it says nothing, no time counts.
+    /// Removes the files that have been unused for the time that `kept_for` returns for their stream. `None` restarts
+    /// that time.
     pub fn sweep(&self, kept_for: impl Fn(StreamId) -> Option<Duration>) {
         let is_over = |stream: &StreamId, known: &mut Known| {
             let Some(since) = &mut known.unused_since else { return false };
@@ -100,11 +101,11 @@ impl Spills {
         }
     }
 
-    /// Returns when all that was asked for so far is durable, as far as the disk takes it.
+    /// Waits until all earlier requests are durable, except for writes that the disk refuses.
     pub async fn settled(&self) {
         let (done, settled) = oneshot::channel();
         self.send(Job::Settle(done));
-        // A thread that is gone has nothing left to do.
+        // A thread that has exited has nothing left to do.
         let _ = settled.await;
     }
 
@@ -115,7 +116,7 @@ impl Spills {
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeMap<StreamId, Known>> {
-        // Nothing in here can panic half-way through a change.
+        // No critical section can panic half-way through a change.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -161,7 +162,7 @@ mod tests {
     const STREAM: StreamId = StreamId(0xab);
 
     #[tokio::test]
-    async fn the_next_process_finds_what_was_left_until_it_is_swept() {
+    async fn the_next_process_finds_leftover_segments_until_they_are_swept() {
         let (dir, (tell, mut news)) = (tempfile::tempdir().unwrap(), unbounded_channel());
         let first = Spills::open(dir.path()).unwrap();
         let (spill, _) = first.take(STREAM, unbounded_channel().0);
@@ -180,7 +181,7 @@ mod tests {
         assert_eq!(found, SpillNews::Found(vec![(10, 7)]));
         second.sweep(|_| Some(Duration::ZERO));
         spill.order(SpillOrder::Read(10));
-        assert_eq!(news.recv().await, Some(SpillNews::Read(Ok("one two".into()))), "what a writer has is never swept");
+        assert_eq!(news.recv().await, Some(SpillNews::Read(Ok("one two".into()))), "files in use are never swept");
         drop(spill);
         second.sweep(|_| Some(Duration::ZERO));
         second.settled().await;
