@@ -1,5 +1,5 @@
-//! The command tree: nouns, verbs, aliases and the flags that all commands share. What a verb takes stands beside
-//! the verb, in `commands/`.
+//! The command tree: nouns, verbs, aliases and global flags. Each verb's arguments are defined next to the verb, in
+//! `commands/`.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -10,7 +10,7 @@ use crate::{
     output::Format,
 };
 
-/// Operates a Twinfeed cluster through its admin API.
+/// Manage a Twinfeed cluster through its admin API
 #[derive(Debug, Parser)]
 #[command(name = "wsctl", version, propagate_version = true, disable_help_subcommand = true)]
 #[command(after_help = "Exit codes: wsctl help exit-codes")]
@@ -21,115 +21,115 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// Flags of every command.
+/// Flags shared by all commands.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
-    /// Nodes to ask, instead of those of a context, or 127.0.0.1:9090; https:// before one that speaks TLS
+    /// Nodes to contact; prefix with https:// for TLS. Default: those of the current context, or 127.0.0.1:9090
     #[arg(long, global = true, env = "WSCTL_ENDPOINTS", value_name = "HOST:PORT,...", value_delimiter = ',')]
     pub(crate) endpoints: Option<Vec<String>>,
-    /// Cluster and identity to use, of those that `wsctl context` has saved
+    /// Saved context (cluster and credentials) to use; see `wsctl context`
     #[arg(long, global = true, env = "WSCTL_CONTEXT", value_name = "NAME")]
     pub(crate) context: Option<String>,
-    /// Longest wait, such as 500ms or 2m (else 5s for reads, 10s for changes, 60s for moves and waits)
+    /// Timeout, such as 500ms or 2m. Default: 5s for reads, 10s for changes, 60s for moves and waits
     #[arg(long, global = true, value_name = "DURATION", value_parser = humantime::parse_duration)]
     pub(crate) timeout: Option<Duration>,
-    /// Form of the data on stdout
+    /// Output format
     #[arg(short, long, global = true, value_name = "FORMAT", value_enum, default_value_t = Format::Table)]
     pub(crate) output: Format,
-    /// Leave out the header line of tables
+    /// Omit the header row of tables
     #[arg(long, global = true)]
     pub(crate) no_headers: bool,
-    /// No progress on stderr
+    /// Suppress progress messages on stderr
     #[arg(short, long, global = true)]
     pub(crate) quiet: bool,
-    /// Do not ask before destructive changes
+    /// Skip the confirmation of destructive changes
     #[arg(short, long, global = true)]
     pub(crate) yes: bool,
-    /// Never ask: a question becomes an error that names the flag
+    /// Never prompt; fail with an error that names the required flag
     #[arg(long, global = true)]
     pub(crate) no_input: bool,
-    /// Repeat an earlier change whose outcome was unknown; it happens at most once
+    /// Request ID of an earlier change whose outcome is unknown, to retry it; the change is applied at most once
     #[arg(long, global = true, value_name = "UUID")]
     pub(crate) request_id: Option<uuid::Uuid>,
 }
 
-/// Nouns, and the verbs that need none.
+/// Top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// One screen: cluster, connectors, problems (exit 0 healthy, 1 degraded, 2 critical)
+    /// Show the cluster, its connectors and any problems (exit 0 healthy, 1 degraded, 2 critical)
     #[command(after_help = "Examples:\n  wsctl status\n  wsctl status -o json")]
     Status,
-    /// The same again and again, to sort and filter; where there is no terminal, one table after the other
+    /// Show live connector status, with sorting and filtering; without a terminal, print one table per refresh
     #[command(after_help = top::EXAMPLES)]
     Top(top::Arguments),
-    /// Connectors: a WebSocket feed into a Kafka topic
+    /// Manage connectors, each of which writes a WebSocket feed to a Kafka topic
     #[command(visible_aliases = ["connectors", "conn"], subcommand)]
     Connector(connector::Command),
-    /// Make the connectors of the cluster what files say; all are checked before any is changed
+    /// Create or update connectors from files; all are validated before any is changed
     #[command(after_help = apply::APPLY_EXAMPLES)]
     Apply(apply::Apply),
-    /// What `apply` would change (exit 0 nothing, 1 something)
+    /// Show what `apply` would change (exit 0 no changes, 1 changes)
     #[command(after_help = apply::DIFF_EXAMPLES)]
     Diff(apply::Files),
-    /// Check the configurations of files, change nothing
+    /// Validate connector configuration files without changing anything
     #[command(after_help = apply::VALIDATE_EXAMPLES)]
     Validate(apply::Files),
-    /// The cluster and its Raft group
+    /// Inspect and manage the cluster and its Raft group
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// Single nodes: drain for maintenance, remove for good
+    /// Manage nodes: drain one for maintenance, or remove it permanently
     #[command(visible_alias = "nodes", subcommand)]
     Node(node::Command),
-    /// What happened: takeovers, reconnects, gaps, leader changes; docs/operations.md says what to do about each
+    /// Show events such as takeovers, reconnects, gaps and leader changes; docs/operations.md explains each
     #[command(after_help = events::EXAMPLES)]
     Events(events::Arguments),
-    /// Wait until a connector is in a state; exit 8 if it was not in time
+    /// Wait until a connector reaches a state (exit 8 on timeout)
     #[command(after_help = wait::EXAMPLES)]
     Wait(wait::Arguments),
-    /// One line and an exit code for Nagios and its kin: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN
+    /// Run a Nagios-compatible health check (exit 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN)
     #[command(after_help = check::EXAMPLES)]
     Check(check::Arguments),
-    /// Move a running connector to its other node and back, and tell what it cost (exit 1 when messages may be missing)
+    /// Test failover by moving a running connector to its standby and back (exit 1 if messages may be missing)
     #[command(after_help = drill::EXAMPLES)]
     Drill(drill::Arguments),
-    /// Configuration keys, and what a configuration may name: transforms, predicates, converters
+    /// List the available configuration keys, transforms, predicates and converters
     #[command(visible_alias = "plugins", subcommand)]
     Plugin(plugin::Command),
-    /// Tokens: who may call the cluster, and what he may do
+    /// Manage API tokens and their roles
     #[command(visible_alias = "tokens", subcommand)]
     Token(token::Command),
-    /// Who you are to the cluster, and what that lets you do
+    /// Show your identity and role in the cluster
     #[command(after_help = "Examples:\n  wsctl whoami")]
     Whoami,
-    /// Ways to clusters: endpoints, certificates, and the token to call with
+    /// Manage saved contexts: a cluster's endpoints, certificates and token
     #[command(visible_alias = "contexts", subcommand)]
     Context(context::Command),
-    /// What a shell has to load to complete commands, and names of connectors and nodes
+    /// Print a shell script that completes commands, connector names and node names
     #[command(after_help = shell::COMPLETION_EXAMPLES)]
     Completion {
-        /// The shell
+        /// Shell to print the script for
         #[arg(value_parser = shell::SHELLS)]
         shell: String,
     },
-    /// The manual page
+    /// Print the manual page
     #[command(after_help = shell::MAN_EXAMPLES)]
     Man {
-        /// Write the pages of all commands into this directory
+        /// Write the manual pages of all commands to this directory
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
     },
-    /// `get connectors`, `get nodes`, for fingers trained by kubectl
+    /// List resources in kubectl style: `get connectors`, `get nodes`
     #[command(hide = true)]
     Get {
         #[arg(value_parser = ["connectors", "connector", "nodes", "node", "members"])]
         noun: String,
         name: Option<String>,
     },
-    /// Help for a command, or for `exit-codes`
+    /// Show help for a command, or for `exit-codes`
     #[command(after_help = "Examples:\n  wsctl help connector create\n  wsctl help exit-codes")]
     Help {
-        /// A command, or `exit-codes`
+        /// Command name, or `exit-codes`
         topic: Vec<String>,
     },
 }
@@ -144,7 +144,7 @@ mod tests {
     use super::Cli;
     use crate::error::EXIT_CODES;
 
-    /// What is true of every command.
+    /// The introduction of the reference page, which applies to every command.
     fn preface() -> String {
         let codes: String = EXIT_CODES
             .lines()
@@ -152,14 +152,14 @@ mod tests {
             .map(|(code, means)| format!("| {code} | {} |\n", means.trim()))
             .collect();
         format!(
-            "It asks any node; each answers for the whole cluster. Data goes to stdout, progress and problems to stderr, and a \
-             problem comes with what to do next. A cluster that wants to know who calls takes the token in `WSCTL_TOKEN`, or that of the context \
-             in use; contexts are kept in `~/.config/wsctl/contexts.json`, or where `WSCTL_CONFIG` says. The examples below are run by a test, in this order, against a real cluster.\n\n\
-             ## Exit codes\n\n| code | means |\n|---|---|\n{codes}"
+            "`wsctl` can contact any node; each answers for the whole cluster. Data goes to stdout; progress and errors go to stderr, and \
+             errors include a suggested next step. If the cluster requires authentication, `wsctl` sends the token in `WSCTL_TOKEN`, or that of the \
+             current context. Contexts are stored in `~/.config/wsctl/contexts.json`, or in the file named by `WSCTL_CONFIG`. A test runs the examples below, in this order, against a real cluster.\n\n\
+             ## Exit codes\n\n| code | meaning |\n|---|---|\n{codes}"
         )
     }
 
-    /// `just docs` writes the page instead.
+    /// Under `just docs`, this test regenerates the page instead of comparing it.
     #[test]
     fn the_document_has_not_drifted() {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/wsctl.md");

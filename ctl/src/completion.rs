@@ -1,5 +1,5 @@
-//! What a shell completes beyond words of the command tree: names, asked of the cluster. A cluster that does not answer completes
-//! nothing, and nobody waits for it.
+//! Dynamic shell completion of names, fetched from the cluster. If the cluster does not respond quickly, there are no
+//! candidates.
 
 use std::{ffi::OsStr, time::Duration};
 
@@ -13,10 +13,10 @@ use crate::{
     invocation::Invocation,
 };
 
-/// A person waits for a key press to have an effect.
+/// Timeout for fetching names. Short, because the user is waiting on a key press.
 const PATIENCE: Duration = Duration::from_millis(800);
 
-/// Completes names of connectors.
+/// Completes connector names.
 pub(crate) fn connectors() -> ArgValueCompleter {
     ArgValueCompleter::new(|typed: &OsStr| beginning(typed, "", &asked(async |mut to| connector::names(&mut to).await)))
 }
@@ -28,7 +28,7 @@ pub(crate) fn connector_paths() -> ArgValueCompleter {
     })
 }
 
-/// Completes names of nodes.
+/// Completes node names.
 pub(crate) fn nodes() -> ArgValueCompleter {
     ArgValueCompleter::new(|typed: &OsStr| beginning(typed, "", &asked(async |mut to| cluster::names(&mut to).await)))
 }
@@ -39,7 +39,7 @@ fn beginning(typed: &OsStr, prefix: &str, names: &[String]) -> Vec<CompletionCan
     whole.filter(|name| name.starts_with(&*typed)).map(CompletionCandidate::new).collect()
 }
 
-/// Flags on the line that is being typed are not known here: the context and the environment say which cluster it is.
+/// Fetches names from the cluster given by the context and environment. Flags being typed are not available here.
 fn asked(ask: impl AsyncFn(Invocation) -> Result<Vec<String>, Error>) -> Vec<String> {
     let Ok(cli) = Cli::try_parse_from(["wsctl", "status"]) else { return Vec::new() };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_completed_from_their_beginning() {
+    fn names_are_completed_by_prefix() {
         let names = ["btc".to_owned(), "btc-usd".to_owned(), "eth".to_owned()];
         let found = |typed: &str, prefix: &str| {
             let candidates = beginning(OsStr::new(typed), prefix, &names);

@@ -1,6 +1,6 @@
-//! The way to the cluster: a list of endpoints, one deadline per call, and the next endpoint when one cannot help.
-//! Every change carries a request id that the cluster remembers, so sending it again cannot do it twice; every other
-//! call only reads. That is why any call may go to the next endpoint, and why nothing but UNAVAILABLE makes it go.
+//! The connection to the cluster: a list of endpoints, one deadline per call, and failover to the next endpoint.
+//! Every change carries a request ID that the cluster remembers, so a retry cannot apply it twice; all other calls are
+//! reads. Any call can therefore be retried at the next endpoint, which happens only on UNAVAILABLE.
 
 use std::time::{Duration, Instant};
 
@@ -17,35 +17,35 @@ use crate::{
 };
 
 const CLIENT: &str = concat!("wsctl/", env!("CARGO_PKG_VERSION"));
-/// A dead host answers nothing at all; a living one, anywhere on earth, answers a SYN sooner than this.
+/// A dead host never responds, while a live one anywhere in the world answers a SYN within this time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A frozen node keeps its sockets open: after this long without an answer to a ping it counts as UNAVAILABLE.
+/// Ping interval and timeout. A frozen node keeps its sockets open, so an unanswered ping counts as UNAVAILABLE.
 const KEEPALIVE: Duration = Duration::from_secs(2);
 
-/// What is asked: how long it may take, and for a change how to repeat and check it.
+/// The options of a call: its deadline and, for a change, how to retry and verify it.
 pub(crate) struct Call {
     pub(crate) deadline: Duration,
     pub(crate) change: Option<Change>,
 }
 
-/// What makes a change repeatable after its outcome was lost.
+/// The information needed to retry a change whose outcome is unknown.
 pub(crate) struct Change {
     pub(crate) request_id: String,
-    /// The command that shows whether it happened.
+    /// The command that shows whether the change was applied.
     pub(crate) check: String,
 }
 
-/// The cluster, through whichever endpoint answers.
+/// A client of the cluster that uses whichever endpoint responds.
 pub(crate) struct Connection {
     way: Way,
     endpoints: Vec<Node>,
-    /// Says who calls.
+    /// The `authorization` header.
     authorization: Option<MetadataValue<Ascii>>,
-    /// The endpoint that answered last, first to be asked next.
+    /// The endpoint that responded last, which is tried first.
     preferred: Option<(usize, Channel)>,
 }
 
-/// Where one node is, and how it is spoken to.
+/// One node's address and transport settings.
 struct Node {
     address: String,
     endpoint: Endpoint,
@@ -53,22 +53,25 @@ struct Node {
 }
 
 impl Connection {
-    /// Checks the endpoints and reads certificates; nothing is dialed yet.
+    /// Validates the endpoints and loads the certificates. Does not connect yet.
     ///
     /// # Errors
-    /// [`Error::Usage`] for an endpoint that is not `HOST:PORT`, for files that are no certificates, and where a token would be sent in
-    /// plain text to another machine.
+    /// [`Error::Usage`] if an endpoint is not `HOST:PORT`, a certificate file is invalid, or a token would be sent in
+    /// plain text to another host.
     pub(crate) fn new(way: Way) -> Result<Self, Error> {
         let Way { endpoints, files, token } = way.clone();
         let has_files = files.own.is_some() || files.authority.is_some();
         let credentials = Credentials::load(files).map_err(|error| {
-            Error::usage(format!("certificates: {error}"), "the context names them: wsctl context ls")
+            Error::usage(
+                format!("cannot load the certificates: {error}"),
+                "check the context's files: wsctl context ls",
+            )
         })?;
         let node = |text: &String| {
             let Address { scheme, address, endpoint } = address(text.trim())?;
             let is_plain = scheme.map_or(!has_files, |scheme| scheme == Scheme::Http);
             if is_plain && scheme.is_none() && token.is_some() && !is_here(&address) {
-                let help = format!("write https://{address}, or http://{address} where every host between is trusted");
+                let help = format!("use https://{address}, or http://{address} if the network in between is trusted");
                 return Err(Error::usage(format!("the token would be sent to {address} in plain text"), help));
             }
             let protection = if is_plain { Protection::Off } else { Protection::Required(credentials.clone()) };
@@ -79,15 +82,15 @@ impl Connection {
         Ok(Self { way, endpoints, authorization, preferred: None })
     }
 
-    /// The endpoints as they were given.
+    /// Returns the endpoints as they were given.
     pub(crate) fn endpoints(&self) -> &[String] {
         &self.way.endpoints
     }
 
-    /// The same cluster through this endpoint alone, spoken to as the others are.
+    /// Returns a connection to `endpoint` only, with the same scheme and credentials as this one.
     ///
     /// # Errors
-    /// As of [`Self::new`].
+    /// See [`Self::new`].
     pub(crate) fn alone(&self, endpoint: &str) -> Result<Self, Error> {
         let scheme = self.way.endpoints.first().and_then(|first| first.split_once("://")).map(|(scheme, _)| scheme);
         let endpoint = match scheme.filter(|_| !endpoint.contains("://")) {
@@ -97,11 +100,11 @@ impl Connection {
         Self::new(Way { endpoints: vec![endpoint], ..self.way.clone() })
     }
 
-    /// Sends one request to the first endpoint that can help.
+    /// Sends one request to the first available endpoint.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] when none accepts a connection, [`Error::Refused`] with the answer of the one that did,
-    /// [`Error::TimedOut`] at the deadline.
+    /// [`Error::Unreachable`] if no endpoint accepts a connection, [`Error::Refused`] with the error status of one that
+    /// did, [`Error::TimedOut`] at the deadline.
     pub(crate) async fn call<Q: Clone, R>(
         &mut self,
         call: Call,
@@ -113,7 +116,7 @@ impl Connection {
         let ended = match tokio::time::timeout(call.deadline, attempts).await {
             Ok(ended) => ended,
             Err(_) => Err(Error::TimedOut {
-                what: format!("no answer within {}", humantime::format_duration(call.deadline)),
+                what: format!("no response within {}", humantime::format_duration(call.deadline)),
                 hints: Vec::new(),
             }),
         };
@@ -121,7 +124,7 @@ impl Connection {
             Some(change) if error.outcome_unknown() => error
                 .hint("the outcome is unknown: the change may have been made")
                 .hint(format!("check with: {}", change.check))
-                .hint(format!("repeat safely by adding: --request-id {}", change.request_id)),
+                .hint(format!("retry safely by adding: --request-id {}", change.request_id)),
             _ => error,
         })
     }
@@ -171,7 +174,7 @@ impl Connection {
 
     fn request<Q: Clone>(&self, message: &Q, expires: Instant) -> Request<Q> {
         let mut request = Request::new(message.clone());
-        // The server learns the same deadline and stops working when nobody waits any more.
+        // Propagate the deadline, so that the server stops working once the client has given up.
         request.set_timeout(expires.saturating_duration_since(Instant::now()));
         request.metadata_mut().insert("twinfeed-client", CLIENT.parse().expect("a name and a version are ASCII"));
         if let Some(authorization) = &self.authorization {
@@ -181,10 +184,10 @@ impl Connection {
     }
 }
 
-/// The header that says who calls, kept out of whatever shows headers.
+/// Builds the `authorization` header, marked as sensitive so that it is not logged.
 fn authorization(token: &str) -> Result<MetadataValue<Ascii>, Error> {
     let mut value: MetadataValue<Ascii> = format!("Bearer {token}").parse().map_err(|_| {
-        Error::usage("the token holds characters that no token has", "it is one line that begins with tf_")
+        Error::usage("the token contains invalid characters", "a token is a single line that begins with tf_")
     })?;
     value.set_sensitive(true);
     Ok(value)
@@ -195,7 +198,7 @@ fn is_here(address: &str) -> bool {
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// Keeps what says most about a change: "I broke off in the middle" outweighs a later node's "I have no leader".
+/// Keeps the more significant error: an unknown outcome takes precedence over a later node's "no leader".
 fn more_telling(earlier: Option<Error>, status: Status) -> Error {
     match earlier {
         Some(error) if error.outcome_unknown() => error,
@@ -210,14 +213,14 @@ enum Scheme {
 }
 
 struct Address {
-    /// None where nothing was said.
+    /// None if the endpoint has no scheme.
     scheme: Option<Scheme>,
     address: String,
     endpoint: Endpoint,
 }
 
 fn address(text: &str) -> Result<Address, Error> {
-    let help = "give HOST:PORT, for example 127.0.0.1:9090; several with commas between them";
+    let help = "use HOST:PORT, for example 127.0.0.1:9090; separate several endpoints with commas";
     let (scheme, address) = match text.split_once("://") {
         Some(("http", address)) => (Some(Scheme::Http), address),
         Some(("https", address)) => (Some(Scheme::Https), address),
@@ -243,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_are_checked_before_anything_is_dialed() {
+    fn endpoints_are_validated_before_connecting() {
         for good in ["127.0.0.1:9090", "n1:9090", "[::1]:9090", "http://n1:9090", "https://n1:9090"] {
             assert!(address(good).is_ok(), "{good}");
         }
@@ -253,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_leaves_the_machine_in_plain_text_only_where_somebody_says_so() {
+    fn a_token_is_sent_to_another_host_in_plain_text_only_with_an_explicit_http_scheme() {
         let way = |endpoint: &str| {
             let (endpoints, files, token) = (vec![endpoint.to_owned()], Default::default(), Some("tf_x".to_owned()));
             Connection::new(Way { endpoints, files, token })
@@ -266,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_call_outweighs_a_later_refusal() {
+    fn an_unknown_outcome_takes_precedence_over_a_later_refusal() {
         let broken = Error::from(Status::unavailable("connection reset"));
         let kept = more_telling(Some(broken), Status::unavailable("no leader"));
         assert!(kept.outcome_unknown());

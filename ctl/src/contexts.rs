@@ -1,5 +1,5 @@
-//! The clusters that a person works with: where each is, whom to believe there, and as whom to call. Kept in one file, readable for its
-//! user alone; secrets stay in files of their own. Says for each run which of them counts.
+//! Saved contexts: each cluster's endpoints, trusted CAs and client credentials. They are stored in one file that only
+//! the user can read, with secrets in separate files. Also selects the context for a run.
 
 use std::{
     collections::BTreeMap,
@@ -14,27 +14,27 @@ use twinfeed_wire::Files;
 
 use crate::{cli::Global, error::Error};
 
-/// Where a node on this machine listens.
+/// Default admin address of a node on this machine.
 const HERE: &str = "127.0.0.1:9090";
 const FILE_VARIABLE: &str = "WSCTL_CONFIG";
 const TOKEN_VARIABLE: &str = "WSCTL_TOKEN";
 
-/// One cluster and the way to it.
+/// The connection settings of one cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Context {
     pub(crate) endpoints: Vec<String>,
-    /// Authorities that the nodes' certificates may be of, as PEM. None: the public ones.
+    /// PEM file with the CAs used to verify the nodes' certificates. None for the public CAs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) authority: Option<PathBuf>,
-    /// The caller's certificate and its key.
+    /// The client certificate and its key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) certificate: Option<(PathBuf, PathBuf)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) token_file: Option<PathBuf>,
 }
 
-/// What the file holds.
+/// The contents of the contexts file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Contexts {
@@ -44,18 +44,18 @@ pub(crate) struct Contexts {
     pub(crate) contexts: BTreeMap<String, Context>,
 }
 
-/// How a run reaches its cluster.
+/// The resolved connection settings of one run.
 #[derive(Clone)]
 pub(crate) struct Way {
     pub(crate) endpoints: Vec<String>,
     pub(crate) files: Files,
-    /// What `authorization: Bearer` is followed by.
+    /// The bearer token.
     pub(crate) token: Option<String>,
 }
 
 impl Way {
-    /// The context that counts, with what flags and variables say instead. Endpoints that are named by hand are of no context: a token
-    /// goes to nobody for whom it was not saved.
+    /// Selects the context and applies overrides from flags and environment variables. Explicit endpoints disable the
+    /// current context, so that its token is never sent to a cluster it was not saved for.
     pub(crate) fn choose(global: &Global) -> Result<Self, Error> {
         let endpoints = global.endpoints.clone().unwrap_or_default();
         let context = match &global.context {
@@ -81,10 +81,10 @@ impl Way {
 }
 
 impl Contexts {
-    /// Reads the file; one that is not there holds nothing.
+    /// Reads the file. A missing file counts as empty.
     ///
     /// # Errors
-    /// [`Error::Usage`] when it cannot be read, or holds something else.
+    /// [`Error::Usage`] if the file is unreadable or invalid.
     pub(crate) fn load() -> Result<Self, Error> {
         let path = file()?;
         let text = match fs::read_to_string(&path) {
@@ -95,19 +95,19 @@ impl Contexts {
         serde_json::from_str(&text).map_err(|error| unusable(&path, &error.to_string()))
     }
 
-    /// Replaces the file whole.
+    /// Replaces the file atomically.
     ///
     /// # Errors
-    /// [`Error::Usage`] when it cannot be written.
+    /// [`Error::Usage`] if the file cannot be written.
     pub(crate) fn save(&self) -> Result<(), Error> {
         let path = file()?;
-        let text = serde_json::to_string_pretty(self).expect("texts always encode as JSON");
+        let text = serde_json::to_string_pretty(self).expect("strings always encode as JSON");
         let new = path.with_extension("new");
         let written = || {
             if let Some(directory) = path.parent() {
                 fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
             }
-            // One that a former run has left may be readable for others.
+            // A temporary file left by an earlier run may be readable by others.
             let _ = fs::remove_file(&new);
             write_secret(&new, &format!("{text}\n"))?;
             fs::rename(&new, &path)
@@ -115,46 +115,49 @@ impl Contexts {
         written().map_err(|error| unusable(&path, &error.to_string()))
     }
 
-    /// The context of this name.
+    /// Returns the context with this name.
     ///
     /// # Errors
-    /// [`Error::Usage`], with those that there are.
+    /// [`Error::Usage`] if there is none. The error lists the existing contexts.
     pub(crate) fn find(&self, name: &str) -> Result<&Context, Error> {
         self.contexts.get(name).ok_or_else(|| {
             let known: Vec<&str> = self.contexts.keys().map(String::as_str).collect();
             let help = match known.as_slice() {
-                [] => "there is none yet; make one with: wsctl context add NAME --endpoints HOST:PORT".to_owned(),
-                known => format!("there are: {}", known.join(", ")),
+                [] => "no contexts are saved; create one with: wsctl context add NAME --endpoints HOST:PORT".to_owned(),
+                known => format!("saved contexts: {}", known.join(", ")),
             };
-            Error::usage(format!("there is no context {name:?}"), help)
+            Error::usage(format!("context {name:?} does not exist"), help)
         })
     }
 }
 
-/// Writes a new file that its user alone can read.
+/// Creates a file that only the user can read. Fails if the file exists.
 pub(crate) fn write_secret(path: &Path, text: &str) -> std::io::Result<()> {
     let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()
 }
 
-/// The secret in a file that nobody else can read.
+/// Reads a token file, and rejects one that other users can access.
 fn read_token(path: &Path) -> Result<String, Error> {
     let shown = path.display();
     let unreadable = |error: std::io::Error| {
-        Error::usage(format!("cannot read the token in {shown}: {error}"), "the context names it: wsctl context ls")
+        Error::usage(
+            format!("cannot read the token in {shown}: {error}"),
+            "check the context's token file: wsctl context ls",
+        )
     };
     if fs::metadata(path).map_err(unreadable)?.permissions().mode() & 0o077 != 0 {
         return Err(Error::usage(
-            format!("others can read the token in {shown}"),
-            format!("close it: chmod 600 {shown}"),
+            format!("other users can read the token in {shown}"),
+            format!("restrict it with: chmod 600 {shown}"),
         ));
     }
     let token = fs::read_to_string(path).map_err(unreadable)?.trim().to_owned();
     if token.is_empty() {
         return Err(Error::usage(
-            format!("{shown} holds no token"),
-            "make one with: wsctl token create NAME --role ROLE",
+            format!("the token file {shown} is empty"),
+            "create a token with: wsctl token create NAME --role ROLE",
         ));
     }
     Ok(token)
@@ -164,13 +167,16 @@ fn file() -> Result<PathBuf, Error> {
     let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let directory = || set("XDG_CONFIG_HOME").or_else(|| Some(set("HOME")?.join(".config")));
     set(FILE_VARIABLE).or_else(|| Some(directory()?.join("wsctl/contexts.json"))).ok_or_else(|| {
-        Error::usage("there is no place for contexts: HOME is not set", format!("name a file with {FILE_VARIABLE}"))
+        Error::usage(
+            "cannot locate the contexts file: HOME is not set",
+            format!("set {FILE_VARIABLE} to the path of a file"),
+        )
     })
 }
 
 fn unusable(path: &Path, why: &str) -> Error {
     Error::usage(
         format!("{}: {why}", path.display()),
-        format!("mend or remove it, or name another with {FILE_VARIABLE}"),
+        format!("fix or remove the file, or set {FILE_VARIABLE} to another one"),
     )
 }

@@ -1,5 +1,5 @@
-//! Connectors as people keep them in files: what Kafka Connect takes and gives as JSON, `.properties`, YAML, and the `KafkaConnector`
-//! resources of Strimzi. It reads them and judges nothing: that is the cluster's part.
+//! Parsing of connector definition files: Kafka Connect JSON, `.properties`, YAML, and Strimzi `KafkaConnector`
+//! resources. Validating the configuration is left to the cluster.
 
 use std::{
     collections::BTreeMap,
@@ -13,25 +13,25 @@ use twinfeed_proto::admin::TargetState;
 
 use crate::error::Error;
 
-/// A configuration and its subscription messages fit many times; a wrong file name is caught.
+/// Far more than a configuration and its subscription messages need. Catches a wrong file name.
 const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
-const HELP: &str = "give JSON as Kafka Connect takes it, YAML or .properties";
+const HELP: &str = "expected Kafka Connect JSON, YAML or .properties";
 
 pub(crate) type Config = BTreeMap<String, String>;
 
-/// A connector as somebody wants it.
+/// The desired configuration of a connector.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Definition {
     pub(crate) name: Option<String>,
     pub(crate) config: Config,
-    /// What it is to do once it is there; None where nothing is said.
+    /// The state after creation, if the file specifies one.
     pub(crate) initial_state: Option<TargetState>,
 }
 
-/// Reads all connectors of files, of the files in directories, and of standard input for `-`; each has a name of its own.
+/// Reads all connectors from files, from the files in directories, and from standard input for `-`. Names are unique.
 ///
 /// # Errors
-/// [`Error::Usage`] for what cannot be read, and for a connector without a name or with that of another.
+/// [`Error::Usage`] for an unreadable file, and for a missing or duplicate connector name.
 pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<(String, Definition)>, Error> {
     let mut found: BTreeMap<String, (PathBuf, Definition)> = BTreeMap::new();
     for path in files(paths)? {
@@ -39,13 +39,13 @@ pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<(String, Definition)>, E
             let name = definition.name.take().ok_or_else(|| {
                 Error::usage(
                     format!("{}: a connector has no name", path.display()),
-                    "give it a \"name\" beside \"config\"",
+                    "add a \"name\" next to \"config\"",
                 )
             })?;
             if let Some((other, _)) = found.get(&name) {
                 let what =
                     format!("connector {name:?} is defined twice: in {} and in {}", other.display(), path.display());
-                return Err(Error::usage(what, "which one counts?"));
+                return Err(Error::usage(what, "remove or rename one of them"));
             }
             found.insert(name, (path.clone(), definition));
         }
@@ -53,26 +53,26 @@ pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<(String, Definition)>, E
     Ok(found.into_iter().map(|(name, (_, definition))| (name, definition)).collect())
 }
 
-/// Reads a file that holds one connector.
+/// Reads a file that contains exactly one connector.
 ///
 /// # Errors
-/// [`Error::Usage`] for what cannot be read, and for more or less than one.
+/// [`Error::Usage`] if the file is unreadable or does not contain exactly one connector.
 pub(crate) fn read_one(path: &Path) -> Result<Definition, Error> {
     let mut definitions = parse(&contents(path)?, path)?;
     match (definitions.pop(), definitions.len()) {
         (Some(only), 0) => Ok(only),
-        (None, _) => Err(Error::usage(format!("{} holds no connector", path.display()), HELP)),
+        (None, _) => Err(Error::usage(format!("{} contains no connector", path.display()), HELP)),
         (Some(_), others) => {
-            let what = format!("{} holds {} connectors", path.display(), others + 1);
+            let what = format!("{} contains {} connectors", path.display(), others + 1);
             Err(Error::usage(what, format!("create or change them all with: wsctl apply -f {}", path.display())))
         }
     }
 }
 
-/// What a file holds as text; standard input for `-`.
+/// Reads a file as text, or standard input for `-`.
 ///
 /// # Errors
-/// [`Error::Usage`] when it cannot be read, or is too large to be what it should.
+/// [`Error::Usage`] if the file is unreadable or too large.
 pub(crate) fn contents(path: &Path) -> Result<String, Error> {
     let unreadable =
         |error: io::Error| Error::usage(format!("cannot read {}: {error}", path.display()), "check the path");
@@ -81,22 +81,22 @@ pub(crate) fn contents(path: &Path) -> Result<String, Error> {
     }
     let size_bytes = fs::metadata(path).map_err(unreadable)?.len();
     if size_bytes > FILE_BYTES_MAX {
-        let what = format!("{} has {size_bytes} bytes, more than {FILE_BYTES_MAX}", path.display());
-        return Err(Error::usage(what, "is this the right file?"));
+        let what = format!("{} has {size_bytes} bytes, more than the limit of {FILE_BYTES_MAX}", path.display());
+        return Err(Error::usage(what, "check that this is the right file"));
     }
     fs::read_to_string(path).map_err(unreadable)
 }
 
-/// Reads the configuration alone, as `connector edit` shows it.
+/// Parses a bare configuration map, as `connector edit` shows it.
 ///
 /// # Errors
-/// [`Error::Usage`] when it is no map of texts.
+/// [`Error::Usage`] if the text is not a map of strings.
 pub(crate) fn map(text: &str, path: &Path) -> Result<Config, Error> {
     let found = serde_saphyr::from_str_with_options(text, without_snippets());
-    found.map_err(|error| Error::usage(format!("{}: {error}", path.display()), "give KEY: VALUE on each line"))
+    found.map_err(|error| Error::usage(format!("{}: {error}", path.display()), "expected KEY: VALUE on each line"))
 }
 
-/// Replaces directories by what they hold: by name, and not what lies deeper.
+/// Expands each directory to its definition files, sorted by name. Does not recurse.
 fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
     let mut files = Vec::new();
     for path in paths {
@@ -112,8 +112,8 @@ fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
         there.retain(|file| matches!(extension(file), Some("json" | "yaml" | "yml" | "properties")));
         there.sort();
         if there.is_empty() {
-            let what = format!("{} holds no .json, .yaml, .yml or .properties file", path.display());
-            return Err(Error::usage(what, "name the files themselves"));
+            let what = format!("{} contains no .json, .yaml, .yml or .properties file", path.display());
+            return Err(Error::usage(what, "specify the files individually"));
         }
         files.extend(there);
     }
@@ -127,7 +127,7 @@ fn extension(path: &Path) -> Option<&str> {
 fn parse(text: &str, path: &Path) -> Result<Vec<Definition>, Error> {
     let wrong = |why: String| Error::usage(format!("{}: {why}", path.display()), HELP);
     if text.trim().is_empty() {
-        return Err(wrong("it is empty".to_owned()));
+        return Err(wrong("the file is empty".to_owned()));
     }
     if text.trim_start().starts_with(['{', '[']) {
         let document = serde_json::from_str(text).map_err(|error| wrong(error.to_string()))?;
@@ -136,12 +136,12 @@ fn parse(text: &str, path: &Path) -> Result<Vec<Definition>, Error> {
     match extension(path) {
         Some("properties") => properties(text).map_err(wrong),
         Some("yaml" | "yml") => yaml(text).map_err(wrong),
-        // No .properties file that sets something with `=` is a mapping in YAML.
+        // Trying YAML first is safe: a .properties file that uses `=` never parses as a YAML mapping.
         _ => yaml(text).or_else(|_| properties(text)).map_err(wrong),
     }
 }
 
-/// As `connect-standalone` reads them.
+/// Parses a `.properties` file as `connect-standalone` does.
 fn properties(text: &str) -> Result<Vec<Definition>, String> {
     let config = twinfeed_properties::read(text).map_err(str::to_owned)?;
     let name = config.get("name").map(|name| name.trim().to_owned());
@@ -150,7 +150,7 @@ fn properties(text: &str) -> Result<Vec<Definition>, String> {
 
 // --- JSON ----------------------------------------------------------------------------------------------------------
 
-/// One connector, or many: an array, `items` as `wsctl` prints them, or what Connect answers to `GET /connectors?expand=info`.
+/// Parses one connector or several: an array, `items` as `wsctl` prints them, or Connect's `GET /connectors?expand=info`.
 fn of_json(document: Value) -> Result<Vec<Definition>, String> {
     let many =
         |values: Vec<Value>| values.into_iter().map(of_json).collect::<Result<Vec<_>, _>>().map(|all| all.concat());
@@ -176,7 +176,7 @@ fn of_json(document: Value) -> Result<Vec<Definition>, String> {
     Ok(vec![Definition { name, config: texts(map)?, initial_state }])
 }
 
-/// Connect takes numbers and booleans for strings; so does this.
+/// Converts the values to strings. Like Connect, accepts numbers and booleans.
 fn texts(map: Map<String, Value>) -> Result<Config, String> {
     let text = |(key, value)| match value {
         Value::String(text) => Ok((key, text)),
@@ -190,12 +190,12 @@ fn texts(map: Map<String, Value>) -> Result<Config, String> {
 fn state(word: &str) -> Result<TargetState, String> {
     TargetState::from_str_name(&format!("TARGET_STATE_{}", word.to_uppercase()))
         .filter(|state| *state != TargetState::Unspecified)
-        .ok_or_else(|| format!("{word:?} is no state: give RUNNING, PAUSED or STOPPED"))
+        .ok_or_else(|| format!("invalid state {word:?}: expected RUNNING, PAUSED or STOPPED"))
 }
 
 // --- YAML ----------------------------------------------------------------------------------------------------------
 
-/// A document of a file. Values are taken as they are written: `1.10` stays `1.10`.
+/// One YAML document. Values are kept as written: `1.10` stays `1.10`.
 #[derive(Debug, Deserialize)]
 struct Document {
     name: Option<String>,
@@ -210,7 +210,7 @@ struct Metadata {
     name: String,
 }
 
-/// Of Strimzi's `KafkaConnector`.
+/// The `spec` of Strimzi's `KafkaConnector`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Spec {
@@ -222,7 +222,7 @@ struct Spec {
     config: Config,
 }
 
-/// A snippet of the text would stand in error messages, and may hold secrets.
+/// Returns parser options that keep source snippets, which may contain secrets, out of error messages.
 fn without_snippets() -> serde_saphyr::Options {
     serde_saphyr::options! { with_snippet: false }
 }
@@ -231,7 +231,7 @@ fn yaml(text: &str) -> Result<Vec<Definition>, String> {
     let documents: Vec<Document> =
         serde_saphyr::from_multiple_with_options(text, without_snippets()).map_err(|error| error.to_string())?;
     if documents.is_empty() {
-        return Err("it holds no document".to_owned());
+        return Err("the file contains no YAML document".to_owned());
     }
     if documents.iter().all(|document| document.config.is_none() && document.spec.is_none()) {
         let maps: Vec<Config> =
@@ -247,7 +247,7 @@ fn yaml(text: &str) -> Result<Vec<Definition>, String> {
 fn of_document(document: Document) -> Result<Definition, String> {
     let Document { name, config, initial_state, metadata, spec } = document;
     let Some(spec) = spec else {
-        let config = config.ok_or("a document has neither \"config\" nor \"spec\", as others of the file do")?;
+        let config = config.ok_or("a document has neither \"config\" nor \"spec\", unlike others in the file")?;
         return Ok(Definition { name, config, initial_state: initial_state.as_deref().map(state).transpose()? });
     };
     let is_paused = spec.pause.unwrap_or_default().then_some("paused");
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn json_is_taken_in_every_shape_that_connect_and_wsctl_have() {
+    fn json_is_accepted_in_every_form_that_connect_and_wsctl_use() {
         let btc = || definition(Some("btc"), &[("a", "b"), ("c", "true"), ("tasks.max", "1")]);
         let one = r#"{"name":"btc","config":{"tasks.max":1,"a":"b","c":true}}"#;
         assert_eq!(parsed(one, "f.json"), [btc()]);
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resource_of_strimzi_is_a_connector() {
+    fn a_strimzi_resource_is_parsed_as_a_connector() {
         let text = "apiVersion: kafka.strimzi.io/v1\nkind: KafkaConnector\nmetadata:\n  name: btc\n  labels: {a: b}\nspec:\n  \
                     class: X\n  tasksMax: 1\n  state: stopped\n  config:\n    kafka.topic: t\n";
         let mut expected =
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn properties_are_told_from_yaml() {
+    fn properties_are_distinguished_from_yaml() {
         let expected = definition(Some("btc"), &[("name", "btc"), ("websocket.url", "wss://a/ws?x=1")]);
         for file in ["f.properties", "-"] {
             assert_eq!(
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn two_connectors_of_one_name_are_refused_and_directories_are_read_by_name() {
+    fn duplicate_connector_names_are_rejected_and_directories_are_read_in_name_order() {
         let directory = tempfile::tempdir().expect("a directory");
         let file = |name: &str, text: &str| std::fs::write(directory.path().join(name), text).expect("written");
         file("b.json", r#"{"name":"btc","config":{}}"#);

@@ -1,5 +1,5 @@
-//! How a command can end badly: what happened, why, what to do next, and the exit code that scripts rely on.
-//! Used by every command; printed once, by `main`, on stderr.
+//! Command errors: what failed, why, what to do next, and the exit code that scripts rely on.
+//! Every command returns these, and `main` prints them once on stderr.
 
 use std::{error::Error as StdError, fmt::Write as _, io};
 
@@ -10,12 +10,12 @@ use crate::text::printable;
 
 /// The exit codes, stable across versions, as `wsctl help exit-codes` prints them.
 pub(crate) const EXIT_CODES: &str = "\
-0    done; `status`: healthy; `compare`, `diff`: nothing differs; `check`: OK
+0    success; `status`: healthy; `compare`, `diff`: nothing differs; `check`: OK
 1    the command failed; `status`: degraded; `compare`, `diff`: something differs; `check`: WARNING; `drill`: messages may be missing
-2    wrong usage; `status`: critical; `check`: CRITICAL
+2    usage error; `status`: critical; `check`: CRITICAL
 3    not found; `check`: UNKNOWN
-4    conflict: it exists already, or it was changed meanwhile
-5    invalid configuration, or the present state does not allow it
+4    conflict: the resource already exists, or was changed concurrently
+5    invalid configuration, or not allowed in the current state
 6    not authenticated, or not permitted
 7    no endpoint reachable, or the cluster has no leader
 8    timed out
@@ -33,7 +33,7 @@ const EXIT_UNAVAILABLE: u8 = 7;
 const EXIT_TIMEOUT: u8 = 8;
 const EXIT_INTERRUPTED: u8 = 130;
 
-/// Why a command did not do what it was asked.
+/// The reason a command failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("{what}")]
@@ -52,17 +52,17 @@ pub(crate) enum Error {
     Output(#[from] io::Error),
 }
 
-/// A status that the cluster answered, with its details opened.
+/// A gRPC error status from the cluster, with its details decoded.
 #[derive(Debug)]
 pub(crate) struct Refusal {
     pub(crate) code: Code,
     pub(crate) what: String,
-    /// (configuration key or request field, what is wrong with it).
+    /// Field violations: (configuration key or request field, description).
     pub(crate) fields: Vec<(String, String)>,
-    /// What was not found or exists already: (type, name).
+    /// The resource that was not found or already exists: (type, name).
     pub(crate) resource: Option<(String, String)>,
     pub(crate) hints: Vec<String>,
-    /// False when the connection broke: then nobody said that the request had no effect.
+    /// False if the connection broke, in which case the request may still have taken effect.
     pub(crate) answered: bool,
 }
 
@@ -81,11 +81,13 @@ impl From<Status> for Refusal {
         let mut hints: Vec<String> =
             preconditions.unwrap_or_default().iter().map(|violation| violation.description.clone()).collect();
         if details.error_info().is_some_and(|info| info.reason == "NO_CREDENTIALS") {
-            hints.push("set WSCTL_TOKEN, or save it for good: wsctl context add NAME --token-file FILE".to_owned());
+            hints.push(
+                "set WSCTL_TOKEN, or save the token in a context: wsctl context add NAME --token-file FILE".to_owned(),
+            );
         }
         hints.extend(links.iter().map(|link| format!("{} {}", link.description, link.url)));
         let what = if status.message().is_empty() {
-            format!("the cluster answered {:?}", status.code())
+            format!("the cluster returned {:?}", status.code())
         } else {
             status.message().to_owned()
         };
@@ -102,12 +104,12 @@ impl From<Status> for Refusal {
 }
 
 impl Error {
-    /// A usage error that clap could not see.
+    /// Creates a usage error that clap cannot detect.
     pub(crate) fn usage(what: impl Into<String>, help: impl Into<String>) -> Self {
         Self::Usage { what: what.into(), help: help.into() }
     }
 
-    /// Adds a line that tells what to do next.
+    /// Adds a hint on what to do next. Only [`Self::Refused`] and [`Self::TimedOut`] keep hints.
     pub(crate) fn hint(mut self, line: impl Into<String>) -> Self {
         match &mut self {
             Self::Refused(refusal) => refusal.hints.push(line.into()),
@@ -121,7 +123,7 @@ impl Error {
         self
     }
 
-    /// The status code of a refusal.
+    /// Returns the gRPC status code, if the cluster returned one.
     pub(crate) fn code(&self) -> Option<Code> {
         match self {
             Self::Refused(refusal) => Some(refusal.code),
@@ -134,12 +136,12 @@ impl Error {
         }
     }
 
-    /// True where a later attempt may succeed without anybody changing anything.
+    /// Returns true if the error is transient, so that a retry may succeed.
     pub(crate) fn may_pass(&self) -> bool {
         matches!(self, Self::Unreachable { .. }) || self.code() == Some(Code::Unavailable)
     }
 
-    /// True when nobody knows whether a change was made.
+    /// Returns true if it is unknown whether a change was applied.
     pub(crate) fn outcome_unknown(&self) -> bool {
         match self {
             Self::Refused(refusal) => match refusal.code {
@@ -156,7 +158,7 @@ impl Error {
         }
     }
 
-    /// The exit code for scripts.
+    /// Returns the process exit code.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Usage { .. } => EXIT_USAGE,
@@ -165,13 +167,13 @@ impl Error {
             Self::TimedOut { .. } => EXIT_TIMEOUT,
             Self::Declined { .. } => EXIT_FAILURE,
             Self::Interrupted => EXIT_INTERRUPTED,
-            // Whoever reads the other end of the pipe has seen enough; that is no failure.
+            // The reader closed the pipe because it had read enough, which is not a failure.
             Self::Output(error) if error.kind() == io::ErrorKind::BrokenPipe => EXIT_OK,
             Self::Output(_) => EXIT_FAILURE,
         }
     }
 
-    /// The text for stderr: what, why, what to do next. Empty where nobody would read it.
+    /// Formats the text for stderr: what failed, why, and what to do next. Empty for a broken pipe.
     pub(crate) fn report(&self) -> String {
         let mut text = String::new();
         match self {
@@ -191,7 +193,10 @@ impl Error {
             Self::Unreachable { tried } => {
                 line(&mut text, &format!("error: {self}  (rc {})", self.exit_code()));
                 tried.iter().for_each(|(endpoint, why)| line(&mut text, &format!("  {endpoint}: {why}")));
-                line(&mut text, "  name others with --endpoints HOST:PORT,..., WSCTL_ENDPOINTS or --context NAME");
+                line(
+                    &mut text,
+                    "  specify other endpoints with --endpoints HOST:PORT,..., WSCTL_ENDPOINTS or --context NAME",
+                );
             }
             Self::TimedOut { hints, .. } => {
                 line(&mut text, &format!("error: {self}  (rc {})", self.exit_code()));
@@ -207,7 +212,7 @@ fn line(text: &mut String, content: &str) {
     writeln!(text, "{}", printable(content)).expect("writing to a String cannot fail");
 }
 
-/// Names the flag beside the configuration key it sets: people typed the flag.
+/// Labels a configuration key with the flag that sets it, since the flag is what the user typed.
 fn field_label(field: &str) -> String {
     let key = field.strip_prefix("config.").unwrap_or(field);
     match flag_of(key) {
@@ -243,7 +248,7 @@ fn exit_code_of(code: Code) -> u8 {
     }
 }
 
-/// The canonical upper-case word of a code, as gRPC's documentation and other clients print it.
+/// Returns the canonical upper-case name of a code, as gRPC's documentation and other clients print it.
 fn code_name(code: Code) -> &'static str {
     match code {
         Code::Ok => "OK",
@@ -266,7 +271,7 @@ fn code_name(code: Code) -> &'static str {
     }
 }
 
-/// The innermost reason of an error: the outer ones of a transport say only that there was one.
+/// Returns the innermost cause of an error. The outer errors of a transport carry no detail.
 pub(crate) fn root_cause(error: &dyn StdError) -> String {
     let mut cause = error;
     while let Some(source) = cause.source() {

@@ -1,5 +1,5 @@
-//! One run of `wsctl`: the connection, the output, and what the flags say about deadlines, repeats and questions.
-//! Handed to every command.
+//! The state of one `wsctl` run: the connection, the output, and the settings for deadlines, retries and prompts.
+//! Passed to every command.
 
 use std::{
     io::{self, Write},
@@ -16,17 +16,17 @@ use crate::{
 };
 
 const READ_DEADLINE: Duration = Duration::from_secs(5);
-/// The last read of a wait still gets a fair chance.
+/// Minimum deadline, so that the last read of a wait has a chance to complete.
 const READ_DEADLINE_MIN: Duration = Duration::from_millis(200);
 const CHANGE_DEADLINE: Duration = Duration::from_secs(10);
-/// A drain or failover waits until the new owner delivers, a wait for whatever it waits for.
+/// Default deadline for waits, and for drains and failovers, which last until the new owner delivers.
 const MOVE_DEADLINE: Duration = Duration::from_secs(60);
 
-/// What a command needs besides its own arguments.
+/// The context that a command needs in addition to its own arguments.
 pub(crate) struct Invocation {
     pub(crate) connection: Connection,
     pub(crate) output: Output,
-    /// One per run: no command makes two changes.
+    /// Request ID of the next change. A command that makes several changes needs a new ID for each.
     pub(crate) request_id: String,
     timeout: Option<Duration>,
     yes: bool,
@@ -34,7 +34,7 @@ pub(crate) struct Invocation {
 }
 
 impl Invocation {
-    /// Reads the shared flags.
+    /// Creates the invocation from the global flags.
     ///
     /// # Errors
     /// [`Error::Usage`] for an endpoint that is not `HOST:PORT`, and for a context that cannot be used.
@@ -49,32 +49,32 @@ impl Invocation {
         })
     }
 
-    /// A call that changes nothing.
+    /// Returns the call options for a read.
     pub(crate) fn read(&self) -> Call {
         Call { deadline: self.timeout.unwrap_or(READ_DEADLINE), change: None }
     }
 
-    /// One of many reads under a common limit: none of them may use it all up on a frozen node.
+    /// Returns the call options for one of many reads that share `limit`, capped so that a frozen node cannot use it all.
     pub(crate) fn read_within(&self, limit: Duration) -> Call {
         Call { deadline: limit.clamp(READ_DEADLINE_MIN, READ_DEADLINE), change: None }
     }
 
-    /// A change that is done once it is committed; `check` is the command that shows whether it is.
+    /// Returns the call options for a change that completes on commit. `check` is the command that verifies it.
     pub(crate) fn change(&self, check: impl Into<String>) -> Call {
         self.changing(CHANGE_DEADLINE, check)
     }
 
-    /// A change that is not the same when it is sent again.
+    /// Returns the call options for a change that the user cannot retry with `--request-id`.
     pub(crate) fn once(&self) -> Call {
         Call { deadline: self.timeout.unwrap_or(CHANGE_DEADLINE), change: None }
     }
 
-    /// A change that answers only when the cluster has acted on it.
+    /// Returns the call options for a change that completes only when the cluster has acted on it.
     pub(crate) fn movement(&self, check: impl Into<String>) -> Call {
         self.changing(MOVE_DEADLINE, check)
     }
 
-    /// How long a wait may last.
+    /// Returns the timeout of a wait.
     pub(crate) fn patience(&self) -> Duration {
         self.timeout.unwrap_or(MOVE_DEADLINE)
     }
@@ -84,10 +84,10 @@ impl Invocation {
         Call { deadline: self.timeout.unwrap_or(default), change: Some(change) }
     }
 
-    /// Has a person type the name of what is about to be destroyed, or what else says that he has seen it; `--yes` stands for it.
+    /// Asks the user to confirm a destructive change by typing `expected`, such as the resource's name. `--yes` skips this.
     ///
     /// # Errors
-    /// [`Error::Usage`] when there is nobody to ask, [`Error::Declined`] when it was not typed.
+    /// [`Error::Usage`] if prompting is not possible, [`Error::Declined`] if the input does not match.
     pub(crate) fn confirm(&self, what: &str, (asked, expected): (&str, &str)) -> Result<(), Error> {
         if self.yes {
             return Ok(());

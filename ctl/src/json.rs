@@ -1,5 +1,5 @@
-//! The proto3 JSON mapping of what the admin API answers: lowerCamelCase names, 64-bit numbers as strings, enums by
-//! name, moments in RFC 3339. Fields that hold their default are printed too, so that scripts find every key.
+//! The proto3 JSON mapping of admin API responses: lowerCamelCase names, 64-bit numbers as strings, enums by name,
+//! timestamps in RFC 3339. Fields with default values are printed too, so that scripts find every key.
 
 use std::collections::BTreeMap;
 

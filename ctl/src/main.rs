@@ -1,5 +1,5 @@
-//! `wsctl`, the command line of Twinfeed: parses the arguments, runs one command, turns its end into an exit code.
-//! Everything it knows of a cluster it learns through the admin API; of the other crates it has the protocol, and the way to dial.
+//! `wsctl`, Twinfeed's command-line client: parses the arguments, runs one command and maps the result to an exit code.
+//! It uses only the admin API, and does not depend on the node's crates beyond the protocol and shared utilities.
 
 mod cli;
 mod commands;
@@ -22,7 +22,7 @@ use clap_complete::CompleteEnv;
 use crate::{cli::Cli, commands::shell::COMPLETE_VARIABLE, error::Error};
 
 fn main() -> ExitCode {
-    // A shell that asks gets its answer here, and the process ends.
+    // For a shell completion request, this prints the candidates and exits.
     CompleteEnv::with_factory(Cli::command).var(COMPLETE_VARIABLE).complete();
     let cli = Cli::parse();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

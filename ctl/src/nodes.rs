@@ -1,4 +1,4 @@
-//! Ways to single nodes. Any node answers for the cluster; what only one of them can tell has to be asked there.
+//! Connections to individual nodes. Any node answers for the cluster, but node-local data must be requested directly.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -6,14 +6,14 @@ use twinfeed_proto::admin::{GetServerInfoRequest, cluster_service_client::Cluste
 
 use crate::{commands::cluster, connection::Connection, error::Error, invocation::Invocation};
 
-/// An endpoint that does not answer sooner is not asked who it is.
+/// Timeout for asking an endpoint which node it is.
 const INTRODUCTION_MAX: Duration = Duration::from_secs(2);
 
-/// A connection to each of these nodes, by name: through the endpoint that says it is that node, as addresses within a cluster may mean
-/// nothing here; else to the address that the cluster has for it.
+/// Returns a connection to each named node. Prefers a configured endpoint that identifies itself as that node, because
+/// the cluster's own addresses may be unreachable from here. Otherwise uses the admin address in the member list.
 ///
 /// # Errors
-/// When the cluster does not say where its nodes are.
+/// Fails if the members cannot be fetched, or if a name is not a member.
 pub(crate) async fn reach(invocation: &mut Invocation, names: &[String]) -> Result<Vec<(String, Connection)>, Error> {
     let mut known = BTreeMap::new();
     for endpoint in invocation.connection.endpoints().to_vec() {
@@ -31,7 +31,7 @@ pub(crate) async fn reach(invocation: &mut Invocation, names: &[String]) -> Resu
             Some(connection) => connection,
             None => {
                 let member = members.iter().find(|member| member.name == *name);
-                let nobody = || Error::usage(format!("there is no node {name:?}"), "see: wsctl cluster members");
+                let nobody = || Error::usage(format!("node {name:?} does not exist"), "see: wsctl cluster members");
                 invocation.connection.alone(&member.ok_or_else(nobody)?.admin_address)?
             }
         };

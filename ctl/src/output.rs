@@ -1,5 +1,5 @@
-//! What goes to stdout, and in which form: a table for people, proto3 JSON or names for scripts.
-//! Commands describe their rows once; progress and words go to stderr and never into a pipe.
+//! Output formats for stdout: tables for people, and proto3 JSON or names for scripts.
+//! Commands describe their rows once. Progress messages go to stderr, so they never end up in a pipe.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -9,24 +9,24 @@ use serde_json::{Value, json};
 
 use crate::{cli::Global, text::printable};
 
-/// The form of the data on stdout.
+/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// Columns for people, at least two spaces apart.
+    /// Human-readable columns, at least two spaces apart.
     Table,
-    /// The same with more columns.
+    /// A table with additional columns.
     Wide,
-    /// One JSON object in the proto3 mapping; lists are its `items`.
+    /// One JSON object in the proto3 mapping; a list is returned as `items`.
     Json,
-    /// One JSON object per line and item.
+    /// One JSON object per item, each on its own line.
     Jsonl,
-    /// The same as `json` in YAML.
+    /// The same data as `json`, in YAML.
     Yaml,
     /// One `kind/name` per line.
     Name,
 }
 
-/// Where and how a command prints.
+/// The output settings of a command.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Output {
     pub(crate) format: Format,
@@ -34,7 +34,7 @@ pub(crate) struct Output {
     pub(crate) quiet: bool,
 }
 
-/// One item in each of its forms.
+/// One item in all output formats.
 pub(crate) struct Item {
     /// `kind/name`.
     pub(crate) name: String,
@@ -42,18 +42,18 @@ pub(crate) struct Item {
     pub(crate) cells: Vec<String>,
 }
 
-/// A column's title and where its cells stand.
+/// A column's title and alignment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Column {
     Left(&'static str),
     /// For numbers.
     Right(&'static str),
-    /// Left, and shown in wide tables alone.
+    /// Left-aligned, and shown only in wide tables.
     Wide(&'static str),
 }
 
 impl Output {
-    /// As the shared flags say.
+    /// Creates the settings from the global flags.
     pub(crate) fn new(global: &Global) -> Self {
         Self { format: global.output, headers: !global.no_headers, quiet: global.quiet }
     }
@@ -71,7 +71,7 @@ impl Output {
         }
     }
 
-    /// Prints one item; for people, the given text instead of a row.
+    /// Prints one item. Table formats print `text` instead of a row.
     pub(crate) fn one(&self, item: &Item, text: &str) -> io::Result<()> {
         match self.format {
             Format::Table | Format::Wide => self.text(text),
@@ -81,7 +81,7 @@ impl Output {
         }
     }
 
-    /// Renders rows as a borderless table, empty string for no rows and no header.
+    /// Renders rows as a borderless table. Returns an empty string if there are no rows and no header.
     pub(crate) fn table(&self, columns: &[Column], items: &[Item]) -> String {
         let mut grid = Grid::new();
         grid.load_style(presets::NOTHING);
@@ -110,7 +110,7 @@ impl Output {
         text
     }
 
-    /// Prints a document: YAML where that is asked for, else indented JSON.
+    /// Prints a document as YAML if that format is selected, otherwise as indented JSON.
     pub(crate) fn document(&self, value: &Value) -> io::Result<()> {
         match self.format {
             Format::Yaml => self.text(&serde_saphyr::to_string(value).map_err(io::Error::other)?),
@@ -118,14 +118,14 @@ impl Output {
         }
     }
 
-    /// Prints text as it is; the caller has made it printable.
+    /// Prints text unchanged. The caller must have replaced control characters.
     pub(crate) fn text(&self, text: &str) -> io::Result<()> {
         let mut stdout = io::stdout().lock();
         stdout.write_all(text.as_bytes())?;
         stdout.flush()
     }
 
-    /// Tells a person on stderr what is going on; silent with `--quiet`.
+    /// Prints a progress message on stderr, unless `--quiet` is set.
     pub(crate) fn progress(&self, words: &str) {
         if !self.quiet {
             eprintln!("{}", printable(words));
@@ -133,7 +133,7 @@ impl Output {
     }
 }
 
-/// Items that come one by one: people read each line as it comes, a document for scripts has to wait for the last.
+/// Incremental output of items. Table formats print each item immediately; the others print all items at the end.
 pub(crate) struct Series {
     output: Output,
     items: Vec<Item>,
@@ -144,7 +144,7 @@ impl Series {
         Self { output, items: Vec::new() }
     }
 
-    /// The next item; for people, the given text.
+    /// Adds an item. Table formats print `text` instead.
     pub(crate) fn tell(&mut self, item: Item, text: &str) -> io::Result<()> {
         match self.output.format {
             Format::Table | Format::Wide => self.output.text(text)?,
@@ -161,7 +161,7 @@ impl Series {
     }
 }
 
-/// True when a person can be asked: both the question and the answer have a terminal.
+/// Returns true if the user can be prompted: stdin and stderr are both terminals.
 pub(crate) fn can_ask() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }

@@ -1,5 +1,5 @@
-//! Words and numbers for people: durations, counts, fractions, and text that is safe on a terminal.
-//! Pure; used by the tables and by error reports, never by JSON.
+//! Human-readable formatting of durations, counts and percentages, and sanitising of text for terminals.
+//! Pure. Used for tables and error reports; JSON output uses only the timestamp format.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,7 +14,7 @@ pub(crate) fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
 }
 
-/// A duration in at most two units: `12s`, `3m5s`, `4h12m`, `3d`.
+/// Formats a duration in at most two units: `12s`, `3m5s`, `4h12m`, `3d`.
 pub(crate) fn age(seconds: u64) -> String {
     match seconds {
         0..SECONDS_PER_MINUTE => format!("{seconds}s"),
@@ -30,18 +30,18 @@ fn two(seconds: u64, large: (u64, char), small: (u64, char)) -> String {
     if rest == 0 { first } else { format!("{first}{rest}{}", small.1) }
 }
 
-/// How long ago a moment was; `-` when it is unknown, `0s` when it lies ahead (clocks differ).
+/// Formats the age of a timestamp: `-` if it is unknown, `0s` if it is in the future (clocks differ).
 pub(crate) fn age_of(moment: Option<&Timestamp>, now: SystemTime) -> String {
     moment.map_or_else(|| "-".to_owned(), |moment| age(seconds_since(moment, now)))
 }
 
-/// Whole seconds since a moment; 0 when it lies ahead.
+/// Returns the whole seconds since a timestamp, or 0 if it is in the future.
 pub(crate) fn seconds_since(moment: &Timestamp, now: SystemTime) -> u64 {
     let now_s = now.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     now_s.saturating_sub(u64::try_from(moment.seconds).unwrap_or(0))
 }
 
-/// A count with its thousands apart: `12 431`. Columns are at least two spaces apart, so it stays one field.
+/// Formats a count with thousands separators: `12 431`. Columns are at least two spaces apart, so it stays one field.
 pub(crate) fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
@@ -54,12 +54,12 @@ pub(crate) fn count(number: u64) -> String {
     text
 }
 
-/// A rate for people: whole numbers with their thousands apart from 10 up, one decimal below.
+/// Formats a rate: as a whole number with thousands separators from 10 up, and with one decimal below that.
 pub(crate) fn rate(per_second: f64) -> String {
     if per_second >= 10.0 { count(per_second.round() as u64) } else { format!("{per_second:.1}") }
 }
 
-/// Milliseconds; `-` when nothing was measured.
+/// Formats milliseconds; `-` if nothing was measured.
 pub(crate) fn millis(value_ms: f64) -> String {
     match value_ms {
         v if v <= 0.0 => "-".to_owned(),
@@ -68,17 +68,17 @@ pub(crate) fn millis(value_ms: f64) -> String {
     }
 }
 
-/// A part of a whole in percent; `-` when the whole is nothing.
+/// Formats `part` as a percentage of `whole`; `-` if `whole` is zero.
 pub(crate) fn percent(part: u64, whole: u64) -> String {
     if whole == 0 { "-".to_owned() } else { format!("{:.1}%", part as f64 * 100.0 / whole as f64) }
 }
 
-/// The text, or `-` for none.
+/// Returns the text, or `-` if it is empty.
 pub(crate) fn or_dash(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { text.to_owned() }
 }
 
-/// RFC 3339 in UTC with milliseconds; empty for a moment no calendar holds.
+/// Formats a timestamp as RFC 3339 in UTC with milliseconds. Empty if it is out of range.
 pub(crate) fn rfc3339(moment: &Timestamp) -> String {
     jiff::Timestamp::new(moment.seconds, moment.nanos).map(|t| format!("{:.3}", t)).unwrap_or_default()
 }
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_keep_their_thousands_apart() {
+    fn numbers_have_thousands_separators() {
         for (number, text) in [(0, "0"), (999, "999"), (1_000, "1 000"), (12_431, "12 431"), (1_234_567, "1 234 567")] {
             assert_eq!(count(number), text);
         }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_print_in_utc_with_milliseconds() {
+    fn timestamps_print_in_utc_with_milliseconds() {
         let moment = Timestamp { seconds: 1_700_000_000, nanos: 120_000_000 };
         assert_eq!(rfc3339(&moment), "2023-11-14T22:13:20.120Z");
     }

@@ -1,4 +1,4 @@
-//! `wsctl apply -f`, `diff -f` and `validate -f`: connectors as files say. All are checked before any is changed.
+//! `wsctl apply -f`, `diff -f` and `validate -f`: connectors defined in files. All are validated before any is changed.
 
 use std::path::PathBuf;
 
@@ -29,7 +29,8 @@ pub(crate) const VALIDATE_EXAMPLES: &str = "Examples:\n  wsctl validate -f conne
 /// Arguments of `diff` and `validate`.
 #[derive(Debug, Args)]
 pub(crate) struct Files {
-    /// Connectors as Kafka Connect takes and gives them in JSON, YAML, .properties, KafkaConnector resources; directories; - for stdin. A state in them is that of a new connector
+    /// Files or directories of connector definitions (Kafka Connect JSON, YAML, .properties or KafkaConnector
+    /// resources); - for stdin. A state in a file applies only to a new connector
     #[arg(short = 'f', long = "file", required = true, num_args = 1.., value_name = "FILE|DIR")]
     files: Vec<PathBuf>,
 }
@@ -39,10 +40,10 @@ pub(crate) struct Files {
 pub(crate) struct Apply {
     #[command(flatten)]
     files: Files,
-    /// Say what would change, and what that does to the streams
+    /// Show what would change and the effect on each stream, without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Return only when all that run deliver
+    /// Wait until all running connectors deliver records
     #[arg(long, conflicts_with = "dry_run")]
     wait: bool,
 }
@@ -81,10 +82,10 @@ pub(crate) async fn apply(invocation: &mut Invocation, arguments: &Apply) -> Res
     Ok(())
 }
 
-/// Creates or configures one connector. What was done before a failure stays done, and the same `apply` does the rest.
+/// Creates or updates one connector. Changes made before a failure remain, and repeating the `apply` makes the rest.
 async fn carry_out(invocation: &mut Invocation, plan: &Plan) -> Result<(), Error> {
     let (name, config) = (plan.name.clone(), plan.config.clone().into_iter().collect());
-    // Each change has an id of its own: another endpoint that is asked again does it once.
+    // Each change has its own request ID, so a retry at another endpoint applies it only once.
     let request_id = uuid::Uuid::new_v4().to_string();
     let call = invocation.once();
     let ended = if plan.effect == Effect::Created {
@@ -98,11 +99,11 @@ async fn carry_out(invocation: &mut Invocation, plan: &Plan) -> Result<(), Error
         invocation.connection.call(call, request, send).await.map(drop)
     };
     ended.map_err(|error| {
-        error.hint(format!("while connector/{} was changed; the same apply does what is left", plan.name))
+        error.hint(format!("failed at connector/{}; run the same apply again to make the remaining changes", plan.name))
     })
 }
 
-/// Prints what differs; 0 for nothing, 1 for something.
+/// Prints the differences. Returns 0 if there are none, otherwise 1.
 pub(crate) async fn diff(invocation: &mut Invocation, files: &Files) -> Result<u8, Error> {
     let plans = plans(invocation, &files.files).await?;
     let mut differing = Series::new(invocation.output);

@@ -1,4 +1,4 @@
-//! `wsctl check`: one line and an exit code as Nagios, Icinga and their kin want them, whatever the cluster answers.
+//! `wsctl check`: a Nagios-compatible check. Always prints one line and returns a plugin exit code, even on errors.
 
 use std::time::SystemTime;
 
@@ -29,18 +29,18 @@ const UNKNOWN: u8 = 3;
 /// Arguments of `check`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// One connector, as `connector/NAME`; the whole cluster without it
+    /// Connector to check, as `connector/NAME`. Default: the whole cluster
     #[arg(value_name = "connector/NAME", value_parser = connector_name, add = completion::connector_paths())]
     target: Option<String>,
-    /// How long the feed may be silent: warning, critical
+    /// Warning and critical thresholds for the time since the last message
     #[arg(long, value_name = "WARN,CRIT", value_parser = silence, requires = "target")]
     silence: Option<Limits>,
-    /// How many messages may wait for Kafka: warning, critical
+    /// Warning and critical thresholds for the number of messages waiting for Kafka
     #[arg(long, value_name = "WARN,CRIT", value_parser = number, requires = "target")]
     waiting: Option<Limits>,
 }
 
-/// From where on something is a warning, and critical; durations in seconds.
+/// Warning and critical thresholds, both inclusive. Durations are in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Limits {
     warning: u64,
@@ -63,8 +63,8 @@ fn limits(text: &str, read: impl Fn(&str) -> Option<u64>) -> Result<Limits, Stri
     let read = text.split_once(',').and_then(|(warning, critical)| Some((read(warning)?, read(critical)?)));
     match read {
         Some((warning, critical)) if warning <= critical => Ok(Limits { warning, critical }),
-        Some(_) => Err("the first one must not be greater than the second".to_owned()),
-        None => Err("give two with a comma between them".to_owned()),
+        Some(_) => Err("the warning threshold must not exceed the critical threshold".to_owned()),
+        None => Err("expected two comma-separated values: WARN,CRIT".to_owned()),
     }
 }
 
@@ -76,7 +76,7 @@ fn number(text: &str) -> Result<Limits, String> {
     limits(text, |part| part.trim().parse().ok())
 }
 
-/// What is said: the level, the words, and figures as `name=value;warning;critical`.
+/// The result of a check: its level, its text, and performance data as `name=value;warning;critical`.
 #[derive(Debug, PartialEq, Eq)]
 struct Verdict {
     level: u8,
@@ -114,7 +114,7 @@ fn of_connector(connector: &Connector, arguments: &Arguments, now: SystemTime) -
     let is_read = status.state() == ConnectorState::Running;
     let of_silence = arguments.silence.filter(|_| is_read).map_or(EXIT_OK, |limits| match silent_s {
         Some(silent_s) => limits.level(silent_s),
-        // It has not said anything yet: so it is silent, and nobody knows for how long.
+        // No message yet: the feed is silent for an unknown time.
         None => WARNING,
     });
     let of_waiting = arguments.waiting.map_or(EXIT_OK, |limits| limits.level(status.unacked_records));
@@ -155,7 +155,7 @@ fn of_cluster(status: &GetStatusResponse) -> Verdict {
     Verdict { level, words, figures }
 }
 
-/// A cluster that does not answer is what somebody is to be woken for; that the check itself cannot be made is not.
+/// Maps an error to a result: an unresponsive cluster is CRITICAL, while a check that cannot be run is UNKNOWN.
 fn of_error(error: &Error) -> Verdict {
     let level = match error {
         Error::Unreachable { .. } | Error::TimedOut { .. } => CRITICAL,
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connector_is_as_bad_as_the_worst_about_it() {
+    fn a_connector_gets_the_worst_level_of_its_checks() {
         let fine = judged(|_| {}, None);
         let figures = "waiting=12;10000;50000 rate=0.0 written=0c silence=30s";
         let words = "btc RUNNING on n2, redundant, last message 30s ago";
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_two_in_order() {
+    fn thresholds_are_two_values_in_ascending_order() {
         assert_eq!(silence("60s,5m"), Ok(Limits { warning: 60, critical: 300 }));
         assert_eq!(number("1, 2"), Ok(Limits { warning: 1, critical: 2 }));
         for bad in ["", "1", "2,1", "a,b", "1s,2s,3s"] {
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_does_not_answer_is_critical_and_a_wrong_question_unknown() {
+    fn an_unresponsive_cluster_is_critical_and_a_rejected_request_is_unknown() {
         assert_eq!(of_error(&Error::Unreachable { tried: Vec::new() }).level, CRITICAL);
         assert_eq!(of_error(&tonic::Status::unavailable("no leader").into()).level, CRITICAL);
         assert_eq!(of_error(&tonic::Status::not_found("btc").into()).level, UNKNOWN);

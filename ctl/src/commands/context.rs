@@ -1,4 +1,4 @@
-//! `wsctl context`: the clusters that a person works with. Nothing is asked of any of them.
+//! `wsctl context`: manages the saved cluster contexts. No cluster is contacted.
 
 use std::path::{Path, PathBuf};
 
@@ -21,22 +21,22 @@ const COLUMNS: &[Column] = &[Left("CURRENT"), Left("NAME"), Left("ENDPOINTS"), L
 /// Verbs of `context`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Save a way to a cluster; the first one is used from then on
+    /// Save a context; the first one saved becomes the current context
     #[command(after_help = "Examples:\n  wsctl context add here --endpoints 127.0.0.1:9090")]
     Add(Arguments),
-    /// All of them; the current one has a star
+    /// List the contexts; * marks the current one
     #[command(visible_alias = "list", after_help = "Examples:\n  wsctl context ls")]
     Ls,
-    /// Use this one from now on, wherever no endpoints are named
+    /// Set the current context, which is used unless endpoints are given
     #[command(after_help = "Examples:\n  wsctl context use here")]
     Use {
-        /// Its name
+        /// Name of the context
         name: String,
     },
-    /// Forget one; files that it names stay
+    /// Remove a context; the files it refers to are kept
     #[command(visible_alias = "remove", after_help = "Examples:\n  wsctl context rm here")]
     Rm {
-        /// Its name
+        /// Name of the context
         name: String,
     },
 }
@@ -44,21 +44,21 @@ pub(crate) enum Command {
 /// Arguments of `context add`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// What to call it; one of this name is replaced
+    /// Name of the context; replaces an existing context of that name
     name: String,
-    /// Directory that `twinfeed tls client` has made: authority, certificate and key
+    /// Directory created by `twinfeed tls client`, with the CA certificate, client certificate and key
     #[arg(long, value_name = "DIR", conflicts_with_all = ["authority", "certificate", "key"])]
     tls: Option<PathBuf>,
-    /// PEM file with the authorities that the nodes' certificates may be of
+    /// PEM file with the CA certificates used to verify the nodes
     #[arg(long, value_name = "FILE")]
     authority: Option<PathBuf>,
-    /// PEM file with the certificate to call with
+    /// PEM file with the client certificate
     #[arg(long, value_name = "FILE", requires = "key")]
     certificate: Option<PathBuf>,
-    /// PEM file with its key
+    /// PEM file with the client's private key
     #[arg(long, value_name = "FILE", requires = "certificate")]
     key: Option<PathBuf>,
-    /// File with the token to call with, which nobody else can read
+    /// File containing the API token; must not be readable by other users
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 }
@@ -94,7 +94,7 @@ pub(crate) fn run(global: &Global, output: Output, command: Command) -> Result<(
 fn read(endpoints: Vec<String>, arguments: Arguments) -> Result<Context, Error> {
     let Arguments { tls, authority, certificate, key, token_file, .. } = arguments;
     if endpoints.is_empty() {
-        return Err(Error::usage("a context needs to know where the cluster is", "add --endpoints HOST:PORT,..."));
+        return Err(Error::usage("a context needs at least one endpoint", "add --endpoints HOST:PORT,..."));
     }
     let context = match tls {
         Some(directory) => {
@@ -104,10 +104,10 @@ fn read(endpoints: Vec<String>, arguments: Arguments) -> Result<Context, Error> 
         }
         None => Context { endpoints, authority, certificate: certificate.zip(key), token_file },
     };
-    // The next run may start elsewhere, and should not be the first to notice that a file is missing.
+    // Store absolute paths, as later runs may start in another directory, and report a missing file now.
     let found = |path: PathBuf| {
         let missing = |error: std::io::Error| {
-            Error::usage(format!("{}: {error}", path.display()), "nothing was saved: name a file that is there")
+            Error::usage(format!("{}: {error}", path.display()), "nothing was saved; specify an existing file")
         };
         std::fs::metadata(&path).and_then(|_| std::path::absolute(&path)).map_err(missing)
     };

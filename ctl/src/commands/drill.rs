@@ -1,5 +1,5 @@
-//! `wsctl drill NAME`: moves a running connector back and forth between its nodes, and tells what that has cost. Make before break, so
-//! it is to cost nothing: it shows before a maintenance window that moving works.
+//! `wsctl drill NAME`: moves a running connector back and forth between its nodes and reports the duration and any
+//! gaps. Moves are make-before-break and should lose nothing, so this verifies failover before a maintenance window.
 
 use std::collections::HashSet;
 
@@ -22,16 +22,16 @@ use crate::{
 
 pub(crate) const EXAMPLES: &str = "Examples:\n  wsctl drill trades";
 
-/// The most that the API gives.
+/// Maximum number of events that the API returns.
 const EVENTS_LAST: i32 = 1000;
 
 /// Arguments of `drill`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Name of the connector; those that share its producer move with it
+    /// Name of the connector; connectors that share its producer move with it
     #[arg(add = completion::connectors())]
     name: String,
-    /// How often it moves; an even number ends where it began
+    /// Number of moves; an even number ends on the original owner
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=20))]
     moves: u8,
 }
@@ -75,7 +75,7 @@ async fn gaps(invocation: &mut Invocation, name: &str) -> Result<Vec<Event>, Err
     Ok(past(invocation, wanted).await?.into_iter().filter(|event| event.kind == "gap").collect())
 }
 
-/// Nodes' clocks differ, so it is not the time that tells old events from new ones.
+/// Identifies an event by its content. Node clocks differ, so timestamps cannot separate old events from new ones.
 fn key(event: &Event) -> String {
     json::event(event).to_string()
 }

@@ -1,5 +1,5 @@
-//! `wsctl events`: what happened, and with `-f` what happens. A broken stream is taken up at the next endpoint
-//! without printing anything twice.
+//! `wsctl events`: prints past events, and with `-f` follows new ones. An interrupted stream resumes at the next
+//! endpoint without printing duplicates.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -25,9 +25,9 @@ use crate::{
 
 const COLUMNS: &[Column] =
     &[Left("TIME"), Left("KIND"), Left("NODE"), Left("CONNECTOR"), Right("EPOCH"), Left("MESSAGE")];
-/// Asked for again after a broken stream; more events than happen while an endpoint is replaced.
+/// Number of past events requested on resuming. More than can occur while switching endpoints.
 const RESUME_LAST: i32 = 1000;
-/// Between attempts while no endpoint answers: long enough to spare a restarting node.
+/// Delay between attempts while no endpoint responds, long enough not to overload a restarting node.
 const RESUME_PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) const EXAMPLES: &str = "\
@@ -40,16 +40,16 @@ Examples:
 /// Arguments of `events`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Go on with new events as they happen
+    /// Keep printing new events as they occur
     #[arg(short, long)]
     follow: bool,
-    /// How many past events to print first
+    /// Number of past events to print first
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(i32).range(0..=1000))]
     last: i32,
-    /// Only those of this connector
+    /// Show only the events of this connector
     #[arg(long, value_name = "NAME")]
     connector: Option<String>,
-    /// Only what somebody changed, or was not allowed to do
+    /// Show only audit events: changes and denied requests
     #[arg(long)]
     audit: bool,
 }
@@ -73,7 +73,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
         });
         match opened.await {
             Ok(mut stream) => {
-                // A stream that broke ends here like one that was closed: both are taken up again.
+                // A broken stream is treated like a closed one: both are resumed.
                 while let Ok(Some(response)) = stream.message().await {
                     let Some(event) = response.event.filter(|event| printed.is_new(event)) else { continue };
                     print(invocation.output, &event)?;
@@ -83,13 +83,13 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
             Err(error) if !printed.any => return Err(error),
             Err(_) => {}
         }
-        invocation.output.progress("the event stream broke off, taking it up again ...");
+        invocation.output.progress("the event stream was interrupted, reconnecting ...");
         request.last = RESUME_LAST;
         tokio::time::sleep(RESUME_PAUSE).await;
     }
 }
 
-/// Events that were, oldest first.
+/// Fetches past events, oldest first.
 pub(crate) async fn past(invocation: &mut Invocation, request: StreamEventsRequest) -> Result<Vec<Event>, Error> {
     let call = invocation.read();
     let mut stream: tonic::Streaming<StreamEventsResponse> = invocation
@@ -103,7 +103,7 @@ pub(crate) async fn past(invocation: &mut Invocation, request: StreamEventsReque
     Ok(events)
 }
 
-/// Remembers what was printed, as far back as a resumed stream may reach.
+/// The events already printed, as far back as a resumed stream can replay.
 #[derive(Default)]
 struct Printed {
     any: bool,
@@ -131,7 +131,7 @@ impl Printed {
 fn print(output: Output, event: &Event) -> Result<(), Error> {
     let item = item(event);
     match output.format {
-        // Widths of rows to come are unknown: a stream is lines, not a table.
+        // The widths of future rows are unknown, so print plain lines instead of a table.
         Format::Table | Format::Wide => output.text(&format!("{}\n", line(event)))?,
         Format::Yaml => {
             output.text("---\n")?;
@@ -143,7 +143,7 @@ fn print(output: Output, event: &Event) -> Result<(), Error> {
     Ok(())
 }
 
-/// An event on one line, for streams and for `describe`.
+/// Formats an event as one line, for `events -f` and `describe`.
 pub(crate) fn line(event: &Event) -> String {
     printable(item(event).cells.join("  ").trim_end())
 }

@@ -27,7 +27,7 @@ fn long_help(path: &[String]) -> Result<String, Error> {
     for word in path {
         command = command
             .find_subcommand_mut(word)
-            .ok_or_else(|| Error::usage(format!("there is no help on {word:?}"), "see: wsctl --help"))?;
+            .ok_or_else(|| Error::usage(format!("unknown help topic {word:?}"), "see: wsctl --help"))?;
     }
     Ok(command.render_long_help().to_string())
 }

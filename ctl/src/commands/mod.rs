@@ -1,4 +1,4 @@
-//! The commands, one file per verb. This one picks the verb and, when a name was not found, looks for what was meant.
+//! The commands, one file per verb. This module dispatches to the verb, and suggests a similar name after NOT_FOUND.
 
 pub(crate) mod apply;
 pub(crate) mod check;
@@ -27,7 +27,7 @@ use crate::{
     output::Output,
 };
 
-/// Two letters swapped in a name of three are still a typing error; half of a name is not.
+/// Minimum similarity for a suggestion. Accepts two swapped letters in a three-letter name, but not half a name.
 const SIMILARITY_MIN: f64 = 0.6;
 
 /// Runs the command and returns its exit code.
@@ -43,7 +43,7 @@ pub(crate) async fn run(cli: Cli) -> Result<u8, Error> {
     asked_nobody.map(|()| EXIT_OK)
 }
 
-/// Runs a command that asks the cluster.
+/// Runs a command that contacts the cluster.
 async fn ask(global: &Global, command: Command) -> Result<u8, Error> {
     let mut invocation = Invocation::new(global)?;
     match dispatch(&mut invocation, command).await {
@@ -75,13 +75,13 @@ async fn dispatch(invocation: &mut Invocation, command: Command) -> Result<u8, E
         Command::Token(command) => token::run(invocation, command).await?,
         Command::Whoami => whoami::run(invocation).await?,
         Command::Context(_) | Command::Help { .. } | Command::Completion { .. } | Command::Man { .. } => {
-            unreachable!("they ask nobody")
+            unreachable!("local commands are handled in `run`")
         }
     }
     Ok(EXIT_OK)
 }
 
-/// Adds the nearest existing name, or where to see all of them.
+/// Adds a hint with the most similar existing name, or with the command that lists all names.
 async fn suggest(invocation: &mut Invocation, error: Error) -> Error {
     let Error::Refused(refusal) = &error else { return error };
     let Some((kind, name)) = refusal.resource.clone() else { return error };
@@ -90,7 +90,7 @@ async fn suggest(invocation: &mut Invocation, error: Error) -> Error {
         "node" => (cluster::names(invocation).await, "wsctl cluster members"),
         _ => return error,
     };
-    // The answer to the question itself matters more than a failed search for the word that was meant.
+    // A failed lookup of names must not hide the original error.
     let names = names.unwrap_or_default();
     let similar = |candidate: &&String| strsim::normalized_damerau_levenshtein(candidate, &name);
     match names.iter().max_by(|a, b| similar(a).total_cmp(&similar(b))).filter(|best| similar(best) >= SIMILARITY_MIN) {

@@ -1,5 +1,5 @@
-//! What files would make of the cluster: asked of the cluster itself, which changes nothing for it. `apply`, `diff` and `validate`
-//! begin with it.
+//! The changes that connector files would cause, computed by the cluster with validate-only requests. The first step of
+//! `apply`, `diff` and `validate`.
 
 use std::{fmt::Write as _, path::PathBuf};
 
@@ -18,7 +18,7 @@ use crate::{
     text::printable,
 };
 
-/// One connector as it is wanted, and what that would change.
+/// The desired state of one connector, and the changes needed to reach it.
 pub(super) struct Plan {
     pub(super) name: String,
     pub(super) config: Config,
@@ -28,10 +28,10 @@ pub(super) struct Plan {
     warnings: Vec<String>,
 }
 
-/// Plans all connectors of the files.
+/// Plans all connectors defined in `files`.
 ///
 /// # Errors
-/// What is wrong with the last wrong configuration; the others are on stderr by then.
+/// The error of the last invalid configuration. Earlier ones have already been printed to stderr.
 pub(super) async fn plans(invocation: &mut Invocation, files: &[PathBuf]) -> Result<Vec<Plan>, Error> {
     let (mut plans, mut wrong): (Vec<Plan>, Option<Error>) = (Vec::new(), None);
     for (name, definition) in definitions::read_all(files)? {
@@ -68,12 +68,12 @@ async fn ask(invocation: &mut Invocation, name: &str, config: &Config) -> Result
 }
 
 impl Plan {
-    /// Whether the cluster has it as it is wanted.
+    /// Returns true if the connector already has the desired configuration.
     pub(super) fn is_done(&self) -> bool {
         self.effect == Effect::None
     }
 
-    /// `words` say what becomes of it, such as `configured`.
+    /// Converts the plan to an output item. `words` is the result, such as `configured`.
     pub(super) fn item(&self, words: &str) -> Item {
         let change = |change: &KeyChange| json!({ "key": change.key, "before": change.before, "after": change.after });
         let json = json!({
@@ -86,26 +86,26 @@ impl Plan {
         Item { name: format!("connector/{}", self.name), json, cells: Vec::new() }
     }
 
-    /// One line: what becomes of it, and of its stream.
+    /// Formats one line with the result and its effect on the stream.
     pub(super) fn line(&self, words: &str) -> String {
         let stream = match self.effect {
             Effect::Unspecified | Effect::Created | Effect::None => "",
-            Effect::Later => ": it does not run, so this counts once it is resumed",
+            Effect::Later => ": it is not running, so the change takes effect when it is resumed",
             Effect::InPlace => ": its subscriptions stay open",
-            Effect::InTurn => ": its subscriptions are reopened in turn, nothing is missed",
+            Effect::InTurn => ": its subscriptions are reopened one at a time, without a gap",
             Effect::Gap => ": its stream is reopened WITH A GAP",
         };
         printable(&format!("connector/{} {words}{stream}", self.name)) + "\n"
     }
 
-    /// The keys that change and what is worth knowing, a line each.
+    /// Formats the changed keys and the warnings, one per line.
     pub(super) fn details(&self) -> String {
         let mut text = String::new();
         for KeyChange { key, before, after } in &self.changes {
             let line = match (before, after) {
                 (None, Some(after)) => format!("  + {key} = {after}"),
                 (Some(before), None) => format!("  - {key} = {before}"),
-                (Some(before), Some(after)) if before == after => format!("  ~ {key} = {after} (another secret)"),
+                (Some(before), Some(after)) if before == after => format!("  ~ {key} = {after} (secret changed)"),
                 (before, after) => {
                     let value = |value: &Option<String>| value.clone().unwrap_or_default();
                     format!("  ~ {key} = {} -> {}", value(before), value(after))
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_tells_keys_that_come_go_and_change() {
+    fn a_plan_lists_added_removed_and_changed_keys() {
         let change = |key: &str, before: Option<&str>, after: Option<&str>| KeyChange {
             key: key.into(),
             before: before.map(str::to_owned),
@@ -145,9 +145,9 @@ mod tests {
             ],
             warnings: vec!["mind\u{1b}".into()],
         };
-        let expected = "  + a = 1\n  - b = 2\n  ~ c = 3 -> 4\n  ~ d = [hidden] (another secret)\n  ! mind\u{fffd}\n";
+        let expected = "  + a = 1\n  - b = 2\n  ~ c = 3 -> 4\n  ~ d = [hidden] (secret changed)\n  ! mind\u{fffd}\n";
         assert_eq!(plan.details(), expected);
-        let line = "connector/btc differs: its subscriptions are reopened in turn, nothing is missed\n";
+        let line = "connector/btc differs: its subscriptions are reopened one at a time, without a gap\n";
         assert_eq!(plan.line("differs"), line);
     }
 }

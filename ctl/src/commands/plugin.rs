@@ -1,4 +1,4 @@
-//! `wsctl plugin`: the connector with its configuration keys, and the transforms, predicates and converters that it may name.
+//! `wsctl plugin`: lists the connector's configuration keys and the available transforms, predicates and converters.
 
 use clap::Subcommand;
 use serde_json::{Value, json};
@@ -17,13 +17,13 @@ use crate::{
 /// Verbs of `plugin`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// What a configuration may name
+    /// List the available connector, transform, predicate and converter classes
     #[command(visible_alias = "list", after_help = "Examples:\n  wsctl plugin ls")]
     Ls,
-    /// The configuration keys of a connector, with their defaults
+    /// List the connector configuration keys and their defaults
     #[command(visible_alias = "desc", after_help = "Examples:\n  wsctl plugin describe\n  wsctl plugin describe dedup")]
     Describe {
-        /// Only keys that hold this word
+        /// Text that the key names must contain
         word: Option<String>,
     },
 }
@@ -43,7 +43,7 @@ pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result
             let items: Vec<Item> = keys.map(of_key).collect();
             if items.is_empty() {
                 return Err(Error::usage(
-                    format!("no configuration key holds {word:?}"),
+                    format!("no configuration key contains {word:?}"),
                     "see all: wsctl plugin describe",
                 ));
             }

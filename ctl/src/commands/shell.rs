@@ -1,4 +1,4 @@
-//! `wsctl completion SHELL` and `wsctl man`: what a shell and `man` want to have of the command tree.
+//! `wsctl completion SHELL` and `wsctl man`: generates completion scripts and manual pages from the command tree.
 
 use std::path::{Path, PathBuf};
 
@@ -12,20 +12,20 @@ Examples:
   wsctl completion bash > wsctl.bash
   wsctl completion zsh > _wsctl
 
-bash: source the file in ~/.bashrc. zsh: put it into a directory of $fpath. fish: into ~/.config/fish/completions";
+bash: source the file in ~/.bashrc. zsh: put it in a directory of $fpath. fish: put it in ~/.config/fish/completions";
 pub(crate) const MAN_EXAMPLES: &str = "\
 Examples:
   wsctl man > wsctl.1
   wsctl man --dir man1";
 
 const NAME: &str = "wsctl";
-/// Tells `wsctl` that a shell asks, and which.
+/// Environment variable that marks a completion request and names the shell.
 pub(crate) const COMPLETE_VARIABLE: &str = "WSCTL_COMPLETE";
 
-/// The shells whose completions `clap_complete` writes.
+/// The shells that `clap_complete` supports.
 pub(crate) const SHELLS: [&str; 5] = ["bash", "elvish", "fish", "powershell", "zsh"];
 
-/// Prints what the shell has to load.
+/// Prints the completion script for `shell`.
 pub(crate) fn completion(output: Output, shell: &str) -> Result<(), Error> {
     let shells = Shells::builtins();
     let writer = shells.completer(shell).expect("clap has checked the shell's name");
@@ -34,7 +34,7 @@ pub(crate) fn completion(output: Output, shell: &str) -> Result<(), Error> {
     Ok(output.text(&String::from_utf8_lossy(&script))?)
 }
 
-/// Prints the page of `wsctl`, or writes the pages of all commands into a directory.
+/// Prints the manual page of `wsctl`, or writes the pages of all commands to a directory.
 pub(crate) fn man(output: Output, directory: Option<&PathBuf>) -> Result<(), Error> {
     let tree = Cli::command();
     let Some(directory) = directory else {
@@ -46,8 +46,9 @@ pub(crate) fn man(output: Output, directory: Option<&PathBuf>) -> Result<(), Err
         std::fs::create_dir_all(directory)?;
         clap_mangen::generate_to(tree, directory)
     };
-    written()
-        .map_err(|error| Error::usage(format!("cannot write to {}: {error}", shown(directory)), "name another"))?;
+    written().map_err(|error| {
+        Error::usage(format!("cannot write to {}: {error}", shown(directory)), "specify another directory")
+    })?;
     output.progress(&format!("pages are in {}; read one with: man {}/wsctl.1", shown(directory), shown(directory)));
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `wsctl status`: the cluster on one screen, and its health as an exit code.
+//! `wsctl status`: a one-screen summary of the cluster, with its health as the exit code.
 
 use std::time::SystemTime;
 
@@ -15,12 +15,12 @@ use crate::{
     text::printable,
 };
 
-/// Ten thousand connectors, the most a cluster has, fill a tenth of it.
+/// Response size limit. The maximum of 10,000 connectors needs about a tenth of it.
 const STATUS_BYTES_MAX: usize = 64 * 1024 * 1024;
 const DEGRADED: u8 = 1;
 const CRITICAL: u8 = 2;
 
-/// Prints the screen and returns 0 for healthy, 1 for degraded, 2 for critical.
+/// Prints the summary and returns 0 for healthy, 1 for degraded, 2 for critical.
 pub(crate) async fn run(invocation: &mut Invocation) -> Result<u8, Error> {
     let status = fetch(invocation).await?;
     let output = invocation.output;
@@ -37,7 +37,7 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<u8, Error> {
     Ok(health(&status))
 }
 
-/// Asks for the whole picture.
+/// Fetches the status of the whole cluster.
 pub(crate) async fn fetch(invocation: &mut Invocation) -> Result<GetStatusResponse, Error> {
     let call = invocation.read();
     invocation
@@ -48,7 +48,7 @@ pub(crate) async fn fetch(invocation: &mut Invocation) -> Result<GetStatusRespon
         .await
 }
 
-/// The line above the table: cluster, nodes, leader, version.
+/// Formats the line above the table: cluster, nodes, leader and version.
 pub(crate) fn head(status: &GetStatusResponse) -> String {
     let up = status.members.iter().filter(|member| member.up).count();
     let leader = if status.leader.is_empty() {
@@ -56,7 +56,7 @@ pub(crate) fn head(status: &GetStatusResponse) -> String {
     } else {
         format!("leader {} (term {})", status.leader, status.term)
     };
-    let stale = if status.linearizable { "" } else { "   not confirmed by a quorum, possibly old" };
+    let stale = if status.linearizable { "" } else { "   not confirmed by a quorum, possibly stale" };
     let nodes = status.members.len();
     let line =
         format!("Cluster {}   {up}/{nodes} nodes up   {leader}   v{}{stale}", status.cluster_name, status.version);
@@ -67,7 +67,8 @@ fn tail(status: &GetStatusResponse) -> String {
     status.problems.iter().map(|problem| format!("! {}\n", printable(problem))).collect()
 }
 
-/// Critical: something does not deliver or nothing can be changed. Degraded: the next fault would be the one too many.
+/// Returns the exit code. Critical: a connector is failed or unassigned, or there is no leader. Degraded: a node is
+/// down, a problem is reported, or no quorum confirmed the status.
 pub(super) fn health(status: &GetStatusResponse) -> u8 {
     let broken = |connector: &Connector| {
         let state = connector.status.as_ref().map(|status| status.state());
@@ -100,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_exit_code_tells_healthy_degraded_critical() {
+    fn the_exit_code_reports_healthy_degraded_or_critical() {
         assert_eq!(health(&healthy()), EXIT_OK);
         let at_risk = GetStatusResponse { problems: vec!["btc: at risk".into()], ..healthy() };
         assert_eq!(health(&at_risk), DEGRADED);

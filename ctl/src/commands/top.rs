@@ -1,4 +1,4 @@
-//! `wsctl top`: the connectors as they are, again and again. Without a terminal it prints one table after the other.
+//! `wsctl top`: live connector status. Without a terminal it prints one table per refresh.
 
 mod view;
 
@@ -29,17 +29,17 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   wsctl top   # until Ctrl-C
 
-Keys: arrows and PgUp/PgDn move, s sorts by the next column, r turns the order, / filters, q ends";
+Keys: arrows and PgUp/PgDn scroll, s sorts by the next column, r reverses the order, / filters, q quits";
 
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// Arguments of `top`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// How often it looks, such as 1s
+    /// Refresh interval, such as 1s
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = humantime::parse_duration)]
     interval: Duration,
-    /// Only connectors whose line holds this text
+    /// Text that a connector's row must contain
     #[arg(value_name = "TEXT", default_value = "")]
     filter: String,
 }
@@ -68,7 +68,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
                     view.trouble = None;
                     last = Some(status);
                 }
-                // Nodes come and go; what was last seen stays on the screen, and says so.
+                // Nodes may be down briefly: keep showing the last status, marked as stale.
                 Err(error) if error.may_pass() || matches!(error, Error::TimedOut { .. }) => view.trouble = Some(error.to_string()),
                 Err(error) => return Err(error),
             },
@@ -90,13 +90,13 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     }
 }
 
-/// Raw terminals do not make a signal of it.
+/// Returns true for Ctrl-C, which a terminal in raw mode does not turn into a signal.
 fn is_end(key: KeyEvent) -> bool {
     use crossterm::event::{KeyCode, KeyModifiers};
     key.code == KeyCode::Char('c') && key.modifiers.contains(KeyModifiers::CONTROL)
 }
 
-/// Reading a key blocks, so a thread of its own does it; it ends with the process.
+/// Reads terminal events on a dedicated thread, because reading blocks. The thread ends with the process.
 fn keys() -> mpsc::Receiver<Event> {
     let (press, pressed) = mpsc::channel(16);
     std::thread::spawn(move || {
@@ -114,7 +114,7 @@ fn draw(frame: &[(String, Mood)]) -> io::Result<()> {
     stdout.queue(BeginSynchronizedUpdate)?;
     for (row, (line, mood)) in (0..).zip(frame) {
         stdout.queue(MoveTo(0, row))?;
-        // crossterm leaves colours out where NO_COLOR is set.
+        // crossterm omits colours if NO_COLOR is set.
         match mood {
             Mood::Calm => {}
             Mood::Warning => {
@@ -130,7 +130,7 @@ fn draw(frame: &[(String, Mood)]) -> io::Result<()> {
     stdout.flush()
 }
 
-/// The terminal while `top` has it; given back as it was, also after an error.
+/// Guard for raw mode and the alternate screen. Restores the terminal on drop, including after an error.
 struct Screen;
 
 impl Screen {

@@ -1,4 +1,4 @@
-//! `wsctl wait connector/NAME --for=...`: blocks until a connector is as it should be, for scripts and tests.
+//! `wsctl wait connector/NAME --for=...`: blocks until a connector meets a condition, for scripts and tests.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use twinfeed_proto::admin::{Connector, ConnectorState, ConnectorStatus, Redundan
 use super::connector::{self, state_name, state_word};
 use crate::{completion, error::Error, invocation::Invocation};
 
-/// Cheap for a node (a read of its own memory after one heartbeat round), and below what a person notices.
+/// Short enough to go unnoticed. A poll is cheap for a node: an in-memory read after one heartbeat round.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) const EXAMPLES: &str = "\
@@ -23,22 +23,23 @@ Examples:
 /// Arguments of `wait`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The connector, as `connector/NAME`
+    /// Connector to wait for, as `connector/NAME`
     #[arg(value_name = "connector/NAME", value_parser = connector_name, add = completion::connector_paths())]
     target: String,
-    /// `delivering`, `redundant` (no single fault loses data), `ready` (connected and not at risk, with or without messages), `state=STATE` or `deleted`
+    /// Condition: `delivering`, `redundant` (no single fault loses data), `ready` (connected and not at risk, with or
+    /// without messages), `state=STATE` or `deleted`
     #[arg(long = "for", value_name = "CONDITION", value_parser = condition)]
     condition: Condition,
 }
 
-/// What is waited for.
+/// A condition to wait for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Condition {
     /// Records reach Kafka.
     Delivering,
     /// Delivering, and no single fault loses data.
     Redundant,
-    /// Running with all the subscriptions that it asks for, and nothing wrong. No message needs to have come.
+    /// Running with all its configured subscriptions and no problems, even if no message has arrived.
     Ready,
     State(ConnectorState),
     Deleted,
@@ -59,7 +60,7 @@ impl Condition {
 pub(super) fn connector_name(text: &str) -> Result<String, String> {
     match text.split_once('/') {
         Some(("connector" | "connectors" | "conn", name)) if !name.is_empty() => Ok(name.to_owned()),
-        _ => Err("give connector/NAME".to_owned()),
+        _ => Err("expected connector/NAME".to_owned()),
     }
 }
 
@@ -72,7 +73,7 @@ fn condition(text: &str) -> Result<Condition, String> {
         Some(("state", state)) => ConnectorState::from_str_name(&format!("CONNECTOR_STATE_{}", state.to_uppercase()))
             .map(Condition::State)
             .ok_or_else(|| "states: RUNNING PAUSED STOPPED FAILED UNASSIGNED STARTING".to_owned()),
-        _ => Err("give delivering, redundant, ready, state=STATE or deleted".to_owned()),
+        _ => Err("expected delivering, redundant, ready, state=STATE or deleted".to_owned()),
     }
 }
 
@@ -82,10 +83,10 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     Ok(())
 }
 
-/// Waits for the condition; nodes that come and go meanwhile do not end the wait.
+/// Waits for the condition. Temporarily unavailable nodes do not end the wait.
 ///
 /// # Errors
-/// [`Error::TimedOut`] with the last state seen; NOT_FOUND at once unless `deleted` is waited for.
+/// [`Error::TimedOut`] with the last state seen; NOT_FOUND immediately, unless the condition is `deleted`.
 pub(crate) async fn until(invocation: &mut Invocation, name: &str, condition: Condition) -> Result<(), Error> {
     let expires = Instant::now() + invocation.patience();
     loop {
@@ -114,7 +115,7 @@ fn holds(connector: &Connector, condition: Condition) -> Result<bool, Error> {
     Ok(match condition {
         Condition::Delivering => status.state() == ConnectorState::Running && status.has_data,
         Condition::Redundant if status.redundancy() == Redundancy::Single => {
-            let what = format!("connector/{} has one subscription and never becomes redundant", connector.name);
+            let what = format!("connector/{} has a single subscription, so it cannot become redundant", connector.name);
             let help = format!("change it with: wsctl connector set {} twinfeed.redundancy=dual", connector.name);
             return Err(Error::from(Status::failed_precondition(what)).hint(help));
         }
@@ -143,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conditions_and_targets_are_read_strictly() {
+    fn conditions_and_targets_are_parsed_strictly() {
         assert_eq!(condition("delivering"), Ok(Condition::Delivering));
         assert_eq!(condition("state=running"), Ok(Condition::State(ConnectorState::Running)));
         for bad in ["", "state=", "state=HAPPY", "delivering=1", "feeds=2"] {

@@ -1,4 +1,4 @@
-//! `wsctl whoami`: who the caller is to the cluster, and what that lets him do.
+//! `wsctl whoami`: shows the caller's identity and permissions.
 
 use twinfeed_proto::admin::{WhoAmIRequest, access_service_client::AccessServiceClient};
 
@@ -14,8 +14,8 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Error> {
         })
         .await?;
     let known = match me.known_by.as_str() {
-        "nothing" => "the cluster asks nobody who he is".to_owned(),
-        known_by => format!("known by a {known_by}"),
+        "nothing" => "authentication is off".to_owned(),
+        known_by => format!("authenticated by {known_by}"),
     };
     let until = me.expire_time.as_ref().map(|moment| format!(" until {}", rfc3339(moment))).unwrap_or_default();
     let text = format!("{}: {} for {}; {known}{until}\n", me.name, role_word(me.role()), whole_reach(&me.connectors));

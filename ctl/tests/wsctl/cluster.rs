@@ -1,5 +1,5 @@
-//! A cluster of one process for the tests of `wsctl`: the admin API over plain maps, which records what it was asked
-//! and can be told to refuse. It imitates answers, not Twinfeed: how a real node answers is tested in `node/tests`.
+//! An in-process fake cluster for the `wsctl` tests: the admin API over plain maps. It records calls and can be made
+//! to return errors. It only imitates responses; a real node's behaviour is tested in `node/tests`.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -21,20 +21,20 @@ use twinfeed_proto::admin::{
     *,
 };
 
-/// What the fake remembers and what it shall answer.
+/// The fake's state: recorded requests and canned responses.
 #[derive(Default)]
 pub(crate) struct Facts {
     pub(crate) connectors: BTreeMap<String, Connector>,
     pub(crate) members: Vec<Member>,
     pub(crate) problems: Vec<String>,
     pub(crate) events: Vec<Event>,
-    /// Answers to the next calls instead of the normal ones.
+    /// Errors to return for the next calls instead of the normal responses.
     pub(crate) refusals: VecDeque<Status>,
     /// (method, request id) of every call, in order.
     pub(crate) calls: Vec<(String, String)>,
     pub(crate) created: Option<CreateConnectorRequest>,
     pub(crate) updated: Option<UpdateConnectorRequest>,
-    /// How two lines compare; of its messages the standby's line alone has a quarter.
+    /// The canned comparison. A quarter of its messages are reported as unmatched on the standby's subscription.
     pub(crate) compared: CompareConnectorResponse,
 }
 
@@ -103,7 +103,7 @@ impl Drop for Cluster {
     }
 }
 
-/// How a run of the binary ended.
+/// The result of one run of the binary.
 #[derive(Debug)]
 pub(crate) struct Ended {
     pub(crate) code: i32,
@@ -116,7 +116,7 @@ pub(crate) fn wsctl(endpoints: &str, arguments: &[&str]) -> Ended {
     wsctl_with(endpoints, arguments, &[])
 }
 
-/// The same with variables.
+/// Like [`wsctl`], with environment variables.
 pub(crate) fn wsctl_with(endpoints: &str, arguments: &[&str], variables: &[(&str, &str)]) -> Ended {
     let output: Output = Command::new(env!("CARGO_BIN_EXE_wsctl"))
         .args(arguments)
@@ -198,7 +198,7 @@ fn members() -> Vec<Member> {
     vec![member(1, "follower"), member(2, "leader"), member(3, "follower")]
 }
 
-/// A refusal in the shape that nodes give it.
+/// Builds an error status in the form that nodes return.
 pub(crate) fn refusal(code: Code, reason: &str, message: &str) -> Status {
     let details = ErrorDetails::with_error_info(reason, "twinfeed.dev", std::collections::HashMap::new());
     Status::with_error_details(code, message, details)
@@ -251,7 +251,7 @@ impl ConnectorService for Fake {
         answer(GetConnectorResponse { connector: Some(connector) })
     }
 
-    /// Gives two at a time, so that every client that forgets to turn the page is found out.
+    /// Returns two connectors per page, to catch a client that does not paginate.
     async fn list_connectors(&self, request: Request<ListConnectorsRequest>) -> Answer<ListConnectorsResponse> {
         let request = request.into_inner();
         let facts = self.enter("list", "")?;
@@ -355,7 +355,7 @@ impl ConnectorService for Fake {
 
     type TapConnectorStream = Pin<Box<dyn Stream<Item = Result<TapConnectorResponse, Status>> + Send>>;
 
-    /// A feed that says two things and falls silent.
+    /// Streams two messages, then stays silent.
     async fn tap_connector(&self, request: Request<TapConnectorRequest>) -> Answer<Self::TapConnectorStream> {
         self.show("tap", &request.into_inner().name, "")?;
         let message = |text: &str, binary| TappedMessage {
@@ -420,7 +420,7 @@ impl ClusterService for Fake {
         answer(LeadClusterResponse { leader: "n2".into(), former_leader: "n1".into(), term: 8 })
     }
 
-    /// From version 1 to what all speak.
+    /// Upgrades from version 1 to the newest version that all members support.
     async fn upgrade_cluster(&self, request: Request<UpgradeClusterRequest>) -> Answer<UpgradeClusterResponse> {
         let members = self.enter("upgrade", &request.into_inner().request_id)?.members.clone();
         let to_version = members.iter().map(|member| member.speaks_max).min().unwrap_or(1);
@@ -440,7 +440,7 @@ impl ClusterService for Fake {
         answer(Box::pin(tokio_stream::iter(answers)))
     }
 
-    /// Whatever is asked here is asked of the owner.
+    /// The fake always identifies itself as the owner.
     async fn get_server_info(&self, _: Request<GetServerInfoRequest>) -> Answer<GetServerInfoResponse> {
         answer(GetServerInfoResponse { node: "n2".into(), ..GetServerInfoResponse::default() })
     }

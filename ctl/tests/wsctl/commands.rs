@@ -1,4 +1,4 @@
-//! `wsctl` as people and scripts meet it: what stands on stdout and stderr, and what the cluster was asked.
+//! `wsctl` as users and scripts see it: its stdout and stderr, and the requests it sends to the cluster.
 
 use crate::cluster::{Cluster, running};
 use prost_types::Timestamp;
@@ -12,7 +12,7 @@ fn json(text: &str) -> Value {
     serde_json::from_str(text).expect("stdout is one JSON document")
 }
 
-/// Rows without what depends on today's date.
+/// Returns the table's rows without the last column, which depends on the current date.
 fn without_age(table: &str) -> Vec<String> {
     table
         .lines()
@@ -59,7 +59,7 @@ fn json_is_the_proto3_mapping() {
 }
 
 #[test]
-fn numbers_stand_right_and_words_left() {
+fn numbers_are_right_aligned_and_text_is_left_aligned() {
     let cluster = Cluster::start();
     let ended = cluster.wsctl(&["cluster", "members"]);
     let expected = "\
@@ -145,9 +145,9 @@ fn a_header_may_hold_a_comma() {
     assert!(!request.config.contains_key("websocket.headers"));
 }
 
-/// As connectors are kept for Kafka Connect's REST API, for its tools, and for `connect-standalone`.
+/// Covers the forms used by Kafka Connect's REST API, by its tools, and by `connect-standalone`.
 #[test]
-fn configurations_of_the_original_connector_are_taken_in_each_form_as_they_are() {
+fn configurations_of_the_original_connector_are_accepted_unchanged_in_each_form() {
     let cluster = Cluster::start();
     let directory = tempfile::tempdir().expect("a directory");
     let examples = json(include_str!("../../../node/tests/feed/connect_examples.json"));
@@ -173,7 +173,7 @@ fn configurations_of_the_original_connector_are_taken_in_each_form_as_they_are()
 }
 
 #[test]
-fn create_takes_the_json_of_kafka_connect() {
+fn create_accepts_kafka_connect_json() {
     let cluster = Cluster::start();
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("btc.json");
@@ -199,7 +199,7 @@ fn several_subscription_messages_keep_their_order() {
 }
 
 #[test]
-fn a_dry_run_changes_nothing_and_says_so() {
+fn a_dry_run_changes_nothing_and_reports_that() {
     let cluster = Cluster::start();
     let ended = cluster.wsctl(&["connector", "create", "btc", "--url=ws://a", "--topic=t", "--dry-run"]);
     assert_eq!(ended.stdout, "connector/btc would be created (dry run)\n");
@@ -238,11 +238,11 @@ fn lifecycle_verbs_reach_their_methods() {
     paused.set_target_state(TargetState::Paused);
     cluster.add(paused);
     let ended = cluster.wsctl(&["connector", "restart", "btc"]);
-    assert!(ended.stdout.contains("does not run; run it with: wsctl connector resume btc"), "{ended:?}");
+    assert!(ended.stdout.contains("is not running; start it with: wsctl connector resume btc"), "{ended:?}");
 }
 
 #[test]
-fn a_pattern_stands_for_all_that_it_fits() {
+fn a_pattern_selects_all_matching_connectors() {
     let cluster = Cluster::start();
     ["btc-eur", "btc-usd", "eth-usd", "sol"].iter().for_each(|name| cluster.add(running(name)));
     let ended = cluster.wsctl(&["connector", "pause", "btc-*", "sol", "btc-usd"]);
@@ -250,13 +250,13 @@ fn a_pattern_stands_for_all_that_it_fits() {
     let calls = std::mem::take(&mut cluster.facts().calls);
     let pauses = calls.into_iter().filter(|(method, _)| method == "pause");
     let ids: std::collections::BTreeSet<String> = pauses.map(|(_, request_id)| request_id).collect();
-    assert_eq!(ids.len(), 3, "each change has an id of its own");
+    assert_eq!(ids.len(), 3, "each change has its own request ID");
 
     let nobody = cluster.wsctl(&["connector", "stop", "doge-*"]);
     assert!(nobody.code == 3 && nobody.stderr.contains("nothing was changed"), "{nobody:?}");
     let ended = cluster.wsctl(&["connector", "start", "eth-usd", "gone", "sol"]);
     assert_eq!((ended.code, ended.stdout.as_str()), (3, "connector/eth-usd resumed\n"));
-    assert!(ended.stderr.contains("while it was connector/gone's turn; 1 of 3 are done"), "{ended:?}");
+    assert!(ended.stderr.contains("failed at connector/gone; 1 of 3 are done"), "{ended:?}");
 
     let asked = cluster.wsctl(&["connector", "delete", "*-usd"]);
     assert!(asked.stderr.contains("deleting 2 connectors (btc-usd, eth-usd) needs a confirmation"), "{asked:?}");
@@ -266,13 +266,13 @@ fn a_pattern_stands_for_all_that_it_fits() {
 }
 
 #[test]
-fn delete_wants_a_confirmation_where_nobody_can_be_asked() {
+fn delete_requires_yes_without_a_terminal() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
     let refused = cluster.wsctl(&["connector", "delete", "btc"]);
     assert_eq!((refused.code, refused.stdout.as_str()), (2, ""));
     assert!(refused.stderr.contains("--yes"), "{refused:?}");
-    assert!(cluster.facts().calls.is_empty(), "nothing was asked of the cluster");
+    assert!(cluster.facts().calls.is_empty(), "no request was sent to the cluster");
 
     let deleted = cluster.wsctl(&["connector", "rm", "btc", "--yes"]);
     assert_eq!((deleted.code, deleted.stdout.as_str()), (0, "connector/btc deleted\n"));
@@ -282,7 +282,7 @@ fn delete_wants_a_confirmation_where_nobody_can_be_asked() {
 }
 
 #[test]
-fn moves_say_what_moved() {
+fn moves_report_what_moved() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
     let ended = cluster.wsctl(&["connector", "failover", "btc", "--to-node", "n1"]);
@@ -352,7 +352,7 @@ fn describe_shows_frames_written_duplicate_and_discarded() {
     assert_eq!(json["status"]["framesDiscarded"], serde_json::json!({"passive": "90", "preamble": "4", "stuck": "0"}));
 }
 
-/// What the first lines end with depends on today's date.
+/// Removes the connection durations, which depend on the current date.
 fn without_connected_for(page: &str) -> String {
     let line = |line: &str| match line.split_once("connected for ") {
         Some((before, after)) => format!("{before}connected{}", after.find(',').map_or("", |comma| &after[comma..])),
@@ -362,7 +362,7 @@ fn without_connected_for(page: &str) -> String {
 }
 
 #[test]
-fn compare_shows_both_lines_side_by_side_and_what_differs() {
+fn compare_shows_both_subscriptions_and_their_differences() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
     let pair = |n: u64| SamplePair {
@@ -370,7 +370,7 @@ fn compare_shows_both_lines_side_by_side_and_what_differs() {
         secondary: if n == 1 { format!(r#"{{"connection":8,"seq":{n}}}"#) } else { String::new() },
     };
     let mut compared = CompareConnectorResponse {
-        summary: "the two lines could not be matched for 42 s: the stream is at risk".into(),
+        summary: "the two subscriptions could not be matched for 42 s: the stream is at risk".into(),
         unmatched_ms: 41_500,
         skew_ms: 12,
         messages: 4_000,
@@ -383,17 +383,17 @@ fn compare_shows_both_lines_side_by_side_and_what_differs() {
     cluster.facts().compared = compared;
     let ended = cluster.wsctl(&["connector", "compare", "btc"]);
     let expected = "\
-connector/btc  UNMATCHED: the two lines could not be matched for 42 s: the stream is at risk
-  primary   n2  wss://feed.example/ws  connected, alone with 0 of 4 000 messages (0.0%)
-  secondary n3  wss://feed.example/ws  connected, alone with 1 000 of 4 000 messages (25.0%)
-The two usually differ by 12 ms in time.
+connector/btc  UNMATCHED: the two subscriptions could not be matched for 42 s: the stream is at risk
+  primary   n2  wss://feed.example/ws  connected, 0 of 4 000 messages unmatched (0.0%)
+  secondary n3  wss://feed.example/ws  connected, 1 000 of 4 000 messages unmatched (25.0%)
+Usual skew between the subscriptions: 12 ms.
 
-Messages that are most alike (P: primary, S: secondary):
+Most similar messages (P: primary, S: secondary):
   P: {\"connection\":7,\"seq\":1}
   S: {\"connection\":8,\"seq\":1}
 
   P: {\"connection\":7,\"seq\":2}
-  S: (nothing like it)
+  S: (no similar message)
 
 They differ at:
   /connection
@@ -471,12 +471,12 @@ fn a_stream_without_messages_becomes_ready_and_one_at_risk_does_not() {
 }
 
 #[test]
-fn an_upgrade_shows_who_speaks_what_and_is_content_with_nothing_to_do() {
+fn an_upgrade_shows_the_supported_versions_and_succeeds_with_nothing_to_do() {
     let cluster = Cluster::start();
     let last = |text: &str| text.lines().last().map(str::to_owned).unwrap_or_default();
     let ended = cluster.wsctl(&["cluster", "upgrade"]);
     assert_eq!(ended.code, 0, "{ended:?}");
-    assert_eq!(last(&ended.stdout), "the cluster has version 1, and its nodes speak no newer one: nothing to do");
+    assert_eq!(last(&ended.stdout), "the cluster has version 1, the newest that all its nodes support: nothing to do");
 
     cluster.facts().members.iter_mut().for_each(|member| member.speaks_max = 2);
     let ended = cluster.wsctl(&["cluster", "upgrade", "--dry-run"]);

@@ -1,10 +1,10 @@
-//! Ways to clusters: kept for their user alone, and a token goes nowhere but where it was saved for.
+//! Saved contexts: only the user can read them, and a token is sent only to the cluster it was saved for.
 
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
 use crate::cluster::{Cluster, running};
 
-/// Runs the binary with a file of contexts of its own, and nothing else in its environment; returns exit code and both outputs.
+/// Runs the binary with its own contexts file and an otherwise empty environment. Returns the exit code and all output.
 fn wsctl(contexts: &Path, arguments: &[&str]) -> (Option<i32>, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_wsctl"))
         .args(arguments)
@@ -17,7 +17,7 @@ fn wsctl(contexts: &Path, arguments: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn a_context_is_the_way_from_then_on_and_is_its_users_alone() {
+fn a_saved_context_becomes_current_and_only_its_user_can_read_it() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
     let directory = tempfile::tempdir().expect("a directory");
@@ -30,7 +30,7 @@ fn a_context_is_the_way_from_then_on_and_is_its_users_alone() {
     assert_eq!(wsctl(&file, &["get", "connectors", "-o", "name"]), (Some(0), "connector/btc\n".to_owned()));
 
     let (code, said) = wsctl(&file, &["--context", "prd", "get", "connectors"]);
-    assert!(code != Some(0) && said.contains("prod"), "the nearest name is told: {said}");
+    assert!(code != Some(0) && said.contains("prod"), "the existing context is listed: {said}");
     let (code, said) = wsctl(&file, &["context", "ls"]);
     assert!(code == Some(0) && said.contains("prod") && said.contains(&address), "{said}");
     assert_eq!(wsctl(&file, &["context", "rm", "prod"]).0, Some(0));
@@ -38,7 +38,7 @@ fn a_context_is_the_way_from_then_on_and_is_its_users_alone() {
 }
 
 #[test]
-fn a_token_that_others_can_read_or_hear_is_not_sent() {
+fn a_token_is_not_sent_from_a_readable_file_or_in_plain_text() {
     let directory = tempfile::tempdir().expect("a directory");
     let (file, token) = (directory.path().join("contexts.json"), directory.path().join("token"));
     fs::write(&token, "canary").expect("written");

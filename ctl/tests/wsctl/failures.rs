@@ -1,4 +1,4 @@
-//! How `wsctl` fails: exit codes, words on stderr, nothing on stdout; and when it tries the next endpoint.
+//! `wsctl` failures: exit codes, messages on stderr, nothing on stdout, and failover to the next endpoint.
 
 use std::net::TcpListener;
 
@@ -25,7 +25,7 @@ fn every_refusal_has_its_exit_code() {
         cluster.refuse(refusal(code, "A_REASON", "because"));
         let ended = cluster.wsctl(&["connector", "get", "btc"]);
         assert_eq!(ended.code, exit, "{code:?}: {ended:?}");
-        assert_eq!(ended.stdout, "", "errors never stand on stdout");
+        assert_eq!(ended.stdout, "", "errors never go to stdout");
         assert!(ended.stderr.starts_with("error: because  ("), "{ended:?}");
     }
     assert_eq!(cluster.wsctl(&["connector", "explode"]).code, 2);
@@ -52,7 +52,7 @@ error: invalid configuration  (INVALID_ARGUMENT, rc 5)
 }
 
 #[test]
-fn an_unknown_name_is_answered_with_the_nearest_one() {
+fn an_unknown_name_gets_the_most_similar_one_suggested() {
     let cluster = Cluster::start();
     for name in ["binance-btcusdt", "coinbase-l2", "kraken-book"] {
         cluster.add(running(name));
@@ -71,7 +71,7 @@ fn an_unknown_name_is_answered_with_the_nearest_one() {
 }
 
 #[test]
-fn a_taken_name_points_to_set() {
+fn a_name_in_use_suggests_the_set_command() {
     let cluster = Cluster::start();
     cluster.refuse(refusal(Code::AlreadyExists, "ALREADY_EXISTS", "connector \"btc\" exists"));
     let ended = cluster.wsctl(&["connector", "create", "btc", "--url=ws://x", "--topic=t"]);
@@ -94,7 +94,7 @@ fn the_next_endpoint_answers_when_one_refuses_the_connection() {
 }
 
 #[test]
-fn a_node_without_a_leader_is_passed_over_with_the_same_request_id() {
+fn a_node_without_a_leader_is_skipped_and_the_request_id_is_kept() {
     let (leaderless, healthy) = (Cluster::start(), Cluster::start());
     healthy.add(running("btc"));
     leaderless.refuse(refusal(Code::Unavailable, "NO_LEADER", "the cluster has no leader"));
@@ -111,12 +111,12 @@ fn a_refusal_is_final() {
     refusing.refuse(refusal(Code::FailedPrecondition, "DRAINING", "node is draining"));
     let endpoints = format!("{},{}", refusing.address, other.address);
     assert_eq!(wsctl(&endpoints, &["connector", "failover", "btc"]).code, 5);
-    assert!(other.facts().calls.is_empty(), "no second node is asked what the first has refused");
+    assert!(other.facts().calls.is_empty(), "a refused request is not retried at another node");
 }
 
 #[test]
-fn a_silent_endpoint_times_out_and_says_how_to_find_out() {
-    // Accepts connections by the backlog and never answers, like a frozen process.
+fn a_silent_endpoint_times_out_with_a_hint_on_checking_the_outcome() {
+    // Accepts connections through the listen backlog and never responds, like a frozen process.
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = silent.local_addr().expect("bound").to_string();
     let ended = wsctl(&address, &["connector", "pause", "btc", "--timeout", "300ms"]);
@@ -130,7 +130,7 @@ fn a_silent_endpoint_times_out_and_says_how_to_find_out() {
 }
 
 #[test]
-fn a_repeat_carries_the_given_request_id() {
+fn a_retry_carries_the_given_request_id() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
     let id = "0d0f3a52-3a5e-4a6c-9d0e-6b1f7a1f6b0e";
@@ -140,12 +140,12 @@ fn a_repeat_carries_the_given_request_id() {
 }
 
 #[test]
-fn an_unknown_outcome_is_told_apart_from_a_refusal() {
+fn an_unknown_outcome_is_distinguished_from_a_refusal() {
     let cluster = Cluster::start();
     cluster.refuse(refusal(Code::DeadlineExceeded, "OUTCOME_UNKNOWN", "no answer from the leader"));
     let unknown = cluster.wsctl(&["connector", "stop", "btc"]);
     assert!(unknown.stderr.contains("--request-id "), "{unknown:?}");
     cluster.refuse(refusal(Code::Unavailable, "NO_LEADER", "the cluster has no leader"));
     let refused = cluster.wsctl(&["connector", "stop", "btc"]);
-    assert!(!refused.stderr.contains("--request-id "), "the node says that nothing happened: {refused:?}");
+    assert!(!refused.stderr.contains("--request-id "), "the node reported that nothing happened: {refused:?}");
 }

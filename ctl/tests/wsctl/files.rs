@@ -34,7 +34,7 @@ fn apply_checks_all_and_changes_what_differs() {
     let dry = cluster.wsctl(&["apply", "-f", &file, "--dry-run"]);
     let expected = "\
 connector/btc unchanged
-connector/eth would be configured (dry run): its subscriptions are reopened in turn, nothing is missed
+connector/eth would be configured (dry run): its subscriptions are reopened one at a time, without a gap
   ~ websocket.url = wss://feed.example/ws -> wss://other.example/ws
 connector/sol would be created (dry run)
   + websocket.url = wss://feed.example/ws
@@ -59,7 +59,7 @@ connector/sol would be created (dry run)
 }
 
 #[test]
-fn nothing_is_changed_when_one_configuration_is_wrong() {
+fn nothing_is_changed_when_one_configuration_is_invalid() {
     let (cluster, directory) = (Cluster::start(), tempfile::tempdir().expect("a directory"));
     let file = write(directory.path(), "all.json", FILE);
     cluster.refuse(refusal(Code::InvalidArgument, "INVALID", "first"));
@@ -87,7 +87,7 @@ fn nothing_is_changed_when_one_configuration_is_wrong() {
 }
 
 #[test]
-fn what_is_exported_can_be_applied() {
+fn exported_connectors_can_be_applied() {
     let (cluster, directory) = (Cluster::start(), tempfile::tempdir().expect("a directory"));
     let mut secretive = running("btc");
     secretive.config.insert("websocket.auth.token".into(), "[hidden]".into());
@@ -126,15 +126,15 @@ fn an_editor_changes_a_configuration() {
     assert_eq!((request.config["websocket.url"].as_str(), request.etag.as_str()), ("wss://other.example/ws", "41"));
 
     let broken = edit(&cluster, "false");
-    assert!(broken.code == 2 && broken.stderr.contains("ended with"), "{broken:?}");
+    assert!(broken.code == 2 && broken.stderr.contains("failed with"), "{broken:?}");
 }
 
 #[test]
-fn a_wrong_configuration_comes_back_into_the_editor_with_the_reason() {
+fn an_invalid_configuration_reopens_the_editor_with_the_error() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
-    // Refused by the file's own shape, so that the cluster is not asked.
+    // The file fails to parse, so no update is sent to the cluster.
     let ended = edit(&cluster, "sh -c 'grep -q \"^# error\" \"$0\" && exit 0; echo \"- no map\" > \"$0\"'");
-    assert!(ended.code == 2 && ended.stderr.contains("give KEY: VALUE"), "{ended:?}");
+    assert!(ended.code == 2 && ended.stderr.contains("expected KEY: VALUE"), "{ended:?}");
     assert!(cluster.facts().updated.is_none());
 }

@@ -1,4 +1,4 @@
-//! Looking closer: `tap`, `check`, `top`, `history`, `plugin`, `drill`, and what a shell and `man` want.
+//! Inspection commands: `tap`, `check`, `top`, `history`, `plugin`, `drill`, shell completion and manual pages.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -27,7 +27,7 @@ fn a_tap_shows_messages_with_the_nodes_that_read_them() {
 }
 
 #[test]
-fn a_check_is_one_line_and_a_code_whatever_happens() {
+fn a_check_always_prints_one_line_and_returns_a_plugin_exit_code() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
     let fine = cluster.wsctl(&["check", "connector/btc"]);
@@ -49,7 +49,7 @@ fn a_check_is_one_line_and_a_code_whatever_happens() {
 }
 
 #[test]
-fn without_a_terminal_top_prints_one_table_after_the_other() {
+fn without_a_terminal_top_prints_one_table_per_refresh() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
     let mut failed = running("eth");
@@ -65,15 +65,15 @@ fn without_a_terminal_top_prints_one_table_after_the_other() {
     let lines: Vec<String> = lines.take(7).collect();
     top.kill().and_then(|()| top.wait()).expect("ended");
     assert!(lines[0].contains("2 of 2 connectors") && lines[5] == lines[0], "{lines:?}");
-    assert!(lines[2].starts_with("eth") && lines[3].starts_with("btc"), "trouble first: {lines:?}");
+    assert!(lines[2].starts_with("eth") && lines[3].starts_with("btc"), "failed connectors come first: {lines:?}");
 }
 
 #[test]
-fn history_says_who_changed_what() {
+fn history_shows_who_changed_what() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
     let nothing = cluster.wsctl(&["connector", "history", "btc"]);
-    assert!(nothing.code == 0 && nothing.stderr.contains("no change is remembered"), "{nothing:?}");
+    assert!(nothing.code == 0 && nothing.stderr.contains("no changes recorded"), "{nothing:?}");
     let told =
         [("who", "ada"), ("method", "UpdateConnector"), ("before", "a=1"), ("after", "a=2"), ("outcome", "done")];
     let attributes = told.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
@@ -94,7 +94,7 @@ fn keys_are_found_by_a_word() {
 }
 
 #[test]
-fn a_drill_moves_there_and_back_and_tells_gaps() {
+fn a_drill_moves_there_and_back_and_reports_gaps() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
     let old = Event { kind: "gap".into(), connector: "btc".into(), epoch: 3, ..Event::default() };
@@ -142,7 +142,7 @@ fn every_command_has_a_manual_page() {
 }
 
 #[test]
-fn levels_are_asked_of_each_node_and_set_there() {
+fn log_levels_are_read_and_set_on_each_node() {
     let cluster = Cluster::start();
     let shown = cluster.wsctl(&["node", "loglevel", "--node", "n2", "--no-headers"]);
     assert_eq!((shown.code, shown.stdout.as_str()), (0, "n2  root  info  -\n"), "{shown:?}");

@@ -1,4 +1,4 @@
-//! `wsctl` from outside: the built binary against a cluster of one process.
+//! Black-box tests of `wsctl`: the built binary against an in-process fake cluster.
 
 mod cluster;
 mod commands;

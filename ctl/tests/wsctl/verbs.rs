@@ -1,4 +1,4 @@
-//! What is the same for every verb: it explains itself, and it fails as all others do.
+//! Behaviour common to all verbs: each has help, and each fails in the same way.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use tonic::Code;
 
 use crate::cluster::{Cluster, refusal, running, wsctl};
 
-/// One call of each verb that asks a cluster.
+/// One invocation of each verb that contacts a cluster.
 const CALLS: &[&str] = &[
     "status",
     "top",
@@ -46,11 +46,11 @@ const CALLS: &[&str] = &[
     "plugin ls",
     "plugin describe",
 ];
-/// Of another service, which only a real node has: `node/tests/api/access.rs`.
+/// Verbs of the access service, which only a real node implements. Tested in `node/tests/api/access.rs`.
 const ABOUT_ACCESS: &[&str] = &["token create", "token ls", "token revoke", "whoami"];
 const ASK_NOBODY: &[&str] = &["context", "completion", "man", "help"];
 
-/// The verbs that `docs/wsctl.md` has, which a test holds against the command tree.
+/// Returns the verbs in `docs/wsctl.md`, which another test compares with the command tree.
 fn documented() -> BTreeSet<String> {
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/wsctl.md");
     let page = std::fs::read_to_string(page).expect("the page is there");
@@ -63,7 +63,7 @@ fn documented() -> BTreeSet<String> {
 }
 
 #[test]
-fn every_verb_explains_itself_and_fails_like_the_others() {
+fn every_verb_has_help_and_fails_consistently() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("btc.json");
     std::fs::write(&file, r#"{"name":"btc","config":{}}"#).expect("written");
@@ -77,7 +77,7 @@ fn every_verb_explains_itself_and_fails_like_the_others() {
         missing.retain(|verb| !call.starts_with(verb.as_str()));
         let words: Vec<&str> = call.split(' ').map(|word| if word == "FILE" { file } else { word }).collect();
         let with = |more| words.iter().copied().chain([more]).collect::<Vec<_>>();
-        // `check` has codes of its own and says everything on stdout; `wait` waits for a cluster, too.
+        // `check` has its own exit codes and prints only to stdout. `wait` keeps waiting for an unreachable cluster.
         let is_check = words[0] == "check";
         let of_away = match words[0] {
             "check" => 2,

@@ -37,7 +37,7 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Error> {
     Ok(invocation.output.list(COLUMNS, &items(&members))?)
 }
 
-/// One row per member; how far each is behind is seen from the one that is ahead.
+/// Builds one row per member. Lag is measured against the member with the longest log.
 pub(crate) fn items(members: &[Member]) -> Vec<Item> {
     let ahead = members.iter().map(|member| member.last_log_index).max().unwrap_or(0);
     members.iter().map(|member| item(member, ahead)).collect()

@@ -13,23 +13,23 @@ use crate::{completion, error::Error, invocation::Invocation};
 /// Verbs of `cluster`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Nodes with their Raft position
+    /// List the nodes and their Raft log positions
     #[command(visible_aliases = ["ls", "ps"], after_help = "Examples:\n  wsctl cluster members")]
     Members,
-    /// Leader, term and nodes, without the connectors
+    /// Show the leader, term and nodes, without the connectors
     #[command(after_help = "Examples:\n  wsctl cluster status")]
     Status,
-    /// Make a node the leader, as before the one that leads is stopped; no stream is touched
+    /// Transfer Raft leadership to a node, for example before stopping the leader; streams are not affected
     #[command(after_help = "Examples:\n  wsctl cluster transfer-leader n2")]
     TransferLeader {
-        /// Name of the node that shall lead
+        /// Name of the new leader
         #[arg(value_name = "NODE", add = completion::nodes())]
         node: String,
     },
-    /// Let the nodes use what only the new release knows, once all run it; there is no way back
+    /// Raise the cluster version once all nodes run the new release; this cannot be undone
     #[command(after_help = "Examples:\n  wsctl cluster upgrade --dry-run\n  wsctl cluster upgrade")]
     Upgrade {
-        /// Say what would be done, change nothing
+        /// Show what would be done, without changing anything
         #[arg(long)]
         dry_run: bool,
     },
@@ -44,7 +44,7 @@ pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result
     }
 }
 
-/// The members, by name.
+/// Fetches the members, sorted by name.
 pub(crate) async fn fetch(invocation: &mut Invocation) -> Result<Vec<Member>, Error> {
     let call = invocation.read();
     let response = invocation
@@ -56,7 +56,7 @@ pub(crate) async fn fetch(invocation: &mut Invocation) -> Result<Vec<Member>, Er
     Ok(response.members)
 }
 
-/// The members' names.
+/// Fetches the members' names.
 pub(crate) async fn names(invocation: &mut Invocation) -> Result<Vec<String>, Error> {
     Ok(fetch(invocation).await?.into_iter().map(|member| member.name).collect())
 }

@@ -1,4 +1,4 @@
-//! `wsctl cluster status`: the head line of `wsctl status` and the members.
+//! `wsctl cluster status`: the summary line of `wsctl status`, and the members.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! `wsctl cluster transfer-leader NODE`: that node is asked itself, as only it can stand for election.
+//! `wsctl cluster transfer-leader NODE`. The request goes directly to that node, as only it can start its election.
 
 use serde_json::json;
 use twinfeed_proto::admin::{LeadClusterRequest, cluster_service_client::ClusterServiceClient};
@@ -7,7 +7,7 @@ use crate::{error::Error, invocation::Invocation, nodes, output::Item};
 
 pub(crate) async fn run(invocation: &mut Invocation, node: String) -> Result<(), Error> {
     let mut reached = nodes::reach(invocation, std::slice::from_ref(&node)).await?;
-    let (_, connection) = reached.first_mut().expect("one for each name");
+    let (_, connection) = reached.first_mut().expect("one connection per name");
     let call = invocation.change("wsctl cluster status");
     let send = async |channel, request| ClusterServiceClient::new(channel).lead_cluster(request).await;
     let led = connection.call(call, LeadClusterRequest {}, send).await?;

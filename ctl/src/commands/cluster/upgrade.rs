@@ -21,7 +21,7 @@ pub(crate) async fn run(invocation: &mut Invocation, dry_run: bool) -> Result<()
         .await?;
     let (from, to) = (response.from_version, response.to_version);
     let words = match (from == to, dry_run) {
-        (true, _) => format!("the cluster has version {to}, and its nodes speak no newer one: nothing to do"),
+        (true, _) => format!("the cluster has version {to}, the newest that all its nodes support: nothing to do"),
         (false, true) => format!("the cluster would be raised from version {from} to {to} (dry run)"),
         (false, false) => format!("the cluster was raised from version {from} to {to}"),
     };

@@ -1,4 +1,4 @@
-//! Verbs that do the same to several connectors: those that are named, or all that a pattern such as `btc-*` stands for.
+//! Selection of several connectors, by name or by a pattern such as `btc-*`, and running one verb on each.
 
 use clap::Args;
 use tonic::Status;
@@ -12,19 +12,19 @@ use crate::{
     output::{Item, Series},
 };
 
-/// Names that are shown of many.
+/// Maximum number of names shown in a summary.
 const SHOWN_MAX: usize = 3;
 
-/// The connectors that a verb is for.
+/// The connectors that a verb applies to.
 #[derive(Debug, Args)]
 pub(crate) struct Chosen {
-    /// Names of connectors; * stands for any text, as in 'btc-*'
+    /// Connector names; * matches any text, as in 'btc-*'
     #[arg(value_name = "NAME", required = true, add = completion::connectors())]
     names: Vec<String>,
 }
 
 impl Chosen {
-    /// The names that are meant, each once.
+    /// Resolves the names and patterns to connector names, without duplicates.
     pub(super) async fn find(&self, invocation: &mut Invocation) -> Result<Vec<String>, Error> {
         let is_pattern = |name: &String| name.contains('*');
         let known = if self.names.iter().any(is_pattern) { names(invocation).await? } else { Vec::new() };
@@ -35,7 +35,7 @@ impl Chosen {
                 false => vec![wanted],
             };
             if meant.is_empty() {
-                let what = format!("no connector is named like {wanted:?}, nothing was changed");
+                let what = format!("no connector matches {wanted:?}; nothing was changed");
                 return Err(Error::from(Status::not_found(what)).hint("see: wsctl connector ls"));
             }
             meant.into_iter().for_each(|name| {
@@ -48,10 +48,10 @@ impl Chosen {
     }
 }
 
-/// What was done to a connector, for scripts and for people.
+/// The result for one connector: structured data and human-readable text.
 pub(super) type Done = (Item, String);
 
-/// Does it to one after the other, until one fails: what was done stays done.
+/// Runs `verb` on each connector in turn and stops at the first failure. Earlier changes are not rolled back.
 pub(super) async fn each(
     invocation: &mut Invocation,
     names: &[String],
@@ -67,19 +67,19 @@ pub(super) async fn each(
         match verb(invocation, name).await {
             Ok((item, text)) => series.tell(item, &text)?,
             Err(error) => {
-                let hint = format!("while it was connector/{name}'s turn; {done} of {} are done", names.len());
+                let hint = format!("failed at connector/{name}; {done} of {} are done", names.len());
                 ended = Err(error.hint(hint));
                 break;
             }
         }
-        // Each change has an id of its own, or the cluster would take the next one for this one, sent again.
+        // Each change needs its own request ID, or the cluster would treat the next change as a retry of this one.
         invocation.request_id = Uuid::new_v4().to_string();
     }
     series.end()?;
     ended
 }
 
-/// So many, and the first of them.
+/// Summarises `names` as a count and the first few names.
 pub(super) fn described(names: &[String]) -> String {
     match names {
         [only] => format!("connector {only:?}"),
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_is_any_text_and_none() {
+    fn a_star_matches_any_text_including_none() {
         for (pattern, fitting, others) in [
             ("btc-*", &["btc-", "btc-usd"][..], &["btc", "a-btc-usd"][..]),
             ("*-usd", &["btc-usd"], &["btc-usdt"]),

@@ -1,4 +1,4 @@
-//! `wsctl connector compare NAME`: how the two lines of a connector compare, and what differs where something does.
+//! `wsctl connector compare NAME`: compares a connector's two subscriptions and shows where their messages differ.
 
 use std::{fmt::Write as _, time::SystemTime};
 
@@ -17,7 +17,7 @@ use crate::{
 
 pub(crate) const EXAMPLES: &str = "Examples:\n  wsctl wait connector/trades --for=redundant\n  wsctl connector compare trades\n  wsctl connector compare trades -o json";
 
-/// Prints the comparison; 0 where nothing differs, 1 where something does or nothing can be said.
+/// Prints the comparison. Returns 0 if nothing differs, and 1 if something does or the result is not known yet.
 pub(crate) async fn run(invocation: &mut Invocation, name: &str) -> Result<u8, Error> {
     let call = invocation.read();
     let request = CompareConnectorRequest { name: name.to_owned() };
@@ -43,11 +43,11 @@ fn text(name: &str, compared: &CompareConnectorResponse, now: SystemTime) -> Str
         page.line(&described(line, compared, now));
     }
     if compared.skew_ms > 0 {
-        page.line(&format!("The two usually differ by {} ms in time.", compared.skew_ms));
+        page.line(&format!("Usual skew between the subscriptions: {} ms.", compared.skew_ms));
     }
     if !compared.samples.is_empty() {
         page.line("");
-        page.line("Messages that are most alike (P: primary, S: secondary):");
+        page.line("Most similar messages (P: primary, S: secondary):");
     }
     for (i, pair) in compared.samples.iter().enumerate() {
         if i > 0 {
@@ -68,7 +68,7 @@ fn text(name: &str, compared: &CompareConnectorResponse, now: SystemTime) -> Str
     page.text
 }
 
-/// Owner's or standby's line in one row.
+/// Formats the owner's or the standby's subscription as one row.
 fn described(line: &ComparedLine, compared: &CompareConnectorResponse, now: SystemTime) -> String {
     let nothing = Subscription::default();
     let feed = line.subscription.as_ref().unwrap_or(&nothing);
@@ -82,13 +82,13 @@ fn described(line: &ComparedLine, compared: &CompareConnectorResponse, now: Syst
     }
     if compared.messages > 0 {
         let (alone, part) = (count(line.alone), percent(line.alone, compared.messages));
-        facts.push(format!("alone with {alone} of {} messages ({part})", count(compared.messages)));
+        facts.push(format!("{alone} of {} messages unmatched ({part})", count(compared.messages)));
     }
     format!("  {:<9} {}  {}  {}", feed.role, or_dash(&feed.node), or_dash(&feed.url), facts.join(", "))
 }
 
 fn sample(text: &str) -> &str {
-    if text.is_empty() { "(nothing like it)" } else { text }
+    if text.is_empty() { "(no similar message)" } else { text }
 }
 
 #[derive(Default)]

@@ -1,4 +1,4 @@
-//! `wsctl connector create NAME ...`: flags, a file that Kafka Connect takes, or the file with flags on top of it.
+//! `wsctl connector create NAME ...`: creates a connector from flags, a Kafka Connect file, or a file overridden by flags.
 
 use std::{
     collections::BTreeMap,
@@ -21,10 +21,10 @@ use crate::{
     invocation::Invocation,
 };
 
-/// Most feeds are connected, or refuse, in less.
+/// Time to wait for the first connection attempt. Most feeds accept or refuse sooner.
 const FIRST_LOOK_MAX: Duration = Duration::from_secs(2);
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// Either may hold the headers.
+/// The keys that can hold the request headers.
 const HEADER_KEYS: [&str; 2] = ["websocket.headers", "twinfeed.websocket.headers"];
 const CONNECTOR_CLASS: &str = "io.conduktor.connect.websocket.WebSocketSourceConnector";
 
@@ -38,43 +38,43 @@ Examples:
 /// Arguments of `connector create`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Name of the connector; may come from the file instead
+    /// Connector name; optional if the file has one
     #[arg(required_unless_present = "from_file")]
     name: Option<String>,
     /// WebSocket URL of the feed, ws:// or wss://
     #[arg(long, required_unless_present = "from_file")]
     url: Option<String>,
-    /// Another URL for the secondary subscription, where the feed offers one
+    /// URL for the secondary subscription, if the feed offers a second one
     #[arg(long, value_name = "URL", conflicts_with = "single")]
     secondary_url: Option<String>,
     /// Kafka topic
     #[arg(long, required_unless_present = "from_file")]
     topic: Option<String>,
-    /// Message to send after each connect: the text itself, or @FILE; repeatable, sent in order
+    /// Message to send after each connect, as text or @FILE; repeatable, sent in order
     #[arg(long, value_name = "JSON|@FILE")]
     subscribe: Vec<String>,
-    /// HTTP header of the upgrade request; repeatable
+    /// HTTP header for the WebSocket upgrade request; repeatable
     #[arg(long, value_name = "NAME:VALUE")]
     header: Vec<String>,
-    /// File that holds the bearer token (not the token itself: command lines are public)
+    /// File containing the bearer token (a file, because other users can see command lines)
     #[arg(long, value_name = "FILE")]
     auth_token_file: Option<PathBuf>,
     /// Any other configuration key; repeatable
     #[arg(long, visible_alias = "set", value_name = "KEY=VALUE", value_parser = key_value)]
     config: Vec<(String, String)>,
-    /// One subscription instead of two: a crash of its node loses what the feed sends until the takeover
+    /// Use one subscription instead of two; if its node crashes, messages are lost until the takeover
     #[arg(long)]
     single: bool,
-    /// A file as `apply -f` takes it, with one connector; - for stdin
+    /// File with one connector, in any format that `apply -f` accepts; - for stdin
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
-    /// Create it without running it; `wsctl connector resume` starts it
+    /// Create the connector stopped; start it with `wsctl connector resume`
     #[arg(long)]
     stopped: bool,
-    /// Check everything, change nothing
+    /// Validate the request without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Return only when records reach Kafka
+    /// Wait until records reach Kafka
     #[arg(long, conflicts_with_all = ["dry_run", "stopped"])]
     wait: bool,
 }
@@ -114,26 +114,26 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
     Ok(())
 }
 
-/// Whoever does not wait hears all the same if the feed cannot be reached: a wrong URL or token shows at once.
+/// Warns if the first connection attempt fails, so that a wrong URL or token shows up even without `--wait`.
 async fn tell_first_trouble(invocation: &mut Invocation, name: &str) {
     let until = Instant::now() + FIRST_LOOK_MAX;
     while Instant::now() < until {
         let call = invocation.read_within(FIRST_LOOK_MAX);
-        // It has been created, whatever becomes of this question.
+        // The connector has been created, so a failure of this request is not an error.
         let Ok(Connector { status: Some(status), .. }) = fetch(invocation, call, name).await else { return };
         if status.subscriptions.iter().any(|feed| feed.connected) {
             return;
         }
         if let Some(feed) = status.subscriptions.iter().find(|feed| !feed.last_error.is_empty()) {
             let why = &feed.last_error;
-            invocation.output.progress(&format!("warning: the feed cannot be read yet, it is tried again: {why}"));
+            invocation.output.progress(&format!("warning: cannot read the feed yet, retrying: {why}"));
             return;
         }
         tokio::time::sleep(LOOK_INTERVAL).await;
     }
 }
 
-/// Merges file and flags; a flag wins over the file.
+/// Merges the file and the flags. Flags take precedence.
 fn read(arguments: Arguments) -> Result<(String, Definition), Error> {
     let Definition { name: file_name, mut config, initial_state } = match &arguments.from_file {
         Some(path) => read_one(path)?,
@@ -143,7 +143,10 @@ fn read(arguments: Arguments) -> Result<(String, Definition), Error> {
         }
     };
     let name = arguments.name.clone().or(file_name).ok_or_else(|| {
-        Error::usage("the file names no connector", "give a NAME, or a \"name\" in the file, in JSON beside \"config\"")
+        Error::usage(
+            "the file has no connector name",
+            "pass NAME, or add \"name\" to the file (in JSON, next to \"config\")",
+        )
     })?;
     let mut put = |key: &str, value: Option<String>| value.map(|value| config.insert(key.to_owned(), value));
     put("websocket.url", arguments.url.clone());
@@ -165,14 +168,14 @@ fn read(arguments: Arguments) -> Result<(String, Definition), Error> {
     Ok((name, Definition { name: None, config, initial_state }))
 }
 
-/// Puts headers under the key that can carry them: the original connector's `name:value,name:value` form, or, where a value
-/// holds a comma, which that form cannot write, a JSON object.
+/// Encodes headers as a configuration key and value: in the original connector's `name:value,name:value` form, or as a
+/// JSON object if a value contains a comma, which that form cannot represent.
 fn headers(headers: &[String]) -> Result<Option<(&'static str, String)>, Error> {
     let [plain, object] = HEADER_KEYS;
     let mut values: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for header in headers {
         let Some((name, value)) = header.split_once(':').filter(|(name, _)| !name.contains(',')) else {
-            return Err(Error::usage("a header cannot be sent", "give NAME:VALUE"));
+            return Err(Error::usage("invalid header", "expected NAME:VALUE"));
         };
         values.entry(name.trim()).or_default().push(value.trim());
     }

@@ -12,10 +12,10 @@ use crate::{error::Error, invocation::Invocation, output::Item};
 pub(crate) struct Arguments {
     #[command(flatten)]
     chosen: Chosen,
-    /// Only if it is still as this etag says (`get -o json`)
+    /// Delete only if the connector still has this etag (see `get -o json`)
     #[arg(long)]
     etag: Option<String>,
-    /// Check everything, change nothing
+    /// Validate the request without changing anything
     #[arg(long)]
     dry_run: bool,
 }
@@ -24,13 +24,13 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     let Arguments { chosen, etag, dry_run } = arguments;
     let names = chosen.find(invocation).await?;
     if etag.is_some() && names.len() > 1 {
-        return Err(Error::usage("an etag is that of one connector", "delete that one by itself"));
+        return Err(Error::usage("--etag applies to a single connector", "delete that connector separately"));
     }
     if !dry_run {
         let what = format!("deleting {}", described(&names));
         match names.as_slice() {
             [only] => invocation.confirm(&what, ("its name", only))?,
-            many => invocation.confirm(&what, ("their number", &many.len().to_string()))?,
+            many => invocation.confirm(&what, ("the number of connectors", &many.len().to_string()))?,
         }
     }
     let words = if *dry_run { "would be deleted (dry run)" } else { "deleted" };

@@ -1,4 +1,4 @@
-//! `wsctl connector describe NAME`: all that is known of one connector, in paragraphs for people.
+//! `wsctl connector describe NAME`: the full details of one connector, in human-readable sections.
 
 use std::{fmt::Write as _, time::SystemTime};
 
@@ -17,7 +17,7 @@ const EVENTS_LAST: i32 = 10;
 pub(crate) async fn run(invocation: &mut Invocation, name: &str) -> Result<(), Error> {
     let call = invocation.read();
     let connector = fetch(invocation, call, name).await?;
-    // Without its events the description is still worth having.
+    // The description is still useful if the events cannot be fetched.
     let wanted =
         StreamEventsRequest { last: EVENTS_LAST, no_follow: true, connector: name.to_owned(), ..Default::default() };
     let recent = events::past(invocation, wanted).await.unwrap_or_default();
@@ -42,7 +42,7 @@ fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
     page.field("Owner", &or_dash(&status.owner));
     page.field("Standby", &or_dash(&status.standby));
     if !status.reserve.is_empty() {
-        page.field("Reserve", &status.reserve);
+        page.field("Second standby", &status.reserve);
     }
     page.field("Epoch", &status.epoch.to_string());
     page.field("Redundancy", &redundancy_word(status));
@@ -52,7 +52,7 @@ fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
     page.field("Changed", &format!("{} ago", age_of(connector.update_time.as_ref(), now)));
     page.title(&format!("Subscriptions ({})", feeds(status)));
     status.subscriptions.iter().for_each(|feed| page.line(&subscription(feed, now)));
-    page.title("Traffic of the present owner");
+    page.title("Traffic of the current owner");
     let copies = percent(status.frames_deduplicated, status.frames_received);
     page.field("  Records committed", &count(status.records_committed));
     page.field("  Records per second", &rate(status.records_per_second));
@@ -77,7 +77,7 @@ fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
     page.text
 }
 
-/// The total, and the reasons that have occurred.
+/// Formats the number of discarded frames, with a count for each reason that occurred.
 fn discarded(status: &ConnectorStatus) -> String {
     let mut reasons: Vec<_> = status.frames_discarded.iter().filter(|(_, frames)| **frames > 0).collect();
     reasons.sort();

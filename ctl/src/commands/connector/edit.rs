@@ -1,4 +1,4 @@
-//! `wsctl connector edit NAME`: the configuration in an editor, and back. What is wrong with it comes back into the editor with it.
+//! `wsctl connector edit NAME`: edits the configuration in an editor. If it is invalid, the editor reopens with the errors.
 
 use std::{
     env, fs,
@@ -19,8 +19,8 @@ use crate::{
 };
 
 const HEADER: &str = "\
-# Lines that begin with # are left out. [hidden] stands for a secret, which stays as it is.
-# Save the file to change the connector; leave it as it is, or empty, to change nothing.
+# Lines that begin with # are ignored. [hidden] stands for a secret, which keeps its current value.
+# Save the file to update the connector. An unchanged or empty file cancels the edit.
 ";
 
 pub(crate) async fn run(invocation: &mut Invocation, name: &str) -> Result<(), Error> {
@@ -53,13 +53,13 @@ pub(crate) async fn run(invocation: &mut Invocation, name: &str) -> Result<(), E
         };
         match ended {
             Ok(()) => return Ok(()),
-            // Whoever has written it can mend it.
+            // The user can fix these errors, so reopen the editor.
             Err(error) if matches!(error, Error::Usage { .. }) || error.code() == Some(Code::InvalidArgument) => {
                 (text, problem) = (edited, Some(error));
             }
             Err(error) => {
                 let kept = file.into_temp_path().keep().map_err(|error| error.error)?;
-                return Err(error.hint(format!("what you wrote is kept in {}", kept.display())));
+                return Err(error.hint(format!("your edits are saved in {}", kept.display())));
             }
         }
     }
@@ -70,7 +70,7 @@ async fn update(invocation: &mut Invocation, connector: &Connector, config: Conf
     let request = UpdateConnectorRequest {
         name: connector.name.clone(),
         config: config.into_iter().collect(),
-        // Somebody else's change since then is not overwritten.
+        // The etag prevents overwriting a concurrent change.
         etag: connector.etag.clone(),
         request_id: uuid::Uuid::new_v4().to_string(),
         ..UpdateConnectorRequest::default()
@@ -80,7 +80,7 @@ async fn update(invocation: &mut Invocation, connector: &Connector, config: Conf
     changed(invocation, &expect_connector(response.connector)?, "configured", &response.warnings)
 }
 
-/// Only its user can read it: a configuration may hold what is no secret to the cluster.
+/// Writes `text` to a temporary file that only the user can read: it may hold secrets that the cluster does not redact.
 fn written(name: &str, text: &str) -> Result<NamedTempFile, Error> {
     let prefix: String = name.chars().filter(|letter| letter.is_ascii_alphanumeric()).take(32).collect();
     let mut file = tempfile::Builder::new().prefix(&format!("{prefix}-")).suffix(".yaml").tempfile()?;
@@ -91,12 +91,12 @@ fn written(name: &str, text: &str) -> Result<NamedTempFile, Error> {
 fn open_editor(file: &Path) -> Result<(), Error> {
     let named = |variable: &str| env::var(variable).ok().filter(|command| !command.trim().is_empty());
     let editor = named("VISUAL").or_else(|| named("EDITOR")).unwrap_or_else(|| "vi".to_owned());
-    // It may come with arguments of its own, such as `code --wait`.
+    // The editor command may include arguments, such as `code --wait`.
     let status = Command::new("sh").args(["-c", &format!("{editor} \"$1\""), "sh"]).arg(PathBuf::from(file)).status();
     match status {
         Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(Error::usage(format!("the editor {editor:?} ended with {status}"), "nothing was changed")),
-        Err(error) => Err(Error::usage(format!("cannot run {editor:?}: {error}"), "name another in EDITOR")),
+        Ok(status) => Err(Error::usage(format!("the editor {editor:?} failed with {status}"), "nothing was changed")),
+        Err(error) => Err(Error::usage(format!("cannot run {editor:?}: {error}"), "set EDITOR to another editor")),
     }
 }
 
@@ -104,7 +104,7 @@ fn commented(text: &str) -> String {
     text.lines().map(|line| format!("# {line}\n")).collect()
 }
 
-/// A value of several lines may hold one that begins with #, but never at the first column.
+/// Removes comment lines. A line of a multi-line value may begin with #, but is always indented.
 fn without_comments(text: &str) -> String {
     text.lines().filter(|line| !line.starts_with('#')).map(|line| format!("{line}\n")).collect()
 }

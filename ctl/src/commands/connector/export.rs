@@ -1,4 +1,4 @@
-//! `wsctl connector export [NAME...]`: configurations in the form that `apply -f`, and Kafka Connect, take.
+//! `wsctl connector export [NAME...]`: prints configurations in the format that `apply -f` and Kafka Connect accept.
 
 use clap::Args;
 use serde_json::{Value, json};
@@ -17,13 +17,13 @@ Examples:
   wsctl connector export trades
   wsctl connector export > connectors.json";
 
-/// What the cluster shows in place of a secret.
+/// The placeholder that the cluster returns instead of a secret.
 const HIDDEN: &str = "[hidden]";
 
 /// Arguments of `connector export`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Names of connectors; all without any
+    /// Connector names. Default: all connectors
     #[arg(value_name = "NAME", add = completion::connectors())]
     names: Vec<String>,
 }
@@ -44,7 +44,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
         connectors.iter().map(|one| one.config.values().filter(|value| value.contains(HIDDEN)).count()).sum();
     if hidden > 0 {
         invocation.output.progress(&format!(
-            "{hidden} values hold secrets, which are not shown: this cluster knows what {HIDDEN} stands for, another one does not"
+            "{hidden} values hold secrets and are exported as {HIDDEN}; only this cluster can resolve them, so fill them in for any other"
         ));
     }
     let definitions: Vec<Value> = connectors.iter().map(definition).collect();
@@ -72,7 +72,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     Ok(())
 }
 
-/// As Kafka Connect's `POST /connectors` takes it.
+/// Builds the request body for Kafka Connect's `POST /connectors`.
 fn definition(connector: &Connector) -> Value {
     let mut definition = json!({ "name": connector.name, "config": connector.config });
     if matches!(connector.target_state(), TargetState::Paused | TargetState::Stopped) {

@@ -18,22 +18,22 @@ pub(crate) struct Arguments {
     /// Name of the connector
     #[arg(add = completion::connectors())]
     name: String,
-    /// The node that shall own it (the standby, if not given)
+    /// Node that becomes the owner. Default: the standby
     #[arg(long, value_name = "NODE", add = completion::nodes())]
     to_node: Option<String>,
 }
 
-/// Names that are worth reading; of more there is a number.
+/// Maximum number of connectors listed by name. The rest are counted.
 const NAMED_MAX: usize = 5;
 
-/// A line about who has moved with it; empty for nobody.
+/// Formats a line about the connectors that moved along with this one. Empty if there are none.
 fn neighbours(names: &[String]) -> String {
     let (named, more) =
         (names.iter().take(NAMED_MAX).cloned().collect::<Vec<_>>().join(", "), names.len().saturating_sub(NAMED_MAX));
     match (names.len(), more) {
         (0, _) => String::new(),
-        (_, 0) => format!("and {named} with it, which share its producer\n"),
-        _ => format!("and {named} and {more} more with it, which share its producer\n"),
+        (_, 0) => format!("also moved, because they share its producer: {named}\n"),
+        _ => format!("also moved, because they share its producer: {named} and {more} more\n"),
     }
 }
 
@@ -74,10 +74,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_moves_along_is_named_as_far_as_anybody_reads() {
+    fn connectors_that_also_move_are_listed_up_to_a_limit() {
         let names = |count: usize| (0..count).map(|n| format!("c{n}")).collect::<Vec<_>>();
         assert_eq!(neighbours(&names(0)), "");
-        assert_eq!(neighbours(&names(2)), "and c0, c1 with it, which share its producer\n");
-        assert_eq!(neighbours(&names(9)), "and c0, c1, c2, c3, c4 and 4 more with it, which share its producer\n");
+        assert_eq!(neighbours(&names(2)), "also moved, because they share its producer: c0, c1\n");
+        assert_eq!(
+            neighbours(&names(9)),
+            "also moved, because they share its producer: c0, c1, c2, c3, c4 and 4 more\n"
+        );
     }
 }

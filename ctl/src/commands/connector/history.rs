@@ -1,4 +1,4 @@
-//! `wsctl connector history NAME`: who changed a connector, from what to what.
+//! `wsctl connector history NAME`: the audit trail of a connector's changes.
 
 use twinfeed_proto::admin::{Event, StreamEventsRequest};
 
@@ -17,7 +17,7 @@ use crate::{
 pub(super) const EXAMPLES: &str = "Examples:\n  wsctl connector history trades";
 
 const COLUMNS: &[Column] = &[Left("TIME"), Left("WHO"), Left("CALL"), Left("OUTCOME"), Left("BEFORE"), Left("AFTER")];
-/// The most that the API gives.
+/// Maximum number of events that the API returns.
 const LAST: i32 = 1000;
 
 pub(crate) async fn run(invocation: &mut Invocation, name: &str) -> Result<(), Error> {
@@ -27,7 +27,9 @@ pub(crate) async fn run(invocation: &mut Invocation, name: &str) -> Result<(), E
     let changes = past(invocation, wanted).await?;
     let items: Vec<Item> = changes.iter().filter(|event| event.kind == "audit.change").map(item).collect();
     if items.is_empty() {
-        invocation.output.progress("no change is remembered: a node forgets them when it restarts, its log has them");
+        invocation
+            .output
+            .progress("no changes recorded; the history is lost when a node restarts, but remains in its log");
     }
     Ok(invocation.output.list(COLUMNS, &items)?)
 }

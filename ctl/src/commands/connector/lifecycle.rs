@@ -1,4 +1,4 @@
-//! `wsctl connector pause|resume|stop|restart NAME...`: names in, the connectors out.
+//! `wsctl connector pause|resume|stop|restart NAME...`: changes the run state of connectors and prints them.
 
 use clap::Args;
 use twinfeed_proto::admin::{
@@ -17,12 +17,12 @@ use crate::{error::Error, invocation::Invocation};
 pub(crate) struct Restart {
     #[command(flatten)]
     pub(super) chosen: Chosen,
-    /// Close and reopen both nodes at once: what waits for Kafka is forgotten, and what the feed sends meanwhile is a gap
+    /// Restart on both nodes at once; messages waiting for Kafka are dropped, and those sent during the restart become a gap
     #[arg(long)]
     pub(super) force: bool,
 }
 
-/// What is done to connectors.
+/// A lifecycle operation on a connector.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Verb {
     Pause,
@@ -39,9 +39,9 @@ pub(super) async fn run(invocation: &mut Invocation, chosen: &Chosen, verb: Verb
             (Verb::Pause, _) => "paused".to_owned(),
             (Verb::Resume, _) => "resumed".to_owned(),
             (Verb::Stop, _) => "stopped".to_owned(),
-            // It begins anew only once it may run.
+            // A paused or stopped connector restarts only when it is resumed.
             (Verb::Restart { .. }, TargetState::Paused | TargetState::Stopped) => {
-                format!("does not run; run it with: wsctl connector resume {name}")
+                format!("is not running; start it with: wsctl connector resume {name}")
             }
             (Verb::Restart { .. }, TargetState::Running | TargetState::Unspecified) => "restarting".to_owned(),
         };

@@ -1,4 +1,4 @@
-//! `wsctl connector`: the verbs, and what they share: the row of a connector, reading one, listing all.
+//! `wsctl connector`: the verbs and their shared helpers for fetching connectors and formatting table rows.
 
 mod chosen;
 mod compare;
@@ -43,72 +43,72 @@ use crate::{
     text::{age_of, count, millis, or_dash, percent, rate},
 };
 
-/// The most the API gives in one page.
+/// Maximum page size of the API.
 const PAGE_SIZE: i32 = 1000;
 
 /// Verbs of `connector`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a connector from flags, or from the JSON that Kafka Connect takes
+    /// Create a connector from flags or from a Kafka Connect JSON file
     #[command(after_help = create::EXAMPLES)]
     Create(Box<create::Arguments>),
-    /// All connectors, one per line
+    /// List all connectors
     #[command(visible_aliases = ["list", "ps"], after_help = "Examples:\n  wsctl connector ls\n  wsctl connector ls -o name")]
     Ls,
-    /// One connector, on one line; `-o json` for everything
+    /// Show one connector as a table row; use `-o json` for all fields
     #[command(after_help = "Examples:\n  wsctl connector get trades -o json")]
     Get(Named),
-    /// Everything about one connector, for people: subscriptions, redundancy, configuration, recent events
+    /// Show a connector in detail: subscriptions, redundancy, configuration and recent events
     #[command(visible_alias = "desc", after_help = "Examples:\n  wsctl connector describe trades")]
     Describe(Named),
-    /// What differs between the two lines, with samples of their messages (exit 0 nothing, 1 something, or not known yet)
+    /// Compare the two subscriptions, with sample messages (exit 0 no differences, 1 differences or not known yet)
     #[command(after_help = compare::EXAMPLES)]
     Compare(Named),
-    /// The messages of the feed as its nodes read them, each with the nodes that have it, the quickest first
+    /// Print live feed messages, each with the nodes that received it, fastest first
     #[command(after_help = tap::EXAMPLES)]
     Tap(tap::Arguments),
-    /// Who changed it, from what to what
+    /// Show who changed a connector, with the old and new values
     #[command(after_help = history::EXAMPLES)]
     History(Named),
-    /// Configurations as `apply -f`, and Kafka Connect, take them
+    /// Export configurations in the format that `apply -f` and Kafka Connect accept
     #[command(after_help = export::EXAMPLES)]
     Export(export::Arguments),
-    /// Change the configuration in an editor (VISUAL, EDITOR, or vi)
+    /// Edit the configuration in an editor (VISUAL, EDITOR, or vi)
     #[command(after_help = "Examples:\n  EDITOR=cat wsctl connector edit trades   # changes nothing")]
     Edit(Named),
-    /// Delete connectors; their topics and records stay
+    /// Delete connectors; their topics and records are kept
     #[command(
         visible_alias = "rm",
         after_help = "Examples:\n  wsctl connector delete 'quo*' --dry-run\n  wsctl connector delete quotes --yes"
     )]
     Delete(delete::Arguments),
-    /// Close subscriptions and producer, keep the nodes; what the feed sends meanwhile is missed
+    /// Pause connectors: close the subscriptions and the producer, but keep the node assignment; messages sent meanwhile are missed
     #[command(after_help = "Examples:\n  wsctl connector pause trades\n  wsctl connector pause 'tra*'")]
     Pause(Chosen),
-    /// Run paused or stopped connectors again
+    /// Resume paused or stopped connectors
     #[command(
         visible_alias = "start",
         after_help = "Examples:\n  wsctl connector resume trades\n  wsctl connector resume 'tra*'"
     )]
     Resume(Chosen),
-    /// Like pause, and give the nodes back too; `resume` runs it again
+    /// Stop connectors: like pause, but also release the node assignment; `resume` starts them again
     #[command(after_help = "Examples:\n  wsctl connector stop trades\n  wsctl connector resume trades")]
     Stop(Chosen),
-    /// Begin anew without a gap, the standby first; at once where it has failed, reads nothing, or has no standby
+    /// Restart without a gap, standby first. A connector that has failed, reads nothing or has no standby restarts immediately
     #[command(after_help = "Examples:\n  wsctl connector restart trades")]
     Restart(Restart),
-    /// Move the owner, make before break; answers when the new owner delivers
+    /// Move a connector to another owner, make-before-break; returns when the new owner delivers records
     #[command(after_help = failover::EXAMPLES)]
     Failover(failover::Arguments),
-    /// Change configuration keys; all of them are in docs/configuration.md
+    /// Set configuration keys; docs/configuration.md lists them all
     #[command(after_help = "Examples:\n  wsctl connector set trades twinfeed.commit.interval.ms=20")]
     Set(set::SetArguments),
-    /// Remove configuration keys: their defaults apply again
+    /// Remove configuration keys, restoring their defaults
     #[command(after_help = "Examples:\n  wsctl connector unset trades twinfeed.commit.interval.ms")]
     Unset(set::UnsetArguments),
 }
 
-/// The argument of verbs that take a connector and nothing else.
+/// The argument of verbs that take only a connector name.
 #[derive(Debug, Args)]
 pub(crate) struct Named {
     /// Name of the connector
@@ -161,7 +161,7 @@ pub(crate) const COLUMNS: &[Column] = &[
     Wide("MESSAGE"),
 ];
 
-/// A connector as a row, as JSON and by name.
+/// Converts a connector to its table row, JSON and name.
 pub(crate) fn item(connector: &Connector, now: SystemTime) -> Item {
     let nothing = ConnectorStatus::default();
     let status = connector.status.as_ref().unwrap_or(&nothing);
@@ -189,22 +189,22 @@ pub(crate) fn item(connector: &Connector, now: SystemTime) -> Item {
     }
 }
 
-/// When any subscription last brought something.
+/// Returns the time of the latest message on any subscription.
 pub(crate) fn last_message(status: &ConnectorStatus) -> Option<&Timestamp> {
     status.subscriptions.iter().filter_map(|feed| feed.last_message.as_ref()).max_by_key(|at| at.seconds)
 }
 
-/// The connector's state as a word.
+/// Returns the name of the connector's state.
 pub(crate) fn state_word(connector: &Connector) -> &'static str {
     state_name(connector.status.as_ref().map_or(ConnectorState::Unspecified, |status| status.state()))
 }
 
-/// A state without the prefix that protobuf wants: `RUNNING`.
+/// Returns a state's name without the protobuf prefix, such as `RUNNING`.
 pub(crate) fn state_name(state: ConnectorState) -> &'static str {
     state.as_str_name().trim_start_matches("CONNECTOR_STATE_")
 }
 
-/// Each subscription with whether it is connected: `P+ S-`.
+/// Formats each subscription's role and connection state, such as `P+ S-`.
 fn feeds(status: &ConnectorStatus) -> String {
     let sign = |connected| if connected { '+' } else { '-' };
     let letter = |role: &str| role.chars().next().unwrap_or('?').to_ascii_uppercase();
@@ -212,7 +212,8 @@ fn feeds(status: &ConnectorStatus) -> String {
     or_dash(&feeds.collect::<Vec<_>>().join(" "))
 }
 
-/// Whether a fault would lose data, and how much of the last minute it would be; a single subscription promises nothing to begin with.
+/// Summarises whether a fault would lose data, and what share of the last minute's messages. A single subscription
+/// gives no guarantee.
 pub(crate) fn redundancy_word(status: &ConnectorStatus) -> String {
     let alone = status.primary_alone.max(status.secondary_alone);
     match (status.redundancy(), status.state()) {
@@ -221,13 +222,13 @@ pub(crate) fn redundancy_word(status: &ConnectorStatus) -> String {
         _ if status.at_risk => "AT-RISK".to_owned(),
         _ if status.idle => "idle".to_owned(),
         (Redundancy::Triple, _) if status.faults_covered < 2 => "one fault".to_owned(),
-        // Never rounded to nothing: what one line alone has is what a fault would cost.
+        // Never round to zero: unmatched messages are the ones that a fault would lose.
         _ if alone > 0.0 => format!("differs {:.1}%", (alone * 100.0).max(0.1)),
         _ => "redundant".to_owned(),
     }
 }
 
-/// One connector.
+/// Fetches one connector.
 pub(crate) async fn fetch(invocation: &mut Invocation, call: Call, name: &str) -> Result<Connector, Error> {
     let request = GetConnectorRequest { name: name.to_owned() };
     let response = invocation
@@ -237,7 +238,7 @@ pub(crate) async fn fetch(invocation: &mut Invocation, call: Call, name: &str) -
     expect_connector(response.connector)
 }
 
-/// All connectors, by name.
+/// Fetches all connectors, sorted by name.
 async fn all(invocation: &mut Invocation) -> Result<Vec<Connector>, Error> {
     let mut connectors = Vec::new();
     let mut request = ListConnectorsRequest { page_size: PAGE_SIZE, page_token: String::new() };
@@ -257,17 +258,19 @@ async fn all(invocation: &mut Invocation) -> Result<Vec<Connector>, Error> {
     }
 }
 
-/// The names of all connectors.
+/// Fetches the names of all connectors.
 pub(crate) async fn names(invocation: &mut Invocation) -> Result<Vec<String>, Error> {
     Ok(all(invocation).await?.into_iter().map(|connector| connector.name).collect())
 }
 
-/// A message field that every server of this API fills.
+/// Unwraps the `connector` field, which every server of this API sets.
 fn expect_connector(connector: Option<Connector>) -> Result<Connector, Error> {
-    connector.ok_or_else(|| Status::internal("the answer holds no connector: is this a Twinfeed node?").into())
+    connector.ok_or_else(|| {
+        Status::internal("the response has no connector; check that the endpoint is a Twinfeed node").into()
+    })
 }
 
-/// A changed connector: the words for people, everything for scripts, warnings on stderr.
+/// Prints a changed connector, as text or structured data. Warnings go to stderr.
 fn changed(invocation: &Invocation, connector: &Connector, words: &str, warnings: &[String]) -> Result<(), Error> {
     warnings.iter().for_each(|warning| invocation.output.progress(&format!("warning: {warning}")));
     let (item, text) = done(connector, words);

@@ -1,4 +1,4 @@
-//! `wsctl connector set NAME KEY=VALUE...` and `unset NAME KEY...`: change single keys, leave the others alone.
+//! `wsctl connector set NAME KEY=VALUE...` and `unset NAME KEY...`: changes individual keys and keeps the others.
 
 use std::collections::HashMap;
 
@@ -37,19 +37,19 @@ pub(crate) struct UnsetArguments {
 
 #[derive(Debug, Args)]
 struct Guard {
-    /// Only if it is still as this etag says (`get -o json`)
+    /// Change only if the connector still has this etag (see `get -o json`)
     #[arg(long)]
     etag: Option<String>,
-    /// Check everything, change nothing
+    /// Validate the request without changing anything
     #[arg(long)]
     dry_run: bool,
 }
 
-/// Reads `KEY=VALUE`; the value may hold further equals signs.
+/// Parses `KEY=VALUE`. The value may contain further equals signs.
 pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("give KEY=VALUE".to_owned()),
+        _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
 
@@ -62,7 +62,7 @@ pub(crate) async fn unset(invocation: &mut Invocation, arguments: UnsetArguments
     update(invocation, arguments.name, arguments.keys, HashMap::new(), arguments.guard).await
 }
 
-/// A masked key that is absent from the map is removed.
+/// Updates `keys`. A key that is absent from `config` is removed.
 async fn update(
     invocation: &mut Invocation,
     name: String,

@@ -1,5 +1,5 @@
-//! `wsctl connector tap NAME`: the messages of a feed as its nodes read them, without a Kafka client. Each is shown once, with the nodes
-//! that have read it.
+//! `wsctl connector tap NAME`: prints a feed's messages as the nodes receive them, without a Kafka client. Each message
+//! is shown once, with the nodes that received it.
 
 mod pairs;
 
@@ -31,13 +31,13 @@ Examples:
   wsctl connector tap trades -n 3
   wsctl connector tap trades -n 0   # until Ctrl-C";
 
-/// How often messages that one line alone has are looked for.
+/// Interval between checks for unmatched messages.
 const LOOK: Duration = Duration::from_millis(100);
-/// Before the nodes that read it are asked for again.
+/// Delay before looking up the connector's nodes again.
 const PAUSE: Duration = Duration::from_millis(500);
 
 type Taps = StreamMap<String, Streaming<TapConnectorResponse>>;
-/// What keeps taps open.
+/// The connections that keep the taps open.
 type Connections = Vec<Connection>;
 
 /// Arguments of `connector tap`.
@@ -46,7 +46,7 @@ pub(crate) struct Arguments {
     /// Name of the connector
     #[arg(add = completion::connectors())]
     name: String,
-    /// Stop after so many messages; 0 for never
+    /// Number of messages to print; 0 for no limit
     #[arg(short = 'n', long = "messages", value_name = "N", default_value_t = 10)]
     messages: u64,
 }
@@ -57,14 +57,16 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
         let (mut taps, _connections) = open(invocation, &arguments.name).await?;
         let lines = taps.len();
         let mut pairs = Pairs::new(lines);
-        // A node that does not read it any more ends its stream, which leaves the map.
+        // A node that stops reading the feed ends its stream, which is then removed from the map.
         while taps.len() == lines {
             let heard = tokio::time::timeout(LOOK, taps.next()).await;
             let mut ready = Vec::new();
             if let Ok(Some((node, Ok(answer)))) = heard {
                 if answer.missed > 0 {
                     let missed = count(answer.missed);
-                    invocation.output.progress(&format!("{missed} messages of {node} came faster than they were read"));
+                    invocation.output.progress(&format!(
+                        "skipped {missed} messages from {node}: they arrived faster than wsctl could read them"
+                    ));
                 }
                 let now = Instant::now();
                 ready.extend(
@@ -80,12 +82,12 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
                 }
             }
         }
-        invocation.output.progress("the nodes that read it have changed, listening there ...");
+        invocation.output.progress("the connector's nodes have changed, reconnecting ...");
         tokio::time::sleep(PAUSE).await;
     }
 }
 
-/// Listens at every node that reads the connector and can be reached.
+/// Opens a tap on every reachable node that subscribes to the connector's feed.
 async fn open(invocation: &mut Invocation, name: &str) -> Result<(Taps, Connections), Error> {
     let call = invocation.read();
     let status = fetch(invocation, call, name).await?.status.unwrap_or_default();
@@ -101,20 +103,20 @@ async fn open(invocation: &mut Invocation, name: &str) -> Result<(Taps, Connecti
                 connections.push(connection);
             }
             Err(error) => {
-                invocation.output.progress(&format!("cannot listen at {node}: {error}"));
+                invocation.output.progress(&format!("cannot tap {node}: {error}"));
                 refusal = Some(error);
             }
         }
     }
     if taps.is_empty() {
         let nobody =
-            || Error::usage(format!("no node reads {name} now"), format!("see: wsctl connector describe {name}"));
+            || Error::usage(format!("no node is reading {name}"), format!("see: wsctl connector describe {name}"));
         return Err(refusal.unwrap_or_else(nobody));
     }
     Ok((taps, connections))
 }
 
-/// A node may have two connections to the feed.
+/// Labels the subscription that delivered `message`. A node may have two connections to the feed.
 fn line(node: &str, message: &TappedMessage) -> String {
     if message.stand_in { format!("{node} (second line)") } else { node.to_owned() }
 }

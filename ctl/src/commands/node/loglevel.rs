@@ -1,4 +1,4 @@
-//! `wsctl node loglevel [LOGGER=LEVEL]`: what nodes log, changed while they run. Each is asked itself.
+//! `wsctl node loglevel [LOGGER=LEVEL]`: shows or changes log levels at run time. Each node is contacted directly.
 
 use clap::Args;
 use serde_json::json;
@@ -30,10 +30,10 @@ const COLUMNS: &[Column] = &[Left("NODE"), Left("LOGGER"), Left("LEVEL"), Left("
 /// Arguments of `node loglevel`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Set it, and all below it: off, error, warn, info, debug or trace; until the node restarts
+    /// Level for a logger and its children, until the node restarts: off, error, warn, info, debug or trace
     #[arg(value_name = "LOGGER=LEVEL", value_parser = key_value)]
     wanted: Option<(String, String)>,
-    /// This node alone; all without it
+    /// Node to show or change. Default: all nodes
     #[arg(long, value_name = "NODE", add = completion::nodes())]
     node: Option<String>,
 }
@@ -60,7 +60,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
         };
         match asked {
             Ok(loggers) => items.extend(loggers.iter().map(|logger| item(&node, logger))),
-            // The others are worth having.
+            // Continue, as the other nodes' results are still useful.
             Err(error) => {
                 invocation.output.progress(&format!("{node}: {error}"));
                 failure = Some(error);

@@ -1,4 +1,4 @@
-//! `wsctl node`: take a node out for a while, or for good.
+//! `wsctl node`: takes a node out of service, temporarily or permanently.
 
 mod drain;
 mod loglevel;
@@ -13,27 +13,27 @@ use crate::{completion, error::Error, invocation::Invocation, output::Item};
 /// Verbs of `node`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Nodes with their Raft position
+    /// List the nodes and their Raft log positions
     #[command(visible_aliases = ["list", "ps"], after_help = "Examples:\n  wsctl node ls")]
     Ls,
-    /// Move everything off a node, make before break; answers when the node is empty
+    /// Move all work off a node, make-before-break; returns when the node is empty
     #[command(after_help = "Examples:\n  wsctl node drain n2")]
     Drain {
         /// Name of the node
         #[arg(add = completion::nodes())]
         node: String,
     },
-    /// Let a drained node take work again
+    /// Allow a drained node to take work again
     #[command(after_help = "Examples:\n  wsctl node undrain n2")]
     Undrain {
         /// Name of the node
         #[arg(add = completion::nodes())]
         node: String,
     },
-    /// What nodes log, part by part; changed while they run
+    /// Show or change the nodes' log levels at run time
     #[command(after_help = loglevel::EXAMPLES)]
     Loglevel(loglevel::Arguments),
-    /// Remove a dead node for good: its id never comes back
+    /// Remove a dead node permanently; its ID cannot be used again
     #[command(visible_alias = "rm", after_help = "Examples:\n  wsctl node remove n3 --yes")]
     Remove {
         /// Name of the node
@@ -52,7 +52,7 @@ pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result
     }
 }
 
-/// A changed node: the words for people, its name for scripts.
+/// Prints the result of a change to a node, as text or structured data.
 fn changed(invocation: &Invocation, node: &str, words: &str) -> Result<(), Error> {
     let item = Item { name: format!("node/{node}"), json: json!({ "node": node, "result": words }), cells: Vec::new() };
     Ok(invocation.output.one(&item, &format!("node/{node} {words}\n"))?)

@@ -1,4 +1,4 @@
-//! `wsctl token create NAME`. The secret is made here and sent nowhere: the cluster gets its hash.
+//! `wsctl token create NAME`. The secret is generated locally, and only its hash is sent to the cluster.
 
 use std::{
     path::{Path, PathBuf},
@@ -24,33 +24,33 @@ Examples:
   wsctl token create grafana --role read --expires 90d --out grafana.token
   wsctl token create team-a --role operate --connectors 'team-a-*'";
 
-/// Secrets of Twinfeed are found in logs and repositories by this.
+/// Prefix that lets scanners find leaked Twinfeed secrets in logs and repositories.
 const PREFIX: &str = "tf_";
 const SECRET_BYTES: usize = 32;
 
-/// What a token lets its holder do; a later one includes those before it.
+/// A token's permissions. Each role includes the preceding ones.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Role {
-    /// Look at everything that holds no secret
+    /// View everything except secrets
     Read,
-    /// Make, change, move and delete connectors, and drain nodes
+    /// Create, change, move and delete connectors, and drain nodes
     Operate,
-    /// Remove nodes, upgrade the cluster, give and take tokens
+    /// Remove nodes, upgrade the cluster, and create and revoke tokens
     Admin,
 }
 
 /// Arguments of `token create`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Who it is for: audit events name him so
+    /// Name of the token, which identifies its holder in audit events
     name: String,
-    /// What it lets him do
+    /// Role that the token grants
     #[arg(long, value_enum)]
     role: Role,
-    /// For connectors of these names only, `*` for any text, several joined by commas
+    /// Comma-separated connector names that the token is limited to; `*` matches any text
     #[arg(long, value_name = "PATTERN", default_value = "", hide_default_value = true)]
     connectors: String,
-    /// How long it opens anything, such as 12h or 90d; without it until it is revoked
+    /// Token lifetime, such as 12h or 90d. Default: valid until revoked
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     expires: Option<Duration>,
     /// Write the secret to a new file that only you can read, instead of stdout
@@ -61,10 +61,13 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Result<(), Error> {
     let Arguments { name, role, connectors, expires, out } = arguments;
     if invocation.output.format == Format::Name && out.is_none() {
-        return Err(Error::usage("the secret would be shown to nobody", "add --out FILE, or leave out -o name"));
+        return Err(Error::usage(
+            "-o name does not print the secret, so it would be lost",
+            "add --out FILE, or omit -o name",
+        ));
     }
     let secret = secret()?;
-    // Before the token: a secret that cannot be written is lost.
+    // Write the file before creating the token, so that a write error cannot leave a token whose secret is lost.
     if let Some(file) = &out {
         write_secret(file, &format!("{secret}\n")).map_err(|error| unwritable(file, &error))?;
     }
@@ -89,9 +92,9 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
     let created = created.map_err(|error| {
         if error.outcome_unknown() {
             return error
-                .hint(format!("it may have been made: see `wsctl token ls`, revoke {name} there and make another"));
+                .hint(format!("the token may have been created: check `wsctl token ls`, and if {name} is listed, revoke it and create another"));
         }
-        // Nobody knows the secret in it.
+        // The token was not created, so the secret in the file is useless.
         out.iter().for_each(|file| drop(std::fs::remove_file(file)));
         error
     })?;
@@ -104,7 +107,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
         }
         None => {
             json["secret"] = secret.clone().into();
-            invocation.output.progress(&format!("token/{name} created; its secret is shown this once:"));
+            invocation.output.progress(&format!("token/{name} created; its secret is shown only once:"));
             format!("{secret}\n")
         }
     };
@@ -114,14 +117,14 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
 
 fn secret() -> Result<String, Error> {
     let mut bytes = [0; SECRET_BYTES];
-    let no_random = |_| Error::usage("this system gives no random numbers", "nothing was made");
+    let no_random = |_| Error::usage("the system's random number generator failed", "no token was created");
     rand::fill(&mut bytes).map_err(no_random)?;
     Ok(format!("{PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(bytes)))
 }
 
 fn unwritable(file: &Path, error: &std::io::Error) -> Error {
     Error::usage(
-        format!("cannot write a new file {}: {error}", file.display()),
-        "nothing was made; name another --out FILE",
+        format!("cannot create {}: {error}", file.display()),
+        "no token was created; specify another --out FILE",
     )
 }

@@ -1,4 +1,4 @@
-//! `wsctl token`: who else may call the cluster, and what he may do.
+//! `wsctl token`: manages API tokens and their roles.
 
 mod create;
 mod ls;
@@ -12,13 +12,13 @@ use crate::{error::Error, invocation::Invocation};
 /// Verbs of `token`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Make a token; its secret is shown this once, and the cluster keeps only a hash
+    /// Create a token; its secret is shown only once, and the cluster stores only a hash
     #[command(after_help = create::EXAMPLES)]
     Create(create::Arguments),
-    /// All of them, with what they open and for how long
+    /// List the tokens with their roles, connectors and expiry times
     #[command(visible_alias = "list", after_help = "Examples:\n  wsctl token ls")]
     Ls,
-    /// From now on it opens nothing, at any node
+    /// Revoke a token on all nodes, effective immediately
     #[command(after_help = "Examples:\n  wsctl token revoke grafana --yes")]
     Revoke {
         /// Name of the token
@@ -34,7 +34,7 @@ pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result
     }
 }
 
-/// The word that `--role` takes.
+/// Returns the role's name as `--role` accepts it.
 pub(crate) fn role_word(role: Role) -> &'static str {
     match role {
         Role::Unspecified => "nothing",
@@ -44,7 +44,7 @@ pub(crate) fn role_word(role: Role) -> &'static str {
     }
 }
 
-/// Which connectors a pattern is for.
+/// Describes a token's connector scope. An empty pattern means all connectors.
 pub(crate) fn whole_reach(connectors: &str) -> &str {
     if connectors.is_empty() { "all connectors" } else { connectors }
 }

@@ -1,4 +1,4 @@
-//! What `top` shows: rows sorted, filtered and cut to the screen. Pure; keys come in, lines go out.
+//! The view model of `top`: rows sorted, filtered and clipped to the screen. Pure: takes keys and returns lines.
 
 use std::{cmp::Reverse, time::SystemTime};
 
@@ -14,7 +14,7 @@ use crate::{
     text::printable,
 };
 
-/// How a line looks where there are colours; its words say the same without.
+/// The severity of a line, shown as its colour. The text conveys the same without colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Mood {
     Calm,
@@ -24,7 +24,7 @@ pub(super) enum Mood {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sort {
-    /// What needs somebody comes first.
+    /// Connectors that need attention first.
     Trouble,
     Name,
     Rate,
@@ -34,7 +34,7 @@ enum Sort {
 
 impl Sort {
     const ALL: [(Self, &'static str); 5] = [
-        (Self::Trouble, "trouble"),
+        (Self::Trouble, "severity"),
         (Self::Name, "name"),
         (Self::Rate, "rate"),
         (Self::Waiting, "waiting for Kafka"),
@@ -46,16 +46,16 @@ impl Sort {
     }
 }
 
-/// What a person has chosen to see.
+/// The user's sort order, filter and scroll position.
 pub(super) struct View {
     sort: Sort,
     is_turned: bool,
     filter: String,
-    /// Keys go into the filter.
+    /// True while key presses edit the filter.
     is_typing: bool,
-    /// Rows above the screen.
+    /// Number of rows scrolled off the top.
     above: usize,
-    /// Why what is shown may be old.
+    /// Error of the last refresh, if the data shown may be stale.
     pub(super) trouble: Option<String>,
 }
 
@@ -64,7 +64,7 @@ impl View {
         Self { sort: Sort::Trouble, is_turned: false, filter, is_typing: false, above: 0, trouble: None }
     }
 
-    /// False: it is to end.
+    /// Handles a key press. Returns false to quit.
     pub(super) fn pressed(&mut self, key: KeyCode) -> bool {
         match (key, self.is_typing) {
             (KeyCode::Enter, true) => self.is_typing = false,
@@ -93,7 +93,7 @@ impl View {
         true
     }
 
-    /// The lines of a screen of this many columns and rows.
+    /// Renders the lines for a screen of the given size.
     pub(super) fn frame(
         &mut self,
         status: &GetStatusResponse,
@@ -148,7 +148,7 @@ impl View {
 
     fn title(&self, status: &GetStatusResponse, shown: usize) -> (String, Mood) {
         if let Some(trouble) = &self.trouble {
-            return (printable(&format!("NO ANSWER, this may be old: {trouble}")), Mood::Bad);
+            return (printable(&format!("NO RESPONSE, data may be stale: {trouble}")), Mood::Bad);
         }
         let problems = match status.problems.len() {
             0 => String::new(),
@@ -160,13 +160,13 @@ impl View {
 
     fn foot(&self, shown: usize, room: usize) -> String {
         if self.is_typing {
-            return format!("filter: {}_   Enter keeps it, Esc clears it", self.filter);
+            return format!("filter: {}_   Enter to apply, Esc to clear", self.filter);
         }
         let through = (self.above + room).min(shown);
         let filter = if self.filter.is_empty() { String::new() } else { format!("   filter {:?}", self.filter) };
-        let turned = if self.is_turned { ", turned" } else { "" };
+        let turned = if self.is_turned { ", reversed" } else { "" };
         let sort = Sort::ALL[self.sort.position()].1;
-        format!("{through}/{shown}   by {sort}{turned}{filter}   s sort  r turn  / filter  q end")
+        format!("{through}/{shown}   by {sort}{turned}{filter}   s sort  r reverse  / filter  q quit")
     }
 }
 
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_somebody_is_on_top_and_a_thousand_are_within_reach() {
+    fn failed_connectors_come_first_and_a_thousand_rows_can_be_scrolled() {
         let mut view = View::new(String::new());
         assert_eq!(names(&mut view, 8), ["c0007", "c0000", "c0001", "c0002", "c0003"]);
         view.pressed(KeyCode::PageDown);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_sort_turn_and_filter() {
+    fn keys_sort_reverse_and_filter() {
         let mut view = View::new(String::new());
         view.pressed(KeyCode::Char('s'));
         assert_eq!(names(&mut view, 5), ["c0000", "c0001"]);
@@ -228,7 +228,7 @@ mod tests {
         view.pressed(KeyCode::Char('r'));
         assert_eq!(names(&mut view, 5), ["c0000", "c0001"]);
         for key in ['/', '0', '4', '2', 'q'] {
-            assert!(view.pressed(KeyCode::Char(key)), "q is a letter while one types");
+            assert!(view.pressed(KeyCode::Char(key)), "q does not quit while a filter is typed");
         }
         view.pressed(KeyCode::Backspace);
         view.pressed(KeyCode::Enter);

@@ -1,5 +1,5 @@
-//! Which messages of several lines are the same one. Pure: time is an argument. Compared byte for byte, so lines that carry the same in
-//! other words are shown apart.
+//! Matching of the copies of a message across subscriptions. Pure: the caller passes the time. Payloads are compared
+//! byte for byte, so equivalent messages with different bytes are shown separately.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -9,12 +9,12 @@ use std::{
 
 use twinfeed_proto::admin::TappedMessage;
 
-/// Lines of a feed are seldom further apart; a message that no other line has brought by then is shown as one line's alone.
+/// Time to wait for the other copies before a message is shown as unmatched. Skew is rarely larger.
 const APART_MAX: Duration = Duration::from_millis(1_000);
-/// Messages that wait at most: a feed that is so quick is not read by eye.
+/// Maximum number of messages waiting for a match. A faster feed is too fast to read anyway.
 const WAITING_MAX: usize = 100_000;
 
-/// A message and the lines that have brought it.
+/// A message and the subscriptions that delivered it.
 #[derive(Debug)]
 pub(super) struct Heard {
     pub(super) lines: Vec<String>,
@@ -24,9 +24,9 @@ pub(super) struct Heard {
 }
 
 pub(super) struct Pairs {
-    /// How many there are.
+    /// Number of subscriptions.
     lines: usize,
-    /// By the order in which they came.
+    /// Unmatched messages, in arrival order.
     waiting: BTreeMap<u64, Heard>,
     by_payload: HashMap<Rc<[u8]>, VecDeque<u64>>,
     count: u64,
@@ -37,11 +37,11 @@ impl Pairs {
         Self { lines, waiting: BTreeMap::new(), by_payload: HashMap::new(), count: 0 }
     }
 
-    /// Takes a message in. Returns it once all lines have brought it.
+    /// Records a copy of a message. Returns the message once all subscriptions have delivered it.
     pub(super) fn heard(&mut self, line: String, message: TappedMessage, now: Instant) -> Option<Heard> {
         let payload: Rc<[u8]> = message.payload.as_slice().into();
         let same = self.by_payload.get(&payload).into_iter().flatten().copied();
-        // A line repeats what the feed repeats: its second one is the other line's second one.
+        // If the feed repeats a payload, the nth copy on one subscription matches the nth copy on the other.
         let lacks = |id: &u64| self.waiting.get(id).is_some_and(|heard| !heard.lines.contains(&line));
         let id = match same.into_iter().find(lacks) {
             Some(id) => id,
@@ -57,7 +57,7 @@ impl Pairs {
         (heard.lines.len() >= self.lines).then(|| self.take(id)).flatten()
     }
 
-    /// What other lines have not brought in time.
+    /// Removes and returns the messages that the other subscriptions did not deliver in time.
     pub(super) fn overdue(&mut self, now: Instant) -> Vec<Heard> {
         let surplus = self.waiting.len().saturating_sub(WAITING_MAX);
         let old = self.waiting.iter().enumerate();
@@ -87,12 +87,12 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_shown_once_with_the_lines_that_brought_it() {
+    fn a_message_is_shown_once_with_the_subscriptions_that_delivered_it() {
         let (mut pairs, now) = (Pairs::new(2), Instant::now());
         let mut hear =
             |line: &str, text: &str, at| pairs.heard(line.into(), message(text), at).map(|heard| heard.lines);
         assert_eq!(hear("n1", "a", now), None);
-        assert_eq!(hear("n1", "a", now), None, "the feed said it twice");
+        assert_eq!(hear("n1", "a", now), None, "the feed sent it twice");
         assert_eq!(hear("n2", "a", now), Some(vec!["n1".to_owned(), "n2".to_owned()]));
         assert_eq!(hear("n2", "b", now), None);
         assert_eq!(hear("n2", "a", now), Some(vec!["n1".to_owned(), "n2".to_owned()]));
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn one_line_waits_for_nobody() {
+    fn a_single_subscription_does_not_wait_for_a_match() {
         let mut pairs = Pairs::new(1);
         assert!(pairs.heard("n1".into(), message("a"), Instant::now()).is_some());
     }
