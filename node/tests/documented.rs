@@ -1,5 +1,5 @@
-//! Alerts, metrics and events against each other and against docs/operations.md: what an operator is told about must
-//! exist, and what exists must be explained.
+//! Consistency of the documentation with the code: docs/operations.md explains every alert, metric and event, and the
+//! metrics, files and tests that pages name exist.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
@@ -21,7 +21,7 @@ fn families() -> BTreeSet<&'static str> {
     METRICS.lines().filter_map(|line| line.split(' ').next()).collect()
 }
 
-/// A histogram's samples carry suffixes; every other sample is named like its family.
+/// Whether a sample name belongs to a metric family. Only a histogram's samples have suffixes.
 fn exists(name: &str) -> bool {
     let base = ["_bucket", "_sum", "_count"].iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name);
     families().contains(name) || METRICS.contains(&format!("{base} histogram\n"))
@@ -35,7 +35,7 @@ fn every_metric_in_an_alert_exists() {
     assert!(missing.is_empty(), "alert rules name metrics that the node does not have: {missing:?}");
 }
 
-/// Whether they say something, too, is asked of a real Prometheus: chaos-tests/tests/alerts.
+/// chaos-tests/tests/alerts checks with a real Prometheus that the queries also return data.
 #[test]
 fn every_metric_of_the_dashboard_and_of_the_page_from_jmx_exists() {
     let dashboard = include_str!("../../deploy/observability/dashboards/twinfeed.json");
@@ -68,7 +68,7 @@ fn every_event_is_explained() {
     for room in ["/src", "/writer/src"] {
         collect(Path::new(&format!("{}{room}", env!("CARGO_MANIFEST_DIR"))), &mut kinds);
     }
-    // What a merge notices is put in words in one table.
+    // The kinds of the merge's events are in one table.
     let words = include_str!("../writer/src/words.rs").split("#[cfg(test)]").next().unwrap();
     let dotted = |text: &&str| text.contains('.') && text.chars().all(|c| c.is_ascii_lowercase() || "._".contains(c));
     kinds.extend(words.split('"').filter(dotted).map(str::to_owned));
@@ -77,7 +77,7 @@ fn every_event_is_explained() {
     assert!(unexplained.is_empty(), "docs/operations.md does not explain the events {unexplained:?}");
 }
 
-/// The two paths of docs/architecture.md name files; each must be there, from the root or from node/src.
+/// Each file that docs/architecture.md names must exist, relative to the root or to node/src.
 #[test]
 fn every_file_of_the_two_paths_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
@@ -90,7 +90,7 @@ fn every_file_of_the_two_paths_exists() {
     assert!(missing.is_empty(), "docs/architecture.md names files that do not exist: {missing:?}");
 }
 
-/// Kinds given as a text to a function called `event`.
+/// Collects the string literals that are the first argument of a function called `event`.
 fn collect(directory: &Path, kinds: &mut BTreeSet<String>) {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
@@ -122,7 +122,7 @@ fn every_test_that_a_page_names_exists() {
     for room in ["node", "ctl", "dedup", "chaos-tests"] {
         read(&root.join(room), &mut sources);
     }
-    let pages = [include_str!("../../docs/parity.md"), include_str!("../../docs/security.md")];
+    let pages = [include_str!("../../docs/parity-tests.md"), include_str!("../../docs/security-tests.md")];
     for page in pages {
         let named = named_tests(page);
         assert!(named.len() > 20, "{named:?}");
@@ -131,10 +131,10 @@ fn every_test_that_a_page_names_exists() {
     }
 }
 
-/// What holds has a test; what does not hold has a reason.
+/// A requirement that is met names a test, and one that is not gives the reason.
 #[test]
-fn every_row_of_the_page_of_security_is_shown_or_explained() {
-    let page = include_str!("../../docs/security.md");
+fn every_security_requirement_has_a_test_or_a_reason() {
+    let page = include_str!("../../docs/security-tests.md");
     let rows: Vec<Vec<&str>> = page
         .lines()
         .filter(|line| line.starts_with("| S"))

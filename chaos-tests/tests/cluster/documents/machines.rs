@@ -1,5 +1,5 @@
-//! Three machines as README.md sets them up, each an address on loopback with the page's own configuration, under a feed
-//! and beside a real Kafka. They stand in for what the pages name; `stand_ins` is the whole table of that.
+//! The three machines of docs/cluster.md, each a loopback address with that page's configuration, with a feed and a real
+//! Kafka. `stand_ins` maps the addresses and URLs in the pages to these.
 
 use std::{
     fs::File,
@@ -22,13 +22,13 @@ use super::page::{Block, Page, Step};
 
 const MACHINES: usize = 3;
 const SETTLE_MAX: Duration = Duration::from_secs(60);
-/// Opens every machine: pages make and revoke tokens, after which nobody is let in without one.
+/// Root token of every node. The pages create tokens, after which every call needs authentication.
 const TOKEN: &str = "root-token-of-these-machines";
-/// The longest command of the pages is the demo: a minute, and as much again for a debug build on a busy machine.
+/// Timeout for a command. The demo takes longest: a minute, or two for a debug build on a busy machine.
 const COMMAND_MAX: Duration = Duration::from_secs(150);
-/// A command that goes on until Ctrl-C gets one after its first output and so long.
+/// Time from the first output of a command that runs until Ctrl-C to its SIGINT.
 const WATCHED_FOR: Duration = Duration::from_secs(1);
-/// What `wsctl connector create --from-file connector.json` reads.
+/// The file that `wsctl connector create --from-file connector.json` reads.
 const CONNECTOR_JSON: &str = r#"{
   "name": "btc-trades",
   "config": {
@@ -40,12 +40,12 @@ const CONNECTOR_JSON: &str = r#"{
 }
 "#;
 
-/// Machines `n1`, `n2`, `n3`, a feed, a Kafka. Dropping it ends all of it.
+/// Machines `n1`, `n2` and `n3`, a feed and a Kafka. Dropping it stops the nodes and the feed.
 pub(crate) struct Machines {
-    /// First three numbers of their addresses.
+    /// First three octets of the machines' addresses.
     net: String,
     nodes: Vec<Option<Process>>,
-    /// Started with `&` on the present page.
+    /// Commands that the current page started with `&`.
     kept: Vec<Running>,
     admin: Admin,
     feed: Feed,
@@ -54,10 +54,10 @@ pub(crate) struct Machines {
 }
 
 impl Machines {
-    /// Sets them up by README.md and waits until they are a cluster.
-    pub(crate) fn start(readme: &Page) -> Result<Self> {
+    /// Sets the machines up from the page's first `toml` block and `twinfeed tls init` command, and waits for the cluster.
+    pub(crate) fn start(setup: &Page) -> Result<Self> {
         let dir = tempfile::Builder::new().prefix("twinfeed-documents-").tempdir()?;
-        // Addresses that no other run of this test has, as the ports are those of the pages.
+        // The pages fix the ports, so each run of this test needs its own addresses.
         let pid = std::process::id();
         let net = format!("127.{}.{}", 64 + pid / 256 % 128, pid % 256);
         let admin = Admin::new((1..=MACHINES).map(|n| format!("{net}.{n}:9090")).collect())?.with_token(TOKEN)?;
@@ -66,13 +66,13 @@ impl Machines {
         let kafka = Broker::shared().bootstrap().to_owned();
         let mut machines =
             Self { net, nodes: (0..MACHINES).map(|_| None).collect(), kept: Vec::new(), admin, feed, kafka, dir };
-        let toml = readme.blocks.iter().find(|block| block.language == "toml").context("README.md shows no node")?;
+        let toml = setup.blocks.iter().find(|block| block.language == "toml").context("the page has no node.toml")?;
         (1..=MACHINES).try_for_each(|n| std::fs::create_dir(machines.home(n)))?;
-        let steps = readme.blocks.iter().filter(|block| block.runs()).flat_map(Block::steps);
+        let steps = setup.blocks.iter().filter(|block| block.runs()).flat_map(Block::steps);
         let certify = steps.map(|step| step.command).find(|command| command.starts_with("twinfeed tls init "));
-        machines.succeed(&certify.context("README.md makes no certificates")?)?;
+        machines.succeed(&certify.context("the page creates no certificates")?)?;
         for n in 1..=MACHINES {
-            // The page shows the first machine; name and own addresses are what another one changes.
+            // The page shows the first machine. The others differ in name, own address and TLS directory.
             let own = toml.lines.join("\n").replace("\"n1\"", &format!("\"n{n}\""));
             let own = own.replace("\"10.0.0.1:", &format!("\"10.0.0.{n}:")).replace("tls/n1", &format!("tls/n{n}"));
             let (made, own_tls) =
@@ -89,7 +89,7 @@ impl Machines {
         Ok(machines)
     }
 
-    /// What stands in for what the pages name.
+    /// Pairs of a text in the pages and its replacement in this test.
     fn stand_ins(&self) -> [(&'static str, String); 7] {
         [
             ("./dev demo", "twinfeed demo".to_owned()),
@@ -106,7 +106,7 @@ impl Machines {
         self.stand_ins().iter().fold(text.to_owned(), |text, (there, here)| text.replace(there, here))
     }
 
-    /// Where a page begins: three nodes, and the connector `trades`, unless the page makes it itself.
+    /// Resets to the state in which a page starts: three nodes, and the connector `trades` unless the page creates it.
     pub(crate) fn begin(&mut self, page: &Page) -> Result<()> {
         self.kept.clear();
         for n in 1..=MACHINES {
@@ -128,11 +128,11 @@ impl Machines {
         Ok(())
     }
 
-    /// Types a command at the first machine as its reader would. The code it ended with and everything it printed.
+    /// Runs a command on the first machine, and returns its exit code and output.
     pub(crate) fn type_in(&mut self, command: &str) -> Result<(i32, String)> {
         let bare = command.split(" #").next().unwrap_or(command).trim();
         if bare.starts_with("twinfeed node ") {
-            // A removed machine is replaced by a new one. Else the first is started once more: it runs by the same line.
+            // Replaces a removed machine if there is one, and otherwise restarts the first with this command.
             let n = self.nodes.iter().position(Option::is_none).map_or(1, |index| index + 1);
             self.renew(n, bare)?;
             self.wait_settled()?;
@@ -147,11 +147,11 @@ impl Machines {
             })?;
         }
         if bare.starts_with("wsctl connector restart ") {
-            // It is refused while only one line is up, as it is for a moment after the example before it.
+            // A restart is refused while only one subscription is up, as happens briefly after the previous example.
             self.succeed("wsctl wait connector/trades --for=redundant")?;
         }
         if bare.starts_with("twinfeed healthcheck ") {
-            // Asked as probes are, more than once: an election may follow the start of a node that had led.
+            // Retried like a probe, because an election may follow the restart of the leader.
             let healthy = wait_for("a healthy node", SETTLE_MAX, || self.succeed(bare).ok());
             return Ok((0, healthy.or_else(|_| self.succeed(bare))?));
         }
@@ -162,7 +162,7 @@ impl Machines {
         }
         let mut running = self.spawn(bare)?;
         if command.contains("until Ctrl-C") {
-            wait_for("something to read", SETTLE_MAX, || {
+            wait_for("the first output", SETTLE_MAX, || {
                 running.printed().is_ok_and(|text| !text.is_empty()).then_some(())
             })?;
             let_pass(WATCHED_FOR);
@@ -174,17 +174,17 @@ impl Machines {
         Ok((running.wait(COMMAND_MAX)?, running.printed()?))
     }
 
-    /// What was started with `&` has not failed.
+    /// Checks that no command started with `&` has failed.
     pub(crate) fn end(&mut self) -> Result<()> {
         for mut running in self.kept.drain(..) {
             if let Some(status) = running.child.try_wait()?.filter(|status| !status.success()) {
-                bail!("what was started with & ended with {status}: {}", running.printed()?);
+                bail!("a command started with & ended with {status}: {}", running.printed()?);
             }
         }
         Ok(())
     }
 
-    /// Where Kafka is.
+    /// Kafka's bootstrap address.
     pub(crate) fn kafka(&self) -> &str {
         &self.kafka
     }
@@ -200,7 +200,7 @@ impl Machines {
         Ok(())
     }
 
-    /// Starts a node anew: with the disk it had, or with an empty one where it was removed.
+    /// Restarts a node with its data directory, or with an empty one if the node was removed.
     fn renew(&mut self, n: usize, line: &str) -> Result<()> {
         if self.nodes[n - 1].take().is_none() {
             std::fs::remove_dir_all(self.home(n).join("twinfeed-data"))?;
@@ -214,7 +214,7 @@ impl Machines {
             let up = status.members.iter().filter(|member| member.up).count();
             (!status.leader.is_empty() && up == MACHINES && status.members.len() == MACHINES).then_some(())
         };
-        // The others do not notice a start that is quicker than their probes, so each speaks for itself as well.
+        // Peers do not notice a restart that is faster than their probes, so each node is also asked directly.
         let ready = |n: usize| {
             let http = format!("{}.{n}:9464", self.net);
             let asked = ask("twinfeed", &["healthcheck", "--http", &http].map(str::to_owned), self.dir.path());
@@ -233,7 +233,7 @@ impl Machines {
         let mut shell = Command::new("sh");
         shell.args(["-c", line]).current_dir(self.home(machine)).env("PATH", path);
         shell.env("WSCTL_ENDPOINTS", endpoints.join(","));
-        // Each machine has a loopback of its own, where these two listen by default.
+        // These listeners default to loopback, which real machines would not share.
         shell.env("TWINFEED_LISTEN__ADMIN", format!("{}.{machine}:9090", self.net));
         shell.env("TWINFEED_LISTEN__HTTP", format!("{}.{machine}:9464", self.net));
         shell.env("TWINFEED_ACCESS__ROOT_TOKEN", TOKEN).env("TWINFEED_ACCESS__METRICS", "open");
@@ -256,7 +256,7 @@ impl Machines {
     }
 }
 
-/// A command with everything it has started. Dropping it kills all of that.
+/// A command and its process group. Dropping it kills the group.
 struct Running {
     child: Child,
     output: File,
@@ -275,9 +275,9 @@ impl Running {
         Ok(Self { child, output, path })
     }
 
-    /// The exit code, -1 for a signal.
+    /// Waits for the exit code, which is -1 after a signal.
     fn wait(&mut self, limit: Duration) -> Result<i32> {
-        let ended = wait_for("its end", limit, || self.child.try_wait().ok().flatten());
+        let ended = wait_for("the command to exit", limit, || self.child.try_wait().ok().flatten());
         Ok(ended.with_context(|| self.printed().unwrap_or_default())?.code().unwrap_or(-1))
     }
 
@@ -292,13 +292,13 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Whatever it has left behind belongs to its group; already gone is as good.
+        // The group includes any children left behind. It may already be gone.
         let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
         let _ = self.child.wait();
     }
 }
 
-/// Runs a binary of ours for its word on arguments.
+/// Runs one of the project's binaries, and returns whether it succeeded and its output.
 pub(crate) fn ask(program: &str, arguments: &[String], directory: &Path) -> Result<(bool, String)> {
     let output = Command::new(binary(program)?).args(arguments).current_dir(directory).output()?;
     let printed = [output.stdout, output.stderr].concat();

@@ -1,9 +1,8 @@
-//! The documentation as its reader meets it: every command that a page shows is typed in, every command that it names is
-//! one, every configuration is accepted. A block that cannot be run says why in its info string.
+//! Tests of the documentation: commands parse and run, links resolve, and configurations are valid.
 //!
-//! `sh run` or `console run`: run in order on machines set up by README.md; exit code 0, or N where the line says
-//! `# exit N`; lines shown under a `$ ` must be printed, figures aside. `sh not-run: reason`: only checked for commands
-//! that exist. `text` and other languages: nothing to type.
+//! A block's info string selects the check. `sh run` and `console run` blocks run in order on machines set up from
+//! docs/cluster.md. Each command must exit with 0, or with N if its line has `# exit N`, and print the lines shown under
+//! its `$ `, ignoring figures. Commands in `sh not-run: reason` blocks are only parsed. Other languages hold no commands.
 
 mod machines;
 mod page;
@@ -21,9 +20,9 @@ use rdkafka::{
     message::Headers as _,
 };
 
-/// Languages of blocks that hold nothing to type into a shell.
+/// Languages of blocks that hold no shell commands.
 const DATA: [&str; 5] = ["text", "toml", "json", "yaml", "python"];
-/// First words of lines that should not stand in a block of plain text.
+/// Line prefixes that mark a command, which a `text` block must not hold.
 const COMMANDS: [&str; 8] = ["wsctl ", "twinfeed ", "cargo ", "just ", "docker ", "deploy/", "$ ", "sudo "];
 
 fn pages() -> Vec<Page> {
@@ -37,9 +36,9 @@ fn fail_with(problems: &[String]) {
 fn wrong_with(block: &Block) -> Option<&'static str> {
     let reason = block.tag.strip_prefix("not-run: ");
     match block.language.as_str() {
-        "" => Some("says nothing of its language: `sh run`, `sh not-run: why`, `console run`, `text`, `toml` ..."),
+        "" => Some("has no language: `sh run`, `sh not-run: why`, `console run`, `text`, `toml` ..."),
         _ if block.is_shell() && !block.runs() && reason.is_none_or(|why| why.split(' ').count() < 3) => {
-            Some("neither runs (`run`) nor says why not (`not-run: three words at least`)")
+            Some("needs `run`, or `not-run: ` with a reason of at least three words")
         }
         _ if block.is_shell() && block.steps().is_empty() => Some("holds no command"),
         language if !block.is_shell() && !DATA.contains(&language) => {
@@ -48,7 +47,7 @@ fn wrong_with(block: &Block) -> Option<&'static str> {
         "text"
             if block.tag != "usage" && block.lines.iter().any(|line| COMMANDS.iter().any(|c| line.starts_with(c))) =>
         {
-            Some("is called text and holds a command")
+            Some("is tagged `text` but holds a command")
         }
         _ => None,
     }
@@ -85,7 +84,7 @@ fn every_named_command_exists() {
     fail_with(&problems);
 }
 
-/// Whether a command of this project is one; None for any other program, and for its bare name.
+/// Checks that a command of this project exists. Returns None for other programs, and for a name without arguments.
 fn exists(words: &[String]) -> Option<Result<()>> {
     let (program, arguments) = words.split_first()?;
     let first = arguments.first()?.as_str();
@@ -100,7 +99,7 @@ fn exists(words: &[String]) -> Option<Result<()>> {
     }
 }
 
-/// Asks for help at the end of the line: the words before it must parse, and nothing is done.
+/// Runs the command with `--help` appended, which parses the preceding arguments without acting on them.
 fn parses(program: &str, arguments: &[String]) -> Result<()> {
     let arguments: Vec<String> = arguments.iter().cloned().chain(["--help".to_owned()]).collect();
     let (fine, printed) = ask(program, &arguments, root())?;
@@ -125,7 +124,7 @@ fn is_drill(arguments: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Packages, tests and binaries that `cargo` is asked for.
+/// Checks that the package, test and binary named in a `cargo` command exist.
 fn cargo_target(arguments: &[String]) -> Result<()> {
     let after = |flag: &str| arguments.iter().skip_while(|word| *word != flag).nth(1).map(String::as_str);
     let directory = match after("-p") {
@@ -161,7 +160,7 @@ fn every_link_leads_somewhere() {
                 anchor.is_empty() || named.is_some_and(|page| page.anchors().iter().any(|known| known == anchor))
             });
             if !there {
-                problems.push(format!("{}:{line}: {link} leads nowhere", page.name));
+                problems.push(format!("{}:{line}: {link} is a broken link", page.name));
             }
         }
     }
@@ -197,11 +196,12 @@ fn every_configuration_is_accepted() {
 fn every_command_does_what_its_page_says() {
     let pages = pages();
     let readme = pages.iter().find(|page| page.name == "README.md").unwrap();
-    let mut machines = Machines::start(readme).unwrap();
+    let setup = pages.iter().find(|page| page.name == "docs/cluster.md").unwrap();
+    let mut machines = Machines::start(setup).unwrap();
     let mut problems = Vec::new();
-    // README.md first: it is read first.
+    // README.md runs first, as users read it first.
     let others = pages.iter().filter(|page| page.name != "README.md");
-    // While a page is written, it alone: TWINFEED_PAGE=README.md.
+    // TWINFEED_PAGE=README.md selects a single page.
     let wanted = std::env::var("TWINFEED_PAGE").ok();
     let wanted = |page: &&Page| wanted.as_ref().is_none_or(|name| *name == page.name);
     for page in std::iter::once(readme).chain(others).filter(wanted).filter(|page| page.blocks.iter().any(Block::runs))
@@ -239,7 +239,7 @@ fn follow(machines: &mut Machines, step: &Step) -> Result<()> {
     Ok(())
 }
 
-/// Runs Python that reads the header of a record, on the header of a real one.
+/// Runs a Python block that decodes a record header, on the header of a real record.
 fn reads_a_header(block: &Block, kafka: &str) -> Result<()> {
     let reader: BaseConsumer =
         ClientConfig::new().set("bootstrap.servers", kafka).set("group.id", "documents").create()?;
@@ -262,7 +262,7 @@ fn reads_a_header(block: &Block, kafka: &str) -> Result<()> {
 }
 
 #[test]
-fn a_block_that_says_nothing_is_noticed() {
+fn an_untagged_block_is_rejected() {
     let wrong = |text: &str| wrong_with(&Page::read("p.md", text).blocks[0]).is_some();
     for bad in ["```\nx\n```", "```sh\nwsctl status\n```", "```sh not-run:\nx\n```", "```sh not-run: no\nx\n```"] {
         assert!(wrong(bad), "{bad}");

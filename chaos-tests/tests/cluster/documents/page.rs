@@ -1,12 +1,11 @@
-//! What a page of Markdown holds for its reader to type: fenced blocks with what their info string says of them, and
-//! commands in running text. It reads; it judges nothing.
+//! Parser for Markdown pages: fenced blocks with their info strings, inline code, links and anchors.
 
 use std::path::{Path, PathBuf};
 
-/// A page: README.md, or one of docs/.
+/// A Markdown page in the repository's root or in docs/.
 #[derive(Debug)]
 pub(crate) struct Page {
-    /// From the root of the repository.
+    /// Path from the root of the repository.
     pub(crate) name: String,
     pub(crate) text: String,
     pub(crate) blocks: Vec<Block>,
@@ -19,12 +18,12 @@ pub(crate) struct Block {
     pub(crate) line: usize,
     /// First word of the info string.
     pub(crate) language: String,
-    /// The rest of it.
+    /// The rest of the info string.
     pub(crate) tag: String,
     pub(crate) lines: Vec<String>,
 }
 
-/// A command of a block, and what the page says it prints.
+/// A command in a block, and the output that the page shows for it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Step {
     pub(crate) line: usize,
@@ -37,7 +36,7 @@ pub(crate) fn root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }
 
-/// Every page of the project, by name.
+/// Reads every page of the project, sorted by name.
 pub(crate) fn all() -> std::io::Result<Vec<Page>> {
     let mut names: Vec<PathBuf> = ["README.md", "CONTRIBUTING.md", "CHANGELOG.md"].map(PathBuf::from).into();
     for directory in ["docs", "docs/adr"] {
@@ -54,7 +53,7 @@ pub(crate) fn all() -> std::io::Result<Vec<Page>> {
 }
 
 impl Page {
-    /// Takes a page apart.
+    /// Parses a page.
     pub(crate) fn read(name: &str, text: &str) -> Self {
         let mut blocks: Vec<Block> = Vec::new();
         let mut open = false;
@@ -74,7 +73,7 @@ impl Page {
         Self { name: name.to_owned(), text: text.to_owned(), blocks }
     }
 
-    /// Targets of links, with their lines.
+    /// Link targets, with their line numbers.
     pub(crate) fn links(&self) -> Vec<(usize, &str)> {
         let mut found = Vec::new();
         for (n, line) in self.text.lines().enumerate() {
@@ -84,7 +83,7 @@ impl Page {
         found
     }
 
-    /// The anchors of its headings, as they are made of their words.
+    /// The anchors derived from the page's headings.
     pub(crate) fn anchors(&self) -> Vec<String> {
         let kept = |letter: &char| letter.is_alphanumeric() || matches!(letter, ' ' | '-' | '_');
         let headings =
@@ -92,7 +91,7 @@ impl Page {
         headings.map(|words| words.chars().filter(kept).collect::<String>().to_lowercase().replace(' ', "-")).collect()
     }
 
-    /// `code` in running text, with its line.
+    /// Inline code spans, with their line numbers.
     pub(crate) fn inline(&self) -> Vec<(usize, &str)> {
         let mut open = false;
         let mut found = Vec::new();
@@ -108,18 +107,18 @@ impl Page {
 }
 
 impl Block {
-    /// Whether its commands are typed into a shell.
+    /// Whether the block holds shell commands.
     pub(crate) fn is_shell(&self) -> bool {
         matches!(self.language.as_str(), "sh" | "console")
     }
 
-    /// Whether the test runs it.
+    /// Whether the test runs the block.
     pub(crate) fn runs(&self) -> bool {
         self.tag == "run"
     }
 
-    /// The commands: in `console` the lines after `$ `, with the lines under them; in `sh` every line that is none but
-    /// comment. A line that ends with a backslash goes on.
+    /// The commands: in `console`, each line after `$ ` with the output below it; in `sh`, every line that is not a
+    /// comment. A trailing backslash continues a command.
     pub(crate) fn steps(&self) -> Vec<Step> {
         let mut steps: Vec<Step> = Vec::new();
         let mut goes_on = false;
@@ -154,7 +153,7 @@ fn links_and_anchors_are_found() {
 }
 
 #[test]
-fn a_page_is_taken_apart() {
+fn a_page_is_parsed() {
     let text = "Say `wsctl status`.\n```sh run\n# first\nwsctl a \\\n  --b\nwsctl c   # why\n```\n\
                 ```console not-run: needs `two` lines\n$ twinfeed x\nout 1\nout 2\n```\n";
     let page = Page::read("p.md", text);

@@ -1,13 +1,13 @@
-//! Output on a page against output of a run: the same lines in the same order, where numbers, times and identities may
-//! differ and the run may say more in between.
+//! Comparison of the output shown on a page with the actual output. The lines must appear in the same order, but numbers,
+//! times and ids may differ, and the actual output may have extra lines.
 
-/// What stands for a figure in a shape.
+/// Placeholder for a figure in a normalised line.
 const FIGURE: &str = "9";
-/// Figures with their units: `12ms`, `2m3s`, `4900/s`, `0.5%`.
+/// Characters of figures with their units: `12ms`, `2m3s`, `4900/s`, `0.5%`.
 const FIGURE_LETTERS: &str = "9.msh/%";
 
-/// A line without what changes from run to run: figures, identities, and the width of columns. Figures in a row are one,
-/// as a thousand is written in two words, and a figure that is not known yet is a dash.
+/// Normalises what varies between runs: figures, ids and column widths. Consecutive figures count as one, because
+/// thousands are separated by a space. A dash counts as a figure that is not known yet.
 fn shape(line: &str) -> String {
     let mut words: Vec<String> = line.split_whitespace().map(word).collect();
     words.dedup_by(|a, b| a == FIGURE && b == FIGURE);
@@ -33,7 +33,7 @@ fn word(word: &str) -> String {
     if is_figure || text == "-" { FIGURE.to_owned() } else { text }
 }
 
-/// The first line of the page that the run did not print; `…` stands for any lines, at the end of a line for its rest.
+/// Returns the first shown line that was not printed. `…` matches any lines, or the rest of a line that it ends.
 pub(crate) fn first_missing<'p>(shown: &'p [String], printed: &str) -> Option<&'p str> {
     let mut printed = printed.lines().map(shape);
     let mut is_there = |line: &String| {

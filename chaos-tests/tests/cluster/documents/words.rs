@@ -1,7 +1,7 @@
-//! A line of shell as the simple commands in it, just well enough for documentation: quotes, comments, operators and
-//! assignments before a command. Nothing is expanded.
+//! A minimal shell parser that splits a line into simple commands. It handles quotes, comments, operators and leading
+//! assignments, and expands nothing.
 
-/// The words of every simple command of a line.
+/// Returns the words of each simple command in a line.
 pub(crate) fn commands(line: &str) -> Vec<Vec<String>> {
     let mut all = vec![Vec::new()];
     let mut word: Option<String> = None;
