@@ -1,15 +1,15 @@
-//! The `twinfeed` binary: arguments, then one of its lives: a node, or one of its tools.
+//! The `twinfeed` binary: parses the arguments, then runs a node or one of the tools.
 
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use twinfeed_node::{config, healthcheck, node, tools};
 
-/// After a flood the C library's would keep hundreds of megabytes that nobody uses (docs/adr/0029).
+/// The C library's allocator would keep hundreds of megabytes of unused memory after a burst (docs/adr/0029).
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Carries WebSocket feeds into Kafka, twice read and once written
+/// Stream WebSocket feeds into Kafka, reading each twice and writing each message once
 #[derive(Debug, Parser)]
 #[command(name = "twinfeed", version, propagate_version = true)]
 struct Arguments {
@@ -19,17 +19,17 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a node; with defaults, a cluster of one in ./twinfeed-data
+    /// Run a node; by default, a single-node cluster with its data in ./twinfeed-data
     Node(node::Args),
-    /// Ask a node on this machine whether it may take work: exit code 0 or 1, and why
+    /// Check whether a node on this machine is ready for work (exit 0 or 1), and print the reason
     Healthcheck(healthcheck::Args),
-    /// Show a three-node cluster survive kills of its owner, in one terminal
+    /// Demonstrate a three-node cluster that survives kills of the owner, in one terminal
     Demo(tools::demo::Args),
     /// Serve a numbered A/B test feed, or replay a capture
     Feed(Box<tools::feed::Args>),
-    /// Read a topic independently and say what was lost, doubled or reordered
+    /// Read a topic independently and report lost, duplicated or reordered messages
     Verify(tools::verify::Args),
-    /// Make and renew the certificates of a cluster that has no authority of its own
+    /// Create and renew a CA and certificates, for a cluster without an existing CA
     #[command(subcommand)]
     Tls(tools::tls::Command),
     /// Check, print or document the node's configuration
@@ -49,7 +49,7 @@ pub(crate) fn main() -> ExitCode {
     }
 }
 
-/// Runs a tool to its end; exit code 0 if its answer is good, 1 if it is bad, 2 if there is none.
+/// Runs a tool to completion. The exit code is 0 if it passes, 1 if it fails, and 2 if it has no result.
 fn tool<E: std::error::Error>(life: impl Future<Output = Result<bool, E>>) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,

@@ -1,4 +1,4 @@
-//! docs/twinfeed.md against the command tree of `main.rs`; `just docs` writes the page instead.
+//! Compares docs/twinfeed.md with the command tree in `main.rs`. Under `just docs`, regenerates the page instead.
 
 use std::path::Path;
 
@@ -7,19 +7,19 @@ use twinfeed_chaos::reference;
 
 use super::Arguments;
 
-/// What is true of every command.
+/// The introduction of the reference page, which applies to every command.
 const PREFACE: &str = "\
-One binary: the node, and tools that need no cluster. The examples below are run by a test, in this order, against a real
-Kafka and a real cluster.
+One binary contains the node and the tools that need no cluster. A test runs the examples below, in this order, against a
+real Kafka and a real cluster.
 
 ## Exit codes
 
 | code | `node` | `config` | `healthcheck` | `demo`, `feed`, `verify` |
 |---|---|---|---|---|
-| 0 | orderly stop | the configuration is fine | the probe passes | nothing was lost, doubled or reordered |
-| 1 | the node cannot go on; the last log line says why | | it does not | something was |
-| 2 | wrong usage | wrong usage | wrong usage | wrong usage, or no verdict: the text says why |
-| 78 | the configuration cannot be used | the same | | |
+| 0 | clean shutdown | the configuration is valid | the probe passes | nothing was lost, duplicated or reordered |
+| 1 | fatal error; the last log line gives the reason | | the probe fails | something was lost, duplicated or reordered |
+| 2 | usage error | usage error | usage error | usage error, or no result; the message gives the reason |
+| 78 | invalid configuration | invalid configuration | | |
 ";
 
 #[test]

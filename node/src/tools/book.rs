@@ -1,5 +1,5 @@
-//! The order book of `twinfeed feed --book`: what each update changes, the book at any position, and its snapshot message. Pure, and
-//! shared by the feed and the verifier.
+//! The order book of `twinfeed feed --book`: its updates, its state at any position, and its snapshot message. Pure,
+//! and shared by the feed and the verifier.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
-//! Tools that need no cluster: a feed whose every message is known, a verifier that reads the topic and counts, and certificates.
-//! Used by people, by the demo, and by the chaos tests. Nothing of a node imports them.
+//! Tools that need no cluster: a deterministic test feed, a verifier that checks a topic, and certificate management.
+//! Used from the command line, by the demo and by the chaos tests. Node code does not import them.
 
 pub mod book;
 pub mod demo;

@@ -1,13 +1,13 @@
-//! What a connection of the tool feed says for itself: a greeting, answers to subscriptions, heartbeats, each with the number
-//! of its connection. No other connection carries it, so it is nobody's copy; the verifier tells it from the messages of
-//! the feed and does not expect it in the topic. Pure.
+//! Per-connection messages of the test feed: greetings, replies to subscriptions, and heartbeats. Each contains its
+//! connection's number, so it has no copy on another connection. The verifier distinguishes them from feed messages and
+//! does not require them in the topic. Pure.
 
 use serde::{Deserialize, Serialize};
 
-/// All of them begin so, and no message of a pattern does.
+/// Every per-connection message starts with these bytes, and no pattern message does.
 const PREFIX: &[u8] = b"{\"own\":";
 
-/// The occasion.
+/// The kind of a per-connection message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Occasion {
@@ -16,25 +16,25 @@ pub enum Occasion {
     Heartbeat,
 }
 
-/// One message that a connection has for itself.
+/// A message specific to one connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OwnMessage {
     pub own: Occasion,
-    /// As the ledger numbers them.
+    /// The connection's ID in the ledger.
     pub connection: u64,
-    /// From 1, whatever the occasion.
+    /// Counts from 1 on each connection, across all kinds.
     pub number: u64,
-    /// Of the feed: another run's are told apart.
+    /// The feed's seed, which distinguishes messages from other runs.
     pub seed: u64,
 }
 
 impl OwnMessage {
     pub fn payload(&self) -> String {
-        serde_json::to_string(self).expect("numbers and a word are plain data")
+        serde_json::to_string(self).expect("numbers and a string always encode")
     }
 
-    /// Reads one of a feed with this seed; None if it is none.
+    /// Parses a per-connection message of the feed with this seed; None for anything else.
     pub fn recognise(payload: &[u8], seed: u64) -> Option<Self> {
         let inside = payload.starts_with(PREFIX).then_some(payload)?;
         serde_json::from_slice(inside).ok().filter(|own: &Self| own.seed == seed)

@@ -1,6 +1,6 @@
-//! What the tool feed sends as its n-th message: numbered payloads with a known share of exact repeats, or a capture
-//! of a real feed. Pure and the same for feed and verifier: from the pattern alone, the verifier knows every payload
-//! that must be in the topic, and how often.
+//! The payloads of the test feed: numbered messages with a known fraction of exact repeats, or a capture of a real feed.
+//! Pure, and shared by the feed and the verifier: from the pattern alone, the verifier knows every payload that must be
+//! in the topic, and how often.
 
 use std::{
     collections::HashMap,
@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use super::book::Update;
 
-/// Largest capture read, in bytes.
+/// Maximum size of a capture, in bytes.
 const CAPTURE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// Channels are kept as the bits of a word.
+/// Sets of channels are stored as bits of a `u64`.
 const CHANNELS_MAX: u32 = 64;
 
 /// Every snapshot lists all levels, and the verifier compares all of them after each record.
@@ -23,38 +23,38 @@ const BOOK_LEVELS_MAX: u32 = 1_000;
 /// A book needs numbered messages: the search for its latest updates must end.
 const BOOK_REPEATS_MAX: f64 = 0.95;
 
-/// Stands before the number of the connection in a marked message, always within its first bytes.
+/// Precedes the connection number in a marked message, always within `HEAD_BYTES_MAX`.
 const CONNECTION_KEY: &[u8] = b",\"connection\":";
-/// Longer than number, seed and channel can be.
+/// Longer than the number, seed and channel fields can be together.
 const HEAD_BYTES_MAX: usize = 96;
 
-/// A pattern by its parameters: what command lines and the ledger carry.
+/// The parameters of a pattern, as given on the command line and stored in the ledger.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, clap::Args)]
 pub struct PatternArgs {
-    /// Seed of everything random in the pattern.
+    /// Seed for all randomness in the pattern.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Payload size in bytes; a payload too small for its number is as large as it must be.
+    /// Payload size in bytes; a payload is larger if its fields do not fit.
     #[arg(long, default_value_t = 200)]
     pub size: usize,
-    /// Share of messages that repeat one of the hot payloads byte by byte, 0 to 1.
+    /// Fraction of messages that repeat one of the hot payloads byte for byte, 0 to 1.
     #[arg(long, default_value_t = 0.0)]
     pub repeats: f64,
-    /// Number of hot payloads, at least 1.
+    /// Number of distinct repeated (hot) payloads, at least 1.
     #[arg(long, default_value_t = 20)]
     pub hot: u32,
-    /// Send this capture (lines of `unix_time<TAB>payload`) over and over instead.
+    /// Capture file (lines of `unix_time<TAB>payload`) to send in a loop instead of numbered messages.
     #[arg(long)]
     pub replay: Option<PathBuf>,
-    /// With --replay: numbered messages before each pass of the capture. They give a capture without any unique
-    /// payload something to align by.
+    /// With --replay: number of numbered messages before each pass of the capture. They allow alignment even if the
+    /// capture has no unique payload.
     #[arg(long, default_value_t = 200)]
     pub bridge: u64,
-    /// Spread the messages over so many channels, at most 64; with more than one, each message names its own.
+    /// Number of channels to spread the messages over, at most 64; with more than one, each message names its channel.
     #[arg(long, default_value_t = 1)]
     #[serde(default = "one_channel")]
     pub channels: u32,
-    /// Put the number of its connection into each message: no two connections carry the same bytes. Without repeats.
+    /// Add the connection number to each message, so that no two connections send the same bytes. Excludes repeats.
     #[arg(long)]
     #[serde(default)]
     pub mark_connections: bool,
@@ -70,7 +70,7 @@ pub struct PatternArgs {
 }
 
 impl Default for PatternArgs {
-    /// As the command line has it.
+    /// Matches the command-line defaults.
     fn default() -> Self {
         let (seed, size, repeats, hot, bridge) = (1, 200, 0.0, 20, 200);
         Self {
@@ -88,12 +88,12 @@ impl Default for PatternArgs {
     }
 }
 
-/// Of feeds that know of no channels.
+/// Default for the ledgers of feeds that have no `channels` field.
 const fn one_channel() -> u32 {
     1
 }
 
-/// Why a pattern cannot be made.
+/// An error that prevents creating a pattern.
 #[derive(Debug, thiserror::Error)]
 pub enum PatternError {
     #[error("--{name} must be {bounds}")]
@@ -104,14 +104,14 @@ pub enum PatternError {
         #[source]
         source: std::io::Error,
     },
-    #[error("the capture {path} holds no line of the form unix_time<TAB>payload")]
+    #[error("the capture {path} contains no line of the form unix_time<TAB>payload")]
     Empty { path: String },
 }
 
-/// What a payload is.
+/// The identity of a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Identity {
-    /// The payload of message n and of no other.
+    /// The payload of message n only.
     Unique(u64),
     /// One of the payloads that several messages share.
     Shared(usize),
@@ -125,12 +125,12 @@ pub struct Pattern {
     /// Payloads that several messages may have.
     shared: Vec<Bytes>,
     shared_index: HashMap<Bytes, usize>,
-    /// Line by line, the index into `shared`.
+    /// For each line of the capture, its index in `shared`.
     capture: Vec<usize>,
 }
 
 impl Pattern {
-    /// Makes the pattern; reads the capture, if there is one.
+    /// Creates the pattern, and reads the capture if there is one.
     ///
     /// # Errors
     /// A parameter out of bounds, or an unusable capture.
@@ -148,7 +148,7 @@ impl Pattern {
             return Err(PatternError::OutOfBounds { name: "channels", bounds: "between 1 and 64" });
         }
         if args.mark_connections && (args.repeats > 0.0 || args.replay.is_some()) {
-            let bounds = "left out where messages repeat: a marked message is nobody's repeat";
+            let bounds = "omitted with --repeats or --replay: marked messages cannot repeat";
             return Err(PatternError::OutOfBounds { name: "mark-connections", bounds });
         }
         if args.book.is_some_and(|levels| !(1..=BOOK_LEVELS_MAX).contains(&levels)) {
@@ -184,16 +184,16 @@ impl Pattern {
         &self.args
     }
 
-    /// Number of payloads that several messages may share.
+    /// Returns the number of payloads that several messages may share.
     pub fn shared_count(&self) -> usize {
         self.shared.len()
     }
 
-    /// What message `n` is.
+    /// Returns the identity of message `n`.
     pub fn identity(&self, n: u64) -> Identity {
         if self.capture.is_empty() {
             let draw = mix(self.args.seed ^ mix(n));
-            // 53 bits make a uniform number in 0..1.
+            // 53 bits give a uniform number in 0..1.
             let repeats = ((draw >> 11) as f64) < self.args.repeats * (1_u64 << 53) as f64;
             let hot = (mix(draw) % u64::from(self.args.hot)) as usize;
             return if repeats { Identity::Shared(hot) } else { Identity::Unique(n) };
@@ -205,7 +205,7 @@ impl Pattern {
         }
     }
 
-    /// The channel of message `n`.
+    /// Returns the channel of message `n`.
     pub fn channel(&self, n: u64) -> u32 {
         match self.identity(n) {
             Identity::Unique(n) => self.channel_of(n),
@@ -213,12 +213,12 @@ impl Pattern {
         }
     }
 
-    /// The payload of message `n`, as connection 0 carries it.
+    /// Returns the payload of message `n` on connection 0.
     pub fn payload(&self, n: u64) -> Bytes {
         self.payload_on(n, 0)
     }
 
-    /// The payload of message `n` on a connection.
+    /// Returns the payload of message `n` on `connection`.
     pub fn payload_on(&self, n: u64, connection: u64) -> Bytes {
         match self.identity(n) {
             Identity::Unique(n) => self.padded(Identity::Unique(n), self.args.mark_connections.then_some(connection)),
@@ -226,7 +226,7 @@ impl Pattern {
         }
     }
 
-    /// What a payload is; None if the pattern never sends these exact bytes.
+    /// Identifies a payload. Returns None if the pattern never sends these exact bytes.
     pub fn recognise(&self, payload: &[u8]) -> Option<Identity> {
         if let Some(index) = self.shared_index.get(payload) {
             return Some(Identity::Shared(*index));
@@ -240,7 +240,7 @@ impl Pattern {
             .then_some(Identity::Unique(n))
     }
 
-    /// The connection that carried a payload; None where messages are not marked.
+    /// Returns the connection that carried a payload; None if messages are not marked.
     pub fn connection(&self, payload: &[u8]) -> Option<u64> {
         if !self.args.mark_connections {
             return None;
@@ -262,8 +262,8 @@ impl Pattern {
         index
     }
 
-    /// `{"n":123,"seed":1,"pad":"…"}`, filled up to the wanted size; `channel`, `connection`, `sequence` and a book update
-    /// where there are any.
+    /// Builds `{"n":123,"seed":1,"pad":"…"}`, padded to the configured size, with `channel`, `connection`, `sequence` and
+    /// a book update where they apply.
     fn padded(&self, identity: Identity, connection: Option<u64>) -> Bytes {
         use std::io::Write as _;
         let (key, number) = match identity {
@@ -271,7 +271,7 @@ impl Pattern {
             Identity::Shared(hot) => ("hot", hot as u64),
         };
         let mut payload = Vec::with_capacity(self.args.size.max(64));
-        let all = "a vector takes all bytes";
+        let all = "writing to a Vec cannot fail";
         write!(payload, "{{\"{key}\":{number},\"seed\":{}", self.args.seed).expect(all);
         if self.args.channels > 1 {
             write!(payload, ",\"channel\":{}", self.channel_of(number)).expect(all);
@@ -296,7 +296,7 @@ impl Pattern {
     }
 }
 
-/// The number at the beginning of some bytes.
+/// Parses the decimal number at the start of `bytes`.
 fn number_after(bytes: &[u8]) -> Option<u64> {
     let end = bytes.iter().position(|byte| !byte.is_ascii_digit())?;
     std::str::from_utf8(&bytes[..end]).ok()?.parse().ok()
@@ -310,7 +310,7 @@ pub(super) const fn mix(number: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// Letters that a compressor cannot fold away, so that sizes on the wire are what they seem.
+/// Generates random letters that compress poorly, so that compression does not distort sizes on the wire.
 fn filler(seed: u64, bytes: usize) -> Vec<u8> {
     (0..bytes as u64).map(|at| b'a' + (mix(seed ^ mix(at)) % 26) as u8).collect()
 }
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn every_payload_is_recognised_as_what_it_is() {
+    fn every_payload_is_recognised_with_its_identity() {
         let pattern = Pattern::new(args()).expect("valid");
         for n in (0..5_000).chain(u64::MAX - 5..=u64::MAX) {
             let payload = pattern.payload(n);
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn channels_share_the_messages_and_each_message_names_its_own() {
+    fn messages_are_spread_over_channels_and_name_their_channel() {
         let pattern = Pattern::new(PatternArgs { channels: 3, ..args() }).expect("valid");
         for n in 0..1_000 {
             let (payload, channel) = (pattern.payload(n), pattern.channel(n));
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn marked_messages_are_the_same_message_with_other_bytes_on_each_connection() {
+    fn a_marked_message_has_different_bytes_but_one_identity_on_each_connection() {
         let marked = PatternArgs { mark_connections: true, repeats: 0.0, channels: 2, ..args() };
         let pattern = Pattern::new(marked.clone()).expect("valid");
         let (one, two) = (pattern.payload_on(9, 3), pattern.payload_on(9, u64::MAX));
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn the_share_of_repeats_is_what_was_asked_for() {
+    fn the_fraction_of_repeats_matches_the_argument() {
         for repeats in [0.0, 0.3, 0.95, 1.0] {
             let pattern = Pattern::new(PatternArgs { repeats, ..args() }).expect("valid");
             let shared = (0..20_000).filter(|n| matches!(pattern.identity(*n), Identity::Shared(_))).count();
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn another_seed_is_another_pattern() {
+    fn a_different_seed_gives_a_different_pattern() {
         let (one, two) = (Pattern::new(args()), Pattern::new(PatternArgs { seed: 8, ..args() }));
         let (one, two) = (one.expect("valid"), two.expect("valid"));
         assert!((0..100).all(|n| one.payload(n) != two.payload(n)));

@@ -1,5 +1,5 @@
-//! The demo's nodes: child processes of this very binary with a directory each. A child ends when it is killed, when it
-//! is dropped, and when this process is gone, because its standard input ends then.
+//! The demo's nodes: child processes of this binary, each with its own directory. A child exits when it is killed or
+//! dropped, and when this process exits, because that closes the child's standard input.
 
 use std::{
     net::Ipv4Addr,
@@ -15,10 +15,10 @@ use tokio::{
 use super::Error;
 use crate::config;
 
-/// Internal, admin, metrics, and Connect with the status page.
+/// Listeners per node: internal, admin, metrics, and Connect with the status page.
 const LISTENERS: usize = 4;
 
-/// One node and how to start it again.
+/// One node, with the settings needed to restart it.
 pub(super) struct Node {
     pub(super) name: String,
     pub(super) admin: String,
@@ -34,7 +34,7 @@ fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Error {
     |source| Error::Io { what, source }
 }
 
-/// Bound and not listening: Linux lets a node listen there, and gives the port to nobody else while that node is down.
+/// Binds a port without listening. Linux lets a node listen on it, and does not reassign it while the node is down.
 fn reserve_port() -> std::io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
@@ -42,14 +42,17 @@ fn reserve_port() -> std::io::Result<TcpSocket> {
     Ok(socket)
 }
 
-/// Writes the configurations of `count` nodes that write to `bootstrap`. Their ports are theirs while the sockets are kept.
+/// Writes the configurations of `count` nodes that write to `bootstrap`. The returned sockets reserve their ports.
 pub(super) fn prepare(dir: &Path, count: usize, bootstrap: &str) -> Result<(Vec<Node>, Vec<TcpSocket>), Error> {
     let ports: Vec<TcpSocket> = (0..count * LISTENERS)
         .map(|_| reserve_port())
         .collect::<Result<_, _>>()
         .map_err(io("no free port on 127.0.0.1"))?;
     let address = |n: usize| {
-        ports[n].local_addr().map(|a| format!("127.0.0.1:{}", a.port())).map_err(io("a port without address"))
+        ports[n]
+            .local_addr()
+            .map(|a| format!("127.0.0.1:{}", a.port()))
+            .map_err(io("cannot get the address of a reserved port"))
     };
     let members: Vec<String> =
         (0..count).map(|n| Ok(format!("\"n{}={}\"", n + 1, address(n * LISTENERS)?))).collect::<Result<_, Error>>()?;
@@ -78,9 +81,9 @@ impl Node {
     pub(super) fn start(&mut self) -> Result<(), Error> {
         let log = std::fs::File::options().create(true).append(true).open(&self.log);
         let log = log.map_err(io(format!("cannot write {}", self.log.display())))?;
-        let me = std::env::current_exe().map_err(io("this binary cannot find itself"))?;
+        let me = std::env::current_exe().map_err(io("cannot locate the running executable"))?;
         let mut command = Command::new(me);
-        // What this shell sets for a node of its own is not for these.
+        // Node settings in the user's environment must not affect the demo's nodes.
         for variable in config::variables() {
             command.env_remove(variable);
         }
@@ -100,7 +103,7 @@ impl Node {
         Ok(())
     }
 
-    /// SIGKILL; returns the pid once the process is gone.
+    /// Sends SIGKILL and returns the pid once the process has exited.
     pub(super) async fn kill(&mut self) -> Result<u32, Error> {
         let Some((mut child, _stdin)) = self.running.take() else { return Ok(0) };
         let pid = child.id().unwrap_or(0);

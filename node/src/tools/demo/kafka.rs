@@ -1,10 +1,10 @@
-//! The demo's Kafka: a real one that the user names, or librdkafka's mock inside this process.
+//! The demo's Kafka: a real cluster given by the user, or librdkafka's in-process mock.
 
 use rdkafka::{mocking::MockCluster, producer::DefaultProducerContext};
 
 use super::Error;
 
-/// A Kafka to write to; the mock lives as long as this.
+/// The Kafka cluster to write to. The mock runs until this value is dropped.
 pub(super) enum Kafka {
     Real(String),
     Mock(MockCluster<'static, DefaultProducerContext>),
@@ -27,13 +27,13 @@ impl Kafka {
         }
     }
 
-    /// What the viewer should know about it.
+    /// Returns a note for the user on what this Kafka can demonstrate.
     pub(super) fn note(&self) -> &'static str {
         match self {
-            Self::Real(_) => "Kafka: a real one; zombies are fenced, aborted transactions stay invisible.",
+            Self::Real(_) => "Kafka: a real cluster; zombies are fenced, aborted transactions stay invisible.",
             Self::Mock(_) => {
-                "Kafka: librdkafka's in-process mock. It does not fence zombies and shows aborted records: kills are\n\
-                 real here, safety against a paused owner is not. --bootstrap HOST:PORT shows that, too."
+                "Kafka: librdkafka's in-process mock. It does not fence zombies and it exposes aborted records. The kills\n\
+                 are real, but protection against a paused owner needs a real Kafka: use --bootstrap HOST:PORT."
             }
         }
     }

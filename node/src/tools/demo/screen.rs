@@ -1,4 +1,4 @@
-//! What the viewer sees: lines that stay, and on a terminal one status line below them that is drawn over.
+//! The demo's output: permanent lines and, on a terminal, one status line below them that is redrawn.
 
 use std::io::{IsTerminal as _, Write as _};
 
@@ -6,7 +6,7 @@ use tokio::time::{Duration, Instant};
 
 use twinfeed_proto::admin::ConnectorStatus;
 
-/// Without a terminal, a status line every so often.
+/// Interval between status lines when stdout is not a terminal.
 const PLAIN_EVERY: Duration = Duration::from_secs(2);
 
 pub(super) struct Screen {
@@ -22,14 +22,14 @@ impl Screen {
         Self { terminal: std::io::stdout().is_terminal(), began: now, last_plain: now, drawn: false }
     }
 
-    /// A line that stays.
+    /// Prints a permanent line.
     pub(super) fn say(&mut self, text: &str) {
         self.clear();
         let seconds = self.began.elapsed().as_secs_f64();
         self.print(&format!("{seconds:7.2}s  {}\n", text.replace('\n', "\n          ")));
     }
 
-    /// The present state.
+    /// Shows the connector's current status.
     pub(super) fn status(&mut self, status: &ConnectorStatus) {
         let aligned = if status.at_risk { "at risk" } else { "redundant" };
         let deduplicated = status.frames_deduplicated as f64 / (status.frames_received.max(1)) as f64 * 100.0;
@@ -52,7 +52,7 @@ impl Screen {
         }
     }
 
-    /// The verdict, without a time: it is to be copied.
+    /// Prints the verdict without a timestamp, so that it can be copied.
     pub(super) fn verdict(&mut self, text: &str) {
         self.clear();
         self.print(&format!("{text}\n"));
@@ -66,7 +66,7 @@ impl Screen {
 
     fn print(&self, text: &str) {
         let mut out = std::io::stdout().lock();
-        // A closed terminal has nobody to be told.
+        // If the terminal is closed, there is nowhere to report the error.
         let _ = out.write_all(text.as_bytes());
         let _ = out.flush();
     }

@@ -1,4 +1,4 @@
-//! The demo's acts, in order: cluster, connector, traffic, kills, verdict.
+//! The demo's steps, in order: cluster, connector, traffic, kills, verdict.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -40,7 +40,7 @@ pub(super) async fn tell(args: Args) -> Result<bool, Error> {
     let dir = tempfile::Builder::new()
         .prefix("twinfeed-demo-")
         .tempdir()
-        .map_err(|source| Error::Io { what: "no temporary directory".to_owned(), source })?;
+        .map_err(|source| Error::Io { what: "cannot create a temporary directory".to_owned(), source })?;
     let topic = format!("twinfeed-demo-{}", std::process::id());
     let kafka = Kafka::start(args.bootstrap.clone(), &topic)?;
     let supervisor = Supervisor::default();
@@ -62,14 +62,14 @@ pub(super) async fn tell(args: Args) -> Result<bool, Error> {
         }
         stage.screen.say("the feed ends; the verifier reads the rest");
         feed.finish();
-        // The verifier ends by itself now.
+        // The verifier now finishes by itself.
         std::future::pending::<Result<(), Error>>().await
     };
     let verdict = tokio::select! {
         verdict = verifying => verdict?,
         failed = playing => {
             if let Err(Error::Waited { .. }) = &failed {
-                // It says that the logs are there.
+                // Keep the directory, because the error message points to the logs in it.
                 let _kept = dir.keep();
             }
             return failed.map(|()| false);
@@ -111,7 +111,7 @@ fn verify_args(bootstrap: &str, topic: &str, feed: &FeedServer) -> verify::Args 
     .args
 }
 
-/// The tools' own defaults stay the only ones.
+/// Obtains the tool's default arguments by parsing, so that they are not duplicated here.
 #[derive(clap::Parser)]
 struct FeedDefaults {
     #[command(flatten)]
@@ -150,13 +150,13 @@ impl Stage {
         created.map_err(|status| Error::Admin(status.message().to_owned()))?;
         let status = self.wait("a redundant stream", |s| !s.at_risk && delivers(s)).await?;
         self.screen.say(&format!(
-            "connector `{CONNECTOR}`: {} owns it, {} stands by, both subscriptions aligned",
+            "connector `{CONNECTOR}`: owner {}, standby {}, both subscriptions aligned",
             status.owner, status.standby
         ));
         Ok(())
     }
 
-    /// Traffic, watched.
+    /// Shows the status while traffic flows undisturbed for `time`.
     async fn calm(&mut self, time: Duration) -> Result<(), Error> {
         let until = Instant::now() + time;
         while Instant::now() < until {
@@ -175,10 +175,10 @@ impl Stage {
         };
         let at = Instant::now();
         let pid = self.nodes[victim].kill().await?;
-        self.screen.say(&format!("kill -9 {pid}: {} is gone, the owner ({kill} of {kills})", before.owner));
+        self.screen.say(&format!("kill -9 {pid}: killed the owner {} ({kill} of {kills})", before.owner));
         let after = self.wait("a takeover", |s| s.epoch > before.epoch && delivers(s)).await?;
         self.screen.say(&format!(
-            "{} took over: epoch {} -> {}, known to deliver after {} ms",
+            "{} took over: epoch {} -> {}, delivery confirmed after {} ms",
             after.owner,
             before.epoch,
             after.epoch,
@@ -187,7 +187,7 @@ impl Stage {
         self.nodes[victim].start()?;
         let again = self.wait("redundancy after the takeover", |s| !s.at_risk && delivers(s)).await?;
         self.screen.say(&format!(
-            "redundant again: {} stands by; {} has been started anew",
+            "redundant again: {} is the standby; {} has been restarted",
             again.standby, self.nodes[victim].name
         ));
         Ok(())
@@ -231,7 +231,7 @@ impl Stage {
         Error::Waited { what, waited: STEP_MAX, logs: self.dir.clone() }
     }
 
-    /// The connector's status from the first node that answers.
+    /// Fetches the connector's status from the first node that responds.
     async fn connector(&self) -> Option<ConnectorStatus> {
         for n in 0..self.nodes.len() {
             let Ok(channel) = self.channel(n) else { continue };

@@ -1,12 +1,13 @@
-//! The feed's archive: messages by their numbers, for whoever has missed them.
+//! The feed's archive endpoint, from which clients fetch missed messages by number.
 
 use super::server::Shared;
 
-/// As archives have it.
+/// Maximum number of messages per response. Real archives have such a limit.
 const MESSAGES_MAX: u64 = 1_000;
 
 impl Shared {
-    /// A list of the messages that a query such as `from=5&to=9` asks for, as far as they have been due. They count as sent.
+    /// Returns a JSON list of the messages selected by a query such as `from=5&to=9`, up to the last one that is due.
+    /// They count as sent.
     pub(super) fn archive(&self, query: &str) -> String {
         let number = |name: &str| {
             let values = query.split('&').filter_map(|pair| pair.split_once('='));

@@ -1,5 +1,5 @@
-//! The feed's account of what it sent to whom: the truth that the verifier holds the topic against. Plain data, served
-//! as JSON at `/ledger`.
+//! The feed's record of what it sent to each subscriber: the ground truth that the verifier compares the topic with.
+//! Plain data, served as JSON at `/ledger`.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,42 +8,42 @@ use super::{
     tempo::{Tempo, Timetable},
 };
 
-/// Ended connections that are listed one by one; what older ones covered is kept in `covered`.
+/// Maximum number of ended connections listed individually. The ranges sent to older ones remain in `covered`.
 const ENDED_LISTED_MAX: usize = 200;
-/// Refused attempts that are listed, the latest.
+/// Maximum number of refused connection attempts listed. The latest are kept.
 const REFUSALS_LISTED_MAX: usize = 200;
 
-/// What was sent so far.
+/// The record of everything sent so far.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Ledger {
     pub pattern: PatternArgs,
     pub messages_per_second: f64,
-    /// When message 0 was due, milliseconds since 1970; None before the schedule begins.
+    /// Due time of message 0, in milliseconds since 1970; None before the schedule begins.
     #[serde(default)]
     pub began_at_ms: Option<u64>,
-    /// First message that a subscriber was sent; None before any.
+    /// First message sent to any subscriber; None if there is none yet.
     pub first_n: Option<u64>,
-    /// Last message that a subscriber was sent.
+    /// Last message sent to any subscriber.
     pub last_n: Option<u64>,
-    /// The schedule is over and every connected subscriber has got all of it.
+    /// True once the schedule has ended and every connected subscriber has been sent all of it.
     pub finished: bool,
-    /// Ranges `[from, to)` of messages that at least one subscriber was sent; ascending, apart from each other. What a line
-    /// withheld is in them only if another line sent it.
+    /// Ascending, disjoint ranges `[from, to)` of messages sent to at least one subscriber. A message that one path
+    /// withheld is included only if another path sent it.
     pub covered: Vec<(u64, u64)>,
     pub connections: Vec<SubscriberEntry>,
-    /// When the whole feed was quiet, or quicker than usual.
+    /// The pauses and surges of the whole feed.
     #[serde(default)]
     pub tempo: Tempo,
     #[serde(default)]
     pub refusals: Vec<Refusal>,
 }
 
-/// Somebody who was told to come again later.
+/// A connection attempt that was refused with 429.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
     pub path: String,
     pub at_ms: u64,
-    /// As it was told.
+    /// The `Retry-After` value that was sent.
     pub retry_after_s: u64,
 }
 
@@ -56,11 +56,11 @@ pub struct SubscriberEntry {
     pub first_n: u64,
     /// Position after its last message so far, withheld ones included.
     pub next_n: u64,
-    /// Messages of the feed that it was sent; none of its own.
+    /// Number of feed messages sent on it, excluding per-connection messages such as heartbeats.
     #[serde(default)]
     pub sent: u64,
     pub connected_at_ms: u64,
-    /// Why it ended; None while it is connected.
+    /// The reason it ended; None while it is connected.
     pub ended: Option<String>,
 }
 
@@ -80,13 +80,13 @@ impl Ledger {
         }
     }
 
-    /// When each message was due; None before the schedule begins.
+    /// Returns the due times of the messages; None before the schedule begins.
     pub fn timetable(&self) -> Option<Timetable> {
         let Self { messages_per_second, tempo, .. } = self.clone();
         Some(Timetable { began_at_ms: self.began_at_ms?, messages_per_second, tempo })
     }
 
-    /// Number of messages that at least one subscriber was sent.
+    /// Returns the number of messages sent to at least one subscriber.
     pub fn sent(&self) -> u64 {
         self.covered.iter().map(|(from, to)| to - from).sum()
     }
@@ -101,14 +101,14 @@ impl Ledger {
         }
     }
 
-    /// The delayed subscription of a connection starts at `first_n`.
+    /// Records that a connection's delayed subscription starts at `first_n`.
     pub(super) fn subscribed(&mut self, id: u64, first_n: u64) {
         if let Some(entry) = self.connection(id) {
             (entry.first_n, entry.next_n) = (first_n, first_n);
         }
     }
 
-    /// A connection has come to `next_n` and has been sent these messages on its way, in any order.
+    /// Records that a connection has advanced to `next_n` and was sent `numbers`, in any order.
     pub(super) fn book(&mut self, id: u64, next_n: u64, mut numbers: Vec<u64>) {
         let Some(entry) = self.connection(id) else { return };
         entry.next_n = next_n;
@@ -117,7 +117,7 @@ impl Ledger {
         numbers.chunk_by(|one, next| one + 1 == *next).for_each(|run| self.cover((run[0], run[run.len() - 1] + 1)));
     }
 
-    /// Somebody has got these without a subscription.
+    /// Records messages that were fetched from the archive, without a subscription.
     pub(super) fn given(&mut self, from: u64, end: u64) {
         self.cover((from, end));
     }
@@ -139,7 +139,7 @@ impl Ledger {
         self.connections.iter().filter(|entry| entry.ended.is_none())
     }
 
-    /// `opened` keeps them in the order of their ids, which is not always that in which they come.
+    /// Finds a connection by ID. `opened` keeps the list sorted by ID, which is not always the order of arrival.
     fn connection(&mut self, id: u64) -> Option<&mut SubscriberEntry> {
         let at = self.connections.binary_search_by_key(&id, |entry| entry.id).ok()?;
         self.connections.get_mut(at)
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_are_united_and_holes_stay() {
+    fn ranges_are_merged_and_holes_remain() {
         let mut ledger = ledger();
         open(&mut ledger, 1, 10);
         open(&mut ledger, 2, 15);
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_line_withheld_counts_once_another_has_sent_it() {
+    fn a_message_withheld_on_one_path_counts_once_another_has_sent_it() {
         let mut ledger = ledger();
         open(&mut ledger, 1, 0);
         open(&mut ledger, 2, 0);

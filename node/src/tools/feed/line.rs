@@ -1,6 +1,6 @@
-//! What one path does to its subscribers besides being late: whether it takes them, and which messages it withholds from
-//! them. Set by the command line, changed by orders at any time; it holds for every connection of the path, those to come
-//! included. Pings are answered all the while. Pure: time is an argument.
+//! The fault state of one path, apart from its delay: whether it accepts subscribers, and which messages it withholds.
+//! It is set on the command line, can be changed by HTTP commands at any time, and applies to all current and future
+//! connections of the path. Pings are always answered. Pure: the caller passes the time.
 
 use std::time::Duration;
 
@@ -8,36 +8,36 @@ use tokio::time::Instant;
 
 use super::{super::pattern::mix, Faults};
 
-/// Longest refusal that can be asked for, in seconds.
+/// Maximum duration of a `refuse` command, in seconds.
 const REFUSED_S_MAX: u64 = 86_400;
 
-/// What the connections of a path are told to do now.
+/// A command for the current connections of a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Order {
-    /// Close politely: everything sent has arrived.
+    /// Close gracefully, so that everything sent is delivered.
     Close,
     Reset,
-    /// Send no further message of the feed; a new connection of the path is not concerned.
+    /// Send no more feed messages. New connections of the path are not affected.
     Mute,
 }
 
-/// What became of an order.
+/// The result of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Obeyed {
     Done,
-    /// Its present connections have to be told.
+    /// The command must be forwarded to the path's current connections.
     Tell(Order),
-    /// No such verb, or a number that it cannot have.
+    /// Unknown verb, or an invalid number for it.
     Unknown,
 }
 
-/// Whether a subscriber is taken.
+/// The decision on a connection attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Admission {
     Welcome,
     /// 503.
     Down,
-    /// 429, and so many seconds to wait.
+    /// 429, with the number of seconds to wait.
     Refused(u64),
 }
 
@@ -45,16 +45,16 @@ pub(super) enum Admission {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Withheld {
     all: bool,
-    /// Bits of the channels of which nothing is sent.
+    /// Bit set of the channels that are withheld entirely.
     channels: u64,
-    /// Only one of so many is sent.
+    /// Only one in this many messages is sent.
     drip: Option<u64>,
-    /// One of so many is not sent.
+    /// One in this many messages is withheld.
     lack: Option<u64>,
 }
 
 impl Withheld {
-    /// Whether message `n` is not sent. Which ones of many is scattered, and the same for all connections.
+    /// Returns true if message `n` is withheld. The choice is pseudo-random, and the same for all connections.
     pub(super) fn holds(&self, n: u64, channel: u32) -> bool {
         let is_one_of = |many: u64| mix(n).is_multiple_of(many);
         self.all
@@ -64,7 +64,7 @@ impl Withheld {
     }
 }
 
-/// A path at this moment.
+/// The current state of a path.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Line {
     down: bool,
@@ -74,7 +74,7 @@ pub(super) struct Line {
 }
 
 impl Line {
-    /// As the command line wants it from the beginning.
+    /// Creates the initial state from the command-line options.
     pub(super) fn new(faults: &Faults) -> Self {
         let channels = faults.silent_channel.map_or(0, |channel| 1 << channel);
         let withheld = Withheld { all: faults.silent, channels, drip: faults.drip, lack: faults.lack };
@@ -86,11 +86,11 @@ impl Line {
             return Admission::Down;
         }
         let left = self.refuses_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
-        // Rounded up: whoever waits as told comes in.
+        // Round up, so that a client that honours `Retry-After` is accepted.
         if left.is_zero() { Admission::Welcome } else { Admission::Refused(left.as_millis().div_ceil(1_000) as u64) }
     }
 
-    /// Does what `verb` asks for; `number` is what stood behind the path.
+    /// Executes the command `verb`. `number` is the URL segment after the path name.
     pub(super) fn obey(&mut self, verb: &str, number: Option<u64>, now: Instant) -> Obeyed {
         let many = number.filter(|many| *many >= 2);
         match (verb, number) {
@@ -134,27 +134,27 @@ mod tests {
     }
 
     #[test]
-    fn a_line_withholds_what_it_was_told_until_it_may_speak() {
+    fn a_path_withholds_messages_as_commanded_until_the_speak_command() {
         assert_eq!(sent(&after(&[])).len(), 3_000);
         assert_eq!(sent(&after(&[("silence", None)])).len(), 0);
         let two = sent(&after(&[("silence", Some(1))]));
         assert!(two.len() == 2_000 && two.iter().all(|n| n % 3 != 1));
         let (drip, lack) = (sent(&after(&[("drip", Some(100))])), sent(&after(&[("lack", Some(100))])));
         assert!((10..60).contains(&drip.len()), "{}", drip.len());
-        assert_eq!(drip.len() + lack.len(), 3_000, "what one sends is what the other lacks");
+        assert_eq!(drip.len() + lack.len(), 3_000, "`drip` sends exactly what `lack` withholds");
         let all = [("silence", None), ("silence", Some(2)), ("drip", Some(7)), ("lack", Some(9)), ("speak", None)];
         assert_eq!(sent(&after(&all)).len(), 3_000);
     }
 
     #[test]
-    fn what_the_command_line_asks_for_holds_from_the_beginning() {
+    fn command_line_faults_apply_from_the_start() {
         let faults = Faults { silent_channel: Some(2), ..Faults::default() };
         assert_eq!(sent(&Line::new(&faults)).len(), 2_000);
         assert_eq!(sent(&Line::new(&Faults { silent: true, ..Faults::default() })).len(), 0);
     }
 
     #[test]
-    fn a_refusal_ends_when_it_said() {
+    fn a_refusal_ends_after_its_retry_after_time() {
         let now = Instant::now();
         let mut line = Line::default();
         assert_eq!(line.obey("refuse", Some(20), now), Obeyed::Done);
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn orders_that_nobody_knows_change_nothing() {
+    fn unknown_commands_change_nothing() {
         let mut line = Line::default();
         for (verb, number) in [
             ("explode", None),

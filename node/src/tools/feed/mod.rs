@@ -1,6 +1,7 @@
-//! `twinfeed feed`: a WebSocket server whose every message is known. It sends one numbered sequence on several paths,
-//! each late by its skew, and keeps a ledger of what was sent to whom; the verifier reads the ledger over HTTP on the
-//! same port, where orders make it misbehave. The demo runs it inside its own process. It knows nothing of Twinfeed's nodes.
+//! `twinfeed feed`: a WebSocket test server with deterministic messages. It sends one numbered sequence on several
+//! paths, each delayed by its skew, and keeps a ledger of what it sent to each subscriber. The same port serves the
+//! ledger to the verifier over HTTP, and accepts commands that inject faults. The demo runs the feed in-process. It is
+//! independent of Twinfeed's nodes.
 
 mod archive;
 mod ledger;
@@ -21,7 +22,7 @@ pub use tempo::{Spell, Tempo, Timetable};
 use super::pattern::{Pattern, PatternArgs, PatternError};
 use crate::supervise::Supervisor;
 
-/// Why the feed cannot run.
+/// An error that prevents the feed from running.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("cannot listen on {address}")]
@@ -37,22 +38,22 @@ pub enum Error {
 }
 
 const EXAMPLES: &str = "\
-Orders, by POST to the feed's own address, change it at any time:
-  /close/PATH, /reset/PATH             end the path's connections, politely or not
-  /down/PATH, /up/PATH                 take nobody (503), or again
-  /refuse/PATH/SECONDS                 answer 429 with Retry-After for so long
-  /mute/PATH                           send nothing more on the connections that there are now
-  /silence/PATH, /silence/PATH/CHANNEL send nothing more, or nothing of a channel
-  /drip/PATH/N, /lack/PATH/N           send only one of N messages, or all but one of N
-  /speak/PATH                          send everything again
-  /delay/PATH/MS                       set --subscribe-delay-ms for the path's next connections
-  /token/TOKEN                         let in (401) only who brings this bearer token from now on
-  /pause, /resume                      the whole feed is quiet, and goes on where it was
-  /surge/N                             the whole feed is N times as quick, until /resume
+Control the running feed with POST requests to its address:
+  /close/PATH, /reset/PATH             end the path's connections, gracefully or with a TCP reset
+  /down/PATH, /up/PATH                 reject new connections (503), or accept them again
+  /refuse/PATH/SECONDS                 respond 429 with Retry-After for SECONDS
+  /mute/PATH                           stop sending on the path's current connections
+  /silence/PATH, /silence/PATH/CHANNEL stop sending all messages, or those of one channel
+  /drip/PATH/N, /lack/PATH/N           send only one in N messages, or omit one in N
+  /speak/PATH                          send all messages again
+  /delay/PATH/MS                       set --subscribe-delay-ms for the path's future connections
+  /token/TOKEN                         require this bearer token from now on (401 otherwise)
+  /pause, /resume                      pause the whole feed, or continue where it stopped
+  /surge/N                             run the whole feed at N times its rate, until /resume
   /start                               start the schedule without waiting for subscribers
-  /finish                              the schedule ends
-Pings are answered all the while. GET /ledger says what was sent to whom, and GET /archive?from=N&to=M has the messages with these
-numbers, at most a thousand: what it has given counts as sent.
+  /finish                              end the schedule
+Pings are always answered. GET /ledger returns what was sent to each subscriber. GET /archive?from=N&to=M returns the messages with
+these numbers, at most 1000, which then count as sent.
 
 A connection receives, in this order: --welcome; after --subscribe-delay-ms the --acks, the --book snapshot and the --backfill; then
 the live messages.
@@ -65,76 +66,76 @@ Examples:
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Args {
-    /// Address to listen on; port 0 takes a free one and prints it.
+    /// Address to listen on; port 0 picks a free port and prints it.
     #[arg(long, default_value = "127.0.0.1:0")]
     pub listen: SocketAddr,
-    /// Paths, separated by commas; the first is on time.
+    /// Comma-separated URL paths; the first has no skew.
     #[arg(long, value_delimiter = ',', default_value = "a,b")]
     pub paths: Vec<String>,
-    /// Messages a second on every path. May be a fraction: 0.033 is one message in 30 s.
+    /// Messages per second on every path. May be a fraction: 0.033 is one message every 30 s.
     #[arg(long, default_value_t = 1000.0)]
     pub rate: f64,
     #[command(flatten)]
     pub pattern: PatternArgs,
-    /// End after so many messages.
+    /// Number of messages after which the feed ends.
     #[arg(long, conflicts_with = "seconds")]
     pub count: Option<u64>,
-    /// End after so many seconds.
+    /// Number of seconds after which the feed ends.
     #[arg(long)]
     pub seconds: Option<f64>,
-    /// Every path is late by so much against the one before, in milliseconds.
+    /// Delay of each path relative to the previous one, in milliseconds.
     #[arg(long, default_value_t = 20)]
     pub skew_ms: u64,
-    /// A further delay between 0 and so much that changes all the time, in milliseconds.
+    /// Maximum additional, continually varying delay, in milliseconds.
     #[arg(long, default_value_t = 0)]
     pub jitter_ms: u64,
-    /// Shuffle messages within so many milliseconds, differently on every path.
+    /// Window in which messages are shuffled, differently on each path, in milliseconds.
     #[arg(long, default_value_t = 0)]
     pub reorder_ms: u64,
-    /// Only on this path.
+    /// Shuffle only on this path.
     #[arg(long, value_name = "PATH", requires = "reorder_ms")]
     pub reorder_path: Option<String>,
-    /// Send every new subscriber so many of the latest messages first.
+    /// Number of recent messages sent first to each new subscriber.
     #[arg(long, default_value_t = 0)]
     pub backfill: u64,
-    /// Let in (401) only who brings this bearer token.
+    /// Bearer token that subscribers must present (401 otherwise).
     #[arg(long)]
     pub token: Option<String>,
-    /// Begin when so many subscribers are connected.
+    /// Number of subscribers to wait for before starting.
     #[arg(long, default_value_t = 1)]
     pub wait_subscribers: usize,
     #[command(flatten)]
     pub faults: Faults,
 }
 
-/// What the server does to its subscribers, counted from the connect.
+/// Faults that the server injects. Times are measured from the start of each connection.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Faults {
-    /// Close each connection politely (1001) after so many milliseconds.
+    /// Close each connection gracefully (1001) after this many milliseconds.
     #[arg(long)]
     pub close_every_ms: Option<u64>,
-    /// Reset each connection after so many milliseconds.
+    /// Reset each connection after this many milliseconds.
     #[arg(long)]
     pub drop_every_ms: Option<u64>,
-    /// Send and read nothing more after so many milliseconds, without closing.
+    /// Stop sending and reading after this many milliseconds, without closing the connection.
     #[arg(long)]
     pub hang_after_ms: Option<u64>,
-    /// Close each connection (1001) that was sent nothing for so many milliseconds.
+    /// Close each connection (1001) on which nothing was sent for this many milliseconds.
     #[arg(long)]
     pub close_idle_ms: Option<u64>,
-    /// Send no message from the beginning, and answer pings; /speak/PATH ends it.
+    /// Send no messages, but answer pings, until a POST to /speak/PATH.
     #[arg(long)]
     pub silent: bool,
-    /// The same for one channel.
+    /// Like --silent, for this channel only.
     #[arg(long)]
     pub silent_channel: Option<u32>,
-    /// Send only one of so many messages.
+    /// Send only one in this many messages.
     #[arg(long)]
     pub drip: Option<u64>,
-    /// Leave one of so many messages out.
+    /// Omit one in this many messages.
     #[arg(long)]
     pub lack: Option<u64>,
-    /// Only on this path.
+    /// Inject connection and message faults only on this path.
     #[arg(long)]
     pub fault_path: Option<String>,
     /// Pause the whole feed after every period of this many milliseconds, up to 1000 times. Heartbeats continue.
@@ -148,39 +149,40 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Those of a path; none of them elsewhere.
+    /// Returns the faults that apply to `path`: none if `--fault-path` names another path.
     fn on(&self, path: &str) -> Self {
         let here = self.fault_path.as_ref().is_none_or(|only| only == path);
         if here { self.clone() } else { Self { manners: self.manners.clone(), ..Self::default() } }
     }
 }
 
-/// What each connection says for itself, on every path. The verifier counts such messages separately and does not require
-/// them in the topic.
+/// Options for per-connection messages, such as greetings and heartbeats, on every path. The verifier counts these
+/// messages separately and does not require them in the topic.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Manners {
-    /// Start each connection with a greeting that contains its number.
+    /// Start each connection with a greeting that contains the connection number.
     #[arg(long, conflicts_with = "greet_after_ms")]
     pub welcome: bool,
     /// Confirm each subscription with this many acknowledgements, identical on every connection.
     #[arg(long, default_value_t = 0)]
     pub acks: u16,
-    /// Subscribing takes this many milliseconds, counted from the connect or, with --await-subscription, from the subscriber's text.
+    /// Delay before a subscription starts, in milliseconds from the connect or, with --await-subscription, from the
+    /// subscriber's text message.
     #[arg(long, default_value_t = 0)]
     pub subscribe_delay_ms: u32,
-    /// Greet each connection with its number after so many milliseconds.
+    /// Send a greeting with the connection number after this many milliseconds.
     #[arg(long)]
     pub greet_after_ms: Option<u64>,
-    /// Answer each text of a subscriber, such as a subscription, with the number of the connection.
+    /// Reply to each text message from a subscriber, such as a subscription request, with the connection number.
     #[arg(long)]
     pub answer: bool,
-    /// Send nothing of the feed before the subscriber has sent a text; one that comes before the greeting is ignored.
+    /// Send no feed messages until the subscriber has sent a text message; one sent before the greeting is ignored.
     #[arg(long)]
     pub await_subscription: bool,
-    /// A heartbeat with the number of the connection every so many milliseconds.
+    /// Interval between heartbeats, which contain the connection number, in milliseconds.
     #[arg(long)]
     pub heartbeat_every_ms: Option<u64>,
-    /// An empty text every so many milliseconds.
+    /// Interval between empty text messages, in milliseconds.
     #[arg(long)]
     pub keep_alive_every_ms: Option<u64>,
 }
@@ -217,7 +219,7 @@ impl Args {
         Ok(())
     }
 
-    /// Number of messages after which the feed ends by itself.
+    /// Returns the number of messages after which the feed ends by itself.
     fn end(&self) -> Option<u64> {
         self.count.or_else(|| self.seconds.map(|seconds| (seconds * self.rate) as u64))
     }
@@ -235,11 +237,11 @@ impl Args {
     }
 }
 
-/// Runs the feed until an interrupt: the command line's entry. Prints `listening <address>` and, when the last message
-/// has been sent to all, `finished <count>`; the ledger stays readable until the interrupt.
+/// Runs `twinfeed feed` until it is interrupted. Prints `listening <address>`, and `finished <count>` once the last
+/// message has been sent to all subscribers. The ledger remains readable until the interrupt.
 ///
 /// # Errors
-/// Bad arguments, an unusable capture, or an address that cannot be listened on.
+/// Invalid arguments, an unusable capture, or an address that cannot be bound.
 pub async fn run(args: Args) -> Result<(), Error> {
     let supervisor = Supervisor::default();
     let server = FeedServer::start(args, &supervisor.spawner()).await?;
@@ -251,7 +253,7 @@ pub async fn run(args: Args) -> Result<(), Error> {
             return Ok(());
         }
     }
-    // The same outcome whether the signal came or cannot be listened for: there is nothing left to do.
+    // Shut down whether the signal arrived or the handler could not be installed: there is nothing left to do.
     let _ = tokio::signal::ctrl_c().await;
     supervisor.stop(Duration::from_secs(1)).await;
     Ok(())

@@ -1,5 +1,5 @@
-//! The little HTTP that the feed speaks: the head of a request, a WebSocket upgrade, and small answers. Not a web
-//! server: one request per connection, no bodies are read, 16 KiB at most.
+//! The feed's minimal HTTP support: request heads, the WebSocket upgrade, and small responses. It is not a web server:
+//! one request per connection, no request bodies, and at most 16 KiB per head.
 
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -9,7 +9,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 
-/// The head of a request, and what was read behind it.
+/// The head of a request, and any bytes read after it.
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) method: String,
@@ -17,13 +17,13 @@ pub(super) struct Request {
     pub(super) path: String,
     pub(super) query: String,
     pub(super) authorization: Option<String>,
-    /// Of `Sec-WebSocket-Key`: an upgrade is wanted.
+    /// The `Sec-WebSocket-Key` header, present in an upgrade request.
     pub(super) websocket_key: Option<String>,
     pub(super) rest: Vec<u8>,
 }
 
 impl Request {
-    /// Reads a head; None if the peer sends none.
+    /// Reads a request head. Returns None if the peer sends no valid one.
     pub(super) async fn read(stream: &mut TcpStream) -> std::io::Result<Option<Self>> {
         let mut bytes = Vec::new();
         loop {
@@ -63,13 +63,13 @@ pub(super) async fn upgrade(stream: &mut TcpStream, key: &str) -> std::io::Resul
     stream.write_all(head.as_bytes()).await
 }
 
-/// Answers that the subscriber is to come again after so many seconds.
+/// Responds with 429 and `Retry-After`.
 pub(super) async fn refuse(stream: &mut TcpStream, retry_after_s: u64) -> std::io::Result<()> {
     let status = format!("429 Too Many Requests\r\nRetry-After: {retry_after_s}");
     answer(stream, &status, "{\"message\":\"too many connections\"}").await
 }
 
-/// Answers with a body and ends the connection. The status may have headers behind it.
+/// Sends a response and closes the connection. `status` may be followed by additional header lines.
 pub(super) async fn answer(stream: &mut TcpStream, status: &str, body: &str) -> std::io::Result<()> {
     let head = format!(
         "HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",

@@ -1,35 +1,35 @@
-//! Which messages a path has sent at a moment. Pure: time is an argument. All paths share one schedule; a path is late
-//! by its skew, trembles by its jitter, and may shuffle neighbours; what a path leaves out is its `Line`'s affair.
+//! The messages that are due on a path at a given time. Pure: the caller passes the time. All paths share one schedule;
+//! each is delayed by its skew and jitter, and may shuffle adjacent messages. Withholding messages is up to `Line`.
 
 use std::time::Duration;
 
 use super::{super::pattern::mix, tempo::Tempo};
 
-/// The shape of one path.
+/// The timing parameters of one path.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Schedule {
     pub(super) messages_per_second: f64,
-    /// How late the path is.
+    /// The path's fixed delay.
     pub(super) skew: Duration,
-    /// Upper limit of a further delay that changes every few milliseconds.
+    /// Maximum additional delay, which changes every few milliseconds.
     pub(super) jitter: Duration,
-    /// Messages within so many neighbours come in any order; 1 keeps the order.
+    /// Size of the blocks within which messages are shuffled; 1 keeps the order.
     pub(super) block: u64,
-    /// Tells this path's randomness from another's.
+    /// Seed that makes this path's randomness differ from the other paths'.
     pub(super) seed: u64,
 }
 
-/// How long one value of the jitter holds, in milliseconds.
+/// Time for which one jitter value applies, in milliseconds.
 const JITTER_HOLDS_MS: u128 = 5;
 
 impl Schedule {
-    /// Number of messages of the common schedule after `elapsed`, skew and jitter aside.
+    /// Returns the number of messages due on the common schedule after `elapsed`, ignoring skew and jitter.
     pub(super) fn common(&self, elapsed: Duration, end: Option<u64>, tempo: &Tempo) -> u64 {
         let due = (tempo.active(elapsed).as_secs_f64() * self.messages_per_second) as u64;
         end.map_or(due, |end| due.min(end))
     }
 
-    /// Number of messages this path may have sent after `elapsed`; whole blocks only, so that one can be shuffled.
+    /// Returns the number of messages due on this path after `elapsed`, in whole blocks so that they can be shuffled.
     pub(super) fn due(&self, elapsed: Duration, end: Option<u64>, tempo: &Tempo) -> u64 {
         let step = (elapsed.as_millis() / JITTER_HOLDS_MS) as u64;
         let share = (mix(self.seed ^ mix(step)) >> 11) as f64 / (1_u64 << 53) as f64;
@@ -38,7 +38,7 @@ impl Schedule {
         if Some(due) == end { due } else { due - due % self.block }
     }
 
-    /// The message at a position of this path; `end` is the number of messages there will ever be.
+    /// Returns the message at `position` on this path. `end` is the total number of messages, if known.
     pub(super) fn message(&self, position: u64, end: Option<u64>) -> u64 {
         if self.block <= 1 {
             return position;
@@ -48,15 +48,15 @@ impl Schedule {
         first + permuted(position - first, length, self.seed ^ mix(first))
     }
 
-    /// When to look again: the next message's time, but not sooner than a timer can tell.
+    /// Returns the polling interval: the time between messages, but no less than the timer resolution.
     pub(super) fn pause(&self) -> Duration {
         Duration::from_secs_f64((1.0 / self.messages_per_second).clamp(0.001, 0.05))
     }
 }
 
-/// The number at `position` of a random order of `0..length`, computed without the others: a Feistel network over the next
-/// even number of bits, walked until it comes back into the range. A mere stride would do for a shuffle, but two strides are
-/// often the same order shifted, which no two connections ever are.
+/// Returns the element at `position` of a random permutation of `0..length`, without computing the others: a Feistel
+/// network over the next even number of bits, with cycle walking. A fixed stride would also shuffle, but two strides
+/// often give the same order with an offset, which two real connections never do.
 fn permuted(position: u64, length: u64, seed: u64) -> u64 {
     let half = (64 - (length - 1).leading_zeros()).div_ceil(2).max(1);
     let mask = (1 << half) - 1;
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_path_goes_on_in_a_pause_until_it_has_what_the_others_had() {
+    fn a_delayed_path_catches_up_during_a_pause() {
         let path = Schedule { jitter: Duration::ZERO, ..schedule(1) };
         let mut tempo = Tempo::default();
         assert!(tempo.begin(Duration::from_millis(100), 0));

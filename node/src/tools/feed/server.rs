@@ -1,5 +1,5 @@
-//! The listener of the tool feed: subscribers by path, the ledger, and the end of the schedule. One task accepts, one
-//! task serves each connection; what they share is here.
+//! The test feed's listener and shared state: the paths, the ledger, and the end of the schedule. One task accepts
+//! connections, and one task serves each of them.
 
 use std::{
     net::SocketAddr,
@@ -31,16 +31,16 @@ use crate::{
     tools::pattern::Pattern,
 };
 
-/// How long a peer may take for its request.
+/// Timeout for reading a request.
 const REQUEST_MAX: Duration = Duration::from_secs(5);
 
-/// Between an accept that failed and the next.
+/// Delay after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
-/// Orders that a busy connection may fall behind; it then misses some, as a slow peer does.
+/// Capacity of the command channel. A busy connection that falls further behind misses commands, like a slow peer.
 const ORDERS_MAX: usize = 16;
 
-/// A running feed. Dropping it leaves it running; `stop` ends it, and so does its supervisor.
+/// A running feed. Dropping it leaves it running; `stop` or its supervisor ends it.
 #[derive(Debug)]
 pub struct FeedServer {
     address: SocketAddr,
@@ -48,32 +48,32 @@ pub struct FeedServer {
     accepting: TaskHandle,
 }
 
-/// What the listener and its subscribers share.
+/// The state shared by the listener and the subscribers.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) args: Args,
     pub(super) pattern: Pattern,
     ledger: Mutex<Ledger>,
-    /// When message 0 was due; None until enough subscribers are connected.
+    /// Due time of message 0; None until enough subscribers are connected.
     started: watch::Sender<Option<Instant>>,
     /// Number of messages after which the schedule is over.
     end: watch::Sender<Option<u64>>,
     finished: watch::Sender<bool>,
     stopped: watch::Sender<bool>,
-    /// Orders by position of their path.
+    /// Commands for connections, tagged with the path index.
     orders: broadcast::Sender<(usize, Order)>,
-    /// By position of their path.
+    /// The state of each path, by path index.
     lines: Mutex<Vec<Line>>,
-    /// What subscribers have to bring, if anything.
+    /// The bearer token that subscribers must present, if any.
     token: Mutex<Option<String>>,
     next_id: AtomicU64,
 }
 
 impl FeedServer {
-    /// Listens and serves.
+    /// Binds the listener and starts serving.
     ///
     /// # Errors
-    /// Bad arguments, an unusable capture, or an address that cannot be listened on.
+    /// Invalid arguments, an unusable capture, or an address that cannot be bound.
     pub async fn start(args: Args, spawner: &Spawner) -> Result<Self, Error> {
         let pattern = super::pattern(&args)?;
         let bind = |source| Error::Bind { address: args.listen, source };
@@ -107,7 +107,7 @@ impl FeedServer {
         let accepting = spawner.spawn(TaskKind::Tool, "feed-listener", |_| async move {
             loop {
                 let Ok((stream, _)) = listener.accept().await else {
-                    // Out of descriptors, or the peer was gone before it was accepted: neither ends the feed.
+                    // Out of file descriptors, or the peer disconnected before the accept. Neither is fatal.
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                     continue;
                 };
@@ -127,22 +127,22 @@ impl FeedServer {
         self.address
     }
 
-    /// The URL of a path.
+    /// Returns the WebSocket URL of a path.
     pub fn url(&self, path: &str) -> String {
         format!("ws://{}/{path}", self.address)
     }
 
-    /// A copy of the ledger as it is now.
+    /// Returns a copy of the current ledger.
     pub fn ledger(&self) -> Ledger {
         self.shared.ledger().clone()
     }
 
-    /// Ends the schedule: what is due now is the last message.
+    /// Ends the schedule after the messages that are due now.
     pub fn finish(&self) {
         self.shared.finish();
     }
 
-    /// Waits until the schedule is over and all connected subscribers have got everything.
+    /// Waits until the schedule has ended and all connected subscribers have been sent everything.
     pub async fn finished(&self) {
         let mut finished = self.shared.finished.subscribe();
         let _ = finished.wait_for(|finished| *finished).await;
@@ -157,7 +157,7 @@ impl FeedServer {
 
 impl Shared {
     pub(super) fn ledger(&self) -> std::sync::MutexGuard<'_, Ledger> {
-        // A poisoned ledger is still a ledger: entries are whole at every moment.
+        // Poisoning can be ignored, because the entries are consistent at all times.
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -176,7 +176,7 @@ impl Shared {
             if let Some(at) = *started.borrow_and_update() {
                 return at;
             }
-            // The sender lives in self, so a change is all that can happen.
+            // The sender is a field of self, so the channel cannot close.
             let _ = started.changed().await;
         }
     }
@@ -186,7 +186,7 @@ impl Shared {
         let _ = stopped.wait_for(|stopped| *stopped).await;
     }
 
-    /// The next order for a path; none ever when the feed is gone.
+    /// Waits for the next command for `path`. Never returns once the feed has been dropped.
     pub(super) async fn order(orders: &mut broadcast::Receiver<(usize, Order)>, path: usize) -> Order {
         loop {
             match orders.recv().await {
@@ -201,12 +201,13 @@ impl Shared {
         self.orders.subscribe()
     }
 
-    /// Whether a path takes a subscriber now. Asked again once one listens to orders, so that none slips through.
+    /// Decides whether a path accepts a subscriber now. Checked again after the connection subscribes to commands, so
+    /// that it cannot miss a `down` in between.
     pub(super) fn admission(&self, path: usize) -> Admission {
         self.lines().get(path).map_or(Admission::Down, |line| line.admission(Instant::now()))
     }
 
-    /// What a path does not send now.
+    /// Returns the messages that a path currently withholds.
     pub(super) fn withheld(&self, path: usize) -> Withheld {
         self.lines().get(path).map(|line| line.withheld).unwrap_or_default()
     }
@@ -215,7 +216,7 @@ impl Shared {
         self.lines().get(path).map_or(0, |line| line.subscribe_delay_ms)
     }
 
-    /// Never returns. A pause that falls into one ordered over HTTP, or into a surge, is skipped.
+    /// Pauses the feed periodically, forever. A pause is skipped if it falls within a surge or a pause requested over HTTP.
     async fn pause_periodically(&self, every: Duration, length: Duration) {
         self.started().await;
         loop {
@@ -231,7 +232,7 @@ impl Shared {
         self.lines.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Does what a POST to `surge/<times>`, `<verb>/<path>` or `<verb>/<path>/<number>` asks for; false if there is no such thing.
+    /// Executes a POST to `surge/<times>`, `<verb>/<path>` or `<verb>/<path>/<number>`. Returns false if it is invalid.
     fn obey(&self, order: &str) -> bool {
         if let Some(times) = order.strip_prefix("surge/") {
             return times.parse().is_ok_and(|times| self.set_tempo(Some(times)));
@@ -244,20 +245,21 @@ impl Shared {
             Obeyed::Unknown => return false,
             Obeyed::Done => {}
             Obeyed::Tell(order) => {
-                // Nobody listens: then nobody has to be told.
+                // Sending fails only if there are no connections, and then there is nothing to notify.
                 let _ = self.orders.send((path, order));
             }
         }
         true
     }
 
-    /// Whether who brings this header may subscribe.
+    /// Returns true if a client with this `Authorization` header may subscribe.
     fn lets_in(&self, authorization: Option<&str>) -> bool {
         let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
         token.as_ref().is_none_or(|token| authorization == Some(&format!("Bearer {token}")))
     }
 
-    /// Lets the whole feed go at so many times its rate, or as usual again; false if it is in such a spell already, or in none.
+    /// Sets the whole feed's rate multiplier, or with None restores the normal rate. Returns false if a pause or surge is
+    /// already in progress, or if there is none to end.
     fn set_tempo(&self, times: Option<u16>) -> bool {
         let Some(elapsed) = self.started.borrow().map(|started| started.elapsed()) else { return false };
         let mut ledger = self.ledger();
@@ -267,13 +269,13 @@ impl Shared {
         }
     }
 
-    /// The position that a path has come to by its schedule.
+    /// Returns the position that a path's schedule has reached.
     pub(super) fn due(&self, schedule: &Schedule) -> u64 {
         let Some(elapsed) = self.started.borrow().map(|started| started.elapsed()) else { return 0 };
         schedule.due(elapsed, self.end(), &self.ledger().tempo)
     }
 
-    /// Notes a subscriber; the schedule begins with the last one that is waited for. Returns its id.
+    /// Records a new subscriber and returns its ID. Starts the schedule once enough subscribers are connected.
     pub(super) fn opened(&self, path: &str, first_n: u64, connected_at_ms: u64) -> u64 {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let mut ledger = self.ledger();
@@ -285,13 +287,13 @@ impl Shared {
         id
     }
 
-    /// The position at which a subscriber of `schedule` joins now.
+    /// Returns the position at which a new subscriber of `schedule` starts.
     pub(super) fn position(&self, schedule: &Schedule) -> u64 {
         let due = self.due(schedule);
         if self.args.backfill == 0 {
             return due;
         }
-        // Whole blocks only, as everything that is due.
+        // Align to a block boundary, like every due position.
         let first = due.saturating_sub(self.args.backfill);
         first - first % schedule.block
     }
@@ -321,7 +323,7 @@ impl Shared {
         let elapsed = self.started.borrow().map_or(Duration::ZERO, |started| started.elapsed());
         let due = self.schedule(0).common(elapsed, self.end(), &self.ledger().tempo);
         self.end.send_replace(Some(due));
-        // A feed that nobody waited for long enough to begin ends all the same.
+        // A feed that never started must still be able to finish.
         self.begin(&mut self.ledger());
         self.check_finished();
     }
@@ -330,7 +332,7 @@ impl Shared {
         let (Some(end), Some(started)) = (self.end(), *self.started.borrow()) else { return };
         let mut ledger = self.ledger();
         let over = self.schedule(0).common(started.elapsed(), None, &ledger.tempo) >= end;
-        // A subscriber that hangs on purpose will never get there; it is not waited for.
+        // Do not wait for a connection that hangs on purpose: it never reaches the end.
         let hangs = |entry: &SubscriberEntry| self.args.faults.on(&entry.path).hang_after_ms.is_some();
         if over && ledger.live().all(|entry| entry.next_n >= end || hangs(entry)) {
             ledger.finished = true;
@@ -346,7 +348,7 @@ impl Shared {
         let path = self.args.paths.iter().position(|path| *path == name);
         match (request.method.as_str(), request.websocket_key.clone(), path) {
             ("GET", Some(_), Some(_)) if !self.lets_in(request.authorization.as_deref()) => {
-                answer(&mut stream, "401 Unauthorized", "{\"message\":\"another token is needed\"}").await
+                answer(&mut stream, "401 Unauthorized", "{\"message\":\"missing or invalid token\"}").await
             }
             ("GET", Some(key), Some(path)) => self.welcome(stream, path, &key, request.rest).await,
             ("GET", None, _) if name == "ledger" => {
@@ -375,7 +377,7 @@ impl Shared {
             _ => {
                 let paths = self.args.paths.join(", ");
                 let body = format!(
-                    "{{\"message\":\"paths are {paths} (websocket), ledger and archive; orders (POST) are start, finish, pause, \
+                    "{{\"message\":\"paths are {paths} (websocket), ledger and archive; commands (POST) are start, finish, pause, \
                      surge, resume and token, and, with a path, close, reset, mute, down, up, speak, silence, drip, lack, refuse, delay: see \
                      twinfeed feed --help\"}}"
                 );

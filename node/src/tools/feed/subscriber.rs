@@ -1,5 +1,5 @@
-//! One subscriber of the tool feed: sends what is due on its path, several frames per write, answers pings and closes,
-//! says what its connection has to say for itself, and plays the server's faults. A slow subscriber holds up nobody else.
+//! One connection of the test feed. Sends the messages due on its path, several frames per write, and its per-connection
+//! messages; answers pings and closes; and injects the configured faults. A slow subscriber does not delay the others.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,13 +26,13 @@ use super::{
 };
 use crate::{clock::wall_ms, tools::book::Snapshot};
 
-/// Messages after which the ledger is told, at most: a dropped connection must not be credited with much more.
+/// Maximum number of messages between ledger updates, so that a dropped connection is not credited with many more.
 const BATCH_MESSAGES_MAX: u64 = 512;
-/// The same in bytes, as large messages take long to be taken.
+/// The same limit in bytes, because large messages take longer to send.
 const BATCH_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// Frames are gathered in a buffer of this size before they are written, in bytes.
+/// Size of the buffer in which frames are collected before a write, in bytes.
 const WRITE_BUFFER_BYTES: usize = 64 * 1024;
-/// Far enough away to mean never.
+/// A duration long enough to mean never.
 const NEVER: Duration = Duration::from_secs(86_400 * 365);
 
 /// A connected subscriber of one path.
@@ -41,7 +41,7 @@ pub(super) struct Subscriber {
     path: usize,
 }
 
-/// The fault that is due.
+/// A connection fault to inject.
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     Close,
@@ -49,19 +49,19 @@ enum Fault {
     Hang,
 }
 
-/// How far one connection has come.
+/// The state of one connection.
 #[derive(Debug)]
 struct Connection {
     id: u64,
     position: u64,
-    /// The subscription starts later than the connection, so its position is chosen then.
+    /// True if the subscription starts after the connect. Its position is then chosen when it starts.
     is_delayed: bool,
-    /// Told to send no further message of the feed.
+    /// True after a `mute` command: no more feed messages are sent.
     muted: bool,
     voice: Voice,
-    /// When it was last sent anything but an empty text.
+    /// Time of the last non-empty message sent.
     sent_at: Instant,
-    /// When to look at the schedule again.
+    /// Time of the next schedule check.
     next: Instant,
 }
 
@@ -72,7 +72,7 @@ impl Subscriber {
         Self { shared, path }
     }
 
-    /// Serves the connection to its end. `rest` was read behind the upgrade.
+    /// Serves the connection until it ends. `rest` holds the bytes read after the upgrade request.
     pub(super) async fn run(self, stream: TcpStream, rest: Vec<u8>) {
         let config = WebSocketConfig::default()
             .read_buffer_size(4 * 1024)
@@ -168,7 +168,7 @@ impl Subscriber {
         Ok(())
     }
 
-    /// Sends what the schedule asks for, except for what is withheld, and has it booked.
+    /// Sends the messages that are due and not withheld, and records them in the ledger.
     async fn send_due(
         &self,
         socket: &mut Socket,
@@ -208,7 +208,7 @@ impl Subscriber {
                 Ok("fault: closed")
             }
             Fault::Drop => {
-                // With no linger the kernel sends a reset and forgets what was not yet sent.
+                // With zero linger, the kernel sends a reset and discards unsent data.
                 socket.get_ref().set_zero_linger()?;
                 Ok("fault: reset")
             }
@@ -220,7 +220,7 @@ impl Subscriber {
     }
 }
 
-/// The first fault of a connection that begins now, and its time.
+/// Returns the first fault of a connection that starts now, and its time.
 fn first_fault(faults: &Faults) -> (Fault, Instant) {
     let all = [
         (Fault::Close, faults.close_every_ms),
@@ -235,7 +235,7 @@ fn first_fault(faults: &Faults) -> (Fault, Instant) {
     (fault, Instant::now() + after)
 }
 
-/// Sends what a connection says for itself, if it says anything.
+/// Sends a per-connection message, if there is one.
 async fn say(socket: &mut Socket, connection: &mut Connection, said: Option<String>) -> Result<(), tungstenite::Error> {
     let Some(text) = said else { return Ok(()) };
     if !text.is_empty() {

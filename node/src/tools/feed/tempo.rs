@@ -1,30 +1,30 @@
-//! When the whole feed was quiet, or quicker than usual. A pause stops the common schedule: what is late by its skew still comes out of it.
-//! The verifier needs the same arithmetic backwards, to say when a message was due. Pure: time is an argument.
+//! Pauses and surges of the whole feed. A pause stops the common schedule, but delayed paths still send what was due
+//! before it. The verifier uses the inverse calculation to find a message's due time. Pure: the caller passes the time.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Spells that are remembered; further ones are refused.
+/// Maximum number of pauses and surges. Further ones are refused.
 const SPELLS_MAX: usize = 1_000;
 
 /// A pause or a surge, in milliseconds since message 0 was due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spell {
     pub from_ms: u64,
-    /// None while it lasts.
+    /// None while it is in progress.
     pub to_ms: Option<u64>,
-    /// So many times the usual rate; 0 is a pause.
+    /// Multiplier of the normal rate; 0 is a pause.
     pub times: u16,
 }
 
-/// All spells so far, in order and apart from each other.
+/// All pauses and surges so far, in order and without overlaps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Tempo(Vec<Spell>);
 
 impl Tempo {
-    /// Begins a spell; false if one lasts or there were too many.
+    /// Starts a pause or surge. Returns false if one is in progress or the limit has been reached.
     pub(super) fn begin(&mut self, elapsed: Duration, times: u16) -> bool {
         let may = self.0.len() < SPELLS_MAX && self.0.last().is_none_or(|last| last.to_ms.is_some());
         if may {
@@ -33,13 +33,13 @@ impl Tempo {
         may
     }
 
-    /// Ends the spell; false if there is none.
+    /// Ends the current pause or surge. Returns false if there is none.
     pub(super) fn end(&mut self, elapsed: Duration) -> bool {
         let open = self.0.last_mut().filter(|last| last.to_ms.is_none());
         open.map(|last| last.to_ms = Some(next_ms(elapsed).max(last.from_ms))).is_some()
     }
 
-    /// How long the schedule would have taken at its usual rate to where it is after `elapsed`.
+    /// Converts `elapsed` to the time that the schedule would need at its normal rate to reach the same position.
     pub(super) fn active(&self, elapsed: Duration) -> Duration {
         self.0.iter().fold(elapsed, |active, spell| {
             let to = spell.to_ms.map_or(elapsed, Duration::from_millis).min(elapsed);
@@ -48,7 +48,7 @@ impl Tempo {
         })
     }
 
-    /// The same backwards, in milliseconds.
+    /// The inverse of `active`, in milliseconds.
     fn wall_ms(&self, active_ms: u64) -> u64 {
         let mut ms = active_ms;
         for &Spell { from_ms, to_ms, times } in &self.0 {
@@ -63,29 +63,29 @@ impl Tempo {
     }
 }
 
-/// Rounded up: what one path has sent in this very millisecond the others are to send, too.
+/// Rounds up to a millisecond, so that all paths send what one of them has already sent in this millisecond.
 fn next_ms(elapsed: Duration) -> u64 {
     elapsed.as_micros().div_ceil(1_000) as u64
 }
 
-/// When each message was due.
+/// The due times of all messages.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Timetable {
-    /// Of message 0, milliseconds since 1970.
+    /// Due time of message 0, in milliseconds since 1970.
     pub began_at_ms: u64,
     pub messages_per_second: f64,
     pub tempo: Tempo,
 }
 
 impl Timetable {
-    /// When message `n` was due, milliseconds since 1970.
+    /// Returns the due time of message `n`, in milliseconds since 1970.
     pub fn due_ms(&self, n: u64) -> u64 {
         let active_ms = (n as f64 * 1_000.0 / self.messages_per_second) as u64;
         self.began_at_ms + self.tempo.wall_ms(active_ms)
     }
 
-    /// When message `n` was sent on the first path, milliseconds since 1970. A message goes out at the end of its interval, which on a
-    /// slow feed is seconds after `due_ms`.
+    /// Returns the time at which message `n` was sent on the first path, in milliseconds since 1970. A message is sent at
+    /// the end of its interval, which on a slow feed is seconds after `due_ms`.
     pub fn sent_ms(&self, n: u64) -> u64 {
         self.due_ms(n.saturating_add(1))
     }
@@ -100,18 +100,18 @@ mod tests {
     }
 
     #[test]
-    fn the_schedule_stands_still_in_a_pause_and_goes_on_where_it_was() {
+    fn the_schedule_stops_during_a_pause_and_resumes_at_the_same_position() {
         let mut tempo = Tempo::default();
         assert!(!tempo.end(ms(50)));
         assert!(tempo.begin(ms(100), 0) && !tempo.begin(ms(110), 0));
         assert_eq!((tempo.active(ms(90)), tempo.active(ms(500))), (ms(90), ms(100)));
         assert!(tempo.end(ms(400)) && tempo.begin(ms(600), 0));
-        // A line that is late looks back: at 350 the pause lasted.
+        // A delayed path queries a past time: at 350 the pause was in progress.
         assert_eq!([350, 450, 700].map(|at| tempo.active(ms(at))), [ms(100), ms(150), ms(300)]);
     }
 
     #[test]
-    fn a_message_is_due_when_the_schedule_gets_there() {
+    fn a_message_is_due_when_the_schedule_reaches_it() {
         let mut tempo = Tempo::default();
         assert!(tempo.begin(ms(100), 0) && tempo.end(ms(400)) && tempo.begin(ms(600), 0) && tempo.end(ms(1_000)));
         let table = Timetable { began_at_ms: 10_000, messages_per_second: 1_000.0, tempo };
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_surge_brings_the_same_messages_sooner() {
+    fn a_surge_sends_the_same_messages_sooner() {
         let mut tempo = Tempo::default();
         assert!(tempo.begin(ms(100), 10) && tempo.end(ms(200)) && tempo.begin(ms(300), 2));
         let (wall, active) = ([50, 150, 250, 400], [50, 600, 1_150, 1_400]);
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn spells_are_bounded() {
+    fn the_number_of_pauses_and_surges_is_bounded() {
         let mut tempo = Tempo::default();
         let began = (0..2_000).filter(|n| tempo.begin(ms(*n), 0) && tempo.end(ms(*n))).count();
         assert_eq!(began, SPELLS_MAX);

@@ -1,5 +1,5 @@
-//! What one connection says for itself, and when: greeting, acknowledgements, answers, heartbeats, empty keep-alives.
-//! Pure: time is an argument.
+//! Per-connection messages and their timing: greeting, acknowledgements, replies, heartbeats and empty keep-alives.
+//! Pure: the caller passes the time.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::{
     Manners,
 };
 
-/// A thing that is said again and again.
+/// A periodic timer.
 #[derive(Debug, Clone, Copy)]
 struct Every {
     interval: Duration,
@@ -23,7 +23,7 @@ impl Every {
         Some(Self { interval, next: now + interval })
     }
 
-    /// Whether it is time; what was missed is not made up for.
+    /// Returns true if the timer is due, and restarts it. Missed ticks are skipped.
     fn take(of: &mut Option<Self>, now: Instant) -> bool {
         let Some(every) = of.as_mut().filter(|every| every.next <= now) else { return false };
         every.next = now + every.interval;
@@ -31,16 +31,16 @@ impl Every {
     }
 }
 
-/// Whether the connection gets the feed.
+/// The state of the connection's subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Subscription {
-    /// The subscriber has to send a text first.
+    /// Waiting for a text message from the subscriber.
     Awaited,
     StartsAt(Instant),
     Active,
 }
 
-/// The voice of a connection.
+/// The generator of one connection's own messages.
 #[derive(Debug)]
 pub(super) struct Voice {
     connection: u64,
@@ -77,7 +77,7 @@ impl Voice {
         }
     }
 
-    /// A greeting that is sent at once.
+    /// Returns the greeting that is sent immediately on connect.
     pub(super) fn welcome(&mut self) -> String {
         self.own(Occasion::Greeting)
     }
@@ -96,7 +96,7 @@ impl Voice {
         }
     }
 
-    /// When there is something to say; None if never.
+    /// Returns the time at which the next message is due; None if there is none.
     pub(super) fn due(&self) -> Option<Instant> {
         let every = |of: Option<Every>| of.map(|every| every.next);
         [self.greets_at, self.subscribes_at(), every(self.heartbeat), every(self.keep_alive)]
@@ -105,7 +105,7 @@ impl Voice {
             .min()
     }
 
-    /// What is due at `now`; empty texts are keep-alives.
+    /// Returns the message that is due at `now`. An empty text is a keep-alive.
     pub(super) fn take(&mut self, now: Instant) -> Option<String> {
         if self.greets_at.is_some_and(|at| at <= now) {
             self.greets_at = None;
@@ -117,7 +117,7 @@ impl Voice {
         Every::take(&mut self.keep_alive, now).then(String::new)
     }
 
-    /// A text of the subscriber; the answer, if there is one. What comes before the greeting is not even read.
+    /// Handles a text message from the subscriber and returns the reply, if any. Messages before the greeting are ignored.
     pub(super) fn hear(&mut self, now: Instant) -> Option<String> {
         if self.greets_at.is_some() {
             return None;
@@ -128,7 +128,7 @@ impl Voice {
         self.answers.then(|| self.own(Occasion::Answer))
     }
 
-    /// Whether messages of the feed may be sent.
+    /// Returns true if feed messages may be sent.
     pub(super) fn may_speak(&self) -> bool {
         self.subscription == Subscription::Active
     }
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_is_said_at_its_time_and_numbered() {
+    fn per_connection_messages_are_sent_on_time_and_numbered() {
         let now = Instant::now();
         let ms = |ms| now + Duration::from_millis(ms);
         let manners = Manners {
@@ -157,7 +157,7 @@ mod tests {
         let mut voice = Voice::new(7, 1, &manners, now);
         assert_eq!(voice.subscribe(now), Some(Vec::new()));
         assert_eq!((voice.due(), voice.take(ms(9))), (Some(ms(10)), None));
-        assert_eq!(voice.hear(now), None, "before the greeting nobody listens");
+        assert_eq!(voice.hear(now), None, "messages before the greeting are ignored");
         assert!(voice.take(ms(10)).is_some_and(|text| text.contains("greeting\",\"connection\":7,\"number\":1")));
         assert!(voice.hear(now).is_some_and(|text| text.contains("answer\",\"connection\":7,\"number\":2")));
         assert!(voice.take(ms(100)).is_some_and(|text| text.contains("heartbeat\",\"connection\":7,\"number\":3")));

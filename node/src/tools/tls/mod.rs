@@ -1,5 +1,5 @@
-//! `twinfeed tls`: an authority and certificates for a cluster that has none, in a directory of its own. It runs on the machine that
-//! keeps the authority's key and starts nothing; nodes take new files up by themselves.
+//! `twinfeed tls`: creates a CA and certificates in a directory, for a cluster without an existing CA. It runs on the
+//! machine that keeps the CA key and only writes files; nodes reload changed certificates automatically.
 
 mod office;
 
@@ -9,51 +9,51 @@ use clap::Subcommand;
 use office::Office;
 use twinfeed_wire::{Certificate, Kind, is_name};
 
-/// Where the files are if nothing else is said.
+/// Default output directory.
 const DIRECTORY: &str = "tls";
 
-/// What to do with certificates.
+/// Subcommands of `twinfeed tls`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Make an authority, if there is none, and a certificate for each node; files that are there stay as they are
+    /// Create a CA, if there is none, and a certificate for each node; existing files are kept
     #[command(after_help = "Examples:\n  twinfeed tls init n1=10.0.0.1 n2=10.0.0.2,n2.example n3=10.0.0.3")]
     Init {
         /// The nodes' `cluster.name`
         #[arg(long, value_name = "NAME", value_parser = name, default_value = "twinfeed")]
         cluster: String,
-        /// A node, and the names and addresses at which others reach it; once for each node
+        /// Node name, and the host names and addresses at which others reach it; repeat for each node
         #[arg(value_name = "NAME=HOST[,HOST…]", value_parser = node, required = true)]
         nodes: Vec<(String, Vec<String>)>,
         #[command(flatten)]
         place: Place,
     },
-    /// Make a certificate for a person or a program that administers the cluster
+    /// Create a client certificate for a person or program that administers the cluster
     #[command(after_help = "Examples:\n  twinfeed tls client alice")]
     Client {
-        /// Who it is for
+        /// Name of the client
         #[arg(value_parser = name)]
         name: String,
         #[command(flatten)]
         place: Place,
     },
-    /// Make new certificates, with new keys, for all nodes and clients, or for those that are named
+    /// Issue new certificates and keys for all nodes and clients, or for the named ones
     #[command(after_help = "Examples:\n  twinfeed tls renew")]
     Renew {
-        /// Nodes and clients; all of them without a name
+        /// Names of nodes and clients. Default: all
         names: Vec<String>,
         #[command(flatten)]
         place: Place,
     },
-    /// Exchange the authority: first a new one that is believed beside the old one, later it alone
+    /// Rotate the CA: add a new CA that is trusted alongside the old one, then remove the old one with --finish
     #[command(after_help = "Examples:\n  twinfeed tls rotate")]
     Rotate {
-        /// The last step, when every node shows a new certificate: the old authority is believed no more
+        /// Stop trusting the old CA; run this last, once every node presents a new certificate
         #[arg(long)]
         finish: bool,
         #[command(flatten)]
         place: Place,
     },
-    /// Say for whom certificates are, and until when
+    /// Show the subject, expiry and issuer of certificates
     #[command(after_help = "Examples:\n  twinfeed tls show tls/n1/certificate.pem")]
     Show {
         /// PEM files
@@ -62,18 +62,18 @@ pub enum Command {
     },
 }
 
-/// Where the files are, and how long what is made is valid.
+/// The output directory and the validity of new certificates.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Place {
-    /// Directory of the authority, with one for each node and client
+    /// CA directory, with a subdirectory for each node and client
     #[arg(long, value_name = "DIR", default_value = DIRECTORY)]
     out: PathBuf,
-    /// For how many days new certificates are valid
+    /// Validity of new certificates, in days
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3_650))]
     days: u32,
 }
 
-/// Why there are no certificates.
+/// An error of `twinfeed tls`.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("cannot read or write `{}`", path.display())]
@@ -84,7 +84,7 @@ pub enum Error {
     },
     #[error("{0}")]
     Unusable(String),
-    #[error("no certificate could be made")]
+    #[error("cannot create the certificate")]
     Unmade(#[from] rcgen::Error),
 }
 
@@ -92,15 +92,15 @@ fn name(text: &str) -> Result<String, String> {
     if is_name(text) {
         Ok(text.to_owned())
     } else {
-        Err("1 to 63 letters, digits, dots, dashes or underscores".to_owned())
+        Err("expected 1 to 63 letters, digits, dots, dashes or underscores".to_owned())
     }
 }
 
 fn node(text: &str) -> Result<(String, Vec<String>), String> {
-    let (name_text, hosts) = text.split_once('=').ok_or("write NAME=HOST, such as n1=10.0.0.1")?;
+    let (name_text, hosts) = text.split_once('=').ok_or("expected NAME=HOST, such as n1=10.0.0.1")?;
     let hosts: Vec<String> = hosts.split(',').map(|host| host.trim().to_owned()).collect();
     if let Some(host) = hosts.iter().find(|host| host.is_empty() || host.contains(['/', ' ']) || is_with_port(host)) {
-        return Err(format!("`{host}` is no host: write a name or an address, without a port"));
+        return Err(format!("`{host}` is not a valid host: use a host name or an IP address, without a port"));
     }
     Ok((name(name_text)?, hosts))
 }
@@ -109,7 +109,7 @@ fn is_with_port(host: &str) -> bool {
     host.parse::<std::net::IpAddr>().is_err() && host.contains(':')
 }
 
-/// Does it and says what has been made; exit code 0, or 1 with the reason.
+/// Runs the command and prints what it created. Returns exit code 0, or 1 after printing the error.
 pub fn run(command: Command) -> ExitCode {
     match act(command) {
         Ok(said) => {
@@ -131,36 +131,40 @@ fn act(command: Command) -> Result<String, Error> {
             for (name, hosts) in &nodes {
                 let made = office.admit(Kind::Node, name, hosts, place.days)?;
                 said += &match made {
-                    Some(directory) => format!("made {}\n", directory.display()),
-                    None => format!("{name} has a certificate; `twinfeed tls renew {name}` makes a new one\n"),
+                    Some(directory) => format!("created {}\n", directory.display()),
+                    None => format!("{name} already has a certificate; `twinfeed tls renew {name}` issues a new one\n"),
                 };
             }
             Ok(said + &instructions(&place.out))
         }
         Command::Client { name, place } => {
             let made = Office::open(&place.out)?.admit(Kind::Client, &name, &[], place.days)?;
-            let made =
-                made.ok_or_else(|| Error::Unusable(format!("{name} has a certificate: `twinfeed tls renew {name}`")))?;
-            Ok(format!("made {}: certificate, key, and the authority of the cluster\n", made.display()))
+            let made = made.ok_or_else(|| {
+                Error::Unusable(format!("{name} already has a certificate; renew it with `twinfeed tls renew {name}`"))
+            })?;
+            Ok(format!("created {}: certificate, key, and the cluster's CA certificate\n", made.display()))
         }
         Command::Renew { names, place } => {
             let renewed = Office::open(&place.out)?.renew(&names, place.days)?;
             let lines: String = renewed.iter().map(|directory| format!("renewed {}\n", directory.display())).collect();
-            Ok(lines + "Copy them to where they are used; nodes take them up within seconds, without a restart.\n")
+            Ok(lines + "Copy them to where they are used; nodes reload them within seconds, without a restart.\n")
         }
         Command::Rotate { finish: false, place } => {
             Office::open(&place.out)?.rotate()?;
             Ok(format!(
-                "made a new authority. {0}/*/authority.pem has both now.\n\
+                "created a new CA. {0}/*/authority.pem now contains both CAs.\n\
                  1. Copy it to every node and client.\n\
-                 2. `twinfeed tls renew`, and copy the new certificates and keys.\n\
-                 3. `twinfeed tls rotate --finish`, and copy {0}/*/authority.pem again.\n",
+                 2. Run `twinfeed tls renew`, and copy the new certificates and keys.\n\
+                 3. Run `twinfeed tls rotate --finish`, and copy {0}/*/authority.pem again.\n",
                 place.out.display()
             ))
         }
         Command::Rotate { finish: true, place } => {
             Office::open(&place.out)?.finish_rotation()?;
-            Ok(format!("{}/*/authority.pem has the new authority alone now: copy it.\n", place.out.display()))
+            Ok(format!(
+                "{}/*/authority.pem now contains only the new CA: copy it to every node and client.\n",
+                place.out.display()
+            ))
         }
         Command::Show { files } => files.iter().map(|file| show(file)).collect(),
     }
@@ -168,11 +172,11 @@ fn act(command: Command) -> Result<String, Error> {
 
 fn instructions(out: &std::path::Path) -> String {
     format!(
-        "\nCopy {0}/NAME to /etc/twinfeed/tls of the node of that name, readable by its user alone, and say there:\n\n\
+        "\nCopy {0}/NAME to /etc/twinfeed/tls on node NAME, readable only by the node's user, and add to its configuration:\n\n\
          [tls]\n\
          directory = \"/etc/twinfeed/tls\"\n\
          internal = \"required\"\n\n\
-         Keep {0}/authority.key where no node is: whoever has it can make members.\n",
+         Keep {0}/authority.key off the nodes: anyone who has it can issue certificates for cluster members.\n",
         out.display()
     )
 }

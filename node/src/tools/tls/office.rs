@@ -1,6 +1,6 @@
-//! The directory of an authority: `authority.pem`, which authorities are believed, `authority.key`, the key of the one that signs with
-//! its certificate, and for each node and client a directory that can be copied as it is, with `certificate.pem`, `key.pem` and
-//! `authority.pem`. Nothing is overwritten that was not asked for; a file is replaced whole.
+//! The CA directory: `authority.pem` (the trusted CAs), `authority.key` (the signing CA's key and certificate), and for
+//! each node and client a ready-to-copy subdirectory with `certificate.pem`, `key.pem` and `authority.pem`. Files are
+//! overwritten only on request, and are replaced atomically.
 
 use std::{
     fs,
@@ -23,19 +23,19 @@ const AUTHORITY: &str = "authority.pem";
 const AUTHORITY_KEY: &str = "authority.key";
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 
-/// An authority that has made its key.
+/// An open CA directory, with the signing key loaded.
 pub(super) struct Office {
     directory: PathBuf,
     cluster: String,
-    /// All that are believed.
+    /// The certificates of all trusted CAs, as PEM.
     authorities: String,
-    /// The certificate of the one that signs.
+    /// The certificate of the signing CA.
     own: String,
     signer: Authority,
 }
 
 impl Office {
-    /// The authority of this directory, made if there is none.
+    /// Opens the CA in `directory`, creating it if there is none.
     pub(super) fn open_or_make(directory: &Path, cluster: &str) -> Result<Self, Error> {
         if !directory.join(AUTHORITY).exists() {
             make_directory(directory)?;
@@ -47,7 +47,7 @@ impl Office {
         if office.cluster != cluster {
             let (place, theirs) = (directory.display(), &office.cluster);
             return Err(Error::Unusable(format!(
-                "{place} is of cluster `{theirs}`: use another --out for `{cluster}`"
+                "{place} belongs to cluster `{theirs}`: use another --out for `{cluster}`"
             )));
         }
         Ok(office)
@@ -58,7 +58,7 @@ impl Office {
         let authorities = read(&path)?;
         let cluster = certificates(&path)?.first().and_then(Certificate::cluster_of_authority).map(str::to_owned);
         let unusable =
-            || Error::Unusable(format!("{} is of no authority that `twinfeed tls` has made", path.display()));
+            || Error::Unusable(format!("{} does not contain a CA created by `twinfeed tls`", path.display()));
         let cluster = cluster.ok_or_else(unusable)?;
         let signing = read(&directory.join(AUTHORITY_KEY))?;
         let (key, own) = signing.split_at(signing.find(BEGIN).ok_or_else(unusable)?);
@@ -66,7 +66,7 @@ impl Office {
         Ok(Self { directory: directory.to_owned(), cluster, authorities, own: own.to_owned(), signer })
     }
 
-    /// Makes what a node or a client needs; None if it has that.
+    /// Creates the directory of a node or client. Returns None if it already has a certificate.
     pub(super) fn admit(&self, kind: Kind, name: &str, hosts: &[String], days: u32) -> Result<Option<PathBuf>, Error> {
         let directory = self.directory.join(name);
         if directory.join(CERTIFICATE).exists() {
@@ -78,7 +78,7 @@ impl Office {
         Ok(Some(directory))
     }
 
-    /// New certificates for whoever has one.
+    /// Reissues the certificates of `names`, or all certificates if `names` is empty.
     pub(super) fn renew(&self, names: &[String], days: u32) -> Result<Vec<PathBuf>, Error> {
         let all = self.holders()?;
         let is_wanted = |directory: &&PathBuf| {
@@ -90,7 +90,9 @@ impl Office {
         }
         for directory in &wanted {
             let old = certificates(&directory.join(CERTIFICATE))?;
-            let missing = || Error::Unusable(format!("{} names nobody", directory.join(CERTIFICATE).display()));
+            let missing = || {
+                Error::Unusable(format!("{} does not identify a node or client", directory.join(CERTIFICATE).display()))
+            };
             let old = old.first().ok_or_else(missing)?;
             let hosts: Vec<String> =
                 old.dns.iter().cloned().chain(old.addresses.iter().map(ToString::to_string)).collect();
@@ -99,21 +101,21 @@ impl Office {
         Ok(wanted)
     }
 
-    /// A new authority that signs from now on, and is believed beside the present one.
+    /// Creates a new CA that signs from now on and is trusted alongside the current one.
     pub(super) fn rotate(&self) -> Result<(), Error> {
         if self.authorities.matches(BEGIN).count() > 1 {
-            let what = "an exchange has begun: `twinfeed tls renew`, copy, then `twinfeed tls rotate --finish`";
+            let what = "a CA rotation is already in progress: run `twinfeed tls renew`, copy the files, then run `twinfeed tls rotate --finish`";
             return Err(Error::Unusable(what.to_owned()));
         }
         let made = Authority::make(&self.cluster)?;
         let both = format!("{}{}", self.authorities, made.certificate);
-        // In this order, whatever stops it in between: the one that signs is always believed.
+        // This order keeps the signing CA trusted even if the process is interrupted between the writes.
         write(&self.directory.join(AUTHORITY), &both)?;
         self.tell(&both)?;
         write(&self.directory.join(AUTHORITY_KEY), &format!("{}{}", made.key, made.certificate))
     }
 
-    /// The one that signs is believed alone.
+    /// Removes all but the signing CA from the trusted CAs.
     pub(super) fn finish_rotation(&self) -> Result<(), Error> {
         write(&self.directory.join(AUTHORITY), &self.own)?;
         self.tell(&self.own)
@@ -123,7 +125,7 @@ impl Office {
         self.holders()?.iter().try_for_each(|holder| write(&holder.join(AUTHORITY), authorities))
     }
 
-    /// Directories with a certificate.
+    /// Returns the subdirectories that contain a certificate.
     fn holders(&self) -> Result<Vec<PathBuf>, Error> {
         let failed = |source| Error::Io { path: self.directory.clone(), source };
         let entries = fs::read_dir(&self.directory).map_err(failed)?;
@@ -141,16 +143,16 @@ impl Office {
     }
 }
 
-/// All certificates of a file.
+/// Reads all certificates in a PEM file.
 pub(super) fn certificates(path: &Path) -> Result<Vec<Certificate>, Error> {
     let text = read(path)?;
     let unusable = |why: String| Error::Unusable(format!("{} {why}", path.display()));
     let mut found = Vec::new();
     for der in CertificateDer::pem_slice_iter(text.as_bytes()) {
-        let der = der.map_err(|_| unusable("holds something else than PEM certificates".to_owned()))?;
+        let der = der.map_err(|_| unusable("contains invalid PEM data".to_owned()))?;
         found.push(Certificate::read(&der).map_err(unusable)?);
     }
-    if found.is_empty() { Err(unusable("holds no PEM certificate".to_owned())) } else { Ok(found) }
+    if found.is_empty() { Err(unusable("contains no PEM certificate".to_owned())) } else { Ok(found) }
 }
 
 fn read(path: &Path) -> Result<String, Error> {
@@ -162,7 +164,7 @@ fn make_directory(path: &Path) -> Result<(), Error> {
     made.map_err(|source| Error::Io { path: path.to_owned(), source })
 }
 
-/// Replaces a file whole: whoever reads it meanwhile has the old one or the new one.
+/// Replaces a file atomically: a concurrent reader sees either the old or the new contents.
 fn write(path: &Path, text: &str) -> Result<(), Error> {
     let new = path.with_extension("new");
     let written = || {

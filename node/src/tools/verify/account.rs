@@ -1,6 +1,6 @@
-//! The books of the verifier: every record read against every message sent. Pure: the reader hands in records with
-//! their time of arrival, the ledger hands in what was sent; the verdict comes out. It trusts nothing that a node says
-//! except for order and epochs, which only the records' own stamps can tell.
+//! The verifier's accounting: compares every record read with every message sent. Pure: it takes records with their
+//! arrival times and the ledger's sent ranges, and produces the verdict. It trusts nothing from a node except order and
+//! epochs, which only the records' stamps provide.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -20,18 +20,18 @@ use crate::tools::{
     pattern::{Identity, Pattern},
 };
 
-/// Silences shorter than this are not listed, in milliseconds: commits of a healthy stream are some ten apart.
+/// Minimum length of a listed silence, in milliseconds. A healthy stream commits about every 10 ms.
 const SILENCE_LISTED_MS_MIN: u64 = 25;
-/// Silences listed, at most; the longest ones.
+/// Maximum number of silences listed. The longest are kept.
 const SILENCES_MAX: usize = 100;
-/// Runs of missing messages listed, at most.
+/// Maximum number of runs of missing messages listed.
 const MISSING_MAX: usize = 1_000;
-/// Findings told in words, at most.
+/// Maximum number of findings listed.
 const FINDINGS_MAX: usize = 20;
-/// Message numbers of one chunk of the books.
+/// Number of messages per chunk of the table of seen messages.
 const CHUNK: u64 = 4096;
 
-/// A partition by the number of its topic among those that are read, and its own.
+/// The index of a topic among those being read, and a partition number.
 pub(super) type Partition = (usize, i32);
 
 /// A record as read.
@@ -40,40 +40,40 @@ pub struct Record<'a> {
     pub partition: Partition,
     pub offset: i64,
     pub payload: &'a [u8],
-    /// None: not written by Twinfeed, or by a version that stamps differently.
+    /// None if the record was not written by Twinfeed, or by a version with a different stamp format.
     pub provenance: Option<Provenance>,
-    /// When the reader got it, milliseconds since 1970.
+    /// Time at which the reader received it, in milliseconds since 1970.
     pub arrived_at_ms: u64,
 }
 
-/// Time without any record.
+/// A period without any record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Silence {
-    /// Arrival of the record before, milliseconds since 1970.
+    /// Arrival time of the preceding record, in milliseconds since 1970.
     pub from_ms: u64,
     pub ms: u64,
     /// Offset of the record that ended it.
     pub offset: i64,
 }
 
-/// What the books say.
+/// The result of a verification.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Verdict {
-    /// Messages that at least one subscriber was sent.
+    /// Messages sent to at least one subscriber.
     pub sent: u64,
     /// Records read that carry a payload of the feed.
     pub written: u64,
     pub lost: u64,
     pub duplicated: u64,
-    /// Records behind a later one of the same subscription or, with `--in-order`, of the feed.
+    /// Records that follow a later record of the same subscription or, with `--in-order`, of the feed.
     pub reordered: u64,
-    /// Records of an older epoch behind records of a newer one of the same stream.
+    /// Records of an older epoch that follow records of a newer epoch in the same stream.
     pub zombies: u64,
     /// Holes and repetitions in the sequence of a stream within an epoch.
     pub sequence_breaks: u64,
-    /// Records that are no message of this feed, or of a message that nobody was sent.
+    /// Records that are not messages of this feed, or whose message was never sent.
     pub foreign: u64,
-    /// Records of what a connection of the feed said for itself. None of them is missed; one written twice is a duplicate.
+    /// Records of per-connection messages. These never count as lost, but one written twice is a duplicate.
     pub own: u64,
     /// The greetings among them.
     pub greetings: u64,
@@ -85,27 +85,27 @@ pub struct Verdict {
     pub book_errors: u64,
     /// Position in the feed of the first snapshot or numbered record.
     pub first_n: Option<u64>,
-    /// Empty records: keep-alives that were taken for messages.
+    /// Empty records: keep-alives that were treated as messages.
     pub empty: u64,
-    /// Records of a message as a further connection carried it, where the feed marks connections: other bytes, so no
-    /// duplicates.
+    /// Additional records of a message from another connection, if the feed marks connections. Their bytes differ, so
+    /// they are not duplicates.
     pub copies: u64,
     /// 0 if it was not measured, which is a dash in [`Verdict::line`] and `null` in JSON.
     #[serde(serialize_with = "null_if_zero")]
     pub longest_silence_ms: u64,
-    /// The longest first.
+    /// Sorted by length, longest first.
     pub silences: Vec<Silence>,
-    /// Epochs seen, in order of their first record; of one stream after the other, if there are several.
+    /// Epochs seen, in order of their first record, grouped by stream if there are several.
     pub epochs: Vec<u64>,
     /// Streams seen, in order of their first record. Connectors that share a topic have one each.
     pub streams: Vec<Stream>,
-    /// Records left aside: only one stream was to be judged, and they are of others or of none.
+    /// Records skipped because they do not belong to the stream selected with `--stream`.
     pub left_aside: u64,
-    /// What is not in the topic, in order.
+    /// The runs of messages missing from the topic, in order.
     pub missing: Vec<Missing>,
-    /// Lost repeats that lie in none of them: which of several equal messages is missing cannot be told.
+    /// Lost repeats outside those runs. It is impossible to determine which of several equal messages is missing.
     pub missing_elsewhere: u64,
-    /// The first things that are wrong, in words.
+    /// Descriptions of the first problems found.
     pub findings: Vec<String>,
 }
 
@@ -113,28 +113,28 @@ fn null_if_zero<S: Serializer>(ms: &u64, serializer: S) -> Result<S::Ok, S::Erro
     NonZeroU64::new(*ms).serialize(serializer)
 }
 
-/// Neighbouring messages that are not in the topic: lost, or sent to nobody because nobody was connected.
+/// Consecutive messages missing from the topic: lost, or never sent because no subscriber was connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Missing {
     pub first: u64,
     pub last: u64,
-    /// When the feed sent them, milliseconds since 1970; 0 when that is not known.
+    /// Time at which the feed sent them, in milliseconds since 1970; 0 if unknown.
     pub from_ms: u64,
     pub to_ms: u64,
 }
 
 impl Verdict {
-    /// True if nothing was lost, doubled, reordered, written by a zombie, or out of sequence.
+    /// Returns true if nothing was lost, duplicated, reordered, written by a zombie, or out of sequence.
     pub fn holds(&self) -> bool {
         self.lost == 0 && self.is_orderly()
     }
 
-    /// True if nothing was duplicated, reordered, written by a zombie, or out of sequence, and no book was wrong, whatever was lost.
+    /// Like `holds`, but ignores losses. Also false if a rebuilt order book was wrong.
     pub fn is_orderly(&self) -> bool {
         self.duplicated + self.reordered + self.zombies + self.sequence_breaks + self.book_errors == 0
     }
 
-    /// The figures on one line.
+    /// Formats the counts as one line.
     pub fn line(&self) -> String {
         let Self { sent, written, lost, duplicated, reordered, longest_silence_ms, .. } = self;
         let longest_silence_ms = if *longest_silence_ms == 0 { "-".to_owned() } else { longest_silence_ms.to_string() };
@@ -162,19 +162,19 @@ impl Verdict {
     }
 }
 
-/// How often a message was seen, and where first.
+/// The number of times a message was seen, and where it was first seen.
 #[derive(Debug, Clone, Copy, Default)]
 struct Sighting {
     times: u32,
-    /// Of the first record, low half: context for a finding, not a key.
+    /// Low 32 bits of the first record's offset. Used only as context in findings.
     offset: u32,
 }
 
-/// The books.
+/// The accounting state of one verification.
 #[derive(Debug)]
 pub struct Verifier {
     pattern: Pattern,
-    /// By message number / CHUNK: a foreign record with an absurd number costs one chunk, not the memory up to it.
+    /// Keyed by message number / CHUNK, so that a foreign record with a huge number costs only one chunk of memory.
     unique: HashMap<u64, Vec<Sighting>>,
     shared: Vec<u64>,
     written: u64,
@@ -192,7 +192,7 @@ pub struct Verifier {
     /// By stream and partition; None unless the order of the feed is required.
     feed_orders: Option<HashMap<(Option<u64>, Partition), FeedOrder>>,
     first_n: Option<u64>,
-    /// Messages before `first_n` are not owed.
+    /// If true, messages before `first_n` are not required.
     since_first_record: bool,
     /// By connection and message.
     marked: HashSet<(u64, u64)>,
@@ -200,7 +200,7 @@ pub struct Verifier {
     reordered: u64,
     zombies: u64,
     sequence_breaks: u64,
-    /// The only stream to be judged.
+    /// The only stream to verify, if one is selected.
     only: Option<u64>,
     left_aside: u64,
     order: Order,
@@ -208,7 +208,7 @@ pub struct Verifier {
     last_n: HashMap<Partition, u64>,
     last_arrival_ms: Option<u64>,
     silences: Vec<Silence>,
-    /// Also where it is too short to be listed.
+    /// Includes silences too short to be listed.
     longest_silence_ms: u64,
     findings: Vec<String>,
 }
@@ -248,22 +248,22 @@ impl Verifier {
         }
     }
 
-    /// Judges this stream only, as if its records were alone in the topic.
+    /// Verifies only this stream, ignoring all other records in the topic.
     pub fn only(self, stream: Option<u64>) -> Self {
         Self { only: stream, ..self }
     }
 
-    /// Whether to require the order of the feed across subscriptions.
+    /// Sets whether the feed's order is required across subscriptions.
     pub fn in_order(self, required: bool) -> Self {
         Self { feed_orders: required.then(HashMap::new), ..self }
     }
 
-    /// Whether only messages from the first snapshot or numbered record on are owed.
+    /// Sets whether only messages from the first snapshot or numbered record onwards are required.
     pub fn since_first_record(self, since_first_record: bool) -> Self {
         Self { since_first_record, ..self }
     }
 
-    /// The part of these ranges that must be in the topic.
+    /// Returns the part of `ranges` that must be in the topic.
     fn owed(&self, ranges: &[(u64, u64)]) -> Vec<(u64, u64)> {
         let start = self.first_n.filter(|_| self.since_first_record).unwrap_or(0);
         ranges.iter().map(|&(from, to)| (from.max(start), to)).filter(|(from, to)| from < to).collect()
@@ -273,12 +273,12 @@ impl Verifier {
         self.owed(ranges).iter().map(|(from, to)| to - from).sum()
     }
 
-    /// Records read so far that carry a payload of the feed.
+    /// Returns the number of records read so far that carry a payload of the feed.
     pub fn written(&self) -> u64 {
         self.written
     }
 
-    /// Books a record. Records of a partition must come in the order of their offsets.
+    /// Accounts for a record. The records of a partition must arrive in offset order.
     pub fn record(&mut self, record: &Record<'_>) {
         if self.only.is_some() && record.provenance.map(|provenance| provenance.stream) != self.only {
             self.left_aside += 1;
@@ -300,7 +300,7 @@ impl Verifier {
             Some(provenance) => self.check_provenance(record, provenance),
             None => self.check_number(record, identity),
         }
-        // A record that fails both checks of order counts once.
+        // A record that fails both order checks counts once.
         if !self.is_in_feed_order(record, identity) && self.reordered == reordered {
             self.reordered += 1;
             find(&mut self.findings, || {
@@ -319,7 +319,7 @@ impl Verifier {
         orders.entry((stream, record.partition)).or_default().record(&self.pattern, identity)
     }
 
-    /// `apply` enters the record into its stream's book, and returns whether that equals the server's.
+    /// Checks the order book. `apply` applies the record to its stream's book and returns whether that equals the server's.
     fn check_book(&mut self, record: &Record<'_>, apply: impl FnOnce(&mut BookCheck, &Pattern) -> bool) {
         if self.pattern.args().book.is_none() {
             return;
@@ -335,7 +335,7 @@ impl Verifier {
         }
     }
 
-    /// Books what is no message of the feed.
+    /// Accounts for a record that is not a message of the pattern.
     fn book_aside(&mut self, record: &Record<'_>) {
         if record.payload.is_empty() {
             self.empty += 1;
@@ -358,19 +358,19 @@ impl Verifier {
             self.foreign += 1;
             return;
         }
-        // It has its place in its writer's sequence.
+        // Such a record still has a position in its stream's sequence.
         if let Some(provenance) = record.provenance {
             self.check_provenance(record, provenance);
         }
     }
 
-    /// Whether message `n` has come with another connection's mark, and with this one for the first time.
+    /// Returns true if message `n` was already seen from another connection, but not yet from this payload's connection.
     fn is_copy(&mut self, n: u64, payload: &[u8]) -> bool {
         let Some(connection) = self.pattern.connection(payload) else { return false };
         self.marked.insert((connection, n)) && self.sighting(n).times > 0
     }
 
-    /// Messages of these ranges that have not come.
+    /// Returns the number of messages in these ranges that have not arrived.
     pub fn lost(&self, owed: &[(u64, u64)]) -> u64 {
         let owed = &self.owed(owed);
         self.unseen(owed).count() as u64 + self.unseen_repeats(owed)
@@ -386,8 +386,8 @@ impl Verifier {
         self.repeats(ranges).into_iter().zip(&self.shared).map(|(least, seen)| least.saturating_sub(*seen)).sum()
     }
 
-    /// Closes the books. What lies in the ranges `[from, to)` of `owed` must be there, what lies in those of `sent` may be:
-    /// the same ranges, unless the feed went on while the last records were read.
+    /// Computes the verdict. Messages in the `[from, to)` ranges of `owed` must be present, and those in `sent` may be.
+    /// The two are equal unless the feed continued while the last records were read.
     pub fn verdict(&self, owed: &[(u64, u64)], sent: &[(u64, u64)]) -> Verdict {
         let (owed, mut findings) = (&self.owed(owed), self.findings.clone());
         let lost_repeats = self.unseen_repeats(owed);
@@ -425,7 +425,7 @@ impl Verifier {
             reordered: self.reordered + self.misplaced_at_end(sent),
             zombies: self.zombies,
             sequence_breaks: self.sequence_breaks,
-            // What was written and matches nothing that was sent: messages of another run.
+            // Written records that match no sent message belong to another run.
             foreign: self.foreign + (self.written - met),
             own: self.own.len() as u64,
             greetings: self.greetings,
@@ -446,13 +446,13 @@ impl Verifier {
         }
     }
 
-    /// Streams whose last repeated payloads cannot be in the order of the feed.
+    /// Counts the streams whose trailing repeated payloads cannot be in feed order.
     fn misplaced_at_end(&self, sent: &[(u64, u64)]) -> u64 {
         let end = sent.last().map_or(0, |range| range.1);
         self.feed_orders.iter().flat_map(HashMap::values).filter(|order| !order.fits_before(end)).count() as u64
     }
 
-    /// How often each repeated payload lies in the ranges.
+    /// Counts the occurrences of each repeated payload in `ranges`.
     fn repeats(&self, ranges: &[(u64, u64)]) -> Vec<u64> {
         let mut times = vec![0; self.shared.len()];
         for n in numbers(ranges) {
@@ -463,8 +463,8 @@ impl Verifier {
         times
     }
 
-    /// Runs of messages that are not in the topic, and how many covered repeats lie within them. A repeat between two
-    /// missing messages belongs to the run: nobody can tell whether it is there.
+    /// Returns the runs of messages missing from the topic, and the number of covered repeats within them. A repeat
+    /// between two missing messages belongs to the run, because its presence cannot be determined.
     fn missing(&self, covered: &[(u64, u64)]) -> (Vec<Missing>, u64) {
         let (mut runs, mut repeats): (Vec<Missing>, u64) = (Vec::new(), 0);
         let (mut open, mut pending, mut next) = (false, 0, covered.first().map_or(0, |range| range.0));
@@ -550,25 +550,25 @@ impl Verifier {
                 }
                 Disorder::Frame { last } => {
                     self.reordered += 1;
-                    format!("frame {index} of subscription {subscription:x} is behind {last}")
+                    format!("frame {index} of subscription {subscription:x} follows frame {last}")
                 }
                 Disorder::Zombie { newest } => {
                     self.zombies += 1;
-                    format!("epoch {epoch} behind epoch {newest}")
+                    format!("epoch {epoch} follows epoch {newest}")
                 }
             };
             find(&mut self.findings, || format!("offset {offset}: {text}"));
         }
     }
 
-    /// Without provenance only the numbers tell an order: right for one subscription, or for twins in step.
+    /// Checks the order by message number, for records without provenance. Valid for one subscription, or two in step.
     fn check_number(&mut self, record: &Record<'_>, identity: Identity) {
         let Identity::Unique(n) = identity else { return };
         let last = self.last_n.entry(record.partition).or_insert(n);
         if n < *last {
             self.reordered += 1;
             let (offset, last) = (record.offset, *last);
-            find(&mut self.findings, || format!("offset {offset}: message {n} is behind {last}"));
+            find(&mut self.findings, || format!("offset {offset}: message {n} follows message {last}"));
         } else {
             *last = n;
         }

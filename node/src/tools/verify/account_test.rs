@@ -1,4 +1,4 @@
-//! The verifier must go red on every kind of wrong record, and on nothing else.
+//! The verifier must fail on every kind of incorrect record, and on nothing else.
 
 use super::*;
 use crate::tools::pattern::PatternArgs;
@@ -10,7 +10,7 @@ fn pattern() -> Pattern {
     Pattern::new(args).expect("valid")
 }
 
-/// What a faultless run writes: every message once, stamped with two subscriptions in turn and an epoch that rises.
+/// Returns the records of a fault-free run: every message once, from two alternating subscriptions, with a rising epoch.
 fn faultless() -> Vec<(u64, Provenance)> {
     let stamp = |n: u64| Provenance {
         stream: 1,
@@ -24,7 +24,7 @@ fn faultless() -> Vec<(u64, Provenance)> {
     (0..SENT).map(|n| (n, stamp(n))).collect()
 }
 
-/// Judges records whose sequences are as dense as a writer makes them, whatever was done to the list.
+/// Verifies `records` after renumbering their sequences densely, as a writer would, regardless of edits to the list.
 fn judge(records: &[(u64, Provenance)]) -> Verdict {
     let numbered =
         (0..).zip(records).map(|(sequence, (n, p))| (*n, Provenance { sequence, accounts_from: sequence, ..*p }));
@@ -56,7 +56,7 @@ fn shared(identity: &Identity) -> bool {
 }
 
 #[test]
-fn a_faultless_topic_holds() {
+fn a_faultless_topic_passes() {
     let verdict = judge(&faultless());
     assert!(verdict.holds() && verdict.findings.is_empty(), "{verdict:?}");
     assert_eq!((verdict.sent, verdict.written, verdict.foreign), (SENT, SENT, 0));
@@ -76,11 +76,11 @@ fn a_dropped_record_is_lost_whether_unique_or_a_repeat() {
 }
 
 #[test]
-fn a_doubled_record_is_a_duplicate_whether_unique_or_a_repeat() {
+fn a_record_written_twice_is_a_duplicate_whether_unique_or_a_repeat() {
     for kind in [unique, shared] {
         let mut records = faultless();
         let at = first(kind, 500);
-        // With an index of its own, so that only the multiset can tell.
+        // Use a separate subscription, so that only the payload counts reveal the duplicate.
         let again = (records[at].0, Provenance { subscription: 99, ..records[at].1 });
         records.insert(at + 1, again);
         let verdict = judge(&records);
@@ -90,7 +90,7 @@ fn a_doubled_record_is_a_duplicate_whether_unique_or_a_repeat() {
 }
 
 #[test]
-fn one_lost_and_one_doubled_do_not_cancel_out() {
+fn one_loss_and_one_duplicate_do_not_cancel_out() {
     let mut records = faultless();
     let (lost, doubled) = (first(unique, 300), first(unique, 600));
     records[lost] = (records[doubled].0, records[lost].1);
@@ -109,7 +109,7 @@ fn a_swap_within_a_subscription_is_reordered_and_between_two_is_not() {
 }
 
 #[test]
-fn a_record_of_an_old_epoch_behind_a_new_one_is_a_zombies() {
+fn a_record_of_an_old_epoch_after_a_new_one_counts_as_a_zombie() {
     let mut records = faultless();
     records[1_500].1.epoch = 1;
     let verdict = judge(&records);
@@ -117,7 +117,7 @@ fn a_record_of_an_old_epoch_behind_a_new_one_is_a_zombies() {
 }
 
 #[test]
-fn a_hole_and_a_repetition_in_the_sequence_of_an_epoch_are_told() {
+fn a_hole_and_a_repetition_in_the_sequence_of_an_epoch_are_reported() {
     let mut records = faultless();
     assert_eq!(judge_as_stamped(&records).sequence_breaks, 0);
     (records[500].1.sequence, records[500].1.accounts_from) = (499, 499);
@@ -126,7 +126,7 @@ fn a_hole_and_a_repetition_in_the_sequence_of_an_epoch_are_told() {
 }
 
 #[test]
-fn messages_that_nobody_was_sent_are_not_missed_and_others_are_foreign() {
+fn unsent_messages_are_not_lost_and_unknown_records_are_foreign() {
     let pattern = pattern();
     let mut verifier = Verifier::new(pattern.clone());
     let mut write = |payload: &[u8], offset| {
@@ -143,7 +143,7 @@ fn messages_that_nobody_was_sent_are_not_missed_and_others_are_foreign() {
 }
 
 #[test]
-fn what_is_missing_is_listed_in_runs() {
+fn missing_messages_are_listed_in_runs() {
     let mut records = faultless();
     let pattern = pattern();
     records.retain(|(n, _)| !(400..500).contains(n));
@@ -160,7 +160,11 @@ fn what_is_missing_is_listed_in_runs() {
     }
     let verdict = verifier.verdict(&[(0, 100), (150, 200)], &[(0, 100), (150, 200)]);
     let [run] = verdict.missing[..] else { panic!("{:?}", verdict.missing) };
-    assert_eq!((run.first, run.last, verdict.lost), (100, 149, 0), "nobody was sent them, and nobody has them");
+    assert_eq!(
+        (run.first, run.last, verdict.lost),
+        (100, 149, 0),
+        "they were never sent, so they are missing but not lost"
+    );
 }
 
 #[test]
@@ -172,7 +176,7 @@ fn a_lost_repeat_without_a_run_is_missing_elsewhere() {
 }
 
 #[test]
-fn without_stamps_the_numbers_tell_the_order() {
+fn without_stamps_the_order_is_checked_by_message_number() {
     let pattern = pattern();
     let mut verifier = Verifier::new(pattern.clone());
     let numbers: Vec<u64> = (0..50).filter(|n| unique(&pattern.identity(*n))).collect();
@@ -195,7 +199,7 @@ fn a_short_silence_is_reported_and_one_that_was_not_measured_is_a_dash() {
 }
 
 #[test]
-fn silences_are_listed_by_length_with_their_place() {
+fn silences_are_listed_by_length_with_their_offset() {
     let mut verifier = Verifier::new(pattern());
     for (offset, arrived_at_ms) in (0..).zip([1_000, 1_010, 1_310, 1_320, 2_320, 2_340]) {
         verifier.record(&Record { partition: (0, 0), offset, payload: b"x", provenance: None, arrived_at_ms });
@@ -209,7 +213,7 @@ fn silences_are_listed_by_length_with_their_place() {
 }
 
 #[test]
-fn while_the_feed_goes_on_what_came_late_is_neither_lost_nor_doubled() {
+fn while_the_feed_continues_late_messages_are_neither_lost_nor_duplicated() {
     let (owed, sent) = ([(0, 1_000)], [(0, SENT)]);
     let judge = |numbers: &mut dyn Iterator<Item = u64>| {
         let pattern = pattern();
@@ -242,7 +246,7 @@ fn while_the_feed_goes_on_what_came_late_is_neither_lost_nor_doubled() {
     );
 }
 
-/// Two streams of the same feed, one record of each in turn; the second with epochs of its own, below and above the first's.
+/// Returns two interleaved streams of the same feed. The second has its own epochs, below and above the first's.
 fn two_streams() -> Vec<(u64, Provenance)> {
     let other = |n: u64, p: Provenance| Provenance { stream: 2, epoch: if n < 700 { 1 } else { 40 }, ..p };
     let both = faultless().into_iter().flat_map(|(n, p)| [(n, p), (n, other(n, p))]);
@@ -277,13 +281,13 @@ fn streams_of_a_topic_have_their_own_epochs_sequences_and_order() {
 }
 
 #[test]
-fn one_stream_is_judged_as_if_it_were_alone() {
+fn a_selected_stream_is_verified_independently_of_the_others() {
     let mut records = two_streams();
     for stream in [1, 2] {
         let verdict = judge_stream(&records, Some(stream));
         assert!(verdict.holds() && verdict.left_aside == SENT && verdict.streams.len() == 1, "{verdict:?}");
     }
-    // What one stream lacks, the other does not make up for.
+    // A message missing from one stream is lost even though the other stream has it.
     let at = 2 * first(unique, 500) + 1;
     assert_eq!(records[at].1.stream, 2);
     records.remove(at);
@@ -304,7 +308,7 @@ fn a_zombie_of_one_stream_is_found_among_the_records_of_another() {
 }
 
 #[test]
-fn what_was_filtered_and_what_came_of_one_message_are_no_breaks() {
+fn filtered_messages_and_several_records_of_one_message_are_not_sequence_breaks() {
     let mut records: Vec<_> = faultless().into_iter().take(1_000).collect();
     // Messages 400 to 409 were filtered: the next record accounts for them.
     records.drain(400..410);
@@ -330,7 +334,7 @@ fn a_stream_is_named_by_its_sixteen_digits() {
 }
 
 #[test]
-fn what_a_connection_says_for_itself_is_neither_missed_nor_foreign_but_written_once() {
+fn per_connection_messages_are_neither_lost_nor_foreign_but_must_not_be_duplicated() {
     use crate::tools::own_message::{Occasion, OwnMessage};
     let book = |own: &[(u64, u64)]| {
         let mut verifier = Verifier::new(pattern());
@@ -353,7 +357,7 @@ fn what_a_connection_says_for_itself_is_neither_missed_nor_foreign_but_written_o
 }
 
 #[test]
-fn a_marked_message_is_there_if_any_line_brought_it_and_doubled_only_in_equal_bytes() {
+fn a_marked_message_counts_from_any_connection_and_only_equal_bytes_are_duplicates() {
     let args = PatternArgs { seed: 5, size: 60, mark_connections: true, ..Default::default() };
     let pattern = Pattern::new(args).expect("valid");
     let book = |records: &[(u64, u64)]| {

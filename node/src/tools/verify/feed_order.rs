@@ -3,10 +3,10 @@
 
 use crate::tools::pattern::{Identity, Pattern};
 
-/// How many messages ahead a repeated payload is searched for. One that is rarer than this is not checked.
+/// Maximum number of messages searched ahead for a repeated payload. Rarer payloads are not checked.
 const SEARCH_MAX: u64 = 1 << 20;
 
-/// How far one stream has come in one partition.
+/// The progress of one stream in one partition.
 #[derive(Debug, Default)]
 pub(super) struct FeedOrder {
     /// One past the highest numbered message.
@@ -17,7 +17,7 @@ pub(super) struct FeedOrder {
 }
 
 impl FeedOrder {
-    /// Enters a record; returns whether it can follow the records before it.
+    /// Adds a record, and returns whether it can follow the preceding records.
     pub(super) fn record(&mut self, pattern: &Pattern, identity: Identity) -> bool {
         let Identity::Unique(n) = identity else {
             let found = (self.next..self.next.saturating_add(SEARCH_MAX)).find(|n| pattern.identity(*n) == identity);
@@ -32,7 +32,7 @@ impl FeedOrder {
         in_order
     }
 
-    /// Whether the repeated payloads after the last numbered message fit before position `end`.
+    /// Returns true if the repeated payloads after the last numbered message fit before position `end`.
     pub(super) fn fits_before(&self, end: u64) -> bool {
         self.next <= end.max(self.numbered_end)
     }

@@ -1,28 +1,28 @@
-//! What the cluster itself said may be missing, held against what is missing: a loss outside every reported gap is a silent
-//! one. Pure; it knows the events as `wsctl` prints them and nothing else of a cluster.
+//! Compares the gaps that the cluster reported with the messages actually missing. A loss outside every reported gap
+//! is a silent loss. Pure; its only input from the cluster is the events as `wsctl` prints them.
 
 use serde::Deserialize;
 
 use super::Verdict;
 
-/// A path is late by its skew and jitter, and a frame is stamped when it is read, not when it was sent.
+/// Tolerance at a gap's bounds: a path is delayed by skew and jitter, and a frame is stamped when read, not when sent.
 const SLACK_MS: u64 = 250;
 
-/// An event, as far as it matters here.
+/// The fields of an event that are needed here.
 #[derive(Debug, Deserialize)]
 struct Event {
     kind: String,
     attributes: Bounds,
 }
 
-/// Milliseconds since 1970, as texts like every attribute; a gap that counts dropped messages has none.
+/// Milliseconds since 1970, as strings like all attributes. A gap that counts dropped messages has no bounds.
 #[derive(Debug, Deserialize)]
 struct Bounds {
     from_ms: Option<String>,
     to_ms: Option<String>,
 }
 
-/// The gaps of a list of events.
+/// The gaps reported in a list of events.
 #[derive(Debug)]
 pub(super) struct Reported {
     /// From and to, milliseconds since 1970.
@@ -30,7 +30,7 @@ pub(super) struct Reported {
 }
 
 impl Reported {
-    /// Reads JSON lines; events that are no gap with bounds, and lines that are no event, do not count.
+    /// Parses JSON lines. Ignores events other than gaps with bounds, and lines that are not events.
     pub(super) fn parse(text: &str) -> Self {
         let gap = |line: &str| {
             let event: Event = serde_json::from_str(line).ok().filter(|event: &Event| event.kind == "gap")?;
@@ -43,7 +43,7 @@ impl Reported {
         self.gaps.len()
     }
 
-    /// The first loss that lies in no gap, in words.
+    /// Describes the first loss that no reported gap covers.
     pub(super) fn lacks(&self, verdict: &Verdict) -> Option<String> {
         let told = |at: u64| self.gaps.iter().any(|(from, to)| *from <= at + SLACK_MS && at <= *to + SLACK_MS);
         let silent = verdict.missing.iter().find(|missing| !told(missing.from_ms) || !told(missing.to_ms));
@@ -52,7 +52,7 @@ impl Reported {
             let gaps: Vec<String> = self.gaps.iter().map(|(from, to)| format!("{from}..{to}")).collect();
             let gaps = gaps.join(", ");
             return Some(format!(
-                "messages {first} to {last}, sent from {from_ms} to {to_ms}, are missing and no gap says so; told: [{gaps}]"
+                "messages {first} to {last}, sent from {from_ms} to {to_ms}, are missing and no gap covers them; reported gaps: [{gaps}]"
             ));
         }
         let elsewhere = verdict.missing_elsewhere;

@@ -1,5 +1,5 @@
-//! `twinfeed verify`: reads the topic and holds it against what the tool feed sent. The demo and the chaos tests judge by
-//! it, so it shares no code with the path it judges except for the pattern of the feed and the layout of the stamp.
+//! `twinfeed verify`: reads a topic and compares it with what the test feed sent. The demo and the chaos tests rely on
+//! its verdict, so it shares no code with the path under test except the feed's pattern and the stamp layout.
 
 mod account;
 mod book;
@@ -29,25 +29,25 @@ use crate::clock::wall_ms;
 use gaps::Reported;
 use topic::{TopicReaders, provenance};
 
-/// Between two looks at the ledger.
+/// Interval between ledger polls.
 const LEDGER_INTERVAL: Duration = Duration::from_millis(250);
-/// One wait for a record.
+/// Timeout of one wait for a record.
 const STEP: Duration = Duration::from_millis(50);
-/// What was sent before the order to stop may still be on its way for so long. Below the 10 s after which an engine kills.
+/// Time to wait for messages still in flight after a stop request. Below the 10 s after which a container is killed.
 const LAST_WAIT: Duration = Duration::from_secs(3);
-/// Between two looks whether it has come.
+/// Interval between checks for those messages.
 const LAST_LOOK: Duration = Duration::from_millis(100);
-/// Between two lines of progress.
+/// Interval between progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Why nothing could be verified.
+/// An error that prevents verification.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
     Pattern(#[from] PatternError),
-    #[error("no ledger from {url}: {why}")]
+    #[error("cannot fetch the ledger from {url}: {why}")]
     Feed { url: String, why: String },
-    #[error("there is no topic {topic} at {bootstrap}")]
+    #[error("topic {topic} was not found at {bootstrap}")]
     NoTopic { topic: String, bootstrap: String },
     #[error("cannot read the events in `{}`", path.display())]
     Events {
@@ -55,7 +55,7 @@ pub enum Error {
         #[source]
         source: std::io::Error,
     },
-    #[error("kafka refused to be read")]
+    #[error("cannot read from Kafka")]
     Kafka(#[from] rdkafka::error::KafkaError),
 }
 
@@ -65,23 +65,23 @@ pub enum Error {
     after_help = "Examples:\n  twinfeed verify --bootstrap 10.0.0.11:9092 --topic numbers --feed http://10.0.0.9:9001 --follow"
 )]
 pub struct Args {
-    /// Kafka's address.
+    /// Kafka bootstrap address.
     #[arg(long, default_value = "127.0.0.1:9092")]
     pub bootstrap: String,
-    /// Topics to read as one, separated by commas: that of the connector, and its dead letters.
+    /// Comma-separated topics to verify together, such as the connector's topic and its dead-letter topic.
     #[arg(long, value_name = "TOPIC[,TOPIC…]", value_delimiter = ',', required = true)]
     pub topic: Vec<String>,
-    /// Only this partition of each.
+    /// Read only this partition of each topic.
     #[arg(long)]
     pub partition: Option<i32>,
-    /// Only this stream, 16 hexadecimal digits: connectors that share a topic have one each, and a verdict on all of them
-    /// lists them. Without it epochs, sequences and order are judged for each stream by itself, messages for all together.
+    /// Verify only this stream (16 hexadecimal digits). Connectors that share a topic have one stream each, listed in the
+    /// result. By default, epochs, sequences and order are checked per stream, and messages across all streams.
     #[arg(long, value_name = "ID", value_parser = order::parse)]
     pub stream: Option<u64>,
-    /// The running feed, http://host:port; its ledger says what was sent.
+    /// URL of the running feed, http://host:port, whose ledger records what was sent.
     #[arg(long, conflicts_with_all = ["first", "last"])]
     pub feed: Option<String>,
-    /// Without --feed: what the feed was started with.
+    /// Without --feed: the pattern options that the feed was started with.
     #[command(flatten)]
     pub pattern: PatternArgs,
     /// Without --feed: the first message that was sent.
@@ -99,20 +99,20 @@ pub struct Args {
     /// Keep reading while the feed runs, and measure silences.
     #[arg(long)]
     pub follow: bool,
-    /// Give up on missing messages when nothing came for so long after the end of the feed, in milliseconds.
+    /// Timeout for missing messages once the feed has ended and no record arrives, in milliseconds.
     #[arg(long, default_value_t = 15_000)]
     pub idle_ms: u64,
-    /// Keep looking for duplicates for so long after the last message has come, in milliseconds.
+    /// Time to keep reading for duplicates after the last message has arrived, in milliseconds.
     #[arg(long, default_value_t = 1_000)]
     pub settle_ms: u64,
-    /// How long to wait for the topic to exist, in milliseconds.
+    /// Time to wait for the topic to exist, in milliseconds.
     #[arg(long, default_value_t = 30_000)]
     pub topic_wait_ms: u64,
-    /// Events as `wsctl events -o jsonl` prints them, read at the end: the promise then holds if whatever is missing,
-    /// sent to somebody or not, lies within a gap that the cluster has reported itself.
+    /// File with the output of `wsctl events -o jsonl`, read at the end. Missing messages, whether sent or not, are then
+    /// accepted if they lie within a gap that the cluster reported.
     #[arg(long, value_name = "FILE", requires = "feed")]
     pub gaps: Option<PathBuf>,
-    /// No lines of progress on standard error.
+    /// Suppress progress lines on standard error.
     #[arg(long)]
     pub quiet: bool,
     /// Print the verdict as one line of JSON.
@@ -120,14 +120,14 @@ pub struct Args {
     pub json: bool,
 }
 
-/// What was sent, as far as it is known.
+/// The messages known to have been sent.
 #[derive(Debug, Clone)]
 struct Truth {
     covered: Vec<(u64, u64)>,
     sent: u64,
-    /// Nothing more will be sent.
+    /// True if nothing more will be sent.
     finished: bool,
-    /// When each message was due; None without a ledger.
+    /// The due times of the messages; None without a ledger.
     schedule: Option<Timetable>,
 }
 
@@ -138,14 +138,14 @@ impl From<&Ledger> for Truth {
     }
 }
 
-/// Verifies and prints: the command line's entry. True if the promise holds.
+/// Runs `twinfeed verify` and prints the verdict. Returns true if the delivery guarantee holds.
 ///
 /// # Errors
-/// What kept it from verifying at all.
+/// Fails if verification is not possible.
 pub async fn run(args: Args) -> Result<bool, Error> {
     let interrupted = async {
         if tokio::signal::ctrl_c().await.is_err() {
-            // Signals cannot be listened for: then nothing but the end of the feed ends the verification.
+            // The signal handler could not be installed, so only the end of the feed ends the verification.
             std::future::pending::<()>().await;
         }
     };
@@ -172,10 +172,10 @@ pub async fn run(args: Args) -> Result<bool, Error> {
     Ok(holds)
 }
 
-/// Reads until the feed is over and everything has come, until nothing comes any more, or until `stop`.
+/// Reads until the feed has ended and all messages have arrived, until the idle timeout, or until `stop` completes.
 ///
 /// # Errors
-/// No ledger, no pattern, no topic.
+/// Fails if the ledger cannot be fetched, the pattern is invalid, or the topic does not exist.
 pub async fn verify(args: &Args, stop: impl Future<Output = ()>) -> Result<Verdict, Error> {
     let (pattern, truth) = match &args.feed {
         Some(url) => {
@@ -202,7 +202,7 @@ pub async fn verify(args: &Args, stop: impl Future<Output = ()>) -> Result<Verdi
     let mut owed = known.borrow().clone();
     let mut sent = owed.clone();
     if stopped && !owed.finished {
-        // The feed goes on. What it had sent by now is owed; what it sends until the last record is read may be there.
+        // The feed is still running. Messages sent so far are required; those sent until the last read are allowed.
         owed = look(args, owed).await;
         read_last(&owed, &mut reader, &mut books).await;
         sent = look(args, owed.clone()).await;
@@ -214,13 +214,13 @@ pub async fn verify(args: &Args, stop: impl Future<Output = ()>) -> Result<Verdi
         }
     }
     if !args.follow {
-        // Records that were all there already arrive as fast as they can be read: their gaps say nothing.
+        // Existing records arrive as fast as they can be read, so the pauses between them are meaningless.
         (verdict.silences, verdict.longest_silence_ms) = (Vec::new(), 0);
     }
     Ok(verdict)
 }
 
-/// Keeps the truth up to date. Never returns: the reader decides when it is over.
+/// Keeps `known` up to date with the ledger. Never returns: the reader decides when to stop.
 async fn watch_ledger(url: Option<&str>, known: &watch::Sender<Truth>) {
     let Some(url) = url else { return std::future::pending().await };
     loop {
@@ -229,12 +229,12 @@ async fn watch_ledger(url: Option<&str>, known: &watch::Sender<Truth>) {
             Ok(ledger) => {
                 known.send_replace(Truth::from(&ledger));
             }
-            Err(error) => tracing::debug!(%error, "the ledger is as old as the last look"),
+            Err(error) => tracing::debug!(%error, "cannot refresh the ledger; keeping the previous one"),
         }
     }
 }
 
-/// The ledger as it is now, or as it was known.
+/// Fetches the current ledger, falling back to `known`.
 async fn look(args: &Args, known: Truth) -> Truth {
     match &args.feed {
         Some(url) => remote::ledger(url).await.map_or(known, |ledger| Truth::from(&ledger)),
@@ -242,10 +242,10 @@ async fn look(args: &Args, known: Truth) -> Truth {
     }
 }
 
-/// Reads on until all that is owed has come, or for the last wait.
+/// Continues reading until all required messages have arrived, or for at most `LAST_WAIT`.
 async fn read_last(owed: &Truth, reader: &mut TopicReaders, books: &mut Books) {
     let began = Instant::now();
-    // A look at every message only when there are enough.
+    // Check every message only once the record count is high enough.
     let lacks = |verifier: &Verifier| {
         verifier.written() < verifier.owed_count(&owed.covered) || verifier.lost(&owed.covered) > 0
     };
@@ -261,15 +261,15 @@ async fn read_last(owed: &Truth, reader: &mut TopicReaders, books: &mut Books) {
 
 async fn read(args: &Args, reader: &mut TopicReaders, books: &mut Books, truth: watch::Receiver<Truth>) {
     let (mut last_arrival, mut last_progress) = (Instant::now(), Instant::now());
-    // Closing the books costs a look at every message: once per number of records is enough.
+    // Counting losses scans every message, so do it only once per record count.
     let mut closed_at = None;
     loop {
-        // A topic that grows as fast as it is read would keep the thread from everybody else: the consumer is always ready then.
+        // Yield: if the topic grows as fast as it is read, the consumer is always ready and would starve other tasks.
         consume_budget().await;
         if let Some(message) = reader.next(STEP).await {
             let written = books.verifier.written();
             books.record(message);
-            // What connections say for themselves goes on when the feed is over.
+            // Per-connection messages continue after the feed has ended, so they do not count as arrivals.
             if books.verifier.written() > written {
                 last_arrival = Instant::now();
             }
@@ -279,13 +279,13 @@ async fn read(args: &Args, reader: &mut TopicReaders, books: &mut Books, truth: 
         if quiet >= STEP {
             let truth = truth.borrow();
             let settled = quiet >= Duration::from_millis(args.settle_ms);
-            // Without --follow the end of the topic is the end, whatever is missing.
+            // Without --follow, stop at the end of the topic even if messages are missing.
             let read_all = !args.follow && reader.is_at_end();
             let idle = quiet >= Duration::from_millis(args.idle_ms);
             if truth.finished && ((settled && read_all) || idle) {
                 return;
             }
-            // As many records as messages may still be one doubled and one to come.
+            // Equal counts are not enough: one record may be a duplicate while another is still in flight.
             let enough =
                 verifier.written() >= verifier.owed_count(&truth.covered) && closed_at != Some(verifier.written());
             if truth.finished && settled && enough {
@@ -302,7 +302,7 @@ async fn read(args: &Args, reader: &mut TopicReaders, books: &mut Books, truth: 
     }
 }
 
-/// The books, and the clock that dates what is entered.
+/// The verifier, and the clock that timestamps its records.
 struct Books {
     verifier: Verifier,
     clock: ArrivalClock,
@@ -320,7 +320,7 @@ impl Books {
     }
 }
 
-/// Wall-clock times that never step: a clock jump is one of the faults that are watched.
+/// A wall clock that never steps, because a clock jump is one of the faults under test.
 struct ArrivalClock {
     began: Instant,
     began_at_ms: u64,

@@ -1,5 +1,5 @@
-//! The books of order: what the records' own stamps say of epochs, sequences and frames. Each stream in each partition has
-//! its own, as connectors may share a topic. Pure; the verifier enters the records of a partition by their offsets.
+//! Order checks based on the records' stamps: epochs, sequences and frame indices. State is kept per stream and
+//! partition, because connectors may share a topic. Pure; the verifier adds a partition's records in offset order.
 
 use std::collections::HashMap;
 
@@ -7,44 +7,44 @@ use serde::Serialize;
 
 use super::account::Partition;
 
-/// Where a record came from, by its own stamp.
+/// The origin of a record, according to its stamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Provenance {
     pub stream: u64,
     pub epoch: u64,
-    /// Dense within the epoch, but for what was filtered.
+    /// Dense within the epoch, except for filtered messages.
     pub sequence: u64,
-    /// The first sequence that the record accounts for: those up to its own were filtered.
+    /// The first sequence that the record accounts for. Those before its own were filtered.
     pub accounts_from: u64,
-    /// Among the records of one message, which share a sequence.
+    /// Index among the records of one message, which share a sequence.
     pub sub_index: u32,
     pub subscription: u64,
-    /// Of the frame in its subscription.
+    /// Index of the frame in its subscription.
     pub index: u64,
 }
 
 /// A stream that has records in the topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Stream {
-    /// Sixteen hexadecimal digits, as `--stream` takes it.
+    /// Sixteen hexadecimal digits, as `--stream` accepts them.
     pub id: String,
     pub records: u64,
     /// In order of their first record.
     pub epochs: Vec<u64>,
 }
 
-/// What is wrong with the place of a record.
+/// An ordering violation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Disorder {
-    /// A hole or a repetition in the sequence of an epoch: what it follows.
+    /// A hole or a repetition in an epoch's sequence. `last` is the preceding sequence.
     Sequence { last: u64 },
-    /// Behind a later frame of the same subscription.
+    /// The record follows a later frame of the same subscription.
     Frame { last: u64 },
-    /// A record of an older epoch behind one of a newer.
+    /// A record of an older epoch follows one of a newer epoch.
     Zombie { newest: u64 },
 }
 
-/// The books.
+/// The state of the order checks.
 #[derive(Debug, Default)]
 pub(super) struct Order {
     /// Epoch, sequence and sub-index of the last record, by stream and partition.
@@ -64,12 +64,12 @@ struct Seen {
 }
 
 impl Order {
-    /// Enters a record; returns what is wrong with its place.
+    /// Adds a record and returns its ordering violations.
     pub(super) fn record(&mut self, partition: Partition, record: Provenance) -> Vec<Disorder> {
         self.see(record.stream, record.epoch);
         let mut disorders = Vec::new();
         let Provenance { stream, epoch, sequence, accounts_from, sub_index, subscription, index } = record;
-        // A stream has one writer, so its records of an epoch are neighbours by sequence.
+        // A stream has one writer, so its records within an epoch have consecutive sequences.
         let before = self.last_sequence.insert((stream, partition), (epoch, sequence, sub_index));
         let same_epoch = before.filter(|(of, ..)| *of == epoch);
         if let Some((_, last, last_sub)) = same_epoch {
@@ -81,7 +81,7 @@ impl Order {
         }
         let frame = (stream, partition, subscription);
         match self.last_index.get(&frame) {
-            // It is measured against the furthest frame, or one late record would count all that follow it as in order.
+            // Compare with the furthest frame; otherwise one late record would make those after it appear in order.
             Some(furthest) if (index, sub_index) <= *furthest => disorders.push(Disorder::Frame { last: furthest.0 }),
             _ => drop(self.last_index.insert(frame, (index, sub_index))),
         }
@@ -107,22 +107,23 @@ impl Order {
         }
     }
 
-    /// The streams that were met, in order of their first record.
+    /// Returns the streams seen, in order of their first record.
     pub(super) fn streams(&self) -> Vec<Stream> {
         let told = |seen: &Seen| Stream { id: name(seen.stream), records: seen.records, epochs: seen.epochs.clone() };
         self.streams.iter().map(told).collect()
     }
 }
 
-/// How a stream is named to people.
+/// Formats a stream ID for display.
 pub(super) fn name(stream: u64) -> String {
     format!("{stream:016x}")
 }
 
-/// Reads what `name` wrote.
+/// Parses a stream ID as formatted by `name`.
 pub(super) fn parse(text: &str) -> Result<u64, String> {
     let digits = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    digits.then(|| u64::from_str_radix(text, 16).ok()).flatten().ok_or_else(|| {
-        "a stream is named by 16 hexadecimal digits, as a verdict without --stream lists them".to_owned()
-    })
+    digits
+        .then(|| u64::from_str_radix(text, 16).ok())
+        .flatten()
+        .ok_or_else(|| "expected 16 hexadecimal digits; run without --stream to list the stream IDs".to_owned())
 }

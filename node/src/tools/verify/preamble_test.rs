@@ -25,7 +25,7 @@ fn updates(numbers: impl IntoIterator<Item = u64>) -> Vec<Vec<u8>> {
     messages(&book(), numbers)
 }
 
-/// Every record has a subscription of its own, so that only the order of the feed can reveal a misplaced one.
+/// Gives every record its own subscription, so that only the feed's order can reveal a misplaced one.
 fn judge(mut verifier: Verifier, parts: &[Vec<Vec<u8>>]) -> Verdict {
     for (sequence, payload) in (0..).zip(parts.iter().flatten()) {
         let provenance = Some(super::Provenance {
@@ -43,7 +43,7 @@ fn judge(mut verifier: Verifier, parts: &[Vec<Vec<u8>>]) -> Verdict {
 }
 
 #[test]
-fn a_preamble_is_counted_and_a_book_that_starts_with_its_snapshot_holds() {
+fn a_preamble_is_counted_and_a_book_that_starts_with_its_snapshot_passes() {
     let welcome = OwnMessage { own: Occasion::Greeting, connection: 1, number: 1, seed: 1 }.payload();
     let preamble = [welcome, Ack { ack: 1, seed: 1 }.payload(), Ack { ack: 2, seed: 1 }.payload()];
     let parts = [preamble.map(String::into_bytes).to_vec(), snapshot(0), updates(0..SENT)];
@@ -96,7 +96,7 @@ fn in_order_checks_the_lines_of_a_capture_and_tolerates_a_gap() {
 }
 
 #[test]
-fn from_the_first_record_only_later_messages_are_owed() {
+fn from_the_first_record_only_later_messages_are_required() {
     let verdict = |from_first, first| {
         judge(Verifier::new(book()).since_first_record(from_first), &[snapshot(10), updates(first..SENT)])
     };

@@ -1,5 +1,5 @@
-//! Reads topics from their beginning as any consumer would: read_committed, no group, independent of the node's own
-//! client settings. Broker restarts are part of what it watches: errors that pass are waited out.
+//! Reads topics from the beginning like an ordinary consumer: read_committed, without a group, and independent of the
+//! node's client settings. Broker restarts are among the faults under test, so transient errors are waited out.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,19 +19,19 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Error, order::Provenance};
 use crate::kafka::record::{HEADER_KEY, Stamp};
 
-/// Without a word for so long a consumer may have lost its brokers, or have nothing to say.
+/// Time without events after which the consumer is checked: it may have lost its brokers, or may just be idle.
 const DEAF_AFTER: Duration = Duration::from_secs(5);
-/// How long a step of the metadata lookup may block.
+/// Timeout of one metadata request.
 const METADATA_STEP: Duration = Duration::from_millis(500);
 
-/// Readers of several topics in turn, so that a busy one leaves the others their share.
+/// Readers of several topics, polled round-robin so that a busy topic does not starve the others.
 pub(super) struct TopicReaders {
     readers: Vec<TopicReader>,
     first: usize,
 }
 
 impl TopicReaders {
-    /// Waits for all topics to exist, each for so long.
+    /// Opens a reader for each topic, waiting up to `wait` for it to exist.
     pub(super) async fn open(
         bootstrap: &str,
         topics: &[String],
@@ -42,7 +42,7 @@ impl TopicReaders {
         Ok(Self { readers: try_join_all(opened).await?, first: 0 })
     }
 
-    /// The next record and the number of its topic; None if there is none within `wait`.
+    /// Returns the next record and the index of its topic; None if none arrives within `wait`.
     pub(super) async fn next(&mut self, wait: Duration) -> Option<(usize, BorrowedMessage<'_>)> {
         for reader in &mut self.readers {
             reader.find_brokers().await;
@@ -56,7 +56,7 @@ impl TopicReaders {
         Some(((from + position) % count, message?))
     }
 
-    /// Everything that was in the topics a moment ago has been read.
+    /// Returns true if every partition has been read up to its recent end.
     pub(super) fn is_at_end(&self) -> bool {
         self.readers.iter().all(|reader| reader.at_end.len() == reader.partitions.len())
     }
@@ -68,9 +68,9 @@ struct TopicReader {
     bootstrap: String,
     topic: String,
     partitions: BTreeSet<i32>,
-    /// Where it goes on, by partition.
+    /// The next offset to read, by partition.
     next: BTreeMap<i32, i64>,
-    /// When the consumer last said something, or was found to have brokers.
+    /// Time of the consumer's last event, or of the last check for brokers.
     heard_at: Instant,
     /// Partitions read up to what was their end at that moment.
     at_end: BTreeSet<i32>,
@@ -108,8 +108,8 @@ impl TopicReader {
         self.consumer.assign(&assignment)
     }
 
-    /// A cluster that has stood still may list no broker for a moment. librdkafka 2.12 then forgets all that it knew, and asks nobody
-    /// any more: another consumer goes on.
+    /// Replaces a consumer that has lost its brokers. After a stall, a cluster may briefly list no brokers, and
+    /// librdkafka 2.12 then forgets all known brokers and sends no more requests.
     async fn find_brokers(&mut self) {
         if self.heard_at.elapsed() < DEAF_AFTER {
             return;
@@ -120,13 +120,13 @@ impl TopicReader {
                 self.assign()
             });
             if let Err(error) = renewed {
-                tracing::debug!(%error, "no new consumer");
+                tracing::debug!(%error, "cannot create a new consumer");
             }
         }
         self.heard_at = Instant::now();
     }
 
-    /// The next record, or none where the consumer had something else to say.
+    /// Returns the next record, or None if the consumer returned an error or the end of a partition.
     async fn next(&mut self) -> Option<BorrowedMessage<'_>> {
         let received = self.consumer.recv().await;
         self.heard_at = Instant::now();
@@ -158,7 +158,7 @@ fn consumer(bootstrap: &str) -> Result<Arc<StreamConsumer>, KafkaError> {
         .set("auto.offset.reset", "earliest")
         .set("enable.partition.eof", "true")
         .set("allow.auto.create.topics", "false")
-        // Arrival times are measured: nothing may wait to be gathered, and a lost broker is retried quickly.
+        // Arrival times are measured, so avoid batching delays and retry a lost broker quickly.
         .set("fetch.wait.max.ms", "10")
         .set("fetch.error.backoff.ms", "10")
         .set("reconnect.backoff.max.ms", "200")
@@ -167,7 +167,7 @@ fn consumer(bootstrap: &str) -> Result<Arc<StreamConsumer>, KafkaError> {
 }
 
 async fn partitions(consumer: &Arc<StreamConsumer>, topic: &str) -> BTreeSet<i32> {
-    // Asking for all topics never creates one, whatever the broker's settings. The call blocks its thread.
+    // Requesting all topics never auto-creates one, whatever the broker's settings. The call blocks its thread.
     let consumer = Arc::clone(consumer);
     let fetched = tokio::task::spawn_blocking(move || consumer.fetch_metadata(None, METADATA_STEP)).await;
     let Ok(Ok(metadata)) = fetched else { return BTreeSet::new() };
@@ -175,7 +175,7 @@ async fn partitions(consumer: &Arc<StreamConsumer>, topic: &str) -> BTreeSet<i32
     found.map(|found| found.partitions().iter().map(|partition| partition.id()).collect()).unwrap_or_default()
 }
 
-/// Where a record came from. The one place that knows how records are stamped.
+/// Decodes a record's stamp. This is the verifier's only dependency on the stamp format.
 pub(super) fn provenance(message: &BorrowedMessage<'_>) -> Option<Provenance> {
     let stamped = message.headers()?.iter().find(|header| header.key == HEADER_KEY)?;
     let Stamp { stream, epoch, sequence, accounts_from, sub_index, subscription, index, .. } =
