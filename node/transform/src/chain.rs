@@ -1,4 +1,4 @@
-//! A configuration, compiled: what each message goes through.
+//! The compiled chain of transforms and converters that each message passes through.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,34 +21,34 @@ use crate::{
 };
 
 const VALUE_FORMAT: &str = "twinfeed.value.format";
-/// Keys, and prefixes of keys, that a chain is made of.
+/// The configuration keys, and key prefixes, that define a chain.
 const KEYS: [&str; 6] =
     ["transforms", "predicates", "key.converter", "value.converter", "header.converter", VALUE_FORMAT];
 
-/// Whether `Chain::compile` reads `name`.
+/// Returns true if `Chain::compile` reads the key `name`.
 pub fn is_key(name: &str) -> bool {
     KEYS.iter().any(|key| name.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with('.')))
 }
 
-/// One transform, and when it is applied.
+/// One transform and the condition under which it applies.
 #[derive(Clone)]
 pub(crate) struct Stage {
-    /// Of its type in the configuration.
+    /// The configuration key of its type.
     pub(crate) key: String,
     pub(crate) class: &'static Class,
-    /// None: it drops the record.
+    /// None if the stage drops the record.
     pub(crate) transform: Option<Arc<dyn Transform>>,
-    /// With true: applied where the predicate does not hold.
+    /// The predicate, and whether it is negated.
     pub(crate) predicate: Option<(Predicate, bool)>,
 }
 
-/// Compiled once per configuration; cheap to share.
+/// The transforms and converters of a connector. Compiled once per configuration, and cheap to clone.
 #[derive(Clone)]
 pub struct Chain {
     stages: Arc<[Stage]>,
-    /// The payload is read as JSON.
+    /// True if the payload is parsed as JSON.
     is_json: bool,
-    /// A message that no transform has changed is written as it came, unless it says that there is no value.
+    /// True if a message that no transform changed is written verbatim, unless its value is null.
     keeps_untouched: bool,
     keys: Converter,
     values: Converter,
@@ -63,10 +63,10 @@ impl std::fmt::Debug for Chain {
 }
 
 impl Chain {
-    /// Reads the keys for which [`is_key`] holds, and ignores all others.
+    /// Compiles the keys for which [`is_key`] is true, and ignores all others.
     ///
     /// # Errors
-    /// Every key that is wrong, not only the first.
+    /// One error for every invalid key, not only the first.
     pub fn compile(config: &BTreeMap<String, String>) -> Result<Self, Vec<KeyError>> {
         let mut compiler = Compiler { config, findings: Findings::default() };
         let stages = compiler.stages();
@@ -90,27 +90,27 @@ impl Chain {
         Ok(Self { stages, is_json, keeps_untouched, keys, values, headers, warnings })
     }
 
-    /// What was accepted and may not do what one thinks.
+    /// Returns the warnings about settings that are valid but may not have the intended effect.
     pub fn warnings(&self) -> &[Warning] {
         &self.warnings
     }
 
-    /// Nothing changes: the payload can be written as it is, without a call of `apply`.
+    /// Returns true if the chain changes nothing, so that the payload can be written without calling `apply`.
     pub fn is_verbatim(&self) -> bool {
         self.stages.is_empty() && !self.is_json && self.keeps_untouched
     }
 
-    /// Whether a record may go to another topic than the connector's own.
+    /// Returns true if a record may be routed to a topic other than the connector's.
     pub fn routes(&self) -> bool {
         self.stages.iter().any(|stage| stage.class.is_router)
     }
 
-    /// Whether a record's topic may follow its time.
+    /// Returns true if a record's topic may depend on its timestamp.
     pub fn routes_by_time(&self) -> bool {
         self.stages.iter().any(|stage| stage.class.name.ends_with(".TimestampRouter"))
     }
 
-    /// The topics that records of this time may go to, whose connector writes to `own`.
+    /// Returns the topics that records with this timestamp may be routed to, given the connector's topic `own`.
     pub fn topics(&self, own: &str, timestamp_ms: i64) -> BTreeSet<Arc<str>> {
         let mut topics: BTreeSet<Arc<str>> = [Arc::from(own)].into();
         for stage in self.stages.iter().filter(|stage| stage.class.is_router) {
@@ -120,7 +120,7 @@ impl Chain {
                 let (payload, partition) = (Bytes::new(), None);
                 let message = Message { topic: &topic, partition, timestamp_ms, is_text: true, payload: &payload };
                 let mut record = SourceRecord::new(&message, plain(&message));
-                // Only a topic's name is known before there is a record.
+                // Without a record, only a predicate on the topic name can be evaluated.
                 let applies = match &stage.predicate {
                     Some((predicate @ Predicate::TopicNameMatches(_), negate)) => {
                         Some(predicate.test(&record) != *negate)
@@ -140,21 +140,21 @@ impl Chain {
         topics
     }
 
-    /// Whether a record may have a key.
+    /// Returns true if a record may have a key.
     pub fn makes_keys(&self) -> bool {
         let makes = |name: &str| name.ends_with(".ValueToKey") || name.ends_with("$Key");
         self.stages.iter().any(|stage| makes(stage.class.name))
     }
 
-    /// Whether a message may become no record.
+    /// Returns true if a message may be filtered out.
     pub fn filters(&self) -> bool {
         self.stages.iter().any(|stage| stage.class.is_filter())
     }
 
-    /// What Connect would write for `message`.
+    /// Returns what Kafka Connect would write for `message`.
     ///
     /// # Errors
-    /// What Connect would end its task with.
+    /// The exception with which Kafka Connect would fail its task.
     pub fn apply(&self, message: &Message<'_>) -> Result<Fate, Failure> {
         let value = self.read(message)?;
         let mut record = SourceRecord::new(message, value);
@@ -206,7 +206,7 @@ fn failed(stage: failure::Stage, class: &'static str) -> impl FnOnce(Exception) 
     move |exception| Failure { stage, class, exception: exception.class, message: exception.message }
 }
 
-/// A text has no fields, and a transform that wants some fails. Returns whether there is one.
+/// Warns about a transform that needs fields and so always fails on a text value. Returns true if there is one.
 fn warn_of_texts(stages: &[Stage], findings: &mut Findings) -> bool {
     let is_hoist = |stage: &&Stage| stage.class.name.ends_with(".HoistField$Value");
     let mut before_hoist = stages.iter().take_while(|stage| !is_hoist(stage));
@@ -214,13 +214,12 @@ fn warn_of_texts(stages: &[Stage], findings: &mut Findings) -> bool {
         return false;
     };
     let name = stage.class.name;
-    let message =
-        format!("{name} fails with every message that it gets, as a text has no fields; set {VALUE_FORMAT}=json");
+    let message = format!("{name} fails on every message, because a text value has no fields; set {VALUE_FORMAT}=json");
     findings.warn(&*stage.key, message);
     true
 }
 
-/// What is a Map or a Struct in the end, and meets StringConverter.
+/// Warns if a key or value ends up as a Map or Struct and is passed to StringConverter.
 fn warn_of_java_text(stages: &[Stage], keys: &Converter, values: &Converter, findings: &mut Findings) {
     let is_object = |is_of_side: fn(&str) -> bool| {
         let makes_one = |stage: &&Stage| stage.class.needs_fields || stage.class.name.contains(".HoistField$");

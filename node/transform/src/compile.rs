@@ -1,4 +1,4 @@
-//! From a configuration to the stages of a chain, with everything that is wrong with it.
+//! Compiles a configuration into the stages of a chain, collecting all its errors.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -22,7 +22,7 @@ impl Compiler<'_> {
         Section::new(self.config, prefix, &mut self.findings)
     }
 
-    /// The names in `transforms` or `predicates`, in order.
+    /// Returns the aliases listed in `transforms` or `predicates`, in order.
     fn aliases(&mut self, key: &'static str) -> Vec<Arc<str>> {
         let names = self.config.get(key).map(|text| split_list(text)).unwrap_or_default();
         let mut unique: Vec<Arc<str>> = Vec::new();
@@ -68,7 +68,7 @@ impl Compiler<'_> {
         stages
     }
 
-    /// None where one is wrong.
+    /// Compiles the predicates by alias. An invalid one maps to None.
     fn predicates(&mut self) -> BTreeMap<Arc<str>, Option<Predicate>> {
         let mut predicates = BTreeMap::new();
         for alias in self.aliases(PREDICATES) {
@@ -92,7 +92,7 @@ impl Compiler<'_> {
     }
 }
 
-/// The predicate of a transform, and whether it is negated. None: it is wrong.
+/// Reads a transform's predicate and whether it is negated. The outer None means that the configuration is invalid.
 fn read_predicate(
     section: &mut Section<'_>,
     predicates: &BTreeMap<Arc<str>, Option<Predicate>>,
@@ -116,7 +116,7 @@ fn read_predicate(
         Some(predicate) => predicate.clone().map(|predicate| Some((predicate, is_negated))),
         None => {
             let message = format!("There is no predicate {alias}");
-            section.error("predicate", message, "name it in predicates, and give it a type");
+            section.error("predicate", message, "list it in predicates, and give it a type");
             None
         }
     }
@@ -137,7 +137,7 @@ fn refuse_class(section: &mut Section<'_>, name: &str) {
         CLASSES.iter().find(|class| class.name.strip_prefix(PACKAGE).is_some_and(|simple| simple.starts_with(name)));
     let hint = match full {
         Some(class) => format!("did you mean {}?", class.name),
-        None => "the transforms of Apache Kafka are there, no others".to_owned(),
+        None => "only Apache Kafka's built-in transforms are available".to_owned(),
     };
     let message =
         format!("Invalid value {name} for configuration {}: Class {name} could not be found.", section.key("type"));

@@ -1,17 +1,17 @@
-//! What `Chain::compile` says of a configuration: errors that refuse it, and warnings that come with a chain.
+//! Diagnostics of `Chain::compile`: errors that reject a configuration, and warnings that accompany a chain.
 
 use std::fmt;
 
-/// What is wrong with one key.
+/// An error in one configuration key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyError {
     /// The key as in the configuration, with its prefix.
     pub key: String,
-    /// The value that was given, if one was.
+    /// The configured value, if any.
     pub value: Option<String>,
-    /// A full sentence, Kafka's where Kafka has one. It may quote the value.
+    /// A full sentence, with Kafka's wording where Kafka has the same error. It may quote the value.
     pub message: String,
-    /// What to do; may be empty.
+    /// A suggested fix; may be empty.
     pub hint: String,
 }
 
@@ -21,11 +21,11 @@ impl fmt::Display for KeyError {
     }
 }
 
-/// Something accepted that does not do what one may think.
+/// A setting that is valid but may not have the intended effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
     /// The key as in the configuration, with its prefix.
     pub key: String,
-    /// Why, and what to do.
+    /// The reason and a suggested fix.
     pub message: String,
 }

@@ -1,6 +1,6 @@
-//! Kafka's exceptions, as far as users see them: a class and a message. `chain` adds where they happened.
+//! Kafka's exceptions as users see them: a class and a message. `chain` adds the stage in which they occurred.
 
-/// What Connect throws.
+/// An exception that Connect would throw.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Exception {
     pub(crate) class: &'static str,
@@ -11,7 +11,7 @@ const fn of(class: &'static str, message: String) -> Exception {
     Exception { class, message }
 }
 
-/// A value that does not fit.
+/// Creates a `DataException`, for an unsuitable value.
 pub(crate) fn data(message: impl Into<String>) -> Exception {
     of("org.apache.kafka.connect.errors.DataException", message.into())
 }
@@ -28,12 +28,12 @@ pub(crate) fn illegal_argument(message: impl Into<String>) -> Exception {
     of("java.lang.IllegalArgumentException", message.into())
 }
 
-/// Where Connect runs into a null that it did not expect.
+/// Creates the exception that Connect throws on an unexpected null.
 pub(crate) fn null_pointer(message: impl Into<String>) -> Exception {
     of("java.lang.NullPointerException", message.into())
 }
 
-/// Connect writes something else at each attempt: a place in memory.
+/// Creates the error for printing bytes. Connect would write a memory address, which differs on every attempt.
 pub(crate) fn unprintable() -> Exception {
     data("Bytes have no text that is the same on every node; use JsonConverter, which writes them as Base64")
 }

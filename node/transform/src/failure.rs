@@ -1,20 +1,20 @@
-//! Why a message became no record, in the words that Kafka Connect would have for it.
+//! The reason a message could not be converted to a record, in Kafka Connect's wording.
 
 use std::fmt;
 
-/// Where in the way of a record it happened: the names are those of Connect's stages.
+/// The processing stage that failed, named as in Connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// A transform, or the predicate that decides about it.
+    /// A transform or its predicate.
     Transformation,
     KeyConverter,
-    /// Also the reading of the payload, where `twinfeed.value.format` asks for it.
+    /// Includes parsing the payload, if `twinfeed.value.format` requires it.
     ValueConverter,
     HeaderConverter,
 }
 
 impl Stage {
-    /// As Connect writes it.
+    /// Returns the name that Connect uses.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Transformation => "TRANSFORMATION",
@@ -25,7 +25,7 @@ impl Stage {
     }
 }
 
-/// The end of a message that cannot be written. The same message fails the same way on every node and at every attempt.
+/// The error for a message that cannot be written. A message fails the same way on every node and on every attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     pub stage: Stage,
@@ -33,7 +33,7 @@ pub struct Failure {
     pub class: &'static str,
     /// The class of the exception that Connect throws.
     pub exception: &'static str,
-    /// Its message. It may quote the payload: nothing for a log that must not hold any.
+    /// The exception's message. It may quote the payload, so keep it out of logs that must not contain payloads.
     pub message: String,
 }
 

@@ -1,4 +1,4 @@
-//! The path to a field: one name in syntax V1, names with dots between them in V2, with backticks around those that hold dots.
+//! Field paths: a single name in syntax V1; dot-separated names in V2, with backticks around names that contain dots.
 
 use std::sync::Arc;
 
@@ -6,12 +6,12 @@ use crate::section::Section;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FieldPath {
-    /// As it was given.
+    /// The path as configured.
     pub(crate) text: String,
     pub(crate) steps: Vec<Arc<str>>,
 }
 
-/// Reads the path in `name`, and `field.syntax.version`. None: one of them is wrong, and that is noted.
+/// Reads the path in key `name`, and `field.syntax.version`. Returns None after recording an error in either.
 pub(crate) fn read_path(section: &mut Section<'_>, name: &'static str) -> Option<FieldPath> {
     let version = section.optional("field.syntax.version").unwrap_or_else(|| "V1".to_owned());
     let is_nested = version.eq_ignore_ascii_case("V2");
@@ -39,7 +39,7 @@ pub(crate) fn read_path(section: &mut Section<'_>, name: &'static str) -> Option
     }
 }
 
-/// The names of a path. None: a backtick that opens a name is never closed.
+/// Splits a path into names. Returns None if an opening backtick is never closed.
 fn split(path: &str) -> Option<Vec<Arc<str>>> {
     let mut steps = Vec::new();
     let mut rest = path;
@@ -60,7 +60,7 @@ fn split(path: &str) -> Option<Vec<Arc<str>>> {
     Some(steps)
 }
 
-/// A name up to the backtick that closes it: one at the end or before a dot, and not after a backslash.
+/// Takes a name up to its closing backtick: one that is at the end or before a dot, and is not escaped.
 fn take_quoted(quoted: &str) -> Option<(String, &str)> {
     let mut name = String::new();
     let mut start = 0;
@@ -81,7 +81,7 @@ fn take_quoted(quoted: &str) -> Option<(String, &str)> {
     None
 }
 
-/// Where the name begins that is never closed.
+/// Returns the position of the backtick that is never closed.
 fn open_backtick(path: &str) -> usize {
     let mut rest = path;
     while !rest.is_empty() {

@@ -1,14 +1,14 @@
-//! Java's regular expressions in the words of the crate `regex`, which takes time in proportion to the text, whatever the pattern.
+//! Java regular expressions, translated to the `regex` crate, which matches in linear time for any pattern.
 //!
-//! What it cannot do (looking around, references back, possessive quantifiers) is refused, and so is what would mean something
-//! else. Only names of topics are matched: of other letters than those of ASCII nothing is promised.
+//! Features that the crate lacks (lookaround, backreferences, possessive quantifiers) are rejected, as are constructs
+//! that would have a different meaning. Only topic names are matched, so nothing is guaranteed for non-ASCII text.
 
 mod translate;
 
 use regex::Regex;
 use regex_syntax::hir::{Hir, HirKind};
 
-/// Compiled; equal if the patterns are.
+/// A compiled pattern. Two are equal if their patterns are equal.
 #[derive(Debug, Clone)]
 pub struct JavaRegex {
     whole: Regex,
@@ -16,7 +16,7 @@ pub struct JavaRegex {
     has_empty_loop: bool,
 }
 
-/// Texts, and groups of the match, that follow each other.
+/// A parsed replacement: a sequence of literal texts and group references.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Replacement(Vec<Part>);
 
@@ -27,13 +27,15 @@ enum Part {
 }
 
 impl JavaRegex {
+    /// Compiles a Java pattern.
+    ///
     /// # Errors
-    /// Why the pattern is none, or cannot be had here.
+    /// The reason the pattern is invalid or unsupported.
     pub fn compile(pattern: &str) -> Result<Self, String> {
         let translated = translate::translate(pattern)?;
         let compile = |pattern: &str| {
             Regex::new(pattern).map_err(|error| match error {
-                regex::Error::CompiledTooBig(bytes) => format!("it takes more than {bytes} bytes"),
+                regex::Error::CompiledTooBig(bytes) => format!("the compiled pattern exceeds {bytes} bytes"),
                 error => error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned(),
             })
         };
@@ -47,7 +49,7 @@ impl JavaRegex {
         self.whole.is_match(text)
     }
 
-    /// `Matcher.replaceFirst`: the first match inside, which may be shorter than the whole that matches.
+    /// `Matcher.replaceFirst`: replaces the first match, which may be shorter than the whole text even if that matches.
     pub(crate) fn replace_first(&self, text: &str, replacement: &Replacement) -> String {
         let Some(found) = self.inside.captures(text) else { return text.to_owned() };
         let Some(all) = found.get(0) else { return text.to_owned() };
@@ -61,10 +63,10 @@ impl JavaRegex {
         replaced + &text[all.end()..]
     }
 
-    /// Reads a replacement for this pattern.
+    /// Parses a replacement for this pattern.
     ///
     /// # Errors
-    /// Java's text for what it cannot use.
+    /// Java's message for an invalid replacement.
     pub(crate) fn replacement(&self, text: &str) -> Result<Replacement, String> {
         let groups = self.inside.captures_len() - 1;
         let mut parts = Vec::new();
@@ -94,7 +96,7 @@ impl JavaRegex {
                     if group > groups {
                         return Err(format!("No group {group}"));
                     }
-                    // Further digits belong to the number as long as there is such a group.
+                    // Further digits are part of the group number as long as such a group exists.
                     while let Some(more) = letters.peek().and_then(|letter| letter.to_digit(10)) {
                         let longer = group * 10 + more as usize;
                         if longer > groups {
@@ -114,7 +116,7 @@ impl JavaRegex {
             parts.push(Part::Group(group));
         }
         if self.has_empty_loop && parts.iter().any(|part| matches!(part, Part::Group(1..))) {
-            return Err("a group that is repeated may be empty, and then holds something else in Java".to_owned());
+            return Err("a repeated group may be empty, and Java then captures different text".to_owned());
         }
         parts.push(Part::Text(literal));
         Ok(Replacement(parts))
@@ -129,7 +131,7 @@ impl PartialEq for JavaRegex {
 
 impl Eq for JavaRegex {}
 
-/// Whether a group is repeated that may match nothing: Java goes round once more, and the group ends up empty.
+/// Returns true if a repeated group can match nothing. Java then iterates once more, which leaves the group empty.
 fn has_empty_loop(pattern: &Hir) -> bool {
     match pattern.kind() {
         HirKind::Repetition(repetition) => {
@@ -148,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pattern_means_what_it_means_in_java() {
+    fn a_pattern_matches_as_in_java() {
         let matches = [
             ("a|ab", "ab", true),
             ("\\Qa.b\\E+", "a.bb", true),
@@ -165,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_had_or_means_something_else_is_refused() {
+    fn unsupported_and_incompatible_patterns_are_rejected() {
         let refused = [
             "(?!a)b",
             "(?<=a)b",
@@ -193,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_that_breaks_off_is_no_panic() {
+    fn a_truncated_pattern_does_not_panic() {
         let pattern = "(?i:a)[^b-d&&[e]]{2,3}?\\Qf\\E\\p{Lower}(?<g>h|\\w)+(?s)\\pL";
         assert!(JavaRegex::compile(pattern).is_ok());
         for end in 0..pattern.len() {

@@ -1,9 +1,9 @@
-//! What Kafka Connect does to a record between a source connector and the producer: transforms, predicates and converters.
+//! Kafka Connect's record processing between a source connector and the producer: transforms, predicates and converters.
 //!
-//! A [`Chain`] is compiled once from the configuration of a connector, with Kafka's own checks and sentences, and turns each
-//! [`Message`] into a [`Record`], byte for byte the one that Connect would write, or into the [`Failure`] that Connect would end
-//! its task with. No IO, no clock, no randomness: the same chain makes the same record of the same message on any node, which a
-//! takeover rests on.
+//! A [`Chain`] is compiled once from a connector's configuration, with Kafka's own validation and error messages. It
+//! turns each [`Message`] into the [`Record`] that Connect would write, byte for byte, or into the [`Failure`] with which
+//! Connect would fail its task. There is no I/O, clock or randomness, so a chain produces the same record from the same
+//! message on every node. Takeovers rely on this.
 #![forbid(unsafe_code)]
 
 mod chain;

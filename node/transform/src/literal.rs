@@ -1,5 +1,5 @@
-//! The value that Connect sees in a text, where the type is not said: `value.literal` of InsertHeader. `1.0` is the number 1,
-//! `2024-01-01` a date, `[1,2]` an array, and what is nothing else a text.
+//! Connect's type inference for an untyped text, used for `value.literal` of InsertHeader. `1.0` is the number 1,
+//! `2024-01-01` is a date, `[1,2]` is an array, and anything else is a string.
 
 mod common_schema;
 mod tokens;
@@ -15,24 +15,24 @@ use crate::{
     time::DateFormat,
 };
 
-/// By their length Connect knows which of the three a text may be.
+/// The date and time formats. Connect selects one by the length of the text.
 const MOMENTS: [(usize, Logical, &str); 3] = [
     (13, Logical::Time, "HH:mm:ss.SSS'Z'"),
     (24, Logical::Timestamp, "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'"),
     (10, Logical::Date, "yyyy-MM-dd"),
 ];
 
-/// Arrays and maps, which may all be within each other.
+/// Maximum number of arrays and maps, which bounds the nesting depth.
 const CONTAINERS_MAX: usize = 100;
 
-/// Connect gives up on an array or a map, and takes the whole for a text.
+/// An array or map failed to parse. Connect then treats the whole literal as a string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct NoValue;
 
 /// `Values.parseString`.
 ///
 /// # Errors
-/// What Connect can read and this cannot.
+/// A description of a literal that Connect supports and this parser does not.
 pub(crate) fn parse_literal(text: &str) -> Result<Data, &'static str> {
     if text.is_empty() {
         return Ok(string(text));
@@ -63,7 +63,7 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    /// A word that stands alone: outside of arrays and maps nothing may follow it.
+    /// Consumes the keyword `word`. Outside of arrays and maps, it must end the literal.
     fn word(&mut self, is_embedded: bool, word: &str) -> bool {
         let start = self.tokens.mark();
         if self.tokens.take(word) && (is_embedded || !self.tokens.has_next()) {
@@ -73,7 +73,7 @@ impl Parser<'_> {
         false
     }
 
-    /// Some(None) is null.
+    /// Parses the next value. `Ok(None)` is null.
     fn parse(&mut self, is_embedded: bool) -> Result<Option<Data>, NoValue> {
         if !self.tokens.has_next() {
             return Ok(None);
@@ -116,7 +116,7 @@ impl Parser<'_> {
     fn scalar(&mut self, is_embedded: bool, token: &str) -> Result<Data, NoValue> {
         let is_digit = token.chars().next().is_some_and(|letter| digit(letter).is_some());
         if is_digit {
-            // Colons part a time into five tokens.
+            // The colons split a time into five tokens.
             let start = self.tokens.mark();
             if let Some(moment) = self.tokens.next_four().and_then(|rest| moment(&format!("{token}{rest}"))) {
                 return Ok(moment);
@@ -219,7 +219,7 @@ fn moment(text: &str) -> Option<Data> {
     Some(Data { schema: Some(Arc::new(Schema::logical(logical))), value: Value::Date(ms) })
 }
 
-/// The smallest type that holds it.
+/// Converts a number to the smallest type that holds it.
 fn number(decimal: Decimal) -> Data {
     if let Some(long) = decimal.as_exact_long() {
         return if let Ok(small) = i8::try_from(long) {

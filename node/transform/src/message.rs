@@ -1,24 +1,24 @@
-//! What goes into a chain and what comes out of it.
+//! The input and output types of a chain.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-/// A message of the feed, as the connector would hand it to Connect: no key, no headers.
+/// A feed message as the source connector would pass it to Connect: without a key or headers.
 #[derive(Debug, Clone, Copy)]
 pub struct Message<'a> {
     /// The connector's own topic.
     pub topic: &'a Arc<str>,
-    /// None: the producer's partitioner decides.
+    /// None to let the producer's partitioner decide.
     pub partition: Option<i32>,
-    /// When it was read, in milliseconds since 1970.
+    /// The receive time, in milliseconds since 1970.
     pub timestamp_ms: i64,
-    /// Whether it came as a text frame.
+    /// True if it arrived as a text frame.
     pub is_text: bool,
     pub payload: &'a Bytes,
 }
 
-/// What becomes of a message.
+/// The outcome of applying a chain to a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fate {
     Written(Record),
@@ -26,7 +26,7 @@ pub enum Fate {
     Filtered,
 }
 
-/// What is handed to the producer.
+/// The record passed to the producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     pub topic: Arc<str>,

@@ -1,8 +1,8 @@
-//! What a configuration may name, by class: transforms, predicates and converters.
+//! The classes that a configuration can use: transforms, predicates and converters.
 
 use crate::{converter, predicates, transforms::CLASSES};
 
-/// What a class is for.
+/// The kind of a plugin class.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PluginKind {
     Transformation,
@@ -11,7 +11,7 @@ pub enum PluginKind {
     HeaderConverter,
 }
 
-/// All of them with their full names. A converter is there once for each of the two things that it can convert.
+/// Lists all classes by their full names. A converter is listed for keys and values, and again for headers.
 pub fn plugins() -> impl Iterator<Item = (String, PluginKind)> {
     let transforms = CLASSES.iter().map(|class| (class.name.to_owned(), PluginKind::Transformation));
     let predicates = predicates::classes().map(|class| (class, PluginKind::Predicate));

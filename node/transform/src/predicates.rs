@@ -1,4 +1,4 @@
-//! Predicates: whether a transform is applied to a record.
+//! Predicates, which decide whether a transform applies to a record.
 
 use std::sync::Arc;
 
@@ -16,23 +16,23 @@ pub(crate) enum Predicate {
     RecordIsTombstone,
 }
 
-/// Their classes, without the package.
+/// The predicate class names, without the package.
 const NAMES: [&str; 3] = ["TopicNameMatches", "HasHeaderKey", "RecordIsTombstone"];
 const PACKAGE: &str = "org.apache.kafka.connect.transforms.predicates.";
 
-/// Their full names.
+/// Returns the full names of the predicate classes.
 pub(crate) fn classes() -> impl Iterator<Item = String> {
     NAMES.into_iter().map(|name| format!("{PACKAGE}{name}"))
 }
 
 impl Predicate {
-    /// The class that `name` stands for.
+    /// Resolves a full or simple class name.
     pub(crate) fn find(name: &str) -> Option<&'static str> {
         let name = name.strip_prefix(PACKAGE).unwrap_or(name);
         NAMES.into_iter().find(|known| *known == name)
     }
 
-    /// Reads the keys of a class that `find` has found. None: something is wrong, and noted.
+    /// Reads the keys of a class returned by `find`. Returns None after recording an error.
     pub(crate) fn read(class: &str, section: &mut Section<'_>) -> Option<Self> {
         let (key, pattern) = match class {
             "TopicNameMatches" => ("pattern", true),

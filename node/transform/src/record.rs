@@ -7,7 +7,7 @@ use crate::{
     data::{Schema, Type, Value},
 };
 
-/// The half of a record that a transform works on.
+/// The part of a record that a transform works on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
     Key,
@@ -42,7 +42,7 @@ pub(crate) struct SourceRecord {
     pub(crate) timestamp_ms: i64,
     key: Data,
     value: Data,
-    /// No transform has put another value in the place of the message.
+    /// True while no transform has replaced the value.
     pub(crate) is_untouched: bool,
     pub(crate) headers: Vec<Header>,
 }
@@ -78,7 +78,7 @@ impl SourceRecord {
     }
 }
 
-/// The payload as the source connector hands it over: a text or bytes, with the schema of one.
+/// Returns the payload as the source connector provides it: a string or bytes, with the matching schema.
 pub(crate) fn plain(message: &Message<'_>) -> Data {
     let text = std::str::from_utf8(message.payload).ok().filter(|_| message.is_text);
     match text {

@@ -1,13 +1,13 @@
-//! The keys under one prefix, read as Kafka's `ConfigDef` does: trimmed, typed, checked, and wrong ones in its sentences.
+//! The configuration keys under one prefix, trimmed, typed and validated like Kafka's `ConfigDef`, with its error messages.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{KeyError, Warning, java_regex::JavaRegex};
 
-/// Names from before Kafka 4, which would take them and do nothing: a field that shall be left out would be written.
+/// Key names removed in Kafka 4. Kafka ignores them silently, so a field meant to be excluded would be written.
 const REMOVED: [(&str, &str); 2] = [("blacklist", "exclude"), ("whitelist", "include")];
 
-/// What `Chain::compile` finds out on its way.
+/// The errors and warnings that `Chain::compile` collects.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     pub(crate) errors: Vec<KeyError>,
@@ -28,12 +28,12 @@ pub(crate) struct Section<'a> {
     pub(crate) findings: &'a mut Findings,
 }
 
-/// Java's text for a list.
+/// Formats a list as Java does.
 pub(crate) fn print_list(values: &[Arc<str>]) -> String {
     format!("[{}]", values.join(", "))
 }
 
-/// Kafka's way from a text to a list: at commas, with the white space around them.
+/// Splits a list as Kafka does: at commas, trimming the whitespace around them.
 pub(crate) fn split_list(text: &str) -> Vec<Arc<str>> {
     match text.trim() {
         "" => Vec::new(),
@@ -50,25 +50,25 @@ impl<'a> Section<'a> {
         format!("{}{name}", self.prefix)
     }
 
-    /// As it is in the configuration.
+    /// Returns the untrimmed value, and marks the key as known.
     pub(crate) fn raw(&mut self, name: &'static str) -> Option<&'a str> {
         self.known.push(name);
         self.config.get(&self.key(name)).map(String::as_str)
     }
 
-    /// An error in Kafka's words, with what to do.
+    /// Records an error with Kafka's message and a hint.
     pub(crate) fn error(&mut self, name: &str, message: impl Into<String>, hint: impl Into<String>) {
         let key = self.key(name);
         let value = self.config.get(&key).cloned();
         self.findings.errors.push(KeyError { key, value, message: message.into(), hint: hint.into() });
     }
 
-    /// Kafka's sentence for a value that fails a check: it names the key as the transform or converter knows it.
+    /// Records Kafka's error for a value that fails validation. It names the key without the prefix.
     pub(crate) fn invalid(&mut self, name: &str, value: &str, why: &str) {
         self.error(name, format!("Invalid value {value} for configuration {name}: {why}"), "");
     }
 
-    /// Kafka's sentence for a value of another type: there it knows the prefix of a transform.
+    /// Records Kafka's error for a value of the wrong type. For a transform, it names the key with the prefix.
     pub(crate) fn invalid_type(&mut self, name: &str, value: &str, why: &str) {
         let is_converter = self.prefix.contains("converter.");
         let known_as = if is_converter { name.to_owned() } else { self.key(name) };
@@ -100,7 +100,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// One of `choices`. None: missing, or an error that is noted.
+    /// Reads one of `choices`, or `default` if the key is absent. Returns None after recording an error.
     pub(crate) fn choice(
         &mut self,
         name: &'static str,
@@ -130,7 +130,7 @@ impl<'a> Section<'a> {
         self.required(name).map(|value| split_list(&value))
     }
 
-    /// A list in which nothing may be empty or stand twice, as most of Kafka's lists of names.
+    /// Reads a list without empty or duplicate items, as Kafka requires for most lists of names.
     pub(crate) fn names(&mut self, name: &'static str, default: Option<&str>) -> Option<Vec<Arc<str>>> {
         let text = match default {
             Some(default) => self.optional(name).unwrap_or_else(|| default.to_owned()),
@@ -151,7 +151,7 @@ impl<'a> Section<'a> {
         None
     }
 
-    /// Names what nothing has read: Connect passes over it, and a mask that is misspelt masks nothing.
+    /// Warns about keys that were never read. Connect ignores them, so a misspelt mask would silently mask nothing.
     pub(crate) fn warn_of_unknown(mut self, class: &str) {
         for (old, new) in REMOVED {
             if self.known.contains(&new) && self.raw(old).is_some() {
@@ -162,7 +162,7 @@ impl<'a> Section<'a> {
         let unknown = self.config.keys().filter_map(|key| Some((key, key.strip_prefix(&self.prefix)?)));
         for (key, name) in unknown.filter(|(_, name)| !self.known.contains(name)) {
             let hint = nearest(name, &self.known).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-            self.findings.warn(key, format!("has no effect, as {class} does not know it{hint}"));
+            self.findings.warn(key, format!("has no effect, as {class} has no such key{hint}"));
         }
     }
 }

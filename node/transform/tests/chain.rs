@@ -1,4 +1,4 @@
-//! What a chain says of itself and of its configuration, and that it makes the same of a message at any time.
+//! A chain's properties, its configuration errors and warnings, and the independence of its output from the clock.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
@@ -27,11 +27,11 @@ fn value(chain: &Chain, payload: &str, timestamp_ms: i64) -> String {
 }
 
 #[test]
-fn a_chain_knows_whether_it_has_anything_to_do() {
+fn a_chain_reports_whether_it_is_verbatim() {
     let nothing = chain(&[("kafka.topic", "t"), ("key.converter", "Json"), ("value.converter", "String")]);
     assert!(nothing.is_verbatim() && !nothing.routes() && !nothing.filters());
     assert!(!chain(&[("value.converter", "Json")]).is_verbatim());
-    // A payload that is no JSON is an error there.
+    // In this format, a payload that is not JSON is an error.
     assert!(!chain(&[("twinfeed.value.format", "json")]).is_verbatim());
     let busy =
         chain(&[("transforms", "a,b"), ("transforms.a.type", "~Filter"), ("transforms.b.type", "~TimestampRouter")]);
@@ -87,7 +87,7 @@ fn the_header_that_takeovers_read_cannot_be_forged() {
 }
 
 #[test]
-fn what_has_no_effect_or_cannot_work_is_a_warning() {
+fn ineffective_and_unworkable_settings_cause_warnings() {
     let cases: [(Keys<'_>, &str, &str); 6] = [
         (&[("transforms.a.exclud", "x")], "transforms.a.exclud", "did you mean exclude?"),
         (&[("transforms.b.type", "x")], "transforms.b.type", "does not list b"),
@@ -121,7 +121,7 @@ fn what_has_no_effect_or_cannot_work_is_a_warning() {
 }
 
 #[test]
-fn the_century_of_two_digits_is_that_of_the_message() {
+fn the_century_of_a_two_digit_year_depends_on_the_message_time() {
     let keys = [
         ("transforms", "a"),
         ("transforms.a.type", "~TimestampConverter$Value"),
@@ -135,7 +135,7 @@ fn the_century_of_two_digits_is_that_of_the_message() {
         keys.extend(config(&[("transforms.b.target.type", "string"), ("transforms.b.format", "yyyy")]));
         value(&Chain::compile(&keys).unwrap(), text, now_ms)
     };
-    // 14 November 2023: the window of a hundred years begins eighty years before.
+    // 14 November 2023. The 100-year window begins 80 years earlier.
     let now_ms = 1_700_000_000_000;
     assert_eq!((year("43-11-14", now_ms), year("43-11-15", now_ms)), ("2043".to_owned(), "1943".to_owned()));
     assert_eq!((year("44-01-01", now_ms), year("42-01-01", now_ms)), ("1944".to_owned(), "2042".to_owned()));

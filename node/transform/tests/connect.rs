@@ -1,5 +1,5 @@
-//! Every case of `tests/connect/` against what Kafka Connect made of it: bytes, topics, headers, errors. `chaos-tests/connect` has
-//! the program that recorded the results.
+//! Compares every case in `tests/connect/` with Kafka Connect's recorded result: bytes, topics, headers and errors.
+//! The recording program is in `chaos-tests/connect`.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use twinfeed_transform::{Chain, Fate, KeyError, Message};
 
-/// When the messages came, unless a case says otherwise.
+/// The receive time of the messages, unless a case specifies another.
 const TIMESTAMP_MS: i64 = 1_700_000_000_123;
 const FILES: [(&str, &str); 7] = [
     ("configurations", include_str!("connect/configurations.json")),
@@ -32,7 +32,7 @@ fn payload(message: &Value) -> (Bytes, bool) {
     }
 }
 
-/// Bytes as the fixtures have them.
+/// Encodes bytes as the fixtures do.
 fn written(bytes: Option<&Bytes>) -> Value {
     let Some(bytes) = bytes else { return Value::Null };
     let hex = || bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
@@ -68,7 +68,7 @@ fn result(chain: &Chain, message: &Value) -> Value {
     result
 }
 
-/// What differs between Connect's errors and these. Connect may say more than one thing of a key; the first counts.
+/// Describes how `errors` differ from Connect's. If Connect reports several errors for a key, only the first counts.
 fn compare_errors(expected: &Value, errors: &[KeyError]) -> Option<String> {
     let expected: BTreeMap<&str, &str> =
         expected.as_object()?.iter().map(|(key, all)| (key.as_str(), all[0].as_str().unwrap())).collect();
@@ -107,7 +107,7 @@ fn compare(case: &Value) -> Option<String> {
 }
 
 #[test]
-fn records_are_those_of_kafka_connect() {
+fn records_match_those_of_kafka_connect() {
     let (mut cases, mut wrong) = (0, Vec::new());
     for (name, text) in FILES {
         let fixture: Value = serde_json::from_str(text).unwrap();

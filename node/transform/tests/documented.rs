@@ -1,4 +1,4 @@
-//! The examples of docs/transforms.md: each configuration makes of the message below it what the page says.
+//! Checks the examples in docs/transforms.md: each configuration must turn the message below it into the record shown.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
@@ -9,7 +9,7 @@ use twinfeed_transform::{Chain, Fate, Message};
 
 const PAGE: &str = include_str!("../../../docs/transforms.md");
 
-/// The lines that a page shows for a record.
+/// Formats a message and its record as the page shows them.
 fn shown(chain: &Chain, payload: &str) -> String {
     let (topic, bytes) = (Arc::from("feed"), Bytes::from(payload.to_owned()));
     let message = Message { topic: &topic, partition: Some(0), timestamp_ms: 0, is_text: true, payload: &bytes };
@@ -31,10 +31,10 @@ fn shown(chain: &Chain, payload: &str) -> String {
 }
 
 #[test]
-fn the_examples_are_true() {
+fn the_examples_are_correct() {
     let blocks: Vec<(&str, &str)> =
         PAGE.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap()).collect();
-    assert!(blocks.len() >= 4, "the test looks at the wrong page");
+    assert!(blocks.len() >= 4, "the page has too few code blocks");
     for pair in blocks.chunks(2) {
         let [("json", config), ("text", record)] = pair else { panic!("{pair:?}: a configuration, then a record") };
         let config: BTreeMap<String, String> = serde_json::from_str(config).unwrap();

@@ -1,4 +1,4 @@
-//! JsonConverter: a value as Jackson writes it, alone or with its schema.
+//! JsonConverter: writes a value as Jackson does, with or without its schema.
 
 use std::fmt::Write as _;
 
@@ -18,7 +18,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Settings {
     pub(super) has_schemas: bool,
-    /// Decimals as numbers instead of Base64.
+    /// True to write decimals as numbers instead of Base64.
     pub(super) is_numeric: bool,
 }
 
@@ -53,7 +53,7 @@ impl Settings {
             if let Some(logical) = schema.as_logical() {
                 return self.write_logical(json, logical, schema.scale, value);
             }
-            // Only within the literal of a header, where a schema is that of the last value.
+            // A mismatch can occur only within a header literal, whose schema is that of its last value.
             if value.kind() != Some(schema.kind) {
                 let (kind, class) = (schema.kind, value.class());
                 return Err(data(format!("Invalid type for {kind}: class {class}")));
@@ -156,7 +156,7 @@ impl Settings {
     }
 }
 
-/// JSON has no number for infinity and for what is none.
+/// Writes a number, or a string for infinity and NaN, which JSON cannot represent as numbers.
 fn write_number(json: &mut String, is_finite: bool, text: &str) {
     if is_finite {
         json.push_str(text);
@@ -165,7 +165,7 @@ fn write_number(json: &mut String, is_finite: bool, text: &str) {
     }
 }
 
-/// The schema, with the name of the field whose it is.
+/// Writes a schema, including the field name if it is the schema of a field.
 fn write_schema(json: &mut String, schema: Option<&Schema>, field: Option<&str>) -> Result<(), Exception> {
     let Some(schema) = schema else {
         json.push_str("null");

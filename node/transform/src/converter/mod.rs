@@ -1,4 +1,4 @@
-//! From a value to the bytes in Kafka: Connect's converters, and the names that it accepts for them.
+//! Connect's converters, which serialise a value to the bytes written to Kafka, and the names Connect accepts for them.
 
 mod json;
 mod read;

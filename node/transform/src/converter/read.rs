@@ -1,11 +1,11 @@
-//! Which converter a configuration names, and its settings.
+//! Parsing of the converter class and its settings from a configuration.
 
 use std::collections::BTreeMap;
 
 use super::{Converter, json::Settings};
 use crate::section::{Findings, Section};
 
-/// With JsonConverter's defaults.
+/// All converters, with JsonConverter at its defaults.
 const KNOWN: [Converter; 10] = [
     Converter::String,
     Converter::ByteArray,
@@ -18,29 +18,29 @@ const KNOWN: [Converter; 10] = [
     Converter::Double,
     Converter::SimpleHeader,
 ];
-/// Parts of the names of converters that write what only a schema registry explains.
+/// Substrings of the names of converters that need a schema registry.
 const OF_REGISTRIES: [&str; 4] = ["avro", "protobuf", "jsonschema", "registry"];
 const INSTEAD: &str = "use org.apache.kafka.connect.json.JsonConverter, which writes the schema into each record with \
                        schemas.enable=true, and none with false";
 
-/// Those for keys and values.
+/// Returns the converter classes for keys and values.
 pub(crate) fn classes() -> impl Iterator<Item = &'static str> {
     header_classes().filter(|class| *class != Converter::SimpleHeader.class())
 }
 
-/// Those for headers.
+/// Returns the converter classes for headers.
 pub(crate) fn header_classes() -> impl Iterator<Item = &'static str> {
     KNOWN.iter().map(Converter::class)
 }
 
-/// The simple name, or without what it ends with.
+/// Returns true if `name` is the converter's simple class name, with or without its suffix.
 fn is_alias(converter: &Converter, name: &str) -> bool {
     let simple = converter.class().rsplit('.').next().unwrap_or_default();
     let suffix = if *converter == Converter::SimpleHeader { "HeaderConverter" } else { "Converter" };
     simple == name || simple.strip_suffix(suffix) == Some(name)
 }
 
-/// The converter under `key`, `default` without one. None: an error is noted.
+/// Reads the converter configured under `key`, or `default` if there is none. Returns None after recording an error.
 pub(crate) fn read(
     config: &BTreeMap<String, String>,
     key: &'static str,
@@ -55,7 +55,11 @@ pub(crate) fn read(
             Some(Converter::SimpleHeader) if key != "header.converter" => {
                 let class = Converter::SimpleHeader.class();
                 let message = format!("Class class {class} does not implement the Converter interface");
-                Section::new(config, String::new(), findings).error(key, message, "it is one for headers");
+                Section::new(config, String::new(), findings).error(
+                    key,
+                    message,
+                    "it can be used only as header.converter",
+                );
                 return None;
             }
             Some(converter) => converter,
@@ -76,7 +80,7 @@ pub(crate) fn read(
             if !["utf-8", "utf8"].contains(&encoding.to_ascii_lowercase().as_str()) {
                 section.error(
                     "converter.encoding",
-                    format!("Texts are written in UTF-8, not in {encoding}"),
+                    format!("Only UTF-8 is supported for text, not {encoding}"),
                     "remove it",
                 );
                 return None;
@@ -92,12 +96,11 @@ pub(crate) fn read(
 fn refuse(config: &BTreeMap<String, String>, key: &'static str, name: &str, findings: &mut Findings) {
     let mut section = Section::new(config, String::new(), findings);
     if OF_REGISTRIES.iter().any(|part| name.to_ascii_lowercase().contains(part)) {
-        let message =
-            format!("{name} cannot be had: what it writes needs a schema registry, and Twinfeed speaks to none");
+        let message = format!("{name} is not supported: it needs a schema registry, which Twinfeed does not use");
         section.error(key, message, INSTEAD);
     } else {
         let message = format!("Invalid value {name} for configuration {key}: Class {name} could not be found.");
-        section.error(key, message, "the converters of Apache Kafka are there, no others");
+        section.error(key, message, "only Apache Kafka's built-in converters are available");
     }
 }
 
@@ -119,6 +122,6 @@ fn read_json(section: &mut Section<'_>, default: &Settings) -> Option<Settings> 
 }
 
 impl Converter {
-    /// What changed values are written with where the payload is JSON and nothing else is said.
+    /// The default converter for changed values when the payload is JSON.
     pub(crate) const PLAIN_JSON: Self = Self::Json(Settings { has_schemas: false, is_numeric: false });
 }

@@ -1,4 +1,4 @@
-//! SimpleHeaderConverter: texts as they are, everything else much like JSON.
+//! SimpleHeaderConverter: writes strings unchanged, and all other values in a JSON-like form.
 
 use std::fmt::Write as _;
 

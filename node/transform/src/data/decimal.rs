@@ -1,10 +1,10 @@
-//! `java.math.BigDecimal`, as far as Connect needs it: read, printed, cut down to a long, and as bytes.
+//! The subset of `java.math.BigDecimal` that Connect needs: parsing, printing, truncation to a long, and encoding.
 
 use std::fmt;
 
 use super::number::{NotANumber, digit};
 
-/// Digits times 10 to the minus scale.
+/// A decimal number with the value `digits * 10^-scale`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Decimal {
     is_negative: bool,
@@ -34,18 +34,18 @@ impl Decimal {
         Ok(Self { is_negative, digits, scale: i32::try_from(scale).map_err(|_| NotANumber)? })
     }
 
-    /// The nearest double or float, infinite if it is too large.
+    /// Converts to the nearest double or float, which is infinite if the number is too large.
     pub(crate) fn to_float<F: std::str::FromStr + Default>(&self) -> F {
         let sign = if self.is_negative { "-" } else { "" };
         format!("{sign}{}e{}", self.digits, -i64::from(self.scale)).parse().unwrap_or_default()
     }
 
-    /// The lowest 64 bits of the whole part, as `longValue` has them.
+    /// Returns the low 64 bits of the integer part, like `longValue`.
     pub(crate) fn to_long(&self) -> i64 {
         let shift = -i64::from(self.scale);
         let kept = self.digits.len() as i64 + shift.min(0);
         let whole = self.digits.bytes().take(usize::try_from(kept).unwrap_or(0));
-        // 2^64 divides 10^64: after so many zeros nothing is left.
+        // 2^64 divides 10^64, so after 64 zeros the result is always 0.
         let zeros = std::iter::repeat_n(b'0', shift.clamp(0, 64) as usize);
         let number = whole
             .chain(zeros)
@@ -53,7 +53,7 @@ impl Decimal {
         if self.is_negative { number.wrapping_neg() } else { number }
     }
 
-    /// The long that it is, if it is one.
+    /// Returns the value as a long, if it is exactly representable.
     pub(crate) fn as_exact_long(&self) -> Option<i64> {
         let fraction = usize::try_from(self.scale).unwrap_or(0);
         let whole = self.digits.len().saturating_sub(fraction);
@@ -68,7 +68,7 @@ impl Decimal {
         format!("{sign}{digits}{zeros}").parse().ok()
     }
 
-    /// The digits without the scale in two's complement, in as few bytes as they fit into.
+    /// Returns the unscaled value in two's complement, in as few bytes as possible.
     pub(crate) fn unscaled_bytes(&self) -> Vec<u8> {
         let mut bytes = vec![0_u8];
         for digit in self.digits.bytes() {
@@ -100,7 +100,7 @@ impl Decimal {
 
 fn parse_exponent(text: &str) -> Result<i64, NotANumber> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-    // More than ten digits cannot be an int, whatever they are.
+    // More than ten digits never fit in an int.
     if digits.is_empty() || digits.len() > 10 || !digits.bytes().all(|letter| letter.is_ascii_digit()) {
         return Err(NotANumber);
     }
@@ -109,7 +109,7 @@ fn parse_exponent(text: &str) -> Result<i64, NotANumber> {
 }
 
 impl fmt::Display for Decimal {
-    /// `BigDecimal.toString`: an exponent only where the scale is negative or the number very small.
+    /// `BigDecimal.toString`: uses an exponent only if the scale is negative or the number is very small.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_negative {
             f.write_str("-")?;
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_lowest_bits_of_the_whole_part_make_a_long() {
+    fn conversion_to_long_keeps_the_low_bits_of_the_integer_part() {
         let longs = [
             ("18446744073709551617", 1),
             ("-18446744073709551617", -1),

@@ -1,27 +1,27 @@
-//! `java.util.HashMap` and `LinkedHashMap` with texts as keys, as far as their order goes.
+//! A string-keyed map with the iteration order of `java.util.HashMap` or `LinkedHashMap`.
 //!
-//! Connect hands the members of a JSON object on in the order of a `HashMap`, and so they are written: to write the same bytes,
-//! the order has to be the same. It follows from the hashes of the keys, the size of the table, and within one of its places from
-//! who came first. From nine members in one place of a table of 64 or more on, Java keeps a tree there and may hand out these
-//! few in another order than here; the object is the same.
+//! Connect writes the members of a JSON object in `HashMap` order, so identical bytes require the same order. It depends
+//! on the keys' hashes, the table size, and insertion order within a bucket. With nine or more entries in one bucket of
+//! a table of 64 or more, Java converts the bucket to a tree and may order those entries differently than this map
+//! does; the object is still equal.
 
 use std::{collections::HashMap, sync::Arc};
 
 const CAPACITY: u32 = 16;
-/// As large as Java makes a table.
+/// Java's maximum table size.
 const CAPACITY_MAX: u32 = 1 << 30;
-/// Members in one place, from which on Java makes a small table larger, and a large one better.
+/// Bucket size at which Java grows a small table, or converts the bucket to a tree in a large one.
 const CROWD: usize = 8;
 const CROWDED_CAPACITY: u32 = 64;
-/// Below it looking at each member is quicker than an index.
+/// Up to this many entries, a linear search is faster than an index.
 const INDEXED: usize = 16;
 
 #[derive(Debug, Clone)]
 pub(crate) struct JavaMap<V> {
     entries: Vec<Entry<V>>,
-    /// None: in the order in which they came.
+    /// The size of Java's table; None for insertion order.
     capacity: Option<u32>,
-    /// Where a key is in `entries`; empty while there are few.
+    /// The position of each key in `entries`; empty while the map is small.
     index: HashMap<Arc<str>, usize>,
 }
 
@@ -38,7 +38,7 @@ fn spread_hash(key: &str) -> u32 {
     hash ^ (hash >> 16)
 }
 
-/// The power of two that holds `size` members without growing.
+/// Returns the power of two that holds `size` entries without growing.
 fn capacity_for(size: usize) -> u32 {
     // Java computes size / 0.75 and rounds up.
     let wanted = (size as u64 * 4).div_ceil(3);
@@ -101,7 +101,7 @@ impl<V> JavaMap<V> {
         self.position(key).map(|position| &self.entries[position].value)
     }
 
-    /// Replaces the value where the key is known; its place stays.
+    /// Inserts an entry. An existing key gets the new value and keeps its position.
     pub(crate) fn put(&mut self, key: Arc<str>, value: V) {
         if let Some(position) = self.position(&key) {
             self.entries[position].value = value;
@@ -141,11 +141,11 @@ impl<V> JavaMap<V> {
         self.index = if self.entries.len() > INDEXED { places.collect() } else { HashMap::new() };
     }
 
-    /// In Java's order.
+    /// Iterates in Java's order.
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &V)> {
         let mut order: Vec<&Entry<V>> = self.entries.iter().collect();
         if let Some(capacity) = self.capacity {
-            // Stable: within one place of the table who came first stays first, however often the table has grown.
+            // The sort is stable: entries of one bucket keep their insertion order, however often the table has grown.
             order.sort_by_key(|entry| entry.hash & (capacity - 1));
         }
         order.into_iter().map(|entry| (&entry.key, &entry.value))
@@ -163,7 +163,7 @@ impl<V: Clone> JavaMap<V> {
     }
 }
 
-/// The same members, whatever their order.
+/// Maps are equal if they have the same entries, in any order.
 impl<V: PartialEq> PartialEq for JavaMap<V> {
     fn eq(&self, other: &Self) -> bool {
         self.len() == other.len() && self.entries.iter().all(|entry| other.get(&entry.key) == Some(&entry.value))
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn members_come_in_javas_order() {
+    fn entries_are_iterated_in_javas_order() {
         let mut map = JavaMap::hashed();
         for key in ["price", "symbol", "quantity", "time", "a"] {
             map.put(Arc::from(key), 0);
@@ -202,8 +202,8 @@ mod tests {
     }
 
     #[test]
-    fn a_crowded_place_makes_a_small_table_larger() {
-        // `Aa` and `BB` have one hash, and so have all words of them.
+    fn a_crowded_bucket_grows_a_small_table() {
+        // `Aa` and `BB` have the same hash, and so do all equally long words built from them.
         let words: Vec<String> =
             (0..16).map(|bits| (0..4).map(|bit| if bits >> bit & 1 == 0 { "Aa" } else { "BB" }).collect()).collect();
         let mut map = JavaMap::hashed();

@@ -1,4 +1,4 @@
-//! Connect's data: values, schemas, and how Java orders, counts and prints them.
+//! Connect's data model: values and schemas, with Java's ordering, arithmetic and formatting.
 
 pub(crate) mod decimal;
 pub(crate) mod java_map;

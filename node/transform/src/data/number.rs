@@ -1,17 +1,17 @@
-//! Numbers as Java prints and reads them, from Java 19 on: earlier ones print some with more digits than they need.
+//! Number formatting and parsing as in Java 19 and later. Earlier versions print some numbers with extra digits.
 
-/// What Java says of a text that is no number of the wanted type.
+/// Java's `NumberFormatException`: the text is not a number of the requested type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct NotANumber;
 
-/// First digits of the decimal systems that `Character.digit` knows and that fit into one `char` of Java.
+/// The zero of each decimal digit range that `Character.digit` accepts and that fits in one Java `char`.
 const ZEROS: [u32; 37] = [
     0x30, 0x660, 0x6F0, 0x7C0, 0x966, 0x9E6, 0xA66, 0xAE6, 0xB66, 0xBE6, 0xC66, 0xCE6, 0xD66, 0xDE6, 0xE50, 0xED0,
     0xF20, 0x1040, 0x1090, 0x17E0, 0x1810, 0x1946, 0x19D0, 0x1A80, 0x1A90, 0x1B50, 0x1BB0, 0x1C40, 0x1C50, 0xA620,
     0xA8D0, 0xA900, 0xA9D0, 0xA9F0, 0xAA50, 0xABF0, 0xFF10,
 ];
 
-/// The value of a decimal digit of any script.
+/// Returns the value of a decimal digit of any script.
 pub(crate) fn digit(letter: char) -> Option<u8> {
     let code = u32::from(letter);
     if code < 0x80 {
@@ -20,7 +20,7 @@ pub(crate) fn digit(letter: char) -> Option<u8> {
     ZEROS.iter().find(|zero| (**zero..**zero + 10).contains(&code)).map(|zero| (code - zero) as u8)
 }
 
-/// `Long.parseLong`, and with narrower bounds its smaller siblings.
+/// `Long.parseLong`; with narrower bounds, the equivalent for the smaller integer types.
 pub(crate) fn parse_integer(text: &str, min: i64, max: i64) -> Result<i64, NotANumber> {
     let (is_negative, digits) = match text.as_bytes().first() {
         Some(b'-') => (true, &text[1..]),
@@ -30,7 +30,7 @@ pub(crate) fn parse_integer(text: &str, min: i64, max: i64) -> Result<i64, NotAN
     if digits.is_empty() {
         return Err(NotANumber);
     }
-    // Counted downwards, as the smallest number has no positive twin.
+    // Accumulate negatively, because the minimum value has no positive counterpart.
     let mut number = 0_i64;
     for letter in digits.chars() {
         let value = i64::from(digit(letter).ok_or(NotANumber)?);
@@ -54,13 +54,13 @@ macro_rules! floating {
             }
             let shortest = format!("{number:e}");
             let digits = shortest.split('e').next().unwrap_or_default().bytes().filter(u8::is_ascii_digit).count();
-            // Of the shortest that mean this number Java takes the nearest, even in a tie, and at least two digits.
+            // Among the shortest representations of at least two digits, Java picks the nearest, even in a tie.
             let nearest = format!("{number:.*e}", digits.max(2) - 1);
             let is_same = nearest.parse() == Ok(number);
             format!("{sign}{}", layout(if is_same { &nearest } else { &shortest }))
         }
 
-        #[doc = concat!("`", $java, ".valueOf`, but for hexadecimal numbers, which are refused.")]
+        #[doc = concat!("`", $java, ".valueOf`, except that hexadecimal numbers are rejected.")]
         pub(crate) fn $parse(text: &str) -> Result<$type, NotANumber> {
             let text = text.trim_matches(|letter| letter <= ' ');
             let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
@@ -84,7 +84,7 @@ macro_rules! floating {
 floating!(print_double, parse_double, f64, "Double");
 floating!(print_float, parse_float, f32, "Float");
 
-/// From `1.25e-4` to Java's form: a point always, and an exponent from 10^7 on and below 10^-3.
+/// Converts `1.25e-4` to Java's form: always a decimal point, and an exponent from 10^7 upwards and below 10^-3.
 fn layout(scientific: &str) -> String {
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((scientific, "0"));
     let exponent: i32 = exponent.parse().unwrap_or_default();

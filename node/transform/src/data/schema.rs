@@ -1,11 +1,11 @@
-//! Connect's schemas, of what can reach a record here: nothing has defaults or documentation.
+//! Connect's schemas, limited to what can occur in a record here: no default values and no documentation.
 
 use std::{fmt, sync::Arc};
 
 use super::Value;
 use crate::exception::{Exception, data, schema_builder};
 
-/// In the order in which Connect lists them.
+/// A schema type, in the order in which Connect lists them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Type {
     Int8,
@@ -62,7 +62,7 @@ impl fmt::Display for Type {
     }
 }
 
-/// Types of Connect's own that are known by the name of their schema.
+/// Connect's logical types, which are identified by their schema name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Logical {
     Decimal,
@@ -94,13 +94,13 @@ pub(crate) struct Schema {
     pub(crate) is_optional: bool,
     pub(crate) name: Option<Arc<str>>,
     pub(crate) version: Option<i32>,
-    /// The one parameter there is: the scale of a Decimal.
+    /// The scale of a Decimal, which is the only schema parameter.
     pub(crate) scale: Option<i32>,
-    /// Of a Struct.
+    /// The fields of a Struct.
     fields: Vec<Field>,
-    /// Of a Map; Connect knows maps and arrays without one.
+    /// The key schema of a Map. Connect allows maps and arrays without element schemas.
     pub(crate) keys: Option<Arc<Schema>>,
-    /// Of a Map or an Array.
+    /// The value schema of a Map or an Array.
     pub(crate) values: Option<Arc<Schema>>,
 }
 
@@ -123,7 +123,7 @@ impl Schema {
         Self { is_optional, ..self }
     }
 
-    /// Name and version of another schema, as transforms keep them.
+    /// Copies the name, version and scale of another schema, as transforms do.
     pub(crate) fn named_as(self, other: &Self) -> Self {
         Self { name: other.name.clone(), version: other.version, scale: other.scale, ..self }
     }
@@ -160,7 +160,7 @@ impl Schema {
         }
     }
 
-    /// Connect's check of a value that is put into a Struct.
+    /// Validates a value as Connect does when it is put into a Struct.
     pub(crate) fn check(&self, value: &Value, location: &str) -> Result<(), Exception> {
         if *value == Value::Null {
             return if self.is_optional {

@@ -12,7 +12,7 @@ pub(crate) struct Struct {
 }
 
 impl Struct {
-    /// All fields null; `schema` is that of a Struct.
+    /// Creates a Struct with all fields null. `schema` must be a Struct schema.
     pub(crate) fn new(schema: Arc<Schema>) -> Result<Self, Exception> {
         let values = vec![Value::Null; schema.fields()?.len()];
         Ok(Self { schema, values })

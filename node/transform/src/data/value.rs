@@ -1,4 +1,4 @@
-//! One value as Connect has it: its Java class, and what Java prints for it.
+//! A Connect value, with its Java class and Java's string form.
 
 use std::{fmt::Write as _, sync::Arc};
 
@@ -46,7 +46,7 @@ impl Value {
         Self::Struct(Arc::new(structure))
     }
 
-    /// What `getClass().getName()` says.
+    /// Returns the result of `getClass().getName()`.
     pub(crate) fn class(&self) -> &'static str {
         match self {
             Self::Null => "null",
@@ -68,7 +68,7 @@ impl Value {
         }
     }
 
-    /// The type that Connect takes a value without a schema for. None: null, or a class that needs a schema.
+    /// Returns the type that Connect infers for a schemaless value. None for null, and for a class that needs a schema.
     pub(crate) const fn kind(&self) -> Option<Type> {
         Some(match self {
             Self::Null | Self::Decimal(_) | Self::Date(_) => return None,
@@ -90,7 +90,7 @@ impl Value {
     /// `String.valueOf`.
     ///
     /// # Errors
-    /// Java prints an array of bytes as its place in memory: two nodes would write two records.
+    /// Fails for bytes: Java prints a byte array as its memory address, so two nodes would write different records.
     pub(crate) fn print(&self) -> Result<String, Exception> {
         let mut text = String::new();
         self.print_to(&mut text)?;

@@ -1,8 +1,8 @@
-//! A pattern of Java's, written anew letter by letter for the crate `regex`.
+//! Translation of a Java pattern, character by character, to the syntax of the `regex` crate.
 
-/// Letters after a backslash that mean the same in both.
+/// Escape letters that have the same meaning in both syntaxes.
 const SAME_ESCAPES: &str = "dDwWsSbBAztnrfa";
-/// Classes that Java names, in ASCII.
+/// Java's named character classes, restricted to ASCII.
 const CLASSES: [(&str, &str); 15] = [
     ("Lower", "a-z"),
     ("Upper", "A-Z"),
@@ -25,12 +25,14 @@ struct Translator {
     pattern: Vec<char>,
     at: usize,
     out: String,
-    /// Groups that are not closed yet.
+    /// Number of open groups.
     open: usize,
 }
 
+/// Translates `pattern` to the syntax of the `regex` crate.
+///
 /// # Errors
-/// Java's text where it has one, or what is not supported.
+/// Java's message if Java also rejects the pattern, otherwise the unsupported feature.
 pub(super) fn translate(pattern: &str) -> Result<String, String> {
     Translator { pattern: pattern.chars().collect(), at: 0, out: String::new(), open: 0 }.run()
 }
@@ -44,7 +46,7 @@ impl Translator {
         text.chars().enumerate().all(|(place, letter)| self.peek(place) == Some(letter))
     }
 
-    /// Java's form of a message: where, the pattern, and a mark under the place.
+    /// Formats an error as Java does: the index, the pattern, and a caret under the position.
     fn error(&self, why: &str, at: usize) -> String {
         let pattern: String = self.pattern.iter().collect();
         let mark = if at < self.pattern.len() { format!("\n{}^", " ".repeat(at)) } else { String::new() };
@@ -109,7 +111,7 @@ impl Translator {
         }
         match self.peek(0) {
             Some('?') => self.copy(1),
-            Some('+') => return Err("possessive quantifiers are not supported; leave out the second sign".to_owned()),
+            Some('+') => return Err("possessive quantifiers are not supported; remove the trailing +".to_owned()),
             _ => {}
         }
         Ok(())
@@ -136,7 +138,7 @@ impl Translator {
         let flags: String =
             self.pattern[self.at + 2..].iter().take_while(|letter| !matches!(letter, ')' | ':')).collect();
         if flags.is_empty() || !flags.chars().all(|flag| "ism-".contains(flag)) {
-            return Err(format!("the flags (?{flags}) are not supported; i, s and m are"));
+            return Err(format!("the flags (?{flags}) are not supported; use only i, s and m"));
         }
         match self.peek(2 + flags.len()) {
             Some(')') => self.open -= 1,
@@ -147,7 +149,7 @@ impl Translator {
         Ok(())
     }
 
-    /// Inside of brackets too.
+    /// Translates an escape sequence, inside or outside a character class.
     fn escape(&mut self, is_in_class: bool) -> Result<(), String> {
         let Some(letter) = self.peek(1) else {
             return Err(self.error("Unexpected internal error", self.at + 1));
@@ -185,7 +187,7 @@ impl Translator {
         let known = CLASSES.iter().find(|(known, _)| *known == name.strip_prefix("Is").unwrap_or(&name));
         let Some((_, letters)) = known.filter(|_| !is_negated || !is_in_class) else {
             return Err(format!(
-                "the class \\{}{{{name}}} is not supported; name its letters",
+                "the class \\{}{{{name}}} is not supported; list its characters instead",
                 if is_negated { 'P' } else { 'p' }
             ));
         };
@@ -217,7 +219,7 @@ impl Translator {
                     }
                 }
                 '\\' => self.escape(true)?,
-                // `--` and `~~` would subtract.
+                // In the `regex` crate, `--` and `~~` are set operations.
                 '-' if self.peek(1) == Some('-') => return Err("write \\- for a hyphen between brackets".to_owned()),
                 '&' if self.rest_starts_with("&&&") => {
                     return Err("write \\& for an ampersand between brackets".to_owned());

@@ -1,4 +1,4 @@
-//! JSON as Connect's JsonConverter reads and writes it, which is Jackson's way.
+//! JSON parsing and writing compatible with Connect's JsonConverter, which uses Jackson.
 
 mod read;
 mod write;

@@ -1,5 +1,6 @@
-//! A payload as JsonConverter reads it with `schemas.enable=false`: objects become maps, whole numbers longs, of which only the
-//! lowest 64 bits are kept, all others doubles. Leading zeros pass, and what follows the first value is not looked at.
+//! Payload parsing as in JsonConverter with `schemas.enable=false`. Objects become maps, integers become longs (only the
+//! low 64 bits are kept), and other numbers become doubles. Leading zeros are accepted, and anything after the first
+//! value is ignored.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ const DIGITS_MAX: usize = 1000;
 const NAME_CHARS_MAX: usize = 50_000;
 const STRING_CHARS_MAX: usize = 20_000_000;
 
-/// The first value in `payload`; null if there is none. None: it is no JSON.
+/// Parses the first value in `payload`, or null if it is empty. Returns None for invalid JSON.
 pub(crate) fn read(payload: &[u8]) -> Option<Value> {
     let text = std::str::from_utf8(payload).ok()?;
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
@@ -20,7 +21,7 @@ pub(crate) fn read(payload: &[u8]) -> Option<Value> {
         return Some(Value::Null);
     }
     let value = reader.value()?;
-    // A number goes on until white space; everything else ends by itself.
+    // A top-level number must be followed by whitespace; all other values are self-delimiting.
     let is_number = matches!(value, Value::Int64(_) | Value::Float64(_));
     let next = text.as_bytes().get(reader.at).filter(|_| is_number);
     next.is_none_or(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n')).then_some(value)
@@ -33,7 +34,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// The next byte that is no white space.
+    /// Skips whitespace and returns the next byte.
     fn peek(&mut self) -> Option<u8> {
         let rest = &self.text.as_bytes()[self.at..];
         let blank = rest.iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n')).count();
@@ -153,7 +154,7 @@ impl Reader<'_> {
                 if !(0xd800..0xdc00).contains(&unit) {
                     return char::from_u32(unit.into());
                 }
-                // The other half of a character; Java also knows halves alone, which no record can hold.
+                // A low surrogate must follow. Java also accepts unpaired surrogates, but a record cannot hold them.
                 self.text[self.at..].starts_with("\\u").then(|| self.at += 2)?;
                 let low = self.unit()?;
                 char::decode_utf16([unit, low]).next()?.ok()?
@@ -184,7 +185,7 @@ impl Reader<'_> {
         }
         self.at += length;
         let is_whole = whole.len() == unsigned.len();
-        // What needs no care: a zero may have lost its sign, an exponent may be too large.
+        // Fast path, except for zeros and exponents: Java drops the sign of a zero, and an exponent may be too large.
         let plain = if is_whole {
             number.parse().ok().map(Value::Int64)
         } else {
@@ -203,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_json_is_none() {
+    fn invalid_json_is_rejected() {
         let broken = [
             "{",
             "[1,]",
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payload_that_breaks_off_is_no_panic() {
+    fn a_truncated_payload_does_not_panic() {
         let text = br#" {"a\u00e9\ud83d\ude00":[1.5e-3,{"b":null}],"c":"\n"} "#;
         assert!(read(text).is_some());
         for end in 2..text.len() {
@@ -239,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_keep_what_java_keeps_of_them() {
+    fn numbers_are_truncated_and_rounded_as_in_java() {
         let numbers = [
             ("007", Value::Int64(7)),
             ("18446744073709551617", Value::Int64(1)),

@@ -1,10 +1,10 @@
-//! Texts and bytes as Jackson writes them.
+//! String and byte encoding compatible with Jackson.
 
 use std::fmt::Write as _;
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/// With quotes. Characters beyond 16 bits are escaped, all other letters are written as they are.
+/// Writes a quoted string. Escapes control characters and those beyond 16 bits; other non-ASCII text is unchanged.
 pub(crate) fn write_string(out: &mut String, text: &str) {
     out.push('"');
     for letter in text.chars() {
@@ -27,7 +27,7 @@ pub(crate) fn write_string(out: &mut String, text: &str) {
     out.push('"');
 }
 
-/// With padding, without line breaks.
+/// Encodes bytes as Base64 with padding and without line breaks.
 pub(crate) fn base64(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
     for group in bytes.chunks(3) {

@@ -1,4 +1,4 @@
-//! The one type of all values of an array or a map, if they have one: numbers widen to the largest among them.
+//! The common type of the values in an array or map, if they have one. Numbers widen to the largest type among them.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub(super) struct CommonSchema {
 }
 
 impl CommonSchema {
-    /// A null says nothing.
+    /// Merges a value's type into the common type. Nulls are ignored.
     pub(super) fn merge(&mut self, data: Option<&Data>) {
         let Some(schema) = data.and_then(|data| data.schema.as_ref()).filter(|_| !self.is_mixed) else { return };
         let is_wider = |old: &Schema| match (old.kind, schema.kind) {
@@ -40,13 +40,13 @@ impl CommonSchema {
     }
 }
 
-/// A value in the common type.
+/// Converts a value to the common type.
 pub(super) fn align(schema: &Schema, value: Value) -> Result<Value, NoValue> {
     let Some(number) = value.as_integer() else {
         return match (schema.kind, value) {
             (_, Value::Null) => Err(NoValue),
             (Type::Float64, Value::Float32(number)) => Ok(Value::Float64(number.into())),
-            // A date has no number if nothing says which kind it is.
+            // A date cannot be converted to a number without a logical type.
             (kind, Value::Date(_)) if schema.as_logical().is_none() && kind <= Type::Float64 => Err(NoValue),
             (_, other) => Ok(other),
         };

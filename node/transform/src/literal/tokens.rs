@@ -1,11 +1,11 @@
-//! A literal in pieces: delimiters, and what is between them.
+//! The tokeniser for literals: delimiters and the text between them.
 
 const DELIMITERS: [char; 7] = [':', ',', '{', '}', '[', ']', '"'];
 
 pub(super) struct Tokens {
     letters: Vec<char>,
     at: usize,
-    /// Read already, and not taken.
+    /// A token that has been read but not consumed.
     waiting: Option<Vec<char>>,
 }
 
@@ -18,7 +18,7 @@ impl Tokens {
         Self { letters: text.chars().collect(), at: 0, waiting: None }
     }
 
-    /// Where the next token begins.
+    /// Returns the position of the next token.
     pub(super) fn mark(&self) -> usize {
         self.at - self.waiting.as_ref().map_or(0, Vec::len)
     }
@@ -36,7 +36,7 @@ impl Tokens {
         self.waiting.take().unwrap_or_else(|| self.read()).into_iter().collect()
     }
 
-    /// The text of the next four tokens, if there are so many.
+    /// Consumes the next four tokens and returns their text; None if there are fewer.
     pub(super) fn next_four(&mut self) -> Option<String> {
         let start = self.mark();
         for _ in 0..4 {
@@ -49,7 +49,7 @@ impl Tokens {
         Some(self.letters[start..self.at].iter().collect())
     }
 
-    /// Takes the next token if it is `expected`; blanks before it and around it do not count.
+    /// Consumes the next token if it is `expected`, ignoring whitespace before and around it.
     pub(super) fn take(&mut self, expected: &str) -> bool {
         if !self.has_next() {
             return false;

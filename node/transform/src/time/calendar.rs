@@ -1,11 +1,11 @@
-//! Java's `GregorianCalendar` in UTC: Julian until 4 October 1582, Gregorian from the day after, which is the 15th. Only the weeks of
-//! that month are counted as in any other.
+//! Java's `GregorianCalendar` in UTC: Julian until 4 October 1582, and Gregorian from the next day, 15 October. The only
+//! difference is that the weeks of that month are counted as in any other month.
 
 /// 15 October 1582, in days since 1970.
 const GREGORIAN_FROM_DAY: i64 = -141_427;
 pub(super) const DAY_MS: i64 = 86_400_000;
 
-/// One moment, taken apart.
+/// A timestamp split into calendar fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Moment {
     /// 0 is the year before 1.
@@ -20,14 +20,14 @@ pub(super) struct Moment {
     pub(super) ms_of_day: u32,
 }
 
-/// Days since 1970 of the first of March of `year`, and from there on months follow a simple rule.
+/// Returns 1 March of `year` in days since 1970. From March onwards, month lengths follow a simple formula.
 fn march_first(year: i64, is_gregorian: bool) -> i64 {
     let leap_days = year.div_euclid(4) - if is_gregorian { year.div_euclid(100) - year.div_euclid(400) } else { 0 };
-    // 1 March of the year 0 of either calendar.
+    // The constant is 1 March of year 0 in the respective calendar.
     365 * year + leap_days - if is_gregorian { 719_468 } else { 719_470 }
 }
 
-/// Days since 1970. Months and days beyond their ends run on, as in a lenient calendar.
+/// Converts a date to days since 1970. Out-of-range months and days roll over, as in a lenient calendar.
 pub(super) fn days_of(year: i64, month: i64, day: i64) -> i64 {
     let months = month - 3;
     let (year, month) = (year + months.div_euclid(12), months.rem_euclid(12));
@@ -40,7 +40,7 @@ impl Moment {
     pub(super) fn of(ms: i64) -> Self {
         let days = ms.div_euclid(DAY_MS);
         let is_gregorian = days >= GREGORIAN_FROM_DAY;
-        // Near enough in either calendar.
+        // An estimate that is close enough in either calendar.
         let mut march_year = (days * 400).div_euclid(146_097) + 1970;
         while march_first(march_year, is_gregorian) > days {
             march_year -= 1;
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn each_day_is_found_again() {
+    fn each_day_survives_a_round_trip() {
         for days in (-1_000_000..3_000_000).step_by(97).chain(-141_440..-141_410) {
             let (year, month, day) = date(days);
             assert_eq!(days_of(year, month.into(), day.into()), days, "{year}-{month}-{day}");
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn months_and_days_run_on() {
+    fn months_and_days_roll_over() {
         assert_eq!(date(days_of(2023, 13, 32)), (2024, 2, 1));
         assert_eq!(date(days_of(2024, 0, 0)), (2023, 11, 30));
     }

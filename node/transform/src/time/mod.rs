@@ -16,7 +16,7 @@ pub(crate) fn print_date(ms: i64) -> String {
     format.map_or_else(|_| String::new(), |format| format.print(ms))
 }
 
-/// How Connect turns a date into text: only a time before the second day of 1970, only a date at midnight.
+/// Formats a date as Connect does: only the time if it is before 2 January 1970, and only the date at midnight.
 pub(crate) fn print_iso(ms: i64) -> String {
     let pattern = match ms {
         ..DAY_MS => "HH:mm:ss.SSS'Z'",
@@ -26,7 +26,7 @@ pub(crate) fn print_iso(ms: i64) -> String {
     DateFormat::compile(pattern).map_or_else(|_| String::new(), |format| format.print(ms))
 }
 
-/// Connect's Date as a number: days since 1970.
+/// Encodes Connect's Date as days since 1970.
 pub(crate) fn date_as_int(ms: i64) -> Result<i32, Exception> {
     if ms.rem_euclid(DAY_MS) != 0 {
         return Err(data("Kafka Connect Date type should not have any time fields set to non-zero values."));
@@ -34,7 +34,7 @@ pub(crate) fn date_as_int(ms: i64) -> Result<i32, Exception> {
     Ok((ms / DAY_MS) as i32)
 }
 
-/// Connect's Time as a number: milliseconds since midnight.
+/// Encodes Connect's Time as milliseconds since midnight.
 pub(crate) fn time_as_int(ms: i64) -> Result<i32, Exception> {
     if !(0..=DAY_MS).contains(&ms) {
         return Err(data("Kafka Connect Time type should not have any date fields set to non-zero values."));

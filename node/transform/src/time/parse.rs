@@ -1,5 +1,5 @@
-//! The way from text to a moment: as lenient as `SimpleDateFormat` is, so a 13th month is in the next year, and what follows the
-//! last part does not count. Fields of weeks are not read.
+//! Date parsing, as lenient as `SimpleDateFormat`: month 13 falls in the next year, and text after the last field is
+//! ignored. Week-based fields are not supported.
 
 use super::{
     calendar::{DAY_MS, Moment, days_of},
@@ -7,17 +7,17 @@ use super::{
 };
 use crate::data::number::digit;
 
-/// Years before the message from which on two digits mean a year.
+/// Start of the 100-year window for two-digit years, in years before the message.
 const CENTURY_FROM_YEARS: i64 = 80;
-/// Letters that are written and not read.
+/// Pattern letters that can be formatted but not parsed.
 const UNREAD: [char; 5] = ['Y', 'w', 'W', 'F', 'u'];
 
-/// What the text has said so far. Where two fields speak of the same, the later part of the pattern counts.
+/// The fields parsed so far. If two fields conflict, the later one in the pattern wins.
 #[derive(Debug, Default)]
 struct Said {
     is_before_christ: bool,
     year: Option<i64>,
-    /// The year had two digits that may mean one of two years.
+    /// True if the two-digit year is the window's first year, so that it may belong to either century.
     is_ambiguous: bool,
     month: Option<i64>,
     day: Option<(usize, i64)>,
@@ -30,13 +30,13 @@ struct Said {
     offset_ms: i64,
 }
 
-/// The text not read yet.
+/// The remaining input.
 struct Cursor<'a> {
     text: &'a str,
 }
 
 impl DateFormat {
-    /// The first letter that can be written, and not read.
+    /// Returns the first pattern letter that can be formatted but not parsed.
     pub(crate) fn unread_letter(&self) -> Option<char> {
         self.parts.iter().find_map(|part| match part {
             Part::Field(letter, _) if UNREAD.contains(letter) => Some(*letter),
@@ -44,8 +44,8 @@ impl DateFormat {
         })
     }
 
-    /// The moment that `text` names. Java gives a year of two digits its century by the clock; here `now_ms` does, the time of the
-    /// message, so that a takeover reads the same.
+    /// Parses `text` to milliseconds since 1970. Java picks the century of a two-digit year by the clock; this uses
+    /// `now_ms`, the time of the message, so that the result is the same after a takeover.
     pub(crate) fn parse(&self, text: &str, now_ms: i64) -> Option<i64> {
         let century_from = century_start(now_ms);
         let mut said = Said::default();
@@ -60,7 +60,7 @@ impl DateFormat {
             }
         }
         let ms = said.moment();
-        // Within the year in which the window begins, the day decides.
+        // In the window's first year, the exact date decides the century.
         if said.is_ambiguous && ms < century_from {
             said.year = said.year.map(|year| year + 100);
             return Some(said.moment());
@@ -75,7 +75,7 @@ fn century_start(now_ms: i64) -> i64 {
     days_of(now.year - CENTURY_FROM_YEARS, now.month.into(), day.into()) * DAY_MS + i64::from(now.ms_of_day)
 }
 
-/// Digits that touch the next number end where the pattern says.
+/// Returns true for a numeric field. A number directly before one takes only as many digits as the pattern specifies.
 fn is_number(part: &Part) -> bool {
     match part {
         Part::Field('M' | 'L', count) => *count < SHORT,
@@ -101,11 +101,11 @@ impl Cursor<'_> {
         }
         let is_negative = unsigned.len() < inside.len();
         self.text = &self.text[blank + usize::from(is_negative) + digits..];
-        // Java goes on with an int.
+        // Java truncates to an int.
         Some(i64::from(if is_negative { -number } else { number } as i32))
     }
 
-    /// The place of the longest of `names`, or of their short forms, that the text begins with.
+    /// Consumes the longest of `names`, or of their short forms, that starts the text, and returns its index.
     fn name(&mut self, names: &[&str]) -> Option<i64> {
         let forms = names
             .iter()
@@ -119,7 +119,7 @@ impl Cursor<'_> {
         i64::try_from(place).ok()
     }
 
-    /// `hh`, `hhmm` or `hh:mm`, in milliseconds. With `GMT` before it an hour may have one digit.
+    /// Parses an offset (`hh`, `hhmm` or `hh:mm`) to milliseconds. After `GMT`, the hour may have one digit.
     fn offset(&mut self, has_minutes: bool, has_colon: bool, is_short: bool) -> Option<i64> {
         let sign = if self.text.starts_with('-') { -1 } else { 1 };
         self.text = self.text.strip_prefix(['+', '-'])?;
@@ -150,7 +150,7 @@ impl Cursor<'_> {
         if self.text.starts_with(['+', '-']) {
             return self.offset(true, false, false);
         }
-        // After blanks Java takes GMT for the name of a zone, which no offset follows.
+        // After whitespace, Java parses GMT as a zone name, which takes no offset.
         if self.word("GMT") {
             let has_offset = self.text.starts_with(['+', '-']) && !is_trimmed;
             return if has_offset { self.offset(true, true, true) } else { Some(0) };

@@ -1,4 +1,4 @@
-//! A pattern of `SimpleDateFormat`, taken apart once, and the way from a moment to text.
+//! Compilation of `SimpleDateFormat` patterns, and date formatting.
 
 use std::fmt::Write as _;
 
@@ -19,16 +19,16 @@ pub(super) const MONTHS: [&str; 12] = [
     "December",
 ];
 pub(super) const WEEKDAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
-/// Letters of names in their short form.
+/// Length of abbreviated names.
 pub(super) const SHORT: usize = 3;
 const LETTERS: &str = "GyMdkHmsSEDFwWahKzZYuXL";
-/// Digits that a number may be padded to.
+/// Maximum number of digits that a number can be padded to.
 const DIGITS_MAX: usize = 1000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Part {
     Literal(String),
-    /// A letter and how often it stands there.
+    /// A pattern letter and its repeat count.
     Field(char, usize),
 }
 
@@ -39,15 +39,17 @@ pub(crate) struct DateFormat {
 }
 
 impl DateFormat {
+    /// Compiles a pattern.
+    ///
     /// # Errors
-    /// Java's text for a pattern that is none.
+    /// Java's message for an invalid pattern.
     pub(crate) fn compile(pattern: &str) -> Result<Self, String> {
         let mut parts: Vec<Part> = Vec::new();
         let mut letters = pattern.chars().peekable();
         let mut is_quoted = false;
         while let Some(letter) = letters.next() {
             if letter == '\'' {
-                // Two quotes are one that is meant.
+                // Two quotes stand for one literal quote.
                 if letters.next_if_eq(&'\'').is_some() {
                     push_literal(&mut parts, '\'');
                 } else {
@@ -140,12 +142,12 @@ fn print_field(text: &mut String, moment: &Moment, letter: char, count: usize) {
     let _ = write!(text, "{number:0count$}");
 }
 
-/// Weeks begin on Sunday; the first is the one with the first day.
+/// Returns the week number. Weeks begin on Sunday, and week 1 is the one that contains day 1.
 fn week_of(day: i64, weekday: u8) -> i64 {
     (day - 1 + 6 - i64::from(weekday)).div_euclid(7) + 1
 }
 
-/// The last days of December are in the first week of the next year, if its first day is.
+/// Returns true for the last days of December if their week contains 1 January: they belong to week 1 of the next year.
 fn is_in_next_year(moment: &Moment) -> bool {
     let left = days_of(moment.year + 1, 1, 1) - days_of(moment.year, moment.month.into(), moment.day.into());
     left + i64::from(moment.weekday) <= 6

@@ -1,4 +1,4 @@
-//! Cast: fields, or the whole, become another type, the way Java's casts and parsers make them.
+//! Cast: converts fields, or the whole value, to another type with the semantics of Java's casts and parsers.
 
 use std::sync::Arc;
 
@@ -45,13 +45,13 @@ pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Tran
     match parse_specs(&specs) {
         Ok((casts, whole)) => Some(Arc::new(Cast { side, casts, whole })),
         Err(message) => {
-            section.error("spec", message, "give field:type pairs, or one type for the whole value");
+            section.error("spec", message, "use field:type pairs, or one type for the whole value");
             None
         }
     }
 }
 
-/// The casts of fields, and that of the whole.
+/// Parses the specs into the casts of fields and the cast of the whole value.
 fn parse_specs(specs: &[Arc<str>]) -> Result<(JavaMap<Type>, Option<Type>), String> {
     let parse_type = |name: &str| {
         let name = name.trim();
@@ -67,7 +67,7 @@ fn parse_specs(specs: &[Arc<str>]) -> Result<(JavaMap<Type>, Option<Type>), Stri
     }
     let (mut casts, mut whole) = (JavaMap::hashed(), None);
     for spec in specs {
-        // Java drops empty parts at the end.
+        // Java's `split` drops trailing empty parts.
         match spec.trim_end_matches(':').split(':').collect::<Vec<_>>()[..] {
             [kind] => whole = Some(parse_type(kind)?),
             [name, kind] => casts.put(Arc::from(name.trim()), parse_type(kind)?),
@@ -87,7 +87,7 @@ fn parse_specs(specs: &[Arc<str>]) -> Result<(JavaMap<Type>, Option<Type>), Stri
     Ok((casts, whole))
 }
 
-/// A date as the number that its schema stands for.
+/// Converts a date to the number that its logical type encodes it as.
 fn encoded(schema: Option<&Schema>, value: &Value) -> Result<Value, Exception> {
     let (Some(logical), Value::Date(ms)) = (schema.and_then(Schema::as_logical), value) else {
         return Ok(value.clone());
@@ -152,7 +152,7 @@ fn parse(text: &str, to: Type) -> Result<Value, NotANumber> {
     })
 }
 
-/// Java's narrowing: the upper bits are lost.
+/// Applies Java's narrowing conversion, which discards the upper bits.
 fn narrow(number: i64, to: Type) -> Value {
     match to {
         Type::Int8 => Value::Int8(number as i8),
@@ -165,7 +165,7 @@ fn narrow(number: i64, to: Type) -> Value {
     }
 }
 
-/// A float that is too large for an int is the largest int, and only then loses its upper bits.
+/// Narrows a float as Java does: it saturates to an int first, and only then loses its upper bits.
 fn narrow_float(number: f64, to: Type) -> Value {
     match to {
         Type::Int8 | Type::Int16 | Type::Int32 => narrow(i64::from(number as i32), to),

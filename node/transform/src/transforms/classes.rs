@@ -1,4 +1,4 @@
-//! The classes of Connect's transforms, and who reads the keys of each.
+//! The table of Connect's transform classes, with the configuration reader of each.
 
 use std::sync::Arc;
 
@@ -8,15 +8,15 @@ use super::{
 };
 use crate::{record::Side, section::Section};
 
-/// Reads the keys of a transform. None: something is wrong, and noted.
+/// Reads the keys of a transform. Returns None after recording an error.
 type Reader = fn(&mut Section<'_>, Side) -> Option<Arc<dyn Transform>>;
 
 pub(crate) struct Class {
     pub(crate) name: &'static str,
     side: Side,
-    /// None: it drops every record that gets to it.
+    /// None for a filter, which drops every record that it is applied to.
     reader: Option<Reader>,
-    /// It cannot do anything with a text.
+    /// True if it cannot process a plain text value.
     pub(crate) needs_fields: bool,
     pub(crate) is_router: bool,
 }
@@ -27,7 +27,7 @@ const fn class(name: &'static str, side: Side, reader: Reader) -> Class {
     Class { name, side, reader: Some(reader), needs_fields: false, is_router: false }
 }
 
-/// A transform of fields.
+/// Describes a transform that needs fields.
 const fn fields(name: &'static str, side: Side, reader: Reader) -> Class {
     Class { needs_fields: true, ..class(name, side, reader) }
 }
@@ -36,7 +36,7 @@ const fn router(name: &'static str, reader: Reader) -> Class {
     Class { is_router: true, ..class(name, Side::Value, reader) }
 }
 
-/// All of them.
+/// All transform classes.
 pub(crate) const CLASSES: [Class; 26] = [
     class("org.apache.kafka.connect.transforms.Cast$Key", Side::Key, cast::read),
     class("org.apache.kafka.connect.transforms.Cast$Value", Side::Value, cast::read),
@@ -73,7 +73,7 @@ pub(crate) const CLASSES: [Class; 26] = [
 ];
 
 impl Class {
-    /// By the full name, or by the simple one where Connect takes it: `Value` alone would be many.
+    /// Finds a class by its full name, or by its simple name where Connect accepts that. `Value` alone is ambiguous.
     pub(crate) fn find(name: &str) -> Option<&'static Self> {
         let simple = |class: &&Self| {
             !name.contains('$') && class.name.strip_prefix(PACKAGE).is_some_and(|simple| simple == name)
@@ -85,12 +85,12 @@ impl Class {
         self.reader.is_none()
     }
 
-    /// Of the value of a record, not of its key.
+    /// Returns true if it works on the record's value rather than its key.
     pub(crate) fn is_of_value(&self) -> bool {
         self.side == Side::Value
     }
 
-    /// Some(None) for a filter, which has no keys.
+    /// Reads the transform's keys. Returns `Some(None)` for a filter, which has none.
     pub(crate) fn read(&self, section: &mut Section<'_>) -> Option<Option<Arc<dyn Transform>>> {
         match self.reader {
             Some(reader) => reader(section, self.side).map(Some),

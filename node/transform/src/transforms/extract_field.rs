@@ -1,4 +1,4 @@
-//! ExtractField: one field takes the place of the whole.
+//! ExtractField: replaces the whole value with one of its fields.
 
 use std::sync::Arc;
 
@@ -63,7 +63,7 @@ impl ExtractField {
         Ok(Data { schema: Some(Arc::clone(found)), value })
     }
 
-    /// The schema has all fields of the path; a Struct on the way may be null.
+    /// Follows the path. The schema has all its fields, but an intermediate Struct may be null.
     fn inside(&self, structure: &Struct) -> Result<Value, Exception> {
         let mut structure = structure;
         for (place, step) in self.path.steps.iter().enumerate() {

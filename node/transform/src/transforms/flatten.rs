@@ -1,4 +1,4 @@
-//! Flatten: fields of fields become fields, with a delimiter between their names.
+//! Flatten: turns nested fields into top-level fields, joining their names with a delimiter.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::{
 };
 
 const PURPOSE: &str = "flattening";
-/// Of all names together: deep objects with long names would become far more than they came as.
+/// Limit on the total size of all flattened names. Deep objects with long names would otherwise expand enormously.
 const NAMES_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl Flatten {
             let name = self.name(prefix, name);
             flat.names_bytes += name.len();
             if flat.names_bytes > NAMES_BYTES_MAX {
-                return Err(data(format!("The names of the flat fields take more than {NAMES_BYTES_MAX} bytes")));
+                return Err(data(format!("The flattened field names exceed {NAMES_BYTES_MAX} bytes")));
             }
             match value {
                 Value::Map(inner) => self.flatten_map(inner, &name, flat)?,

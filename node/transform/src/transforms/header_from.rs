@@ -17,7 +17,7 @@ use crate::{
 #[derive(Debug)]
 struct HeaderFrom {
     side: Side,
-    /// Names of fields, and of the headers that they become.
+    /// Pairs of field name and header name.
     pairs: Vec<(Arc<str>, Arc<str>)>,
     operation: &'static str,
 }
@@ -53,7 +53,7 @@ impl HeaderFrom {
         self.operation == MOVE && self.pairs.iter().any(|(field, _)| **field == *name)
     }
 
-    /// What is left of a Struct.
+    /// Returns the Struct without the moved fields.
     fn rest_of(&self, old: &Arc<Struct>, schema: &Arc<Schema>) -> Result<Data, Exception> {
         if self.operation != MOVE {
             return Ok(Data { schema: Some(Arc::clone(schema)), value: Value::Struct(Arc::clone(old)) });
@@ -109,7 +109,7 @@ impl Transform for HeaderFrom {
         };
         let is_untouched = record.is_untouched;
         record.set(self.side, rest);
-        // A copy changes nothing but the order that Connect gives to the members.
+        // A copy changes only Connect's member order, so the value still counts as untouched.
         record.is_untouched |= is_untouched && self.operation != MOVE;
         Ok(())
     }

@@ -11,7 +11,7 @@ use crate::{
     section::Section,
 };
 
-/// By it a takeover knows which records are its own: see docs/records.md.
+/// The header by which a takeover recognises its stream's records: see docs/records.md.
 const OWN_HEADER: &str = "tf";
 
 #[derive(Debug)]
@@ -33,10 +33,10 @@ pub(super) fn add_header(record: &mut SourceRecord, name: &Arc<str>, value: Data
     Ok(())
 }
 
-/// None: one of `names` cannot be had, and that is noted under `key`.
+/// Rejects reserved header names. Returns None after recording an error under `key`.
 pub(super) fn free_names(section: &mut Section<'_>, key: &str, names: Vec<Arc<str>>) -> Option<Vec<Arc<str>>> {
     if names.iter().any(|name| **name == *OWN_HEADER) {
-        let message = format!("The header {OWN_HEADER} is Twinfeed's own, and says where a record comes from");
+        let message = format!("The header {OWN_HEADER} is Twinfeed's own, and records the origin of each record");
         section.error(key, message, "give the header another name");
         return None;
     }
@@ -52,7 +52,7 @@ pub(super) fn read_insert(section: &mut Section<'_>, _side: Side) -> Option<Arc<
         Err(why) => {
             section.error(
                 "value.literal",
-                format!("This value has a form that Connect reads and Twinfeed does not: {why}"),
+                format!("Connect accepts this value, but Twinfeed does not support it: {why}"),
                 "",
             );
             None

@@ -1,4 +1,4 @@
-//! HoistField: the whole becomes the one field of a Struct or a Map.
+//! HoistField: wraps the whole value in a Struct or a Map with a single field.
 
 use std::sync::Arc;
 

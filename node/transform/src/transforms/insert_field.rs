@@ -16,7 +16,7 @@ const PURPOSE: &str = "field insertion";
 enum Source {
     Topic,
     Partition,
-    /// Only a sink has one.
+    /// Available only in a sink.
     Offset,
     Timestamp,
     Static(Arc<str>),
@@ -53,7 +53,7 @@ pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Tran
     let static_field = section.optional("static.field");
     if static_field.is_some() && text.is_none() {
         let message = "Invalid value null for configuration static.value: No value specified for static field";
-        section.error("static.value", message, "give the text that the field shall hold");
+        section.error("static.value", message, "set it to the field's value");
         return None;
     }
     insert(static_field, Source::Static(Arc::from(text.unwrap_or_default())));
@@ -80,7 +80,7 @@ impl Insertion {
         schema.optional(self.is_optional)
     }
 
-    /// None: the record has none, and the field is left alone.
+    /// Returns the value to insert. None if the record has none, in which case the field is left unchanged.
     fn value(&self, record: &SourceRecord, has_schema: bool) -> Result<Option<Value>, Exception> {
         Ok(match &self.source {
             Source::Topic => Some(Value::String(Arc::clone(&record.topic))),

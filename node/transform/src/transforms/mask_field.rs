@@ -1,4 +1,4 @@
-//! MaskField: puts the empty value of its type, or a replacement, in the place of a field.
+//! MaskField: replaces a field with the empty value of its type, or with a replacement.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ const PURPOSE: &str = "mask fields";
 #[derive(Debug)]
 struct MaskField {
     side: Side,
-    /// In the order in which Java hands them out: a field that a Map lacks is added as null.
+    /// In Java's iteration order, which matters because a field missing from a Map is added as null.
     fields: Vec<Arc<str>>,
     replacement: Option<String>,
 }
@@ -71,7 +71,7 @@ fn replaced(value: &Value, replacement: &str) -> Result<Value, Exception> {
         Value::Int16(_) => Value::Int16(number()?.to_long() as i16),
         Value::Int32(_) => Value::Int32(number()?.to_long() as i32),
         Value::Int64(_) => Value::Int64(number()?.to_long()),
-        // By way of a double, as in Connect.
+        // Convert through a double, as Connect does.
         Value::Float32(_) => Value::Float32(number()?.to_float::<f64>() as f32),
         Value::Float64(_) => Value::Float64(number()?.to_float()),
         Value::String(_) => Value::string(replacement),

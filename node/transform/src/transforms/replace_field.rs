@@ -1,4 +1,4 @@
-//! ReplaceField: leaves fields out, keeps only some, gives them other names.
+//! ReplaceField: excludes, includes or renames fields.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ struct ReplaceField {
     exclude: Vec<Arc<str>>,
     include: Vec<Arc<str>>,
     renames: JavaMap<Arc<str>>,
-    /// From new names to old ones.
+    /// Maps new names to old ones.
     originals: JavaMap<Arc<str>>,
 }
 
@@ -39,15 +39,15 @@ fn read_renames(section: &mut Section<'_>) -> Option<JavaMap<Arc<str>>> {
     let pairs = crate::section::split_list(&text);
     let mut renames = JavaMap::hashed();
     for pair in &pairs {
-        // Java drops empty parts at the end: `a:` is one part.
+        // Java's `split` drops trailing empty parts: `a:` is one part.
         let parts: Vec<&str> = pair.trim_end_matches(':').split(':').collect();
         let [old, new] = parts[..] else {
-            // Kafka leaves out the prefix here.
+            // Kafka omits the prefix here.
             let message = format!(
                 "Invalid value {} for configuration renames: Invalid rename mapping: {pair}",
                 print_list(&pairs)
             );
-            section.error("renames", message, "give old:new pairs");
+            section.error("renames", message, "use old:new pairs");
             return None;
         };
         renames.put(Arc::from(old), Arc::from(new));

@@ -1,4 +1,4 @@
-//! RegexRouter and TimestampRouter: records go to other topics.
+//! RegexRouter and TimestampRouter: route records to other topics.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! SetSchemaMetadata: gives the schema another name or version. Connect can do that to Structs only.
+//! SetSchemaMetadata: sets the schema's name or version. Connect supports this only for Structs.
 
 use std::sync::Arc;
 

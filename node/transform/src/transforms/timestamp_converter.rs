@@ -1,4 +1,4 @@
-//! TimestampConverter: from one way of writing a moment to another.
+//! TimestampConverter: converts between timestamp representations.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ enum Precision {
 #[derive(Debug)]
 struct TimestampConverter {
     side: Side,
-    /// Empty: the whole value.
+    /// The field to convert; empty for the whole value.
     field: Arc<str>,
     target: Form,
     format: Option<DateFormat>,
@@ -74,14 +74,14 @@ pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Tran
         return None;
     }
     if let Some(letter) = format.as_ref().and_then(DateFormat::unread_letter).filter(|_| target != Form::String) {
-        let message = format!("Twinfeed does not read timestamps by weeks, which `{letter}` stands for");
+        let message = format!("Twinfeed cannot parse timestamps by weeks (pattern letter `{letter}`)");
         section.error("format", message, "for years and days use yyyy and dd");
         return None;
     }
     Some(Arc::new(TimestampConverter { side, field, target, format, precision: pick(&PRECISIONS, precision?)? }))
 }
 
-/// None: there is one that is none.
+/// Reads the optional `format`. Returns None after recording an error if it is invalid.
 fn read_format(section: &mut Section<'_>) -> Option<Option<DateFormat>> {
     let pattern = section.optional("format").unwrap_or_default();
     if pattern.is_empty() {
@@ -180,7 +180,7 @@ impl TimestampConverter {
     }
 
     fn convert(&self, value: &Value, schema: Option<&Schema>, now_ms: i64) -> Result<Value, Exception> {
-        // Connect looks at the schema first, whatever the value is.
+        // Connect checks the schema first, even if the value is null.
         let form = schema.map(form_of_schema).transpose()?;
         if *value == Value::Null {
             return Ok(Value::Null);

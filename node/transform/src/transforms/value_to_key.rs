@@ -1,4 +1,4 @@
-//! ValueToKey: fields of the value make the key.
+//! ValueToKey: builds the key from fields of the value.
 
 use std::sync::Arc;
 
