@@ -1,4 +1,4 @@
-//! Results as JSON lines, and their tables for docs/testing.md and the README.
+//! Scenario results as JSON lines, and the tables generated from them for docs/fault-matrix.md and the README.
 
 use std::{
     collections::BTreeMap,
@@ -33,11 +33,11 @@ pub fn read(path: &Path) -> Result<Vec<RunResult>> {
         .collect()
 }
 
-/// What the README shows.
+/// The scenarios that the README shows.
 const HEADLINES: [&str; 5] =
     ["kill-owner", "kill-owner-and-leader", "pause-owner", "new-configuration", "rolling-restart"];
 
-/// One story's results, added up.
+/// The totals of one scenario's results.
 #[derive(Debug, Default)]
 struct Sum {
     faults: usize,
@@ -64,7 +64,7 @@ fn sums(results: &[RunResult]) -> BTreeMap<&str, Sum> {
     sums
 }
 
-/// A Markdown table with one line a story, in the order of the suite; what was not measured is a dash.
+/// Renders a Markdown table with one row per scenario, in suite order. A value that was not measured is a dash.
 pub fn table(results: &[RunResult]) -> String {
     let mut sums = sums(results);
     let mut text = String::from(
@@ -88,7 +88,7 @@ pub fn table(results: &[RunResult]) -> String {
     text
 }
 
-/// A shorter one, for readers in a hurry.
+/// Renders the shorter table for the README.
 pub fn headlines(results: &[RunResult]) -> String {
     let sums = sums(results);
     let mut text = String::from(
@@ -112,7 +112,7 @@ mod tests {
     use crate::observation::Observation;
 
     #[test]
-    fn a_table_adds_up_runs_and_names_stories_that_did_not_run() {
+    fn a_table_adds_up_runs_and_names_scenarios_that_did_not_run() {
         let facts = scenarios::find("kill-owner").unwrap().facts();
         let mut seen = Observation { silence_ms: vec![5, 15], ..Observation::default() };
         seen.books.sent = 1;
@@ -125,18 +125,18 @@ mod tests {
         assert_eq!(table.lines().count(), scenarios::ALL.len() + 2);
     }
 
-    /// The tables on the pages are those of docs/chaos-results.jsonl. `TWINFEED_WRITE_DOCS=1` writes them anew.
+    /// The tables in the docs match chaos-tests/results.jsonl. `TWINFEED_WRITE_DOCS=1` regenerates them.
     #[test]
     fn the_tables_have_not_drifted() {
         const BEGIN: &str = "<!-- generated from chaos-results.jsonl -->\n";
         const END: &str = "<!-- end -->";
         let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-        let results = read(&root.join("docs/chaos-results.jsonl")).unwrap();
-        for (page, table) in [("docs/testing.md", table(&results)), ("README.md", headlines(&results))] {
+        let results = read(&root.join("chaos-tests/results.jsonl")).unwrap();
+        for (page, table) in [("docs/fault-matrix.md", table(&results)), ("README.md", headlines(&results))] {
             let path = root.join(page);
             let text = std::fs::read_to_string(&path).unwrap();
-            let (before, rest) = text.split_once(BEGIN).expect("the begin of the table");
-            let (present, after) = rest.split_once(END).expect("the end of the table");
+            let (before, rest) = text.split_once(BEGIN).expect("the start marker of the table");
+            let (present, after) = rest.split_once(END).expect("the end marker of the table");
             if std::env::var_os("TWINFEED_WRITE_DOCS").is_some() {
                 std::fs::write(&path, format!("{before}{BEGIN}{table}{END}{after}")).unwrap();
             } else {
