@@ -12,7 +12,8 @@ const END: &str = "<!-- end -->";
 pub(super) fn write(figures: &str) -> Result<()> {
     let path = Path::new(PAGE);
     let text = fs::read_to_string(path).with_context(|| format!("{}", path.display()))?;
-    let page = replaced(&text, figures).with_context(|| format!("{} lacks the markers of the generated block", path.display()))?;
+    let page = replaced(&text, figures)
+        .with_context(|| format!("{} lacks the markers of the generated block", path.display()))?;
     Ok(fs::write(path, page)?)
 }
 
