@@ -1,8 +1,9 @@
-//! The cost of a frame: hashing 200 bytes and merging it, with both subscriptions alive and commits every 500 messages.
+//! Per-frame cost of hashing and merging 200 bytes, with both subscriptions live and a commit every 500 messages.
 //!
-//! One element is one frame of one subscription. `cargo bench -p twinfeed-dedup`; the bytes per live entry are printed first.
+//! Run with `cargo bench -p twinfeed-dedup`. One element is one frame of one subscription. The bytes per live window
+//! entry are printed first.
 //!
-//! `identify` is the part of it that says what a frame is recognised by: all its bytes, or fields of its JSON.
+//! `identify` measures the fingerprint alone: over all bytes of a frame, or over fields of its JSON.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use twinfeed_dedup::{Fields, Fingerprint, Frame, FrameKind, Identity, Merge, Opt
 
 const OWN: SubscriptionId = SubscriptionId(1);
 const STANDBY: SubscriptionId = SubscriptionId(2);
-/// Messages by which the standby's copy comes later.
+/// Lag of the standby's copy, in messages.
 const LAG: u64 = 500;
 /// Messages per measured round, and per commit.
 const ROUND: u64 = 10_000;
@@ -68,7 +69,7 @@ impl Stream {
     }
 }
 
-/// Bytes per entry when a standby lags by a hundred thousand messages and every one of them has to be remembered.
+/// Prints the bytes per window entry when the standby lags by 100,000 messages, so that all of them are retained.
 fn report_bytes_per_entry() {
     let mut stream = Stream::new(0);
     for index in stream.next..stream.next + 100_000 {
@@ -94,7 +95,7 @@ fn observe(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// Captured messages of some hundred bytes each, and order books of many kilobytes.
+/// Fingerprints captured messages of a few hundred bytes, and order books of many kilobytes.
 #[allow(clippy::disallowed_methods, reason = "the benchmark reads captures; the crate itself does no I/O")]
 fn identify(criterion: &mut Criterion) {
     let fields = |fields: Result<Fields, _>| Identity::Fields(fields.expect("pointers").into());

@@ -4,8 +4,8 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DiscardReason {
-    /// It came before its subscription was aligned, or in its first seconds: a welcome, an acknowledgement, a snapshot, a replay, or a
-    /// message from before the topic's first record.
+    /// The frame arrived before its subscription was aligned, or in its first seconds: a welcome, an acknowledgement, a
+    /// snapshot, a replay, or a message that precedes the topic's first record.
     Preamble,
     /// Its subscription could not be aligned, and the other one was being written at the time.
     Passive,

@@ -1,7 +1,7 @@
-//! Alignment: at which place of the feed does a joining subscription stand, compared with a subscription that is known?
+//! Alignment: finds the position of a joining subscription in the feed, relative to a reference subscription.
 //!
-//! A pure function over two lists of fingerprints, called by the merge while a joining subscription is joining. It answers with a *clean
-//! cut*, a place that no message crosses, or with nothing yet; it never guesses.
+//! Pure functions over two lists of fingerprints: `joiner` for the joining subscription and `ring` for the reference.
+//! The result is a *clean cut*, a position that no message crosses, or `None` without enough evidence: never a guess.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -9,29 +9,29 @@ use std::ops::Range;
 use crate::Fingerprint;
 use crate::fingerprint::Folding;
 
-/// Unique fingerprints that must agree on an offset.
+/// Minimum number of unique fingerprints that must agree on an offset.
 const VOTES_MIN: usize = 3;
-/// Clean cuts that must agree on a place.
+/// Minimum number of clean cuts that must agree on a position.
 const CLEAN_CUTS_MIN: u32 = 64;
-/// An overlap equal position by position is believed from so many frames on, if the caller says that it lasts long enough.
+/// Minimum length of a run that is equal position by position. The caller must also check that it lasts long enough.
 pub(crate) const EQUAL_FRAMES_MIN: usize = 8;
-/// Messages that only one of the two has: so many at least, and one in so many, or they would not keep the offset from holding.
+/// Minimum number and share of messages that only one side has. Fewer would not prevent a constant offset.
 const LACKING_MIN: usize = 4;
 const LACKING_ONE_IN: usize = 64;
-/// One of the two leaves messages out if it has at most this part of what the other has alone. Two that each have messages of
-/// their own carry different bytes.
+/// A side omits messages if the other has at least this many times more unmatched ones. If the numbers are closer, the
+/// two sides carry different bytes instead.
 const LOPSIDED: usize = 4;
-/// Offsets looked at: a true one is among the first, and the others only cost time.
+/// Maximum number of offsets to try. The true offset is among those with the most votes.
 const OFFSETS_MAX: usize = 3;
 
-/// `ring[..ring]` and `joiner[..joiner]` end at the same place in the feed.
+/// A pair of positions such that `ring[..ring]` and `joiner[..joiner]` end at the same point in the feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Cut {
     pub(crate) ring: usize,
     pub(crate) joiner: usize,
 }
 
-/// How often a fingerprint occurs on either side, and where it was last.
+/// The count and last position of a fingerprint on each side.
 #[derive(Debug, Default)]
 struct Tally {
     in_joiner: u32,
@@ -40,7 +40,7 @@ struct Tally {
     position_in_ring: usize,
 }
 
-/// How often the running sum had one value, and at which joining subscription frames it had it first and last.
+/// The occurrences of one value of the running sum: their count, and the first and last position in `joiner`.
 #[derive(Debug, Clone, Copy, Default)]
 struct Level {
     cuts: u32,
@@ -48,13 +48,13 @@ struct Level {
     last: usize,
 }
 
-/// Frames that both lists have, by the positions of the first and the last.
+/// A run of frames that both lists contain, given by the positions of its first and last frame.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Run {
     pub(crate) first: Cut,
     pub(crate) last: Cut,
-    /// It has enough clean cuts to hold however the connections interleave. Otherwise it is equal position by position, and reaches the
-    /// end of one list.
+    /// The run has enough clean cuts to be valid for any interleaving. If false, it is equal position by position and
+    /// reaches the end of one list.
     pub(crate) is_sure: bool,
 }
 
@@ -64,12 +64,12 @@ impl Run {
     }
 }
 
-/// Finds the clean cut after the longest run that `counts`.
+/// Finds the clean cut after the longest run that `counts` accepts.
 ///
-/// The offset comes from a vote of the fingerprints that are unique on both sides. Then a running sum of fingerprints, joining subscription
-/// minus ring, is taken along it: two positions with the same sum have the same multiset of frames between them on both sides, so where
-/// nothing crosses, the sum returns to one value. The most frequent value marks the clean cuts, however the two connections interleave;
-/// in-order feeds are clean everywhere.
+/// Fingerprints that are unique on both sides vote for an offset. Along that offset, a running sum of `joiner` minus
+/// `ring` is computed. Between two positions with equal sums both sides have the same multiset of frames, so the sum
+/// returns to the same value wherever no message crosses. The most frequent value therefore marks the clean cuts for
+/// any interleaving. If both sides have the same order, every position is a clean cut.
 pub(crate) fn find_cut(joiner: &[Fingerprint], ring: &[Fingerprint], counts: impl Fn(&Run) -> bool) -> Option<Cut> {
     let mut best: Option<(usize, Run)> = None;
     for (offset, votes) in elect_offsets(joiner, ring) {
@@ -89,29 +89,30 @@ pub(crate) fn find_cut(joiner: &[Fingerprint], ring: &[Fingerprint], counts: imp
     best.map(|(_, Run { last, .. })| Cut { ring: last.ring + 1, joiner: last.joiner + 1 })
 }
 
-/// What two lists have in common where one of them leaves messages out.
+/// The common part of two lists, one of which omits messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LackingCut {
     pub(crate) cut: Cut,
-    /// The first message in common, by its positions.
+    /// Positions of the first common message.
     pub(crate) first: Cut,
-    /// How many messages the joining subscription leaves out, and how many the ring does.
+    /// Number of messages omitted by the joining subscription and by the ring.
     pub(crate) leaves_out: [usize; 2],
 }
 
 impl LackingCut {
-    /// Whether one side has hardly any messages of its own, compared with the other.
+    /// Returns whether one side has far fewer unmatched messages than the other.
     pub(crate) fn is_lopsided(&self) -> bool {
         let [mine, theirs] = self.leaves_out;
         mine.min(theirs) * LOPSIDED <= mine.max(theirs)
     }
 }
 
-/// Finds a cut where one of the two, or each, leaves out messages that the other has, such as a channel of several. No offset holds for
-/// longer than until the next of these, so the messages that are unique on both sides are compared alone: they must be cut as cleanly. What
-/// one side alone has by then may be lacking, or only late on the other, at most by `interleave` messages: that is not decided here, and
-/// has to stay open. `is_enough` is asked about a short run: its length, and its first and last position in the joining subscription. The
-/// comparison starts at the first common message that `is_steady` beside the last: an equal acknowledgement is not.
+/// Finds a cut when one or both sides omit messages that the other has, for example one of several channels.
+///
+/// Each omitted message shifts the offset, so only messages that are unique on both sides are compared, and they must
+/// yield a clean cut. An unmatched message may be omitted or merely late by up to `interleave` messages; the caller
+/// must allow for both. `is_enough` judges a short run by its length and its first and last position in `joiner`. The
+/// comparison starts at the first common message that `is_steady` relative to the last, to skip equal acknowledgements.
 pub(crate) fn find_cut_of_lacking(
     joiner: &[Fingerprint],
     ring: &[Fingerprint],
@@ -133,7 +134,7 @@ pub(crate) fn find_cut_of_lacking(
     let last_of_ring = of_ring.get(found.ring.checked_sub(1)?)?;
     let first = Cut { joiner: of_joiner.first()?.joiner, ring: of_ring.first()?.ring };
     let cut = Cut { joiner: last_of_joiner.joiner + 1, ring: last_of_ring.ring + 1 };
-    // Nearer to the ends one side may have what is on its way to the other.
+    // Skip both ends, where a message may still be in flight to the other side.
     let mine = alone(joiner, first.joiner + interleave..cut.joiner.saturating_sub(interleave), ring);
     let theirs = alone(ring, first.ring + interleave..cut.ring.saturating_sub(interleave), joiner);
     let more = mine.max(theirs);
@@ -144,12 +145,13 @@ pub(crate) fn find_cut_of_lacking(
     })
 }
 
-/// Which records of the topic a line will not deliver any more, though both begin at the same place: those that were written later than
-/// their turn, as another line alone had them, and may be as old as can be. A repeat on the line must not be taken for the copy of such a one.
+/// Returns the positions of the records in `topic` that the subscription (`line`) will not deliver any more, although
+/// both lists start at the same point. These records were written out of order because only another subscription had
+/// them, and can be arbitrarily old. A repeat on this subscription must not be matched with one of them.
 ///
-/// Behind a message in common both have had the same, but for these; where lines interleave differently not behind each of them. So the
-/// difference that is seen most lately, and several times, counts. What the line delivers at most `interleave` frames after that
-/// is no repeat, but late, and may still be on its way.
+/// Apart from these records, both lists hold the same frames up to a common message, except where they interleave
+/// differently. So the most recent difference that occurs several times is used. A frame delivered at most
+/// `interleave` frames after that point is late rather than a repeat, and may still be in flight.
 pub(crate) fn skipped(line: &[Fingerprint], topic: &[Fingerprint], interleave: usize) -> Vec<usize> {
     let (of_line, of_topic) = (running_sums(line), running_sums(topic));
     let mut levels: HashMap<u128, (usize, Cut), Folding> = HashMap::default();
@@ -171,38 +173,38 @@ pub(crate) fn skipped(line: &[Fingerprint], topic: &[Fingerprint], interleave: u
         !take_one(&mut delivered, **fingerprint)
             && !(may_be_late.contains(position) && (take_one(&mut late, **fingerprint) || may_come))
     };
-    // Of equal ones the latest are the line's: the older ones are not near enough to its end to be late.
+    // Match equal records newest first: the older ones are too far from the end to be late.
     let mut skipped: Vec<usize> =
         written.iter().enumerate().rev().filter(is_skipped).map(|(position, _)| position).collect();
     skipped.reverse();
     skipped
 }
 
-/// How often each occurs.
+/// Counts the occurrences of each fingerprint.
 pub(crate) fn times(list: &[Fingerprint]) -> HashMap<Fingerprint, usize, Folding> {
     let mut times = HashMap::default();
     list.iter().for_each(|fingerprint| *times.entry(*fingerprint).or_default() += 1);
     times
 }
 
-/// Whether there was one left.
+/// Decrements the count of a fingerprint; returns false if none was left.
 pub(crate) fn take_one(times: &mut HashMap<Fingerprint, usize, Folding>, fingerprint: Fingerprint) -> bool {
     times.get_mut(&fingerprint).filter(|times| **times > 0).map(|times| *times -= 1).is_some()
 }
 
-/// The sum of all before each position.
+/// Returns the exclusive prefix sums of the fingerprints.
 fn running_sums(list: &[Fingerprint]) -> Vec<u128> {
     let add = |sum: &mut u128, one: &Fingerprint| Some(std::mem::replace(sum, sum.wrapping_add(one.as_u128())));
     list.iter().scan(0, add).collect()
 }
 
-/// How many of these the other does not have at all.
+/// Counts the frames in `list[range]` that do not occur in `other`.
 fn alone(list: &[Fingerprint], range: Range<usize>, other: &[Fingerprint]) -> usize {
     let known: HashSet<Fingerprint, Folding> = other.iter().copied().collect();
     list.get(range).into_iter().flatten().filter(|fingerprint| !known.contains(fingerprint)).count()
 }
 
-/// The positions of what is unique on both sides, in the joining subscription's order.
+/// Returns the positions of the fingerprints that are unique on both sides, in `joiner` order.
 pub(crate) fn common(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<Cut> {
     let unique = tallies(joiner, ring).into_values().filter(|tally| tally.in_joiner == 1 && tally.in_ring == 1);
     let mut anchors: Vec<Cut> =
@@ -212,7 +214,7 @@ pub(crate) fn common(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<Cut> {
 }
 
 fn ring_position(joiner_position: usize, offset: i64) -> usize {
-    usize::try_from(joiner_position as i64 + offset).expect("positions below the overlap's start are not asked for")
+    usize::try_from(joiner_position as i64 + offset).expect("the position is within the overlap")
 }
 
 fn tallies(joiner: &[Fingerprint], ring: &[Fingerprint]) -> HashMap<Fingerprint, Tally, Folding> {
@@ -232,21 +234,21 @@ fn tallies(joiner: &[Fingerprint], ring: &[Fingerprint]) -> HashMap<Fingerprint,
     tallies
 }
 
-/// The offsets (ring position minus joining subscription position) with enough votes, most votes first, and the joining subscription's
-/// positions that voted.
+/// Returns the offsets (`ring` position minus `joiner` position) that have enough votes, most votes first, each with
+/// the `joiner` positions that voted for it.
 fn elect_offsets(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<(i64, Vec<usize>)> {
     let mut votes: HashMap<i64, Vec<usize>, Folding> = HashMap::default();
     for anchor in common(joiner, ring) {
         votes.entry(anchor.ring as i64 - anchor.joiner as i64).or_default().push(anchor.joiner);
     }
     let mut offsets: Vec<_> = votes.into_iter().filter(|(_, votes)| votes.len() >= VOTES_MIN).collect();
-    // The offset as second key makes the order independent of the map's.
+    // Break ties by offset, so that the result does not depend on the map's iteration order.
     offsets.sort_unstable_by_key(|(offset, votes)| std::cmp::Reverse((votes.len(), *offset)));
     offsets.truncate(OFFSETS_MAX);
     offsets
 }
 
-/// The two most frequent values of the running sum along an offset.
+/// Returns the two most frequent values of the running sum along an offset.
 fn rank_levels(joiner: &[Fingerprint], ring: &[Fingerprint], offset: i64, overlap: Range<usize>) -> (Level, Level) {
     let mut levels: HashMap<u128, Level, Folding> = HashMap::default();
     let mut sum = 0_u128;
@@ -274,7 +276,7 @@ mod tests {
     use super::*;
 
     fn feed(numbers: impl IntoIterator<Item = u128>) -> Vec<Fingerprint> {
-        // Sums of small numbers would meet by chance; fingerprints are hashes.
+        // Scramble the numbers like a hash, because sums of small numbers would collide.
         numbers
             .into_iter()
             .map(|n| Fingerprint::from_u128(n.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)))
@@ -282,9 +284,9 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_late_is_skipped_and_repeats_of_it_are_not() {
+    fn records_written_out_of_order_are_skipped_but_their_repeats_are_not() {
         let line = feed((0..200).map(|n| if n % 4 == 0 { 1_000 } else { n }));
-        // The end of the topic is to come on the line, or was never written.
+        // The subscription's last frames are either not written yet, or all written.
         for written in [150, 200] {
             let mut topic = line[..written].to_vec();
             let late = feed([1_000, 5_000, 1_000]);
@@ -295,15 +297,15 @@ mod tests {
             assert_eq!((skipped.len(), of(hot), of(old)), (3, 2, 1));
         }
         assert_eq!(skipped(&line, &line[..100], 16), [0; 0]);
-        // One message of the line comes fourteen later than in the topic, or is still to come.
+        // One message arrives 14 positions later than in the topic, or has not arrived yet.
         let mut late = line.clone();
         late[81..=95].rotate_left(1);
         assert_eq!(skipped(&late, &line[..95], 16), [0; 0]);
         assert_eq!(skipped(&late[..95], &line[..95], 16), [0; 0]);
-        assert_eq!(skipped(&late, &line[..95], 1), [81], "further than lines interleave");
+        assert_eq!(skipped(&late, &line[..95], 1), [81], "later than the interleave limit");
     }
 
-    /// Numbers with a repeat of one of `hot` payloads at every place but each fourth.
+    /// A feed in which every fourth payload is unique and the others repeat one of `hot` payloads.
     fn repetitive(hot: u128, from: u128, until: u128) -> Vec<Fingerprint> {
         feed((from..until).map(|n| if n % 4 == 0 { 1_000 + n } else { (n / 4 * 7 + n) % hot }))
     }
@@ -320,7 +322,7 @@ mod tests {
         assert_eq!(cut, Some(Cut { ring: 250, joiner: 200 }));
     }
 
-    /// Each tenth frame comes five places later on the joining subscription: a cut between its two places would lose it or repeat it.
+    /// Every tenth frame is five positions late on the joining subscription. A cut in between would lose or duplicate it.
     #[test]
     fn a_cut_is_never_crossed() {
         let mut late: Vec<u128> = (0..400).collect();
@@ -328,20 +330,20 @@ mod tests {
             late[position..=position + 5].rotate_left(1);
         }
         let cut = find_cut(&feed(late.iter().copied()), &feed(0..397), |run| run.is_sure)
-            .expect("half of the places are clean");
+            .expect("half of the positions are clean cuts");
         let before: std::collections::BTreeSet<u128> = late[..cut.joiner].iter().copied().collect();
         assert!(before.into_iter().eq(0..cut.ring as u128), "{cut:?}");
         assert!(cut.ring > 380, "{cut:?}");
     }
 
-    /// One in three is of a channel that one of the two does not have; one in five is a repeat.
+    /// One message in three is on a channel that is omitted unless `of_all`; one in five is a repeat.
     fn channels(numbers: Range<u128>, of_all: bool) -> Vec<Fingerprint> {
         let numbers = numbers.filter(|n| of_all || n % 3 != 1);
         feed(numbers.map(|n| if n % 5 == 0 { n % 4 } else { 1_000 + n }))
     }
 
     #[test]
-    fn a_channel_that_one_leaves_out_does_not_hide_the_place() {
+    fn a_cut_is_found_when_one_side_omits_a_channel() {
         let enough = |_, _, _| false;
         let (whole, lacking) = (channels(150..453, true), channels(100..450, false));
         assert_eq!(find_cut(&whole, &lacking, |run| run.is_sure), None, "no offset holds");
@@ -354,24 +356,24 @@ mod tests {
         assert_eq!(found.cut.ring, 350);
     }
 
-    /// Half of the messages bear a number of the connection: aligned, all these would be in the topic twice.
+    /// Half of the messages contain a per-connection number. Aligning would write all of these twice.
     #[test]
-    fn two_that_differ_are_no_one_that_lacks() {
+    fn differing_payloads_are_not_mistaken_for_omitted_messages() {
         let marked = |mark: u128| feed((0..600).map(|n| if n % 2 == 0 { n } else { n + mark }));
         let found = find_cut_of_lacking(&marked(10_000), &marked(20_000), 16, |_, _, _| true, |_, _| true);
         assert!(found.is_some_and(|found| !found.is_lopsided()));
         let same = feed(0..600);
         let ahead = feed(0..616);
-        assert_eq!(find_cut_of_lacking(&ahead, &same, 16, |_, _, _| true, |_, _| true), None, "on its way");
+        assert_eq!(find_cut_of_lacking(&ahead, &same, 16, |_, _, _| true, |_, _| true), None, "still in flight");
         assert_eq!(
             find_cut_of_lacking(&same, &same, 16, |_, _, _| true, |_, _| true),
             None,
-            "nothing is lacking: this is for the other way"
+            "nothing is omitted, so `find_cut` applies"
         );
     }
 
     #[test]
-    fn nothing_is_believed_without_enough() {
+    fn a_cut_needs_enough_evidence() {
         let is_enough = |run: &Run| run.frames() >= 10;
         assert_eq!(find_cut(&feed(10..19), &feed(0..19), is_enough), None, "nine equal frames");
         assert_eq!(find_cut(&feed(10..20), &feed(0..20), is_enough), Some(Cut { ring: 20, joiner: 10 }));

@@ -1,19 +1,19 @@
-//! Mistakes that can be seeded on purpose, so that whoever checks the promise can show that the check notices them.
+//! Bugs that can be injected on purpose, to show that the tests of the delivery guarantee detect them.
 //!
-//! Chosen in [`Options`](crate::Options), which has a place for one only with the feature `faults`. Without it the answer to
-//! every question about a bug is a constant `false`, and nothing of this is left in the machine code.
+//! A bug is selected in [`Options`](crate::Options), whose field for it exists only with the feature `faults`. Without
+//! the feature every check is a constant `false` and is compiled out.
 
-/// A rule of the merge that somebody might break, each in its smallest form.
+/// A minimal violation of one rule of the merge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(feature = "faults"), allow(unreachable_pub, reason = "public only where a bug can be chosen"))]
 pub enum Bug {
-    /// A joining subscription counts from its first frame on, wherever in the feed it stands.
+    /// A joining subscription is accepted from its first frame, whatever its position in the feed.
     NoAlignment,
-    /// The standby takes a resolved frame for the mark of all before it.
+    /// The standby treats acks as cumulative: a resolved frame also releases all earlier ones.
     PrefixAcks,
     /// A frame of the standby is resolved once it is merged, not once its record is committed.
     ReleaseBeforeCommit,
-    /// Every frame is fresh.
+    /// Every frame is treated as a new message.
     DedupOff,
     /// Rule 1: frames match however far apart they were received.
     NoTimeBound,
@@ -23,7 +23,7 @@ pub enum Bug {
     NoHolding,
     /// Rule 3: a switch to an unaligned subscription reports no gap.
     NoGaps,
-    /// Rule 3: silence on both connections proves nothing.
+    /// Rule 3: silence on both connections does not align them.
     NoQuietCut,
     /// Rule 4: a switch writes the joining subscription's whole buffer.
     WholeBuffer,

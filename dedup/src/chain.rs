@@ -1,7 +1,7 @@
-//! A chain: the entries of one fingerprint, oldest first.
+//! The window entries of one fingerprint, oldest first.
 //!
-//! Most payloads come once, so the common chain is a single number; a repeated payload gets a queue and, per slot, a
-//! cursor that only moves forward, so that thousands of equal entries cost no more than one.
+//! Most payloads occur once, so the common chain is a single ordinal. A repeated payload gets a queue and a
+//! forward-only cursor per slot, so that a lookup among thousands of equal entries takes amortised constant time.
 
 use std::collections::VecDeque;
 
@@ -14,18 +14,18 @@ pub(crate) enum Chain {
     Many(Box<Repeats>),
 }
 
-/// Ordinals of a repeated payload. Places count from the chain's beginning and never shift.
+/// Ordinals of a repeated payload. Positions count from the start of the chain and never shift.
 #[derive(Debug, Default)]
 pub(crate) struct Repeats {
     ordinals: VecDeque<u64>,
-    /// Place of the front, that is, how many have been forgotten.
+    /// Position of the front, which equals the number of removed ordinals.
     forgotten: u64,
-    /// Per slot: every place before it is of no use to that slot any more.
+    /// Per slot, the first position that may still match.
     cursors: [u64; Slot::COUNT],
 }
 
 impl Chain {
-    /// Returns the oldest ordinal that `matches`; what it refuses once, it must refuse for ever.
+    /// Returns the oldest ordinal that `matches`. Once `matches` has rejected an ordinal, it must always reject it.
     pub(crate) fn first_match(&mut self, slot: Slot, matches: impl Fn(u64) -> bool) -> Option<u64> {
         match self {
             Self::One(ordinal) => matches(*ordinal).then_some(*ordinal),
@@ -33,7 +33,7 @@ impl Chain {
         }
     }
 
-    /// The ordinals, newest first.
+    /// Returns the ordinals, newest first.
     pub(crate) fn newest(&self) -> impl Iterator<Item = u64> {
         let (one, many) = match self {
             Self::One(ordinal) => (Some(ordinal), None),
@@ -52,7 +52,7 @@ impl Chain {
         }
     }
 
-    /// Forgets the oldest ordinal; true if the chain is empty then.
+    /// Removes the oldest ordinal; returns whether the chain is now empty.
     pub(crate) fn pop_is_empty(&mut self) -> bool {
         match self {
             Self::One(_) => true,
@@ -64,7 +64,7 @@ impl Chain {
         }
     }
 
-    /// Starts a slot over, for its next subscription.
+    /// Resets a slot's cursor for its next subscription.
     pub(crate) fn rewind(&mut self, slot: Slot) {
         if let Self::Many(repeats) = self {
             repeats.cursors[slot.index()] = 0;

@@ -13,22 +13,23 @@ use crate::{Distinct, Fingerprint, Shape};
 pub(crate) const SUBSCRIBE_MS: u64 = 4_000;
 /// The skew assumed between two subscriptions that cannot be aligned.
 pub(crate) const ASSUMED_SKEW_MS: u64 = 500;
-/// A short run counts if it lasted this long: longer than connections ever interleave differently.
+/// Minimum duration of a short run. It exceeds any reordering between two connections.
 pub(crate) const RUN_MS_MIN: u64 = 1_000;
-/// A preamble has at most this many frames, and sends a burst within this time.
+/// Maximum number of frames in a preamble, and maximum duration of a burst.
 pub(crate) const PREAMBLE_FRAMES_MAX: u64 = 256;
 pub(crate) const BURST_MS: u64 = 100;
-/// Anchors needed beside a live reference, and the frames that they may span: a busier feed has enough clean cuts.
+/// Minimum number of anchors with a live reference, and the maximum number of frames that they may span. A busier feed
+/// has enough clean cuts instead.
 const ANCHORS_MIN: usize = 3;
 const ANCHORED_FRAMES_MAX: usize = 128;
-/// Equal frames needed beside a reference that has stopped.
+/// Minimum number of equal frames with a reference that has stopped.
 const RESUME_FRAMES_MIN: usize = 4;
 /// A single anchor counts only if its two copies were received this close together.
 const ANCHOR_SKEW_MS_MAX: u64 = 2_000;
-/// The reference's last frames that are searched for near the switch time.
+/// Maximum number of the reference's last frames that are searched for near the switch time.
 const PHASE_FRAMES_MAX: usize = 32;
 
-/// One frame as alignment sees it.
+/// The properties of a frame that alignment uses.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sample {
     pub(crate) fingerprint: Fingerprint,
@@ -41,7 +42,8 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    /// Both frames are equally far from the start of their connections, so they may be equal preambles and not one event.
+    /// Returns whether both frames are equally far from the start of their connections, and so may be equal preamble
+    /// frames rather than one event.
     pub(crate) fn may_share_preamble(&self, reference: &Self) -> bool {
         self.index.abs_diff(reference.index) <= 2 && reference.index <= PREAMBLE_FRAMES_MAX
     }
@@ -70,7 +72,7 @@ impl List {
         list
     }
 
-    /// The caller's position after the first `len` samples.
+    /// Returns the position in the caller's list after the first `len` samples.
     fn end_of(&self, len: usize) -> usize {
         self.positions[..len].last().map_or(0, |last| last + 1)
     }
@@ -108,12 +110,12 @@ impl Pair {
         Self { joiner, reference, span_ms, is_concurrent }
     }
 
-    /// The two frames at a position.
+    /// Returns the two frames at a position.
     fn at(&self, position: Cut) -> (&Sample, &Sample) {
         (&self.joiner.samples[position.joiner], &self.reference.samples[position.ring])
     }
 
-    /// By how much the joining subscription's copy came later.
+    /// Returns how much later the joining subscription's copy arrived.
     fn lag_ms(&self, position: Cut) -> i64 {
         let (joiner, reference) = self.at(position);
         joiner.at_ms as i64 - reference.at_ms as i64
@@ -137,7 +139,7 @@ impl Pair {
         joiner.may_share_preamble(reference)
     }
 
-    /// Whether matching frames from `first` to `last` show the joining subscription's position in the live stream.
+    /// Returns whether the matching frames from `first` to `last` prove a position in the live stream.
     fn shows_position(&self, first: Cut, last: Cut, is_long: bool) -> bool {
         // A recurring payload may follow two equal preambles by chance, so several frames must lie beyond them.
         let back = |first: usize, last: usize| first.max((last + 1).saturating_sub(RESUME_FRAMES_MIN));
@@ -147,8 +149,8 @@ impl Pair {
         !self.may_be_preamble(ending) && !self.may_be_preamble(last) || lasts_ms >= SUBSCRIBE_MS || goes_on
     }
 
-    /// Whether both connections received these frames at about the same time, and different messages of the last one's kind kept
-    /// coming. Equal acknowledgements come in one burst, and equal heartbeats do not differ.
+    /// Returns whether both connections received these frames at about the same time, and distinct messages of the last
+    /// frame's kind kept arriving. This excludes acknowledgements (one burst) and heartbeats (not distinct).
     fn is_live_stream(&self, first: Cut, last: Cut) -> bool {
         let (newest, _) = self.at(last);
         let mut earlier = (first.joiner..last.joiner).filter(|position| {
@@ -162,18 +164,18 @@ impl Pair {
             && earlier.next().is_some()
     }
 
-    /// The cut after a matching frame, in the caller's positions.
+    /// Returns the cut after a matching frame, as positions in the caller's lists.
     fn cut_after(&self, last: Cut) -> Cut {
         Cut { ring: self.reference.end_of(last.ring + 1), joiner: self.joiner.end_of(last.joiner + 1) }
     }
 
-    /// The last frame of a run of equal frames that `counts`.
+    /// Returns the last frame of a run of equal frames that `counts` accepts.
     fn run(&self, counts: impl Fn(&Run) -> bool) -> Option<Cut> {
         let cut = find_cut(&self.joiner.keys, &self.reference.keys, counts)?;
         Some(Cut { ring: cut.ring - 1, joiner: cut.joiner - 1 })
     }
 
-    /// Frames that occur once on each side, newest first, as far back as both sides have them in the same order.
+    /// Returns the frames that occur once on each side, newest first, as far back as both sides agree on their order.
     fn anchors(&self, keep: impl Fn(Cut) -> bool) -> Vec<Cut> {
         let mut anchors: Vec<Cut> = Vec::new();
         for anchor in common(&self.joiner.keys, &self.reference.keys).into_iter().rev().filter(|a| keep(*a)) {
@@ -185,8 +187,8 @@ impl Pair {
         anchors
     }
 
-    /// Whether the frames between two anchors differ by no more than control messages: few, as many on each side, and of no kind that
-    /// `is_shared` by the two subscriptions.
+    /// Returns whether the frames between two anchors differ only by control messages: there are few, as many on each
+    /// side, and none of a kind that `is_shared` by the two subscriptions.
     fn differs_by_control(&self, first: Cut, last: Cut, is_shared: impl Fn(Shape) -> bool) -> bool {
         let mut balance: HashMap<Fingerprint, (i64, Shape), Folding> = HashMap::default();
         for (list, range, step) in
@@ -203,7 +205,7 @@ impl Pair {
     }
 }
 
-/// Finds the joining subscription's position beside a reference that is delivering; `None` until there is enough evidence.
+/// Finds the joining subscription's position relative to a live reference; `None` until there is enough evidence.
 pub(crate) fn live_cut(pair: &Pair, is_shared: impl Fn(Shape) -> bool) -> Option<Cut> {
     let counts = |first: Cut, last: Cut, is_long: bool| {
         let is_level = is_long && pair.is_newest(last);
@@ -243,20 +245,20 @@ pub(crate) fn continuation(pair: &Pair) -> Option<Cut> {
     by_run.or_else(by_anchors).map(|last| pair.cut_after(last))
 }
 
-/// Where to continue in the frames of a joining subscription whose position is not proven.
+/// The point at which to continue in the frames of a joining subscription whose position is not proven.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Resume {
     /// The frames before this position precede the reference's last frame, and are not written.
     pub(crate) from: usize,
-    /// Before this position, the frames that the reference has are a replay. The others are written.
+    /// Before this position, frames that the reference also has are a replay. The others are written.
     pub(crate) replay_until: usize,
-    /// At most so many of the frames that are written are duplicates, provided that the skew is no more than was assumed.
+    /// Upper bound on the duplicates among the written frames, provided that the skew is no larger than assumed.
     pub(crate) duplicates_max: u64,
     /// The joining subscription received frames so close to the switch that they may have been skipped or written twice.
     pub(crate) is_ambiguous: bool,
 }
 
-/// Rule 4: continues from the receive time of the reference's last frame, less the skew. Whatever matches moves that point forward.
+/// Rule 4: continues from the receive time of the reference's last frame, less the skew. Matches move that point forward.
 pub(crate) fn resume(pair: &Pair, last_ms: u64, skew_ms: u64) -> Resume {
     let Pair { joiner, reference, .. } = pair;
     let until = |at_ms: u64| joiner.samples.partition_point(|sample| sample.at_ms < at_ms);
@@ -277,7 +279,8 @@ pub(crate) fn resume(pair: &Pair, last_ms: u64, skew_ms: u64) -> Resume {
     }
 }
 
-/// The last frame of a replay: a burst that repeats the reference's latest messages of a kind, in order, up to the newest one.
+/// Finds the last frame of a replay: a burst that repeats the reference's latest messages of a kind, in order, up to
+/// the newest one.
 fn replay(pair: &Pair) -> Option<Cut> {
     // Equal acknowledgements followed by one recurring payload are not a replay.
     let is_data =
@@ -298,20 +301,21 @@ fn replay(pair: &Pair) -> Option<Cut> {
     })
 }
 
-/// Silence on both connections that makes a clean cut: longer than their skew is assumed to be.
+/// Minimum silence on both connections that counts as a clean cut. It exceeds the assumed skew.
 pub(crate) const SILENCE_MS: u64 = 1_500;
 /// Control messages of one connection are at least this far apart.
 const CONTROL_EVERY_MS_MIN: u64 = 900;
 
-/// Rule 3 for a quiet feed: whether both connections have delivered nothing but control messages since `silent_from_ms`, and the joining
-/// subscription has the reference's last message if it was subscribed by then. `opened_ms` is when the joining subscription connected.
+/// Rule 3 for a quiet feed: returns whether both connections have delivered only control messages since
+/// `silent_from_ms`, and the joining subscription has the reference's last message if it was subscribed by then.
+/// `opened_ms` is when the joining subscription connected.
 pub(crate) fn is_quiet(joiner: &[Sample], reference: &[Sample], opened_ms: u64, silent_from_ms: u64) -> bool {
     let beside = &reference[reference.partition_point(|sample| sample.at_ms < opened_ms)..];
-    // Each connection sends the kind by itself: always the same bytes, or never the bytes of the other.
+    // A control kind is generated per connection: its bytes are either always the same or never shared.
     let is_control = |shape: Shape| {
         let [own, other] = [joiner, beside].map(|list| list.iter().filter(|s| s.shape == shape).collect::<Vec<_>>());
         let is_slow = |list: &[&Sample]| {
-            // What a standby received before its relay opened arrives at once, which says nothing about its spacing.
+            // Frames that a standby received before its relay opened arrive together, so their spacing is meaningless.
             let timed = &list[list.partition_point(|sample| sample.at_ms < opened_ms + BURST_MS)..];
             let is_spaced = timed.windows(2).all(|two| two[1].at_ms >= two[0].at_ms + CONTROL_EVERY_MS_MIN);
             is_spaced && list.first().is_some_and(|first| first.at_ms < silent_from_ms)

@@ -1,18 +1,18 @@
-//! Fingerprints: what a frame is recognised by, on every connection and in the topic.
+//! Fingerprints: the hashes that identify a frame on every connection and in the topic.
 //!
-//! The feed side computes one per frame, the window looks entries up by it, record headers carry it. Nothing here
-//! is keyed: a hostile feed could forge collisions, an honest one will not meet one (10^10 payloads: about 10^-19).
+//! The feed reader computes one per frame, the window is indexed by it, and record headers carry it. The hash is not
+//! keyed, so a hostile feed could forge collisions. Accidental ones are negligible (about 10^-19 for 10^10 payloads).
 
 use std::fmt;
 use std::hash::{BuildHasherDefault, Hasher};
 
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-/// Seeds that keep a text frame and a binary frame with the same bytes apart.
+/// Seeds that give a text frame and a binary frame with the same bytes different fingerprints.
 const TEXT_SEED: u64 = 0;
 const BINARY_SEED: u64 = 0x7477_696e_6665_6564;
 
-/// Names the WebSocket opcode a payload came with.
+/// The WebSocket opcode of a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FrameKind {
     /// Opcode 1, UTF-8.
@@ -21,9 +21,9 @@ pub enum FrameKind {
     Binary,
 }
 
-/// Identifies the content of a frame: xxh3-128 of its kind and its payload, or of what counts of it ([`Identity`](crate::Identity)).
+/// The xxh3-128 of a frame's kind and payload, or of the parts that its [`Identity`](crate::Identity) selects.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-// Aligned as a u128, it would pad everything that is remembered of a message by a quarter.
+// The 16-byte alignment of a u128 would add a quarter of padding to every struct that is kept per message.
 #[repr(Rust, packed(8))]
 pub struct Fingerprint(u128);
 
@@ -33,7 +33,7 @@ impl Fingerprint {
         Self::seeded(kind, payload, 0)
     }
 
-    /// The same for what is equal only under one choice of fields, which has this seed.
+    /// Like [`Self::of`], with the seed of a field selection, so that different selections never match.
     pub(crate) fn seeded(kind: FrameKind, payload: &[u8], seed: u64) -> Self {
         let kind_seed = match kind {
             FrameKind::Text => TEXT_SEED,
@@ -42,7 +42,7 @@ impl Fingerprint {
         Self(xxh3_128_with_seed(payload, kind_seed ^ seed))
     }
 
-    /// The same with a mark that says whether the feed has numbered the message. Elsewhere the mark is a bit like all others.
+    /// Sets the lowest bit to whether the message has a sequence number. Other identities use it as an ordinary hash bit.
     pub(crate) fn marked(self, is_numbered: bool) -> Self {
         Self(self.0 & !1 | u128::from(is_numbered))
     }
@@ -56,7 +56,7 @@ impl Fingerprint {
         Self(value)
     }
 
-    /// Returns the 128 bits, as headers and snapshots carry them.
+    /// Returns the 128 bits, as stored in record headers and snapshots.
     pub const fn as_u128(self) -> u128 {
         self.0
     }
@@ -74,7 +74,7 @@ impl fmt::Debug for Fingerprint {
     }
 }
 
-/// Hashes fingerprints by folding them: they are hashes already.
+/// A hasher that only folds a fingerprint to 64 bits, because it is already a hash.
 #[derive(Default)]
 pub(crate) struct FoldingHasher(u64);
 
@@ -83,7 +83,7 @@ pub(crate) type Folding = BuildHasherDefault<FoldingHasher>;
 
 impl Hasher for FoldingHasher {
     fn write_u128(&mut self, value: u128) {
-        // The multiplication spreads fingerprints that a caller made from small numbers.
+        // The multiplication spreads fingerprints that a caller built from small numbers.
         self.0 = ((value >> 64) as u64 ^ value as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         self.0 ^= self.0 >> 32;
     }

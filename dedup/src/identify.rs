@@ -1,17 +1,17 @@
-//! What makes two frames copies of one message: equal bytes, or equal JSON fields, whatever else the two connections put in.
+//! Message identity: two frames are copies of one message if all their bytes, or selected JSON fields, are equal.
 //!
-//! The node's feed side asks for a [`Fingerprint`] once per frame, on both nodes, and for the same answer: the [`Identity`] comes from the
-//! connector's configuration. Nothing here remembers a message, and nothing but a long text with escapes takes memory.
+//! The feed reader computes a [`Fingerprint`] once per frame. Both nodes get the same result, because the [`Identity`]
+//! comes from the connector's configuration. This module is stateless, and allocates only for long strings with escapes.
 //!
-//! With fields, two messages are equal if these are, by their values:
-//! - the order of members does not count, that of a list does; white space does not count;
-//! - texts are equal by their characters, however these are escaped;
-//! - numbers are equal by their exact decimal value, with all digits: `1.0`, `1` and `10e-1` are one number, `9007199254740993` and
-//!   `9007199254740992` are two. Beyond an exponent of 400 they are compared as they are written;
-//! - a name that an object has twice counts twice;
-//! - what is left out of a list leaves the places of the others as they are.
+//! Fields are compared by value:
+//! - the order of object members and white space are ignored, but the order of array elements matters;
+//! - strings are compared by their characters, however these are escaped;
+//! - numbers are compared by their exact decimal value: `1.0`, `1` and `10e-1` are equal, `9007199254740993` and
+//!   `9007199254740992` are not. Numbers with an exponent beyond 400 are compared as written;
+//! - a duplicate key counts twice;
+//! - ignoring an array element does not shift the indices of the others.
 //!
-//! What cannot be read as one JSON document of 64 levels at most, or has none of the fields to be compared, is compared byte for byte.
+//! A payload is compared byte for byte if it is not one JSON document of at most 64 levels, or has no field to compare.
 
 mod fields;
 mod number;
@@ -28,21 +28,21 @@ pub use pointer::{PointerError, pointer_names};
 
 use crate::{Fingerprint, FrameKind};
 
-/// How frames are recognised. Cheap to clone.
+/// The way in which frames are identified. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Identity {
     /// By their kind and all their bytes.
     #[default]
     Content,
-    /// By chosen fields of their JSON.
+    /// By selected JSON fields.
     Fields(Arc<Fields>),
-    /// By the number that the feed gave them.
+    /// By the feed's sequence number.
     Numbered(Arc<Numbered>),
 }
 
 impl Identity {
-    /// Computes what a frame is recognised by. Of another identity no frame has the same, so nothing that was written under one is ever
-    /// taken for a copy under another.
+    /// Computes the fingerprint of a frame. Different identities yield different fingerprints, so a record written under
+    /// one identity never matches a frame under another.
     pub fn of(&self, kind: FrameKind, payload: &[u8]) -> Fingerprint {
         match self {
             Self::Content => Fingerprint::of(kind, payload),
@@ -51,7 +51,7 @@ impl Identity {
         }
     }
 
-    /// The number by which records say how their fingerprint was made. Persisted.
+    /// Returns the code by which a record states how its fingerprint was computed. Persisted.
     pub fn mode(&self) -> u8 {
         match self {
             Self::Content => 0,
@@ -60,7 +60,7 @@ impl Identity {
         }
     }
 
-    /// Whether a difference at this place, a JSON pointer, makes two messages.
+    /// Returns whether a difference at this JSON pointer makes two messages distinct.
     pub fn regards(&self, pointer: &str) -> bool {
         match self {
             Self::Content => true,

@@ -1,4 +1,4 @@
-//! The view into payloads that the caller lends to a merge and a retention; payloads are otherwise opaque.
+//! Payload accessors that the caller provides to a merge and a retention. Payloads are otherwise opaque.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -31,7 +31,7 @@ impl<P> Default for Inspector<P> {
 }
 
 impl<P> Inspector<P> {
-    /// What tells two messages with the same number apart; 0 for a message without a number, or without its bytes.
+    /// Hashes the content, to distinguish messages with the same number; 0 if there is no number or the bytes are absent.
     #[inline]
     pub(crate) fn content_of(&self, frame: &Frame<P>, distinct: Distinct) -> u64 {
         let bytes = if distinct.is_numbered(frame.fingerprint) { (self.bytes)(&frame.payload) } else { &[] };

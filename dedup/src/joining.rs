@@ -1,7 +1,7 @@
-//! A joining subscription: the buffered frames of a subscription that is not aligned yet, and when to look again.
+//! The frame buffer of a subscription that is not aligned yet, and the schedule of its alignment attempts.
 //!
-//! The merge fills it and drains it on alignment. Attempts are spaced in proportion to their cost, so that a frame costs the same
-//! however long the alignment takes.
+//! The merge fills the buffer and drains it on alignment. Attempts are spaced in proportion to their cost, so the cost
+//! per frame is constant however long the alignment takes.
 
 use std::collections::VecDeque;
 
@@ -11,11 +11,11 @@ use crate::{Frame, Options};
 /// While either subscription delivers, an attempt is made after a quarter more frames, or after this time and one more frame.
 const ATTEMPT_FRAMES_MIN: u64 = 4;
 const ATTEMPT_MS_MIN: u64 = 100;
-/// Without a frame, an attempt is made this often: a silence is evidence too.
+/// Interval between attempts while no frame arrives: silence is evidence too.
 const ATTEMPT_MS_IDLE: u64 = 250;
-/// An attempt is not repeated for time alone before a millisecond has passed for every so many buffered frames.
+/// Timed attempts are at least one millisecond apart per this many buffered frames.
 const FRAMES_PER_MS: u64 = 4;
-/// Frames of the ring that are compared: this many, or four times the buffer if that is more.
+/// Minimum number of ring frames to compare; four times the buffer length is used if that is more.
 const COMPARED_FRAMES_MIN: usize = 400;
 
 #[derive(Debug)]
@@ -29,15 +29,15 @@ pub(crate) struct Joining<P> {
     attempted_ms: u64,
     /// Frames of both subscriptions at the last attempt.
     attempted_frames: u64,
-    /// The reference was found silent while this was its next index.
+    /// The reference's next index at the time when it was found silent.
     pub(crate) silent_reference: Option<u64>,
-    /// Since when all attempts have found that one of the two leaves messages out.
+    /// Start of the period in which every attempt has found that one side omits messages.
     pub(crate) lacking_since_ms: Option<u64>,
-    /// Since when no live reference has been there to align with.
+    /// Start of the period without a live reference.
     pub(crate) alone_since_ms: Option<u64>,
-    /// Since when it has been waiting for its place.
+    /// When the subscription started to wait for alignment.
     pub(crate) since_ms: u64,
-    /// It was aligned and fell too far behind: what it delivers first is old, until its side is known to be caught up.
+    /// It lost its alignment by falling too far behind. Its frames are a backlog until its side is known to have caught up.
     pub(crate) lags: bool,
 }
 
@@ -60,7 +60,7 @@ impl<P> Joining<P> {
         }
     }
 
-    /// Whether a frame has room without another one leaving. The first always has.
+    /// Returns whether a frame fits without an eviction. The first frame always fits.
     pub(crate) fn has_room(&self, frame_bytes: usize) -> bool {
         self.frames.is_empty()
             || (self.frames.len() < self.frames_max && self.bytes.saturating_add(frame_bytes) <= self.bytes_max)
@@ -83,7 +83,7 @@ impl<P> Joining<P> {
         self.bytes
     }
 
-    /// The newest frames, oldest of them first.
+    /// Returns the newest `frames` frames, in arrival order.
     pub(crate) fn newest(&self, frames: usize) -> impl Iterator<Item = &Frame<P>> {
         self.frames.range(self.frames.len().saturating_sub(frames)..).map(|(_, frame)| frame)
     }
@@ -96,17 +96,18 @@ impl<P> Joining<P> {
         self.received
     }
 
-    /// When the oldest buffered frame arrived.
+    /// Returns when the oldest buffered frame arrived.
     pub(crate) fn first_ms(&self) -> Option<u64> {
         self.frames.front().map(|(sample, _)| sample.at_ms)
     }
 
-    /// Whether an attempt to align is due; if so, plans the next. `reference_frames` counts the other subscription's frames.
+    /// Returns whether an alignment attempt is due, and if so schedules the next. `reference_frames` is the other
+    /// subscription's frame count.
     pub(crate) fn attempts(&mut self, reference_frames: u64, now_ms: u64) -> bool {
         let frames = self.received + reference_frames;
         let pause_ms = if frames == self.attempted_frames { ATTEMPT_MS_IDLE } else { ATTEMPT_MS_MIN };
         let pause_ms = pause_ms.max(self.frames.len() as u64 / FRAMES_PER_MS);
-        // Subscriptions that started together are told from equal preambles while they are level.
+        // Subscriptions that started together can be distinguished from equal preambles only while their counts are equal.
         let is_level = self.received == reference_frames
             && frames != self.attempted_frames
             && self.received <= PREAMBLE_FRAMES_MAX;
@@ -118,7 +119,7 @@ impl<P> Joining<P> {
         is_due
     }
 
-    /// Frames of the ring's end that an attempt compares with.
+    /// Returns the number of frames at the end of the ring that an attempt compares.
     pub(crate) fn compared_frames(&self) -> usize {
         COMPARED_FRAMES_MIN.max(4 * self.frames.len())
     }
@@ -127,7 +128,7 @@ impl<P> Joining<P> {
         self.frames.iter().map(|(sample, _)| *sample)
     }
 
-    /// Hands out the buffered frames, oldest first.
+    /// Returns the buffered frames, oldest first.
     pub(crate) fn into_frames(self) -> VecDeque<(Sample, Frame<P>)> {
         self.frames
     }

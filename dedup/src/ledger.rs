@@ -1,7 +1,7 @@
-//! The ledger: what the standby has to be told, and which of its frames wait for which commit.
+//! The ledger: pending messages for the standby, and the commit that each of its frames is waiting for.
 //!
-//! Owned by the merge, one per standby. Every frame is resolved individually: a later one can be in the topic first. Reporting
-//! costs as much as there is to report, never a walk over everything that waits.
+//! The merge keeps one per standby. Frames are resolved individually, because a later frame can reach the topic first.
+//! The cost of an ack is proportional to its size, not to the number of waiting frames.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -12,7 +12,7 @@ use crate::{Ack, Fingerprint, RecordId, Resolved, SubscriptionId, ToStandby, roo
 pub(crate) struct Ledger {
     /// Frames by the sequence that has to be committed before they are resolved.
     waiting: BinaryHeap<Reverse<Waiting>>,
-    /// The run that was begun last, while it may grow.
+    /// The most recent run, while it can still grow.
     latest: Option<Waiting>,
     waiting_frames: usize,
     resolved: Vec<Resolved>,
@@ -20,7 +20,7 @@ pub(crate) struct Ledger {
     told: Option<Standing>,
 }
 
-/// So many frames in a row whose records follow each other: a backlog of any length is mostly one of these.
+/// A run of consecutive frames with consecutive records. A backlog of any length is usually a single run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Waiting {
     sequence: u64,
@@ -31,7 +31,7 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// What is left without the first so many.
+    /// Returns the run without its first `frames` frames.
     fn after(self, frames: u64) -> Self {
         Self {
             sequence: self.sequence + frames,
@@ -43,7 +43,7 @@ impl Waiting {
     }
 }
 
-/// What an ack says about the standby's subscription as a whole.
+/// The state of the standby's subscription, as reported in an ack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Standing {
     pub(crate) subscription: SubscriptionId,
@@ -53,7 +53,7 @@ pub(crate) struct Standing {
 }
 
 impl Ledger {
-    /// The frame is resolved as soon as `sequence` is committed.
+    /// Resolves the frame as soon as `sequence` is committed.
     pub(crate) fn resolve_after(&mut self, sequence: u64, frame: Resolved) {
         let Resolved { subscription, index, record } = frame;
         let next = Waiting { sequence, subscription, index, record, frames: 0 };
@@ -64,7 +64,7 @@ impl Ledger {
         }
     }
 
-    /// The frame is resolved now; index 0 takes the record out of the surplus.
+    /// Resolves the frame now. Index 0 removes the record from the surplus.
     pub(crate) fn resolve(&mut self, frame: Resolved) {
         self.resolved.push(frame);
     }
@@ -73,7 +73,7 @@ impl Ledger {
         self.messages.push(ToStandby::Surplus { subscription, snapshot });
     }
 
-    /// Queues an ack; one without news is left out unless `unseen` comes from a commit.
+    /// Queues an ack. An ack without changes is skipped, unless it reports a commit (`unseen` is `Some`).
     pub(crate) fn ack(&mut self, standing: Standing, committed: u64, unseen: Option<Vec<(RecordId, Fingerprint)>>) {
         self.waiting.extend(self.latest.take_if(|run| run.sequence <= committed).map(Reverse));
         while let Some(&Reverse(run)) = self.waiting.peek()
@@ -99,7 +99,7 @@ impl Ledger {
         self.messages.push(ToStandby::Ack(Ack { subscription, unseen, resolved, aligned, whole, redundant }));
     }
 
-    /// Whether the standby was told something else last.
+    /// Returns whether this state differs from the last one sent to the standby.
     pub(crate) fn is_news(&self, standing: Standing) -> bool {
         self.told.is_some_and(|told| told != standing)
     }

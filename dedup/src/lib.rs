@@ -1,11 +1,13 @@
-//! Merging the two copies of a stream into one, so that any node may die and no message is lost or repeated.
+//! Merges the two copies of a stream into one, so that any node can fail without a message being lost or duplicated.
 //!
-//! The owner of a stream runs a [`Merge`]: it takes frames of both subscriptions, finds the new messages, hands them out in
-//! batches and tells the standby what is in the topic. The standby runs a [`Retention`]: it keeps every frame until it is told,
-//! and hands all of it to [`Merge::take_over`] when it becomes the owner. This crate is pure: no socket, no clock, no
-//! randomness, no runtime; time is an argument (`now_ms`, any clock that does not run backwards), payloads are opaque.
+//! The owner of a stream runs a [`Merge`]. It takes the frames of both subscriptions, finds the new messages, returns
+//! them in batches, and reports commits to the standby. The standby runs a [`Retention`]. It keeps every frame until the
+//! owner resolves it, and is passed to [`Merge::take_over`] when the standby becomes the owner.
 //!
-//! Why it is as it is: `docs/architecture.md` and `docs/adr/`, 4 for the matching and 9 for lines that fall behind.
+//! This crate is pure: it has no sockets, clock, randomness or runtime. Time is an argument (`now_ms`, from any
+//! monotonic clock), and payloads are opaque.
+//!
+//! For the design, see `docs/architecture.md`, ADR 4 (matching) and ADR 9 (subscriptions that fall behind) in `docs/adr/`.
 //! `tests/takeover_simulation.rs` runs it through random kills, reconnects and silences.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]

@@ -1,6 +1,6 @@
-//! A member: one subscription as the merge sees it, from its announcement until a later one supersedes it.
+//! The merge's state for one subscription, from its announcement until a later one supersedes it.
 //!
-//! Plain state with small questions; the merge makes every decision.
+//! This module holds state and accessors only; the merge makes every decision.
 
 use std::collections::VecDeque;
 
@@ -10,12 +10,12 @@ use crate::ring::Ring;
 use crate::slots::Slot;
 use crate::{Fingerprint, SubscriptionId};
 
-/// Whose subscription: one of the two lines of a stream, whatever connection it consists of at the moment.
+/// One of the two inputs of a stream. A side outlives the subscriptions that it has over time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Side {
-    /// The owner's own.
+    /// The owner's own subscription.
     Own,
-    /// The one that comes through the relay.
+    /// The subscription that arrives through the relay.
     Standby,
 }
 
@@ -23,7 +23,7 @@ impl Side {
     /// The owner's, then the standby's.
     pub const BOTH: [Self; 2] = [Self::Own, Self::Standby];
 
-    /// Its place in a pair.
+    /// Returns the side's index in a two-element array.
     pub(crate) fn index(self) -> usize {
         match self {
             Self::Own => 0,
@@ -31,7 +31,7 @@ impl Side {
         }
     }
 
-    /// The other one.
+    /// Returns the other side.
     pub fn other(self) -> Self {
         match self {
             Self::Own => Self::Standby,
@@ -44,17 +44,17 @@ impl Side {
 pub(crate) struct Member<P> {
     pub(crate) id: SubscriptionId,
     pub(crate) next_index: u64,
-    /// Its connection is up, as far as the caller has said.
+    /// The connection is up, as last reported by the caller.
     pub(crate) live: bool,
     pub(crate) last_frame_ms: u64,
     pub(crate) opened_ms: u64,
-    /// Its last three frames, newest first, and how many equal ones came right before the newest.
+    /// The last three frames, newest first, and the number of equal frames directly before the newest.
     pub(crate) last: [Option<Fingerprint>; 3],
     pub(crate) echoes: u32,
     pub(crate) stage: Stage<P>,
-    /// Set while it is aligned and follows the other subscription.
+    /// Set while the subscription is aligned but follows the other one.
     pub(crate) probation: Option<Probation>,
-    /// Its unmatched frames that are held back, oldest first.
+    /// Unmatched frames that are held back, oldest first.
     pub(crate) held: VecDeque<Held<P>>,
 }
 
@@ -64,16 +64,16 @@ pub(crate) enum Stage<P> {
     Aligned(Aligned),
 }
 
-/// What an aligned subscription has, and keeps as a reference after its end.
+/// The state of an aligned subscription. It is kept as a reference after the subscription ends.
 #[derive(Debug)]
 pub(crate) struct Aligned {
     pub(crate) slot: Slot,
     pub(crate) ring: Ring,
-    /// The sequence whose commit makes it redundant: everything found up to its alignment.
+    /// The last sequence assigned at alignment. The subscription is redundant once it is committed.
     pub(crate) redundant_from: u64,
 }
 
-/// An aligned subscription of the past: the last thing a joining subscription can be compared with.
+/// A superseded aligned subscription: the fallback reference for a joining subscription.
 #[derive(Debug)]
 pub(crate) struct Ended {
     pub(crate) aligned: Aligned,
@@ -97,7 +97,7 @@ impl<P> Member<P> {
         }
     }
 
-    /// Notes its next frame.
+    /// Records the next frame.
     #[inline]
     pub(crate) fn receive(&mut self, index: u64, fingerprint: Fingerprint, now_ms: u64) {
         (self.next_index, self.last_frame_ms) = (index + 1, now_ms);
@@ -105,13 +105,13 @@ impl<P> Member<P> {
         self.last = [Some(fingerprint), self.last[0], self.last[1]];
     }
 
-    /// Whether its last frame repeats the one before, with at most a control message in between.
+    /// Returns whether the last frame repeats the previous one, with at most one control message in between.
     #[inline]
     pub(crate) fn is_repeating(&self) -> bool {
         self.echoes > 0 || self.last[0] == self.last[2]
     }
 
-    /// Whether a held frame may still be written, so that later frames must not overtake it.
+    /// Returns whether a held frame may still be written, so that later frames must not overtake it.
     pub(crate) fn is_waiting(&self) -> bool {
         self.held.back().is_some_and(|held| !held.is_passed)
     }

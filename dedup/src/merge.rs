@@ -1,9 +1,9 @@
-//! The owner's side: two subscriptions in, one stream of records out, and what the standby must be told.
+//! The owner's merge: turns two subscriptions into one stream of records, and produces the acks for the standby.
 //!
-//! The pipeline's writer feeds frames and connection changes, drains batches and reports their commits; the relay carries the messages.
-//! `joins` aligns a joining subscription, `switch` continues with one that cannot be aligned, `holding` holds back what may be a preamble,
-//! `expiry` forgets entries, `comparison` finds which line lacks what the other has, `takeover` builds a merge from what a standby
-//! retained, `outside` writes what no line has brought, `spill` lets a backlog leave memory. Nothing here waits, sends or looks at a clock.
+//! The writer supplies frames and connection changes, takes batches and reports their commits; the relay carries the acks.
+//! `joins` aligns a joining subscription, `switch` continues with one that cannot be aligned, `holding` holds back a possible
+//! preamble, `expiry` removes entries, `comparison` detects a side that is behind, `takeover` builds a merge from a retention,
+//! `outside` writes records from other sources, and `spill` evicts a backlog from memory. Nothing here blocks or does I/O.
 
 mod channels;
 mod comparison;
@@ -35,16 +35,16 @@ use crate::{
     RecordId, Resolved, Shape, SubscriptionId, ToStandby,
 };
 
-/// Notices kept for a caller that does not take them; the oldest go first.
+/// Maximum number of notices kept until the caller takes them; the oldest are dropped first.
 const NOTICES_MAX: usize = 256;
-/// Superseded subscriptions of the standby whose frames are recognised as such.
+/// Maximum number of superseded standby subscriptions whose late frames are still recognised.
 const SUPERSEDED_MAX: usize = 64;
 
 /// Merges the owner's and the standby's subscription of one stream; `P` is the payload, opaque.
 ///
-/// A message comes out as often as the aligned subscription that delivered it most often delivered it. The
-/// caller announces subscriptions ([`Merge::own_subscription`], [`Merge::standby_subscription`]) before their frames, and a
-/// standby's in the order in which the standby had them.
+/// A message is output as many times as the highest count among the aligned subscriptions. The caller must announce a
+/// subscription ([`Merge::own_subscription`], [`Merge::standby_subscription`]) before its frames, and must announce the
+/// standby's subscriptions in the order in which the standby opened them.
 #[derive(Debug)]
 pub struct Merge<P> {
     options: Options,
@@ -54,32 +54,32 @@ pub struct Merge<P> {
     ledger: Ledger,
     watch: Watch,
     inspector: Inspector<P>,
-    /// The kinds of the live stream.
+    /// The message kinds that belong to the live stream.
     kinds: Recurring,
     counts: FrameCounts,
     sampler: Sampler,
-    /// By [`Side::index`].
+    /// Indexed by [`Side::index`].
     members: [Option<Member<P>>; 2],
     ended: Option<Ended>,
     superseded: VecDeque<(SubscriptionId, u64)>,
     standby_present: bool,
-    /// No subscription has been announced in the life of the stream: the first one is aligned by definition.
+    /// The stream has never had a subscription. The first one is aligned by definition.
     is_first: bool,
     /// The stream's first subscription, if it started under this owner.
     first: Option<SubscriptionId>,
-    /// The end of coverage, where a gap begins: when an aligned subscription last delivered, or the first one connected.
+    /// The end of coverage, where a gap would begin: when an aligned subscription last delivered, or the first one connected.
     covered_until_ms: Option<u64>,
-    /// The standby has been told that the entries before this ordinal have expired.
+    /// Entries before this ordinal have been reported to the standby as expired.
     expired: u64,
-    /// Frames that each subscription had delivered when the younger of the two was announced.
+    /// Each subscription's frame count when the newer of the two was announced.
     met_at_frames: [u64; 2],
-    /// When the window was last full before the span was over, and how long it had held its oldest entry.
+    /// When the full window last dropped an entry younger than the span, and that entry's age.
     span_cut: Option<(u64, u64)>,
     notices: VecDeque<Notice>,
 }
 
 impl<P> Merge<P> {
-    /// Starts a stream that nobody has written before under this assignment: its first subscription is aligned by definition.
+    /// Starts a stream that has not been written under this assignment. Its first subscription is aligned by definition.
     /// `epoch` is at least 1 and has never been used for this stream.
     pub fn new(options: Options, epoch: u64) -> Self {
         let options = options.bounded();
@@ -108,64 +108,64 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Lends the merge a look at the kind of a message, [`Shape::of`] its bytes: what tells a silent channel, however slow, from
-    /// what each connection says for itself. Only some messages of a quick feed are looked at.
+    /// Sets the function that returns [`Shape::of`] a payload. Shapes distinguish a silent channel, however slow, from
+    /// per-connection control messages. On a fast feed only a sample of the messages is inspected.
     pub fn look_at_shapes(&mut self, shape_of: fn(&P) -> Shape) {
         self.inspector.shape = shape_of;
     }
 
-    /// Lends the merge a view into payloads, shapes included.
+    /// Sets all payload accessors, including the one for shapes.
     pub fn inspect(&mut self, inspector: Inspector<P>) {
         self.inspector = inspector;
     }
 
-    /// What has become of the frames received so far.
+    /// Returns the outcome counters for the frames received so far.
     pub fn counts(&self) -> FrameCounts {
         let pending = |member: &Member<P>| member.held.len() + member.joining().map_or(0, Joining::len);
         FrameCounts { pending: self.members.iter().flatten().map(pending).sum::<usize>() as u64, ..self.counts }
     }
 
-    /// Whether a message with this fingerprint is remembered.
+    /// Returns whether the window has a message with this fingerprint.
     pub fn knows(&self, fingerprint: Fingerprint) -> bool {
         self.window.has(fingerprint)
     }
 
-    /// Whether this frame of the own subscription, which is not aligned yet, equals a remembered message: it is part of a replay, or
-    /// the other subscription has delivered it.
+    /// Returns whether the owner's subscription is still joining and this frame of it equals a message in the window: the
+    /// frame is part of a replay, or the other subscription has delivered it.
     pub fn is_replayed(&self, frame: &Frame<P>) -> bool {
         self.joining(Side::Own).is_some()
             && self.has_reference(Side::Own)
             && self.window.has_equal(frame.fingerprint, self.content_of(frame), 0)
     }
 
-    /// Goes on under other options. Rings and buffers of subscriptions that are there keep the limits with which they began; the next
-    /// subscription has the new ones.
+    /// Applies new options. The rings and buffers of existing subscriptions keep their limits; the next subscription gets
+    /// the new ones.
     pub fn configure(&mut self, options: Options) {
         self.options = Options { distinct: self.options.distinct, ..options.bounded() };
         self.window.set_span(self.options.span_ms);
         self.watch.set_span(self.options.span_ms);
     }
 
-    /// The owner's connection came up (a new id) or ended (`None`).
+    /// Reports that the owner's connection came up (a new id) or ended (`None`).
     pub fn own_subscription(&mut self, subscription: Option<SubscriptionId>, now_ms: u64) {
         self.advance(now_ms);
         self.announce(Side::Own, subscription);
     }
 
-    /// The standby's connection came up (a new id) or ended (`None`), as told by the standby after all frames of the one before.
-    /// A broken relay is not an end: the subscription goes on where [`Merge::next_index`] says.
+    /// Reports that the standby's connection came up (a new id) or ended (`None`), after all frames of the previous one.
+    /// A broken relay does not end a subscription: it continues at [`Merge::next_index`].
     pub fn standby_subscription(&mut self, subscription: Option<SubscriptionId>, now_ms: u64) {
         self.advance(now_ms);
         self.announce(Side::Standby, subscription);
     }
 
-    /// A standby without memory has arrived: what was known of the last one is forgotten.
+    /// Reports that a standby with no prior state has joined. Discards the state of the previous standby.
     pub fn standby_joined(&mut self) {
         self.forget_standby();
         self.standby_present = true;
     }
 
-    /// The standby is gone for good; until the next one joins there is nobody to tell anything.
+    /// Reports that the standby has left permanently. No acks are queued until the next one joins.
     pub fn standby_left(&mut self) {
         self.forget_standby();
         self.standby_present = false;
@@ -177,7 +177,7 @@ impl<P> Merge<P> {
         self.ledger = Ledger::default();
     }
 
-    /// Takes in a frame and says what became of it.
+    /// Merges a frame and returns the outcome.
     pub fn frame(&mut self, frame: Frame<P>, now_ms: u64) -> Observed {
         self.advance(now_ms);
         let (side, member) = match self.recipient(frame.subscription) {
@@ -187,7 +187,7 @@ impl<P> Merge<P> {
         if frame.index < member.next_index {
             return Observed::Ignored(Ignored::AlreadyReceived);
         }
-        // The standby sends again what is missing. What this node has dropped, because it had no room for it, nobody does.
+        // The standby resends missing frames. Frames that this node dropped on overflow are never resent.
         if frame.index > member.next_index && side == Side::Standby {
             return Observed::Ignored(Ignored::Hole);
         }
@@ -199,8 +199,8 @@ impl<P> Merge<P> {
         observed
     }
 
-    /// Whether a frame of the standby with this fingerprint, the next of its subscription, would be a duplicate now: its content is
-    /// not needed then.
+    /// Returns whether the standby's next frame would be a duplicate if it had this fingerprint. If so, its payload is
+    /// not needed.
     pub fn is_copy(&mut self, subscription: SubscriptionId, fingerprint: Fingerprint) -> bool {
         let standby = self.members[Side::Standby.index()].as_ref().filter(|member| member.id == subscription);
         let Some(aligned) = standby.and_then(Member::aligned) else { return false };
@@ -208,26 +208,26 @@ impl<P> Merge<P> {
         !self.options.has(Bug::DedupOff) && self.window.find(aligned.slot, fingerprint, content).is_some()
     }
 
-    /// Whether the own line is expected to deliver what the standby's has delivered first.
+    /// Returns whether the owner's subscription is expected to deliver the messages that the standby's delivered first.
     pub fn expects_own(&self) -> bool {
         let own = self.members[Side::Own.index()].as_ref();
         own.is_some_and(Member::is_live_and_aligned) && !self.watch.is_behind(Side::Own)
     }
 
-    /// The next index expected from a subscription: where the standby continues after a broken relay. `None` if it is unknown.
+    /// Returns the index at which the standby resumes a subscription after a broken relay; `None` if it is unknown.
     pub fn next_index(&self, subscription: SubscriptionId) -> Option<u64> {
         let member = self.members.iter().flatten().find(|member| member.id == subscription);
         let superseded = || self.superseded.iter().find(|(id, _)| *id == subscription).map(|(_, next)| *next);
         member.map(|member| member.next_index).or_else(superseded)
     }
 
-    /// Every subscription of the standby that is known, with its next index; for the greeting of a relay that starts over.
+    /// Returns every known subscription of the standby with its next index, for the handshake of a reconnected relay.
     pub fn standby_next_indices(&self) -> impl Iterator<Item = (SubscriptionId, u64)> {
         let current = self.members[Side::Standby.index()].as_ref().map(|member| (member.id, member.next_index));
         self.superseded.iter().copied().chain(current)
     }
 
-    /// Hands out the next batch, in order: at most `records_max` records weighing `bytes_max` together, but at least one.
+    /// Returns the next batch, in order: at most `records_max` records and `bytes_max` bytes, but at least one record.
     /// `None` while a batch is in flight, or if nothing is ready.
     pub fn cut(&mut self, now_ms: u64, records_max: usize, bytes_max: usize) -> Option<Vec<Record<P>>> {
         self.advance(now_ms);
@@ -236,7 +236,7 @@ impl<P> Merge<P> {
         self.queue.cut(BatchLimits { records_max, bytes_max })
     }
 
-    /// The batch in flight is in the topic, definitely; queues the ack. Without one in flight nothing happens.
+    /// Reports that the batch in flight is definitely committed, and queues the ack. Does nothing if none is in flight.
     pub fn committed(&mut self) {
         let Some(ordinals) = self.queue.commit() else { return };
         if let Some(standing) = self.standing() {
@@ -246,7 +246,7 @@ impl<P> Merge<P> {
         self.retire();
     }
 
-    /// Stands for a commit when there is nothing to commit, so that a quiet feed becomes redundant; queues an ack if there is news.
+    /// Replaces a commit when there is nothing to commit, so that a quiet feed becomes redundant. Queues an ack on changes.
     pub fn idle_cut(&mut self, now_ms: u64) {
         self.advance(now_ms);
         self.settle();
@@ -258,12 +258,12 @@ impl<P> Merge<P> {
         self.retire();
     }
 
-    /// Whether a batch could be cut once none is in flight.
+    /// Returns whether [`Merge::cut`] would return a batch once none is in flight.
     pub fn has_ready(&self) -> bool {
         self.ready_records() > 0
     }
 
-    /// Records that can be cut.
+    /// Returns the number of records that are ready for a batch.
     pub fn ready_records(&self) -> usize {
         self.queue.ready_records()
     }
@@ -273,13 +273,13 @@ impl<P> Merge<P> {
         self.ledger.take_messages()
     }
 
-    /// Takes the oldest record out of the waiting ones, for the overflow policy: its sequence becomes a hole, its message a gap.
-    /// Only [`HeldBytes::ready`] gets smaller by it, so nothing else is a reason to do so.
+    /// Removes the oldest waiting record, for the overflow policy. Its sequence becomes a hole and its message a gap.
+    /// This reduces only [`HeldBytes::ready`], so do not call it to enforce any other limit.
     pub fn drop_oldest(&mut self) -> Option<Record<P>> {
         self.queue.drop_oldest()
     }
 
-    /// The same with the newest one.
+    /// Like [`Merge::drop_oldest`], but removes the newest waiting record.
     pub fn drop_newest(&mut self) -> Option<Record<P>> {
         self.queue.drop_newest()
     }
@@ -289,7 +289,7 @@ impl<P> Merge<P> {
         self.notices.drain(..).collect()
     }
 
-    /// What is held in bytes, as the frames weigh.
+    /// Returns the bytes held, as the sum of [`Frame::bytes`].
     pub fn bytes(&self) -> HeldBytes {
         let pending = |member: &Member<P>| {
             member.joining().map_or(0, Joining::bytes) + member.held.iter().map(|held| held.frame.bytes).sum::<usize>()
@@ -301,12 +301,12 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Heap bytes of the window, for capacity planning; the rings add 40 bytes per frame they hold.
+    /// Returns the heap bytes of the window, for capacity planning. The rings add 40 bytes per frame that they hold.
     pub fn window_heap_bytes(&self) -> usize {
         self.window.heap_bytes()
     }
 
-    /// Time never runs backwards in here, whatever the caller's clock does.
+    /// Advances the merge's clock, which stays monotonic even if the caller's is not.
     fn advance(&mut self, now_ms: u64) {
         self.now_ms = self.now_ms.max(now_ms);
     }
@@ -355,15 +355,15 @@ impl<P> Merge<P> {
         Stage::Aligned(Aligned { slot, ring: Ring::new(&self.options), redundant_from: 0 })
     }
 
-    /// Ends a side's subscription for good. Its ring stays as the last thing a joining subscription can be compared with.
+    /// Ends a side's subscription permanently. Its ring is kept as the fallback reference for a joining subscription.
     fn supersede(&mut self, side: Side) {
         if !self.has_reference(side) && self.joining(side).is_some_and(|joining| joining.len() > 0) {
-            // Nothing else delivers its frames.
+            // No other subscription delivers these frames.
             self.switch_to(side);
         }
         self.settle_held(side, true);
         if let Some(since_ms) = self.watch.lacking_alone_since_ms(side) {
-            // What is accepted next without a match begins a gap there: this line was no proof that nothing is missing.
+            // This side was missing messages, so coverage ends there, and the next unaligned switch reports a gap from there.
             self.covered_until_ms = self.covered_until_ms.map(|last_ms| last_ms.min(since_ms));
         }
         let Some(Member { id, next_index, last_frame_ms, stage, .. }) = self.members[side.index()].take() else {
@@ -426,7 +426,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// One frame of a member, in its turn; it came at `at_ms`.
+    /// Processes a subscription's next frame, which arrived at `at_ms`.
     #[inline]
     fn take_in(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
         if self.joining(side).is_some() {
@@ -448,8 +448,8 @@ impl<P> Merge<P> {
         Observed::Fresh
     }
 
-    /// Buffers the frame of a joining subscription. Older frames make room if a reference delivers them; otherwise the joining subscription
-    /// is written.
+    /// Buffers the frame of a joining subscription. If the buffer is full, drops the oldest frames when a reference
+    /// delivers them too, and otherwise switches to the joining subscription.
     #[cold]
     #[inline(never)]
     fn buffer(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
@@ -468,7 +468,7 @@ impl<P> Merge<P> {
         Observed::Joining
     }
 
-    /// Makes a record of the frame of an aligned subscription.
+    /// Queues the frame of an aligned subscription as a new record.
     #[inline]
     fn write(&mut self, side: Side, frame: Frame<P>, at_ms: u64) {
         let Some(slot) = self.aligned_mut(side).map(|aligned| aligned.slot) else { return };
@@ -502,7 +502,7 @@ impl<P> Merge<P> {
     #[inline]
     fn delivered(&mut self, side: Side, frame: &Frame<P>, ordinal: Option<u64>, record: RecordId, at_ms: u64) {
         let Frame { subscription, index, fingerprint, .. } = *frame;
-        // A subscription that lacks messages is no coverage.
+        // A subscription that is behind does not extend coverage.
         if !self.watch.is_behind(side) {
             self.covered_until_ms = self.covered_until_ms.max(Some(at_ms));
         }
@@ -522,7 +522,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// The frame is resolved when its record is committed.
+    /// Resolves the frame when its record is committed.
     fn resolve_with_record(&mut self, resolved: Resolved) {
         if self.queue.is_committed(resolved.record) || self.options.has(Bug::ReleaseBeforeCommit) {
             self.ledger.resolve(resolved);
@@ -531,18 +531,18 @@ impl<P> Merge<P> {
         }
     }
 
-    /// The frame is a copy of something found before now, nobody knows of what: it is resolved when all of that is committed.
+    /// Resolves a frame whose record is unknown when all records assigned so far are committed.
     fn resolve_after_all(&mut self, subscription: SubscriptionId, index: u64) {
         let resolved = Resolved { subscription, index, record: RecordId::UNKNOWN };
         self.ledger.resolve_after(self.queue.assigned(), resolved);
     }
 
-    /// Both lines count, but too few copies have come to say how late they usually are: a silent one would not be found yet.
+    /// Returns whether both sides are aligned, but too few copies have arrived to measure the skew and so detect silence.
     pub(in crate::merge) fn is_unmeasured(&self) -> bool {
         self.lines().is_some() && self.watch.is_unmeasured()
     }
 
-    /// What an ack says of the standby's subscription; `None` if there is nobody to tell, or nothing to speak of.
+    /// Returns the state of the standby's subscription for an ack; `None` without a standby or without its subscription.
     fn standing(&self) -> Option<Standing> {
         let member = self.members[Side::Standby.index()].as_ref().filter(|_| self.standby_present)?;
         let aligned = member.aligned().filter(|_| member.live);
@@ -556,7 +556,7 @@ impl<P> Merge<P> {
         Some(Standing { subscription, aligned: aligned.is_some(), whole: is_covered, redundant })
     }
 
-    /// Whether messages may yet be written that are older than all that is in the topic: never.
+    /// Returns whether messages older than everything in the topic may still be written. Always false.
     #[deprecated(note = "the topic follows one subscription from its first frame, so this is always false")]
     pub fn may_write_earlier(&self) -> bool {
         false

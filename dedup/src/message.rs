@@ -1,7 +1,7 @@
-//! What an owner says to its standby, in order, over one ordered channel.
+//! Messages from the owner to its standby, sent over one ordered channel.
 //!
-//! [`Merge`](crate::Merge) makes these, [`Retention`](crate::Retention) takes them in; the relay only carries them.
-//! Sending a suffix again after a broken relay is harmless, as long as the order stays.
+//! [`Merge`](crate::Merge) produces them and [`Retention`](crate::Retention) consumes them; the relay only carries them.
+//! Resending a suffix after a broken relay is harmless, as long as the order is preserved.
 
 use crate::{Fingerprint, RecordId, SubscriptionId};
 
@@ -10,30 +10,30 @@ use crate::{Fingerprint, RecordId, SubscriptionId};
 pub enum ToStandby {
     /// Replaces the standby's surplus: its subscription has just been aligned.
     Surplus {
-        /// The subscription that the snapshot speaks of.
+        /// The subscription that the snapshot applies to.
         subscription: SubscriptionId,
         /// [`snapshot`](crate::snapshot) bytes.
         snapshot: Vec<u8>,
     },
-    /// Reports a commit, or what changed while there was nothing to commit.
+    /// Reports a commit, or a state change while there was nothing to commit.
     Ack(Ack),
 }
 
-/// Tells the standby what is in the topic.
+/// A report to the standby of which records are in the topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ack {
-    /// The subscription that `unseen`, `aligned` and `redundant` speak of; an ack from before a reconnect must
+    /// The subscription that `unseen`, `aligned` and `redundant` apply to. An ack from before a reconnect must
     /// not make the new subscription redundant.
     pub subscription: SubscriptionId,
     /// Newly committed records that this subscription has not delivered yet: they join the surplus.
     pub unseen: Vec<(RecordId, Fingerprint)>,
-    /// Frames that need not be retained any longer, each by its index, of this or an earlier subscription.
+    /// Frames of this or an earlier subscription that no longer need to be retained.
     pub resolved: Vec<Resolved>,
     /// Whether the subscription has been matched to the owner's, position by position.
     pub aligned: bool,
-    /// Whether everything the owner held when the subscription aligned is in the topic, and each of its frames from before is resolved.
+    /// Whether everything that the owner held at alignment is committed, and every earlier frame of the subscription is resolved.
     pub whole: bool,
-    /// The same of a line that keeps up: losing the owner loses nothing.
+    /// Whether `whole` holds and the subscription keeps up, so that losing the owner loses nothing.
     pub redundant: bool,
 }
 

@@ -1,23 +1,23 @@
-//! What a merge reports: the fate of a frame, its state at a glance, and the events an operator must know of.
+//! Reports from a merge: the outcome of a frame, the status, and events for the operator.
 //!
 //! The pipeline turns these into metrics, the stream's state and events; nothing in the merge depends on them.
 
 use crate::{Fingerprint, RecordId, Side, SubscriptionId};
 
-/// Says what became of a frame.
+/// The outcome of merging a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Observed {
     /// A new message: it will be in one of the next batches.
     Fresh,
-    /// The copy of a message that is known already.
+    /// A copy of a known message.
     Duplicate,
     /// Buffered: its subscription is not aligned, or not trusted yet to add messages. The frame may have completed the alignment.
     Joining,
-    /// Not taken in.
+    /// Not processed.
     Ignored(Ignored),
 }
 
-/// Says why a frame was not taken in.
+/// The reason why a frame was ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ignored {
     /// Its index was received before: normal after a broken relay.
@@ -30,7 +30,7 @@ pub enum Ignored {
     UnknownSubscription,
 }
 
-/// The state of a merge at a glance. Times are the caller's `now_ms`.
+/// A summary of a merge's state. Times are on the clock of the caller's `now_ms`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct MergeStatus {
     /// The owner's subscription is live and aligned.
@@ -38,31 +38,31 @@ pub struct MergeStatus {
     /// The standby's subscription is live and aligned.
     pub standby_aligned: bool,
     /// The standby's subscription is live, aligned, not behind, and holds everything that is not in the topic: losing the
-    /// owner loses nothing but what the owner's line alone has.
+    /// owner loses only messages that the standby's subscription did not deliver.
     pub redundant: bool,
-    /// A single fault may lose or repeat messages: not (own aligned and not behind, standby redundant).
+    /// A single fault may lose or duplicate messages: the owner's side is unaligned or behind, or the standby is not redundant.
     pub at_risk: bool,
-    /// The moment from which on the owner's line lacks what the standby's has delivered; `None` while it keeps up.
+    /// When the owner's subscription started to lack messages that the standby's delivered; `None` while it keeps up.
     pub own_behind_since_ms: Option<u64>,
-    /// The moment from which on the standby's line lacks what the owner's has delivered; `None` while it keeps up.
+    /// When the standby's subscription started to lack messages that the owner's delivered; `None` while it keeps up.
     pub standby_behind_since_ms: Option<u64>,
-    /// Messages of the last minute that the owner's line alone has delivered.
+    /// Messages of the last minute that only the owner's subscription delivered.
     pub own_alone: Share,
-    /// Messages of the last minute that the standby's line alone has delivered.
+    /// Messages of the last minute that only the standby's subscription delivered.
     pub standby_alone: Share,
-    /// Since when the owner's live subscription has waited for its place; `None` if it is aligned or down.
+    /// When the owner's live subscription started to wait for alignment; `None` if it is aligned or down.
     pub own_joining_since_ms: Option<u64>,
-    /// Since when the standby's live subscription has waited for its place; `None` if it is aligned or down.
+    /// When the standby's live subscription started to wait for alignment; `None` if it is aligned or down.
     pub standby_joining_since_ms: Option<u64>,
-    /// Frames of the owner's subscription since both present ones were there.
+    /// Frames of the owner's subscription since the newer of the two subscriptions connected.
     pub own_frames: u64,
-    /// Frames of the standby's subscription since both present ones were there.
+    /// Frames of the standby's subscription since the newer of the two subscriptions connected.
     pub standby_frames: u64,
-    /// Both subscriptions are live and neither has delivered since: there is nothing to compare yet, and nothing to lose.
+    /// Both subscriptions are live and neither has delivered since then: there is nothing to compare or lose yet.
     pub idle: bool,
-    /// By how much the two lines usually differ in time.
+    /// The usual skew between the two subscriptions.
     pub skew_ms: u64,
-    /// Within the last minute the window was full before the span was over: this is how long it has held its entries.
+    /// The effective span, if the window was too full to keep entries for the whole span within the last minute.
     pub span_cut_to_ms: Option<u64>,
     /// Entries in the window.
     pub entries: usize,
@@ -76,27 +76,27 @@ pub struct MergeStatus {
     pub in_flight_records: usize,
 }
 
-/// A part of the messages of some time.
+/// A fraction of the messages in some period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Share {
-    /// The part.
+    /// The number of messages counted.
     pub messages: u64,
-    /// All of them.
+    /// The total number of messages.
     pub of: u64,
 }
 
-/// A message that only one line has delivered, for showing. The caller may know its payload by the record.
+/// A message that only one subscription delivered, for diagnostics. The caller may look up its payload by the record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Alone {
     /// Its record.
     pub record: RecordId,
-    /// What it is recognised by.
+    /// Its fingerprint.
     pub fingerprint: Fingerprint,
     /// When it was delivered.
     pub at_ms: u64,
 }
 
-/// An event worth an operator's or an auditor's attention. Times are the caller's `now_ms`.
+/// An event for an operator or auditor. Times are on the clock of the caller's `now_ms`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Notice {
@@ -107,8 +107,8 @@ pub enum Notice {
         /// Frames it had delivered by then.
         after_frames: u64,
     },
-    /// A joining subscription was accepted without a match, because nothing live was left to match it with: messages between the two
-    /// times may be missing, and whatever it brings later than its predecessor is in the topic twice.
+    /// A joining subscription was accepted without alignment, because no live reference was left. Messages between the two
+    /// times may be missing, and any message that it delivers later than its predecessor did is written twice.
     AlignedByFiat {
         /// The joining subscription.
         subscription: SubscriptionId,
@@ -121,7 +121,7 @@ pub enum Notice {
     MayDuplicate {
         /// The joining subscription.
         subscription: SubscriptionId,
-        /// At most so many of its frames are in the topic twice, provided that the skew is within half a second.
+        /// Upper bound on its frames that are written twice, provided that the skew is within half a second.
         frames: u64,
     },
     /// An aligned subscription has to be aligned again: it fell behind the window, or did not deliver what the other did.
@@ -129,48 +129,48 @@ pub enum Notice {
         /// The subscription that lags.
         subscription: SubscriptionId,
     },
-    /// A line lacks what the other has delivered for longer than their usual skew, though its connection lives.
+    /// A connected subscription is behind the other by more than their usual skew.
     Behind {
         /// The subscription that lacks messages.
         subscription: SubscriptionId,
-        /// Whose it is.
+        /// The subscription's side.
         side: Side,
-        /// It lacks messages from this moment on.
+        /// When it started to lack messages.
         since_ms: u64,
-        /// How many it lacked when this was found.
+        /// The number of messages that it lacked at detection.
         lacks: u64,
     },
-    /// A line that was behind delivers again what the other has. One that was connected anew says `Aligned` instead.
+    /// A subscription that was behind has caught up. After a reconnect, `Aligned` is reported instead.
     CaughtUp {
         /// The subscription.
         subscription: SubscriptionId,
-        /// Whose it is.
+        /// The subscription's side.
         side: Side,
         /// How long it was behind.
         lasted_ms: u64,
     },
-    /// A line that turned out to lack messages was the only one for a time: what it lacked then may be missing.
+    /// A subscription that proved to omit messages was the only one for a time, so messages of that time may be missing.
     Unproven {
         /// The subscription that lacks messages.
         subscription: SubscriptionId,
-        /// Whose it is.
+        /// The subscription's side.
         side: Side,
-        /// When the other line had delivered last.
+        /// When the other side last delivered.
         from_ms: u64,
-        /// When the other line began to deliver; never before `from_ms`.
+        /// When the other side started to deliver; never before `from_ms`.
         to_ms: u64,
     },
-    /// The two lines have begun to carry different messages (conflation, losses, a wrong endpoint, or what a connection says
-    /// for itself): the topic holds the union.
+    /// The two subscriptions have begun to deliver different messages (conflation, losses, a wrong endpoint, or
+    /// per-connection messages). The topic holds the union.
     FeedsDiffer {
         /// The subscription that lacks messages of the other.
         subscription: SubscriptionId,
         /// Messages it never delivered, out of the last `messages`.
         unmatched: u64,
-        /// Messages looked at: those of the last minute.
+        /// Messages compared in the last minute.
         messages: u64,
     },
-    /// A subscription lacks nothing any more of what the other delivers.
+    /// A subscription no longer lacks messages that the other delivers.
     FeedsAgree {
         /// The subscription.
         subscription: SubscriptionId,

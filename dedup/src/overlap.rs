@@ -1,4 +1,4 @@
-//! The overlap between the end of the topic and frames that no owner has aligned. Used by takeovers and by the sieve.
+//! The overlap between the end of the topic and frames that no owner has aligned. Used by takeovers and by `Sieve`.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -6,7 +6,7 @@ use crate::evidence::{ASSUMED_SKEW_MS, Pair, Resume, Sample, continuation, resum
 use crate::fingerprint::Folding;
 use crate::{Distinct, Fingerprint, Frame, RecordId, Shape, TailRecord};
 
-/// Records beyond the number of frames that count as received at the end of the topic; the tail does not say when each was.
+/// The tail has no receive times. Its last records, this many more than there are frames, get the time of the topic's end.
 pub(crate) const NEAR_RECORDS: usize = 64;
 /// Added to all times, so that the other records can be dated long before any frame.
 const LONG_AGO_MS: u64 = 3_600_000;
@@ -34,7 +34,7 @@ pub(crate) fn overlap<P>(
     let joiner: Vec<Sample> =
         frames.values().map(|frame| sample(frame.fingerprint, frame.index, at_ms(frame))).collect();
     let near = tail.len().saturating_sub(NEAR_RECORDS + joiner.len());
-    // The tail has no contents, so a number further back may belong to an earlier count.
+    // The tail has no content hashes, so an older sequence number may be from before a counter reset.
     let is_numbered = |record: &TailRecord| distinct.is_numbered(record.fingerprint);
     let (tail, near, span_ms, distinct) = match distinct {
         Distinct::Numbered => (&tail[near..], 0, 2 * ASSUMED_SKEW_MS, Distinct::None),

@@ -8,17 +8,17 @@ const IMBALANCE_MAX: i32 = 3;
 /// It is also given up when this many unmatched messages come within this time: control messages are slower.
 const UNMATCHED_MAX: u32 = 6;
 const UNMATCHED_WITHIN_MS: u64 = 2_000;
-/// Kinds whose balance is kept.
+/// Maximum number of kinds whose balance is tracked.
 const KINDS_MAX: usize = 16;
 
-/// What an alignment rests on.
+/// The evidence that an alignment is based on.
 #[derive(Debug)]
 pub(crate) enum Trust {
     /// Matching messages. The subscription is passive only while its preamble may last.
     Matched,
-    /// A silence on both connections. The subscription is passive until a message has come on both.
+    /// A silence on both connections. The subscription is passive until a message has arrived on both.
     Assumed(Balance),
-    /// Matching messages among many that each subscription has for itself. It is passive for as long as that lasts.
+    /// Matching messages among many unmatched ones on both sides. The subscription is passive for as long as that lasts.
     Differs,
 }
 
@@ -33,11 +33,11 @@ impl Trust {
 pub(crate) struct Balance {
     /// Per kind: the leader's messages minus the follower's.
     kinds: Vec<(Shape, i32)>,
-    /// When the current burst began, and its messages.
+    /// The start time and message count of the current burst.
     burst: (u64, u32),
 }
 
-/// Which of the two subscriptions an assumed alignment has failed.
+/// The subscription at fault when an assumed alignment fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Failed {
     Leader,
@@ -52,7 +52,7 @@ impl Balance {
         })
     }
 
-    /// A discarded frame of the follower offsets one of the leader. A burst of them, as in a preamble, says nothing about the leader.
+    /// Offsets a discarded frame of the follower against one of the leader. A burst, as in a preamble, does not fail the leader.
     pub(crate) fn discarded(&mut self, shape: Shape) {
         if self.kinds.len() < KINDS_MAX {
             let position = self.position(shape);
@@ -97,7 +97,7 @@ pub(crate) struct Held<P> {
     pub(crate) shape: Shape,
     /// It equals an earlier message.
     pub(crate) is_known: bool,
-    /// That message is no recurring payload, so this may be a replay or a stuck connection.
+    /// The earlier message is not a recurring payload, so this may be a replay or a stuck connection.
     pub(crate) is_repeat: bool,
     /// Both subscriptions have delivered a later message, so writing it would go backwards.
     pub(crate) is_passed: bool,

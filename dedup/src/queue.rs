@@ -1,6 +1,6 @@
-//! The queue: fresh messages on their way to Kafka, numbered when they are found, committed in order.
+//! The queue of new messages waiting for Kafka. They are numbered on arrival and committed in order.
 //!
-//! Owned by the merge. Because batches commit in order, one number says what is in the topic; it outlives any entry.
+//! Owned by the merge. Because batches commit in order, one sequence number tracks the commits, independently of the window.
 
 mod blocks;
 mod spilled;
@@ -11,16 +11,16 @@ use self::blocks::Blocks;
 use self::spilled::Run;
 use crate::{Frame, Record, RecordId};
 
-/// No entry of the window has this number, or a larger one.
+/// Ordinals from this value up belong to no window entry.
 pub(crate) const NO_ENTRY: u64 = 1 << 63;
 
 #[derive(Debug)]
 pub(crate) struct Queue<P> {
     epoch: u64,
-    /// Last sequence given out; last sequence known to be in the topic.
+    /// The last sequence assigned, and the last one known to be committed.
     assigned: u64,
     committed: u64,
-    /// What waits, oldest first: read back from the spill, in the spill alone, in memory.
+    /// The waiting records, oldest first: restored from the spill, only in the spill, and in memory.
     restored: Blocks<Waiting<P>>,
     spilled: VecDeque<Run>,
     ready: Blocks<Waiting<P>>,
@@ -28,7 +28,7 @@ pub(crate) struct Queue<P> {
     in_flight: Option<InFlight>,
 }
 
-/// A record to be, without its epoch, which they all share: a backlog has millions of them.
+/// A waiting record. The shared epoch is omitted to save memory, because a backlog can have millions of these.
 #[derive(Debug)]
 struct Waiting<P> {
     ordinal: u64,
@@ -52,7 +52,7 @@ struct InFlight {
     bytes: usize,
 }
 
-/// What a batch may hold; one record is always allowed.
+/// The limits of a batch; one record is always allowed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BatchLimits {
     pub(crate) records_max: usize,
@@ -73,19 +73,19 @@ impl<P> Queue<P> {
         }
     }
 
-    /// The name of the next fresh message.
+    /// Returns the id that the next new message will get.
     pub(crate) fn next_record(&self) -> RecordId {
         RecordId { epoch: self.epoch, sequence: self.assigned + 1 }
     }
 
-    /// Takes in a fresh message under its [`Queue::next_record`].
+    /// Appends a new message with the id [`Queue::next_record`].
     pub(crate) fn push(&mut self, frame: Frame<P>, ordinal: u64) {
         self.assigned += 1;
         self.ready_bytes += frame.bytes;
         self.ready.push_back(Waiting { ordinal, sequence: self.assigned, frame });
     }
 
-    /// Records of earlier epochs are in the topic: nobody knows of them otherwise.
+    /// Returns whether a record is committed. Those of earlier epochs always are, or this owner would not know of them.
     pub(crate) fn is_committed(&self, record: RecordId) -> bool {
         record.epoch != self.epoch || record.sequence <= self.committed
     }
@@ -124,14 +124,14 @@ impl<P> Queue<P> {
         Some(records)
     }
 
-    /// The batch in flight is in the topic; returns the entries of its records, `None` without one.
+    /// Marks the batch in flight as committed and returns its records' ordinals; `None` if no batch is in flight.
     pub(crate) fn commit(&mut self) -> Option<Vec<u64>> {
         let batch = self.in_flight.take()?;
         self.committed = batch.through;
         Some(batch.ordinals)
     }
 
-    /// Nothing is on its way: what was dropped at the end of the queue counts as done, too.
+    /// If nothing is waiting or in flight, treats the records dropped from the end of the queue as committed.
     pub(crate) fn commit_idle(&mut self) {
         if self.in_flight.is_none() && self.ready.is_empty() && !self.has_spilled() {
             self.committed = self.assigned;
@@ -158,7 +158,7 @@ impl<P> Queue<P> {
         self.in_flight.as_ref().map_or(0, |batch| batch.bytes)
     }
 
-    /// Those that can be cut now.
+    /// Returns the number of records that can go into a batch now.
     pub(crate) fn ready_records(&self) -> usize {
         if self.has_spilled() { self.restored.len() } else { self.ready.len() }
     }

@@ -1,9 +1,9 @@
-//! A set of numbers that mostly follow each other: millions of them cost as much as the holes between them.
+//! A set of mostly consecutive numbers. Its size in memory depends only on the number of holes.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// Numbers as ranges, ascending.
+/// A set of numbers, stored as ascending ranges.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ranges {
     ranges: VecDeque<Range<u64>>,
@@ -11,7 +11,7 @@ pub struct Ranges {
 }
 
 impl Ranges {
-    /// Adds a number above all that are there.
+    /// Adds a number, which must be greater than all numbers in the set.
     pub(crate) fn push(&mut self, number: u64) {
         self.len += 1;
         match self.ranges.back_mut() {
@@ -20,7 +20,7 @@ impl Ranges {
         }
     }
 
-    /// Takes these out; whether any was there.
+    /// Removes a range; returns whether any of its numbers was in the set.
     pub(crate) fn remove(&mut self, numbers: Range<u64>) -> bool {
         let (before, mut at) = (self.len, self.ranges.partition_point(|range| range.end <= numbers.start));
         while !numbers.is_empty()
@@ -38,7 +38,7 @@ impl Ranges {
         self.len < before
     }
 
-    /// Those that lie within these bounds.
+    /// Returns the parts of the set within these bounds.
     pub fn within(&self, bounds: Range<u64>) -> impl Iterator<Item = Range<u64>> {
         let from = self.ranges.partition_point(|range| range.end <= bounds.start);
         let cut = move |range: &Range<u64>| range.start.max(bounds.start)..range.end.min(bounds.end);
@@ -49,12 +49,12 @@ impl Ranges {
         self.within(number..number.saturating_add(1)).next().is_some()
     }
 
-    /// How many numbers there are.
+    /// Returns the count of numbers in the set.
     pub fn len(&self) -> u64 {
         self.len
     }
 
-    /// Whether there is none.
+    /// Returns whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_range_taken_from_any_small_set_leaves_what_a_list_would() {
+    fn removing_any_range_from_any_small_set_agrees_with_a_list() {
         for bits in 0..256 {
             for (from, to) in (0..9).flat_map(|from| (from..9).map(move |to| (from, to))) {
                 let all = (0..8).filter(|number| bits >> number & 1 == 1);

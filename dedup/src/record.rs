@@ -1,43 +1,43 @@
-//! The nouns that cross the crate's border: frames going in, records coming out, records found in the topic.
+//! The crate's input and output types: incoming frames, outgoing records, and records read back from the topic.
 //!
-//! Everyone who feeds or drains a [`Merge`](crate::Merge) uses them; they carry data and decide nothing.
+//! Plain data, used by every caller of a [`Merge`](crate::Merge).
 
 use crate::Fingerprint;
 
-/// Names one live WebSocket connection; random, made by the caller, and never used again: a reconnect is a new one.
+/// The id of one WebSocket connection. The caller generates it at random and never reuses it, even for a reconnect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SubscriptionId(pub u64);
 
 impl SubscriptionId {
-    /// Of what no connection has delivered, see [`Merge::add`](crate::Merge::add).
+    /// The id for records that no connection delivered; see [`Merge::add`](crate::Merge::add).
     pub const NONE: Self = Self(0);
 }
 
-/// Names one record of the topic. The order is the order of commits.
+/// The id of a record in the topic. Ids sort in commit order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RecordId {
     /// Epoch of the assignment under which the record was written, from 1. 0 means that the content is known to be in the
-    /// topic, and nobody knows in which record; the sequence then only tells such entries apart.
+    /// topic but its record is unknown; the sequence then only distinguishes such entries.
     pub epoch: u64,
     /// Position within the epoch, dense from 1. A hole is a record that the overflow policy dropped.
     pub sequence: u64,
 }
 
 impl RecordId {
-    /// Stands for any record of the topic, where nobody needs to tell it apart.
+    /// A placeholder for a record of the topic whose id is not needed.
     pub const UNKNOWN: Self = Self { epoch: 0, sequence: 0 };
 }
 
-/// A frame off the wire, or out of the relay.
+/// A frame received from the feed or through the relay.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame<P> {
     /// The connection that delivered it.
     pub subscription: SubscriptionId,
     /// Position within the subscription, dense from 1.
     pub index: u64,
-    /// What it is recognised by.
+    /// The frame's fingerprint.
     pub fingerprint: Fingerprint,
-    /// What holding it costs in bytes, payload and overhead, as the caller counts it; every limit in bytes adds these up.
+    /// Memory cost of payload and overhead, as the caller counts it. Every byte limit applies to the sum of these.
     pub bytes: usize,
     /// Opaque to this crate.
     pub payload: P,
@@ -46,21 +46,21 @@ pub struct Frame<P> {
 /// A message that has to be written, with everything its record headers carry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record<P> {
-    /// Its name in the topic.
+    /// The record's id.
     pub id: RecordId,
-    /// What it is recognised by.
+    /// The message's fingerprint.
     pub fingerprint: Fingerprint,
     /// The connection that delivered it first.
     pub subscription: SubscriptionId,
     /// Its index within that subscription.
     pub index: u64,
-    /// What its frame weighed.
+    /// [`Frame::bytes`] of its frame.
     pub bytes: usize,
     /// Opaque to this crate.
     pub payload: P,
 }
 
-/// What a [`Merge`](crate::Merge) holds in bytes, by where it is. Only `ready` waits for Kafka.
+/// The bytes that a [`Merge`](crate::Merge) holds, by stage. Only `ready` waits for Kafka.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct HeldBytes {
     /// Records waiting for a batch.
@@ -72,7 +72,7 @@ pub struct HeldBytes {
 }
 
 impl HeldBytes {
-    /// All of it.
+    /// Returns the sum of all stages.
     pub fn total(self) -> usize {
         self.ready + self.in_flight + self.joining
     }
@@ -81,14 +81,14 @@ impl HeldBytes {
 /// The headers of one record read back from the topic's tail at a takeover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TailRecord {
-    /// Its name in the topic.
+    /// The record's id.
     pub id: RecordId,
-    /// What it is recognised by.
+    /// The message's fingerprint.
     pub fingerprint: Fingerprint,
     /// The connection that delivered it.
     pub subscription: SubscriptionId,
     /// Its index within that subscription.
     pub index: u64,
-    /// The former owner had told this standby of it: a frame of a subscription that it had aligned is no copy of it.
+    /// The former owner acknowledged the record to this standby, so no retained frame of an aligned subscription matches it.
     pub acknowledged: bool,
 }

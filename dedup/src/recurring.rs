@@ -1,13 +1,13 @@
-//! The kinds of messages that keep coming, which tells the live stream from a preamble.
+//! Tracks the kinds of messages that recur, to distinguish the live stream from a preamble.
 
 use crate::Shape;
 
-/// Kinds that are remembered; the one that has not come for longest is forgotten.
+/// Maximum number of kinds tracked; the least recently seen is evicted.
 const KINDS_MAX: usize = 128;
-/// A kind recurs once it has come this often over this time: acknowledgements and snapshots come once, or in one burst.
+/// Minimum count and duration for a kind to recur. Acknowledgements and snapshots arrive once, or in one burst.
 const MESSAGES_MIN: u32 = 3;
 const LASTS_MS_MIN: u64 = 500;
-/// A feed of free text or binary messages has no kinds: at least this many of its last 32 messages were the first of theirs.
+/// A feed has no kinds (free text or binary) if at least this many of its last 32 messages were of a new kind.
 const NOVEL_MIN: u32 = 24;
 
 #[derive(Debug, Clone, Copy)]
@@ -45,7 +45,7 @@ impl Recurring {
         }
     }
 
-    /// A message of unknown shape counts as part of the live stream, and so does every message of a feed without kinds.
+    /// Returns whether a kind is part of the live stream. An unknown shape is, and so is every message of a feed without kinds.
     pub(crate) fn contains(&self, shape: Shape) -> bool {
         shape == Shape::UNKNOWN
             || self.is_free_form()
@@ -56,7 +56,7 @@ impl Recurring {
         self.novel.count_ones() >= NOVEL_MIN
     }
 
-    /// Called for each new connection, so that a preamble does not recur by reconnecting.
+    /// Forgets the kinds that do not recur. Called for each new connection, so that reconnects do not make a preamble recur.
     pub(crate) fn forget_the_rest(&mut self) {
         self.kinds.retain(Kind::recurs);
     }

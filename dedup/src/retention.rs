@@ -1,4 +1,4 @@
-//! The standby's side: every frame is retained until the owner says, for that very frame, that its content is in the topic.
+//! The standby's retention: keeps each frame until the owner resolves it, confirming that its content is in the topic.
 //!
 //! The standby's relay feeds it; [`Merge::take_over`](crate::Merge::take_over) consumes it when the standby becomes the
 //! owner. It decides nothing about what is written.
@@ -17,13 +17,13 @@ use crate::{
     Ack, Distinct, Fingerprint, Frame, Inspector, Options, Ranges, RecordId, Resolved, SubscriptionId, ToStandby,
 };
 
-/// Earlier subscriptions of this node whose records are recognised in the topic's tail.
+/// Maximum number of this node's earlier subscriptions whose records are recognised in the topic's tail.
 const EARLIER_SUBSCRIPTIONS_MAX: usize = 64;
 
 /// Retains the frames of a standby until they are resolved, and knows what else is in the topic.
 ///
-/// How much it holds is bounded by its owner: what waits for a commit, what is under way, and, while the subscription is not
-/// aligned, [`Options::joining_bytes_max`](crate::Options) in the owner's buffer. A caller with a limit of its own lets frames go with
+/// Its size is bounded by the owner's state: frames that wait for a commit, frames in flight and, while the subscription is
+/// not aligned, [`Options::joining_bytes_max`](crate::Options) in the owner's buffer. A caller can enforce its own limit with
 /// [`Retention::drop_oldest`] or [`Retention::drop_newest`].
 #[derive(Debug)]
 pub struct Retention<P> {
@@ -39,12 +39,12 @@ pub struct Retention<P> {
     aligned: bool,
     redundant: bool,
     owner_gone: bool,
-    /// Frames that were dropped though the owner counted on them, and are not resolved: until which index, and how many.
+    /// Per subscription, the highest index and count of unresolved frames that were dropped although the owner relies on them.
     broken: BTreeMap<SubscriptionId, (u64, u64)>,
-    /// Found without an owner's help, by a standby in reserve.
+    /// The position that a second standby has found without the owner's help.
     place: Option<Place>,
     settled: Settled<P>,
-    /// So many frames outside of memory are missing in the topic, as a [`Sieve`] has found.
+    /// The number of spilled frames that a [`Sieve`] found missing from the topic.
     sifted: u64,
 }
 
@@ -52,22 +52,22 @@ pub struct Retention<P> {
 #[derive(Debug)]
 pub(crate) struct Held<P> {
     pub(crate) id: SubscriptionId,
-    /// The owner has aligned it at some time: it counts on these frames.
+    /// The owner has aligned the subscription at some time, and so relies on these frames.
     pub(crate) was_aligned: bool,
     pub(crate) frames: BTreeMap<u64, Frame<P>>,
-    /// The caller has copies of those up to this index.
+    /// The caller has copies of the frames up to this index.
     copied_through: u64,
-    /// Indices of those that it alone has; they are older than `frames`.
+    /// Indices of the frames that only the caller has; they are older than `frames`.
     evicted: Ranges,
 }
 
-/// A frame that a full retention has let go.
+/// A frame that a full retention has dropped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dropped<P> {
     /// The frame.
     pub frame: Frame<P>,
-    /// A takeover may lose it: its subscription was aligned, so that the owner counts on this node, or the owner is gone. Else
-    /// the owner's own line delivers it.
+    /// A takeover may lose the frame: its subscription was aligned, so the owner relies on this node, or the owner is gone.
+    /// Otherwise the owner's own subscription delivers it.
     pub is_gap: bool,
 }
 
@@ -75,19 +75,19 @@ pub struct Dropped<P> {
 struct Current {
     id: SubscriptionId,
     connected: bool,
-    /// The owner has aligned it at some time, so surplus and tail are told relative to it.
+    /// The owner has aligned the subscription at some time, so the surplus and the tail are relative to it.
     was_aligned: bool,
     next_index: u64,
     /// The highest index that an owner has resolved: frames before it may be missing here.
     released_through: u64,
-    /// Its recent frames, resolved or not, for the ring that the next joining subscription aligns with; and to be remembered where nothing
-    /// may come twice.
+    /// Recent frames, resolved or not. After a takeover they form the ring for alignment, and match resent messages on a
+    /// feed whose messages never repeat.
     history: VecDeque<Received>,
     /// When its first frame was received.
     first_ms: Option<u64>,
 }
 
-/// What is remembered of a frame after it is resolved.
+/// The metadata of a frame, kept after the frame is resolved.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Received {
     pub(crate) index: u64,
@@ -96,10 +96,10 @@ pub(crate) struct Received {
     pub(crate) at_ms: u64,
 }
 
-/// A retention taken apart for a takeover.
+/// The parts of a retention that a takeover needs.
 #[derive(Debug)]
 pub(crate) struct Remains<P> {
-    /// The line has found its place in the topic by itself, from where on `surplus` and the tail hold all that was written.
+    /// The subscription found its own position in the topic; `surplus` and the tail hold everything written after it.
     pub(crate) has_place: bool,
     pub(crate) current: Option<RemainingSubscription>,
     pub(crate) held: VecDeque<Held<P>>,
@@ -151,17 +151,17 @@ impl<P> Retention<P> {
         }
     }
 
-    /// Lends the retention, and the merge that takes it over, a view into payloads.
+    /// Sets the payload accessors for the retention and for the merge that takes it over.
     pub fn inspect(&mut self, inspector: Inspector<P>) {
         self.inspector = inspector;
     }
 
-    /// Goes on under other options.
+    /// Applies new options.
     pub fn configure(&mut self, options: Options) {
         self.options = Options { distinct: self.options.distinct, ..options.bounded() };
     }
 
-    /// A new connection is up. The frames of earlier ones stay retained.
+    /// Reports a new connection. The frames of earlier ones stay retained.
     pub fn subscribed(&mut self, subscription: SubscriptionId) {
         if let Some(previous) = self.current.take() {
             self.earlier.push_back(previous.id);
@@ -183,7 +183,7 @@ impl<P> Retention<P> {
         (self.aligned, self.redundant) = (false, false);
     }
 
-    /// The connection has ended.
+    /// Reports that the connection has ended.
     pub fn disconnected(&mut self) {
         if let Some(current) = &mut self.current {
             current.connected = false;
@@ -191,14 +191,14 @@ impl<P> Retention<P> {
         (self.aligned, self.redundant) = (false, false);
     }
 
-    /// The owner is gone, and this node is to take over: from here on every frame that is dropped may be lost.
+    /// Reports that the owner is gone and this node is to take over. From now on, any dropped frame may be lost.
     pub fn owner_gone(&mut self) {
         self.owner_gone = true;
         (self.aligned, self.redundant) = (false, false);
     }
 
-    /// Another owner, or the same one anew, knows nothing of what the last one promised. A line that has a place of its own goes on;
-    /// any other is to be a new subscription.
+    /// Reports a new or restarted owner, which has none of the previous owner's state. A subscription that knows its own
+    /// position continues; any other must continue as a new subscription.
     pub fn new_owner(&mut self) {
         if self.keeps_place() {
             (self.aligned, self.redundant) = (false, false);
@@ -209,7 +209,7 @@ impl<P> Retention<P> {
         self.owner_gone = false;
     }
 
-    /// The owner knows none of these subscriptions any more: what it acknowledges from here on is said of others.
+    /// Reports that the owner no longer knows these subscriptions, so its further acks do not apply to them.
     pub fn forgotten(&mut self) {
         self.held.iter_mut().for_each(|held| held.was_aligned = false);
         if let Some(current) = &mut self.current {
@@ -217,7 +217,7 @@ impl<P> Retention<P> {
         }
     }
 
-    /// Retains a frame of the current subscription. Frames of others and indices received before are left out.
+    /// Retains a frame of the current subscription. Ignores frames of other subscriptions and indices received before.
     pub fn frame(&mut self, frame: Frame<P>) {
         let Some(current) = self.current.as_mut().filter(|current| current.id == frame.subscription) else { return };
         if frame.index < current.next_index {
@@ -228,7 +228,7 @@ impl<P> Retention<P> {
         let (content, at_ms) =
             (self.inspector.content_of(&frame, distinct), (self.inspector.received_ms)(&frame.payload));
         current.first_ms.get_or_insert(at_ms);
-        // Where the server may send a message again, the whole span is remembered. Two leave at most, before the new one comes.
+        // Keep the whole span if the server may resend messages. Remove at most two old frames before adding the new one.
         for _ in 0..2 {
             let is_recent = current.history.front().is_some_and(|oldest| oldest.at_ms + span_ms >= at_ms);
             if current.history.len()
@@ -248,10 +248,10 @@ impl<P> Retention<P> {
         }
     }
 
-    /// Takes in the owner's next message.
+    /// Processes the owner's next message.
     ///
     /// # Errors
-    /// The surplus snapshot cannot be read; nothing has changed then, and the caller starts the relay over.
+    /// The surplus snapshot is invalid. The retention is unchanged, and the caller should reconnect the relay.
     pub fn receive(&mut self, message: ToStandby) -> Result<(), SnapshotError> {
         match message {
             ToStandby::Surplus { subscription, snapshot } => {
@@ -317,12 +317,12 @@ impl<P> Retention<P> {
         }
     }
 
-    /// Lets go of the frames of all subscriptions but the current one and those that `keep` names: for a standby that is
-    /// redundant, frames of ended subscriptions that its owner never knew cannot be resolved and are not needed.
+    /// Drops the frames of all subscriptions except the current one and those that `keep` accepts. A redundant standby does
+    /// not need the frames of ended subscriptions that its owner never knew, and they can never be resolved.
     pub fn forget_except(&mut self, keep: impl Fn(SubscriptionId) -> bool) {
         let current = self.subscription();
         let (needed, bytes) = (|id| Some(id) == current || keep(id), &mut self.bytes);
-        // Called with every ack: what stays is not counted again, as that may be a long backlog.
+        // This runs on every ack, so do not recount the remaining frames: they may be a long backlog.
         self.held.retain(|held| {
             if !needed(held.id) {
                 *bytes -= held.frames.values().map(|frame| frame.bytes).sum::<usize>();
@@ -332,27 +332,27 @@ impl<P> Retention<P> {
         self.broken.retain(|id, _| needed(*id));
     }
 
-    /// Whether the current subscription is this one and has delivered a frame.
+    /// Returns whether this is the current subscription and it has delivered a frame.
     pub fn has_numbered(&self, subscription: SubscriptionId) -> bool {
         self.current.as_ref().is_some_and(|current| current.id == subscription && current.next_index > 1)
     }
 
-    /// The last subscription, live or ended, and the index of its next frame.
+    /// Returns the last subscription, live or ended, and the index of its next frame.
     pub fn received(&self) -> Option<(SubscriptionId, u64)> {
         self.current.as_ref().map(|current| (current.id, current.next_index))
     }
 
-    /// The last subscription, live or ended.
+    /// Returns the last subscription, live or ended.
     pub fn subscription(&self) -> Option<SubscriptionId> {
         self.current.as_ref().map(|current| current.id)
     }
 
-    /// The retained frames in the order they were received.
+    /// Returns the retained frames in the order in which they were received.
     pub fn retained(&self) -> impl Iterator<Item = &Frame<P>> {
         self.held.iter().flat_map(|held| held.frames.values())
     }
 
-    /// The retained frames of one subscription from an index on, to continue a broken relay.
+    /// Returns the retained frames of one subscription from an index on, to resume a broken relay.
     pub fn retained_from(&self, subscription: SubscriptionId, index: u64) -> impl Iterator<Item = &Frame<P>> {
         self.held
             .iter()
@@ -360,68 +360,68 @@ impl<P> Retention<P> {
             .flat_map(move |held| held.frames.range(index..).map(|(_, frame)| frame))
     }
 
-    /// The subscriptions with retained frames, oldest first: the order in which a broken relay is continued.
+    /// Returns the subscriptions with retained frames, oldest first, which is the order in which a broken relay resumes.
     pub fn subscriptions(&self) -> impl Iterator<Item = SubscriptionId> {
         self.held.iter().map(|held| held.id)
     }
 
-    /// Whether the owner has said that the live subscription is aligned.
+    /// Returns whether the owner has reported the live subscription as aligned.
     pub fn is_aligned(&self) -> bool {
         self.aligned
     }
 
-    /// Whether losing the owner now would lose nothing: the owner says so, or the live line has a place of its own; and no frame that
-    /// it counts on had to go.
+    /// Returns whether losing the owner now would lose nothing: the owner has reported so, or the live subscription knows
+    /// its own position; and no frame that the owner relies on was dropped.
     pub fn is_redundant(&self) -> bool {
         (self.redundant || self.keeps_place()) && self.broken.is_empty()
     }
 
-    /// Whether the owner has said that the topic holds all from before the live subscription: whatever earlier ones have, or had to let
-    /// go, is of the past then.
+    /// Returns whether the owner has confirmed that the topic holds everything before the live subscription. The retained
+    /// and dropped frames of earlier subscriptions are then irrelevant.
     pub fn is_confirmed(&self) -> bool {
         self.redundant
     }
 
-    /// Frames that had to go although the owner counts on them, and that it has not written so far.
+    /// Returns the number of dropped frames that the owner relies on and has not written yet.
     pub fn missing(&self) -> u64 {
         self.broken.values().map(|(_, open)| open).sum()
     }
 
-    /// Whether it holds frames of a subscription that the owner has never aligned: what it acknowledged was said of other lines, and
-    /// every recent record of the topic may be among them.
+    /// Returns whether a subscription that the owner never aligned has retained frames. The owner's acks do not cover them,
+    /// so they may be copies of any recent record of the topic.
     pub fn has_unplaced(&self) -> bool {
         let is_mute = self.current.as_ref().is_some_and(|current| !current.was_aligned && current.history.is_empty());
         is_mute || self.held.iter().any(|held| !held.was_aligned && held.len() > 0)
     }
 
-    /// The fingerprints of records in the topic that the subscription has not delivered.
+    /// Returns the fingerprints of the records in the topic that the subscription has not delivered.
     pub fn surplus(&self) -> impl Iterator<Item = Fingerprint> {
         self.surplus.values().copied()
     }
 
-    /// Bytes retained, as the frames weigh.
+    /// Returns the bytes retained, as the sum of [`Frame::bytes`].
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Frames retained, evicted ones included.
+    /// Returns the number of retained frames, including evicted ones.
     pub fn retained_frames(&self) -> usize {
         self.held.iter().map(Held::len).sum()
     }
 
-    /// The frame that has been retained longest.
+    /// Returns the oldest retained frame.
     pub fn oldest_retained(&self) -> Option<&Frame<P>> {
         self.retained().next()
     }
 
-    /// Gives up the frame that has been retained longest, and says whether that is a gap.
+    /// Drops the oldest retained frame, and returns it with whether that is a gap.
     pub fn drop_oldest(&mut self) -> Option<Dropped<P>> {
         let position = self.held.iter().position(|held| !held.frames.is_empty())?;
         let (_, frame) = self.held[position].frames.pop_first()?;
         Some(self.dropped(position, frame))
     }
 
-    /// The same with the newest frame of the last subscription, of those before an index if one is given.
+    /// Like [`Retention::drop_oldest`], for the last subscription's newest frame, optionally below the index `before`.
     pub fn drop_newest(&mut self, before: Option<u64>) -> Option<Dropped<P>> {
         let position = self.held.iter().rposition(|held| !held.frames.is_empty())?;
         let frames = &mut self.held[position].frames;
@@ -444,12 +444,12 @@ impl<P> Retention<P> {
         Dropped { frame, is_gap }
     }
 
-    /// Its frames, oldest subscription first, for a first start: with nothing in the topic there is nothing to take over.
+    /// Returns the frames, oldest subscription first, for a first start: with an empty topic there is nothing to take over.
     pub fn into_retained(self) -> impl Iterator<Item = Frame<P>> {
         self.held.into_iter().flat_map(|held| held.frames.into_values())
     }
 
-    /// Takes it apart for a takeover.
+    /// Splits the retention into the parts that a takeover needs.
     pub(crate) fn into_remains(mut self) -> Remains<P> {
         let has_place = self.apply_place();
         let current =

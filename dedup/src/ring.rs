@@ -1,4 +1,4 @@
-//! A ring: the recent frames of one aligned subscription, in order, that joining subscriptions are compared with.
+//! The ring of an aligned subscription's recent frames, in order. Joining subscriptions are aligned against it.
 //!
 //! Bounded by frames and, above a minimum, by age. Alignment reads it; the merge pushes into it.
 
@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use crate::{Fingerprint, Options};
 
-/// A frame of the past and the entry it belongs to.
+/// A delivered frame and the ordinal of its window entry.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Past {
     pub(crate) fingerprint: Fingerprint,
@@ -19,8 +19,8 @@ pub(crate) struct Past {
 #[derive(Debug)]
 pub(crate) struct Ring {
     frames: VecDeque<Past>,
-    /// Ordinals below all that come behind them: the front is the lowest. A frame may belong to an entry that is older
-    /// than its neighbours', above all after a takeover, where the tail of the topic was there before any frame.
+    /// Monotonic queue for the sliding minimum of the ordinals; the front is the lowest. Ordinals are not sorted, especially
+    /// after a takeover, where the entries of the topic's tail precede those of all frames.
     lows: VecDeque<u64>,
     frames_max: usize,
     span_ms: u64,
@@ -37,7 +37,7 @@ impl Ring {
     }
 
     pub(crate) fn push(&mut self, past: Past) {
-        // At most two leave per push: an old ring shrinks without a pause. They leave first: one above a power of two would double its room.
+        // Remove at most two per push, to shrink without a stall. Remove first: exceeding a power of two doubles the capacity.
         for _ in 0..2 {
             let Some(front) = self.frames.front() else { break };
             let is_old = front.at_ms.saturating_add(self.span_ms) < past.at_ms;
@@ -55,12 +55,12 @@ impl Ring {
         self.frames.len()
     }
 
-    /// The frames from position `from` on.
+    /// Returns the frames from position `from` on.
     pub(crate) fn since(&self, from: usize) -> impl Iterator<Item = &Past> {
         self.frames.range(from.min(self.frames.len())..)
     }
 
-    /// Entries older than this are not needed by the ring.
+    /// Returns the lowest ordinal in the ring. The ring needs no older entries.
     pub(crate) fn floor(&self) -> Option<u64> {
         self.lows.front().copied()
     }
@@ -76,7 +76,7 @@ mod tests {
         let options = Options { ring_frames_max: Options::RING_FRAMES_MIN, ..Options::default() };
         let mut ring = Ring::new(&options);
         let fingerprint = Fingerprint::of(FrameKind::Text, b"x");
-        // Scattered without repetition: 7 and 1,000 have no common divisor.
+        // A permutation, because 7 and 1,000 are coprime.
         for step in 0..1_000 {
             ring.push(Past { fingerprint, ordinal: step * 7 % 1_000, index: step, at_ms: step });
             let lowest = ring.since(0).map(|past| past.ordinal).min();

@@ -1,13 +1,13 @@
-//! Room that containers needed for a flood and do not need any more.
+//! Releases the excess capacity that containers have left after a burst.
 //!
-//! They are cut to a quarter once an eighth is in use, so what is moved costs less than filling them did.
+//! A container shrinks to a quarter once less than an eighth is in use, so the copying costs less than filling it did.
 
 use std::collections::VecDeque;
 
-/// Nobody misses less than this.
+/// Smaller capacities are not worth shrinking.
 const ITEMS_MIN: usize = 16_384;
 
-/// To how many items a container is to be cut, if it is.
+/// Returns the capacity that a container should shrink to, if any.
 pub(crate) fn to_cut(items: usize, capacity: usize) -> Option<usize> {
     (capacity > ITEMS_MIN && items < capacity / 8).then_some(capacity / 4)
 }
@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_flood_needed_is_given_back_and_what_is_usual_is_kept() {
+    fn capacity_is_released_after_a_burst_down_to_the_minimum() {
         let mut items: VecDeque<usize> = (0..1_000_000).collect();
         let mut cuts = 0;
         while items.pop_front().is_some() {

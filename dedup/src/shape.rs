@@ -1,30 +1,30 @@
-//! Shapes: what kind of message a payload is, whatever its numbers are.
+//! Shapes: a hash that classifies a payload by kind, ignoring its numbers.
 //!
-//! The caller lends [`Shape::of`] to a [`Merge`](crate::Merge), which asks for the shape of some new messages, never for their
-//! identity: a heartbeat with a connection's number has a shape that the two lines never share a message of.
+//! The caller passes [`Shape::of`] to a [`Merge`](crate::Merge), which applies it to a sample of the new messages. Shapes are
+//! never used for identity. They reveal control messages: a per-connection heartbeat has a shape that never matches across sides.
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Bytes looked at: kinds differ at the beginning, and a snapshot may have megabytes.
+/// Maximum number of bytes inspected. Kinds differ near the start, and a snapshot may be megabytes long.
 const BYTES_MAX: usize = 1_024;
 
 /// The set of words of a payload. A word is a run of letters, digits and underscores without any digit, so numbers, times, UUIDs and
-/// other tokens do not count; neither does how often a word comes, as lists differ in length.
+/// other tokens are ignored. So is the number of times that a word occurs, because arrays vary in length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Shape(u32);
 
 impl Shape {
-    /// Stands for a message whose shape nobody has looked at.
+    /// The shape of a message that was not inspected.
     pub const UNKNOWN: Self = Self(0);
 
     /// Computes the shape of a payload.
     pub fn of(payload: &[u8]) -> Self {
         // A set as a bitmap: equal sets are equal, and different ones nearly always differ.
         let (mut words, mut hash, mut has_digit) = (0_u64, 0_u64, false);
-        // Ends with what ends a word.
+        // The appended space ends the last word.
         for &byte in payload.iter().take(BYTES_MAX).chain(b" ") {
             match KINDS[usize::from(byte)] {
-                // Words are short, and quick feeds have many: one pass, a multiplication for each letter, the best bits on top.
+                // Many short words: hash in one pass with one multiplication per letter, which mixes the top bits best.
                 Kind::Letter => hash = (hash.rotate_left(5) ^ u64::from(byte)).wrapping_mul(0x517c_c1b7_2722_0a95),
                 Kind::Digit => has_digit = true,
                 Kind::Other => {
@@ -46,7 +46,7 @@ enum Kind {
     Other,
 }
 
-/// Of each byte.
+/// The character class of each byte.
 const KINDS: [Kind; 256] = {
     let mut kinds = [Kind::Other; 256];
     let mut byte = 0;
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_lengths_do_not_make_a_kind_and_words_do() {
+    fn a_shape_depends_on_words_but_not_on_numbers_or_lengths() {
         let of = |text: &str| Shape::of(text.as_bytes());
         let trade = of(r#"{"type":"trade","pair":"XBT-USD","price":1.5e-7,"id":17}"#);
         assert_eq!(trade, of(r#"{"type":"trade","pair":"XBT-USD","price":-203,"id":18}"#));

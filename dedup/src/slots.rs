@@ -1,13 +1,13 @@
-//! Slots: small numbers for the few subscriptions that a window tells apart, so that an entry needs one byte.
+//! Slots: small ids for the few subscriptions that a window tracks, so that a set of them fits in one byte per entry.
 //!
-//! The window hands them out and takes them back; a set of them is a bitset.
+//! The window allocates and frees them.
 
-/// A subscription's place in every entry's [`SlotSet`].
+/// A subscription's bit in every entry's [`SlotSet`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Slot(u8);
 
 impl Slot {
-    /// Slots there are: the owner's and the standby's subscription, the last ended one, a replayed one, and spare.
+    /// Number of slots: the owner's and the standby's subscription, the last ended one, a replayed one, and spares.
     pub(crate) const COUNT: usize = 8;
 
     pub(crate) fn index(self) -> usize {
@@ -46,7 +46,7 @@ impl SlotSet {
         self.0 == 0
     }
 
-    /// The lowest slot that is not in the set.
+    /// Returns the lowest slot that is not in the set.
     pub(crate) fn first_missing(self) -> Option<Slot> {
         let number = self.0.trailing_ones();
         (number < Slot::COUNT as u32).then_some(Slot(number as u8))

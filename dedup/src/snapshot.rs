@@ -1,7 +1,7 @@
-//! The surplus as bytes: the records in the topic that a subscription has not delivered yet.
+//! Serialisation of the surplus: the records in the topic that a subscription has not delivered yet.
 //!
 //! The owner encodes them when the standby's subscription aligns, the standby decodes them. The layout is little-endian and
-//! versioned, because two releases of the program talk to each other during a rolling upgrade:
+//! versioned, because two releases exchange it during a rolling upgrade:
 //! `"TFSP"`, version u16, reserved u16 (0), count u32, then count times (epoch u64, sequence u64, fingerprint u128),
 //! then the xxh3-64 of everything before it.
 
@@ -16,33 +16,33 @@ const HEADER_BYTES: usize = 12;
 const RECORD_BYTES: usize = 32;
 const CHECKSUM_BYTES: usize = 8;
 
-/// Says why bytes are not a surplus snapshot.
+/// An error in decoding a surplus snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SnapshotError {
-    /// Shorter than an empty snapshot, or not as long as its count says.
+    /// The input is shorter than an empty snapshot, or its length does not match its record count.
     #[error(
-        "surplus snapshot has {actual_bytes} bytes instead of {expected_bytes}; the message was cut: reconnect the relay"
+        "surplus snapshot has {actual_bytes} bytes instead of {expected_bytes}; the message is truncated: reconnect the relay"
     )]
     Length {
-        /// Bytes an intact snapshot would have.
+        /// The length of an intact snapshot.
         expected_bytes: u64,
-        /// Bytes there are.
+        /// The length of the input.
         actual_bytes: u64,
     },
     /// Not a surplus snapshot at all.
-    #[error("surplus snapshot starts with {found:02x?}; the peer speaks another protocol: check its address")]
+    #[error("surplus snapshot starts with {found:02x?}; the peer uses another protocol: check its address")]
     Magic {
         /// The first four bytes.
         found: [u8; 4],
     },
-    /// Written by a release that this one does not know.
+    /// The format version is not supported by this release.
     #[error("surplus snapshot has version {found}, this release reads {VERSION}; finish the upgrade of all nodes")]
     Version {
         /// The version found.
         found: u16,
     },
-    /// The content was changed on the way.
-    #[error("surplus snapshot fails its checksum; the message was damaged: reconnect the relay")]
+    /// The content is corrupt.
+    #[error("surplus snapshot has a wrong checksum; the message is corrupt: reconnect the relay")]
     Checksum,
 }
 
@@ -63,10 +63,10 @@ pub fn encode(records: &[(RecordId, Fingerprint)]) -> Vec<u8> {
     bytes
 }
 
-/// Decodes a surplus; never panics, and allocates no more than the bytes justify.
+/// Decodes a surplus. Never panics, and allocates only in proportion to the input length.
 ///
 /// # Errors
-/// See [`SnapshotError`]; the caller drops the relay and starts over.
+/// See [`SnapshotError`]. The caller should reconnect the relay.
 pub fn decode(bytes: &[u8]) -> Result<Vec<(RecordId, Fingerprint)>, SnapshotError> {
     let length =
         |expected: usize| SnapshotError::Length { expected_bytes: expected as u64, actual_bytes: bytes.len() as u64 };
@@ -109,7 +109,7 @@ mod tests {
         (RecordId { epoch, sequence }, Fingerprint::from_u128(fingerprint))
     }
 
-    /// Two releases talk to each other during an upgrade: these bytes never change under version 1.
+    /// Two releases exchange snapshots during an upgrade, so the bytes of version 1 must never change.
     #[test]
     fn version_1_is_golden() {
         let bytes = encode(&[record(1, 2, 3), record(0x0102_0304_0506_0708, u64::MAX, u128::MAX - 1)]);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn each_damage_has_its_error() {
+    fn each_kind_of_corruption_has_its_own_error() {
         let good = encode(&[record(1, 2, 3)]);
         let damaged = |position: usize| {
             let mut bytes = good.clone();
@@ -145,13 +145,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_encoded_is_decoded(records in prop::collection::vec(any::<(u64, u64, u128)>(), 0..50)) {
+        fn encoding_round_trips(records in prop::collection::vec(any::<(u64, u64, u128)>(), 0..50)) {
             let records: Vec<_> = records.into_iter().map(|(epoch, sequence, value)| record(epoch, sequence, value)).collect();
             prop_assert_eq!(decode(&encode(&records)), Ok(records));
         }
 
         #[test]
-        fn any_bytes_are_survived(bytes in prop::collection::vec(any::<u8>(), 0..200), magic in any::<bool>()) {
+        fn arbitrary_bytes_are_rejected_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), magic in any::<bool>()) {
             let mut bytes = bytes;
             if magic && bytes.len() > 6 {
                 bytes[..6].copy_from_slice(&[b'T', b'F', b'S', b'P', 1, 0]);
@@ -160,7 +160,7 @@ mod tests {
         }
 
         #[test]
-        fn a_flipped_bit_is_noticed(count in 0_u64..5, position in any::<prop::sample::Index>(), bit in 0_u8..8) {
+        fn a_flipped_bit_is_detected(count in 0_u64..5, position in any::<prop::sample::Index>(), bit in 0_u8..8) {
             let records: Vec<_> = (0..count).map(|n| record(1, n, u128::from(n) << 64)).collect();
             let mut bytes = encode(&records);
             let position = position.index(bytes.len());

@@ -1,10 +1,10 @@
-//! The watch over the two lines: which of them lacks what the other has delivered, since when, and how much of it.
+//! Lag detection: which of the two sides lacks messages that the other has delivered, since when, and how many.
 //!
-//! The merge shows it each entry once, in order, as soon as the entry is older than the lines' usual skew (`clock`, `skew`), and
-//! every late copy. It never looks at payloads and decides nothing about what is written. Its three answers: a line is *behind*
-//! (it lacks a run of messages, or a good part of them: `kinds`, `recent`), how much of the last minute one line alone has
-//! (`shares`), and a few of these messages for showing. What a connection says for itself is told apart by its kind, or cancels
-//! out: both lines have as much of it.
+//! The merge passes in each entry once, in order, as soon as it is older than the usual skew (`clock`, `skew`), and also
+//! every late copy. The watch never reads payloads or writes records. It reports three things: that a side is *behind*,
+//! because it lacks a run of messages (`kinds`) or a significant share (`recent`); the share of unmatched messages in the
+//! last minute (`shares`); and a few of these messages as samples. Per-connection control messages are either recognised
+//! by their kind or cancel out, because both sides have equally many.
 
 mod clock;
 mod kinds;
@@ -28,51 +28,51 @@ pub(crate) use self::starving::Delivered;
 use self::starving::Starving;
 use crate::{Alone, Shape, Share, Side};
 
-/// Messages of one line alone that are kept for showing.
+/// Maximum number of unmatched messages kept as samples per side.
 const SAMPLES_MAX: usize = 5;
-/// How often the rules are applied; what they speak of lasts far longer.
+/// Interval at which the rules are applied. The conditions that they detect last much longer.
 const LOOK_EVERY_MS: u64 = 50;
-/// A line without a place may be late by the span, and this much.
+/// An unaligned subscription may be late by the span plus this margin.
 const PATIENCE_MARGIN_MS: u64 = 1_000;
-/// What has not come by then was not only waiting to be read.
+/// Minimum reading time after which a missing message cannot just be waiting in a buffer.
 const READ_MS_MIN: u64 = 1_000;
-/// A copy tells nothing of the skew if its node has not said for so long that it had shown all it had.
+/// A copy is not used to measure the skew if its side has not reported being caught up for this long.
 const UNHEARD_MS_MAX: u64 = 500;
 
-/// One entry of the window, as far as the watch cares.
+/// The properties of a window entry that the watch uses.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Seen {
     pub(crate) message: Alone,
     pub(crate) shape: Shape,
-    /// By [`Side::index`]: this side's subscription has not delivered it.
+    /// Indexed by [`Side::index`]: whether that side's subscription has not delivered the message.
     pub(crate) lacks: [bool; 2],
 }
 
-/// A copy that came after its entry.
+/// A copy that matched an existing entry.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Match {
     pub(crate) side: Side,
     pub(crate) ordinal: u64,
-    /// Of the next entry that is made.
+    /// Ordinal of the next entry to be created.
     pub(crate) next: u64,
     pub(crate) created_at_ms: u64,
     pub(crate) at_ms: u64,
     pub(crate) shape: Shape,
 }
 
-/// A line that lacks messages.
+/// The extent to which a side is behind: since when, and by how many messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Behind {
     pub(crate) since_ms: u64,
     pub(crate) lacks: u64,
 }
 
-/// What has changed since the last look.
+/// A change since the last check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
     Behind(Side, Behind),
     CaughtUp(Side, Behind),
-    /// The side, which lacks messages, was the only one between these times: nobody delivered what it lacked.
+    /// The side omits messages and was the only one between these times, so those messages may be lost.
     Unproven(Side, u64, u64),
     /// The side lacks this share of the other's messages.
     Differs(Side, Share),
@@ -82,8 +82,8 @@ pub(crate) enum Change {
     },
 }
 
-/// Entries of one second, in a row, that both lines have delivered and of whose shape nothing is known: most of a quick
-/// feed, so they are counted here and taken in at once.
+/// A run of entries within one second that both sides have delivered and whose shape is unknown. These are most of a
+/// fast feed, so they are only counted here and recorded in bulk.
 #[derive(Debug, Default)]
 struct Agreed {
     entries: u32,
@@ -103,13 +103,13 @@ pub(crate) struct Watch {
     samples: [VecDeque<Alone>; 2],
     agreed: Agreed,
     behind: [Option<Behind>; 2],
-    /// Messages older than this are no proof that the side has caught up.
+    /// Per side: messages older than this do not prove that it has caught up.
     judged_from_ms: [u64; 2],
-    /// The side lacked some of the older entries: what is taken for its copy of one may be a repeat.
+    /// Per side: it lacked some entries older than this, so an apparent copy of one may be a repeat.
     measured_from_ms: [u64; 2],
     solo: [Solo; 2],
     differs_since_ms: [Option<u64>; 2],
-    /// The entries from `from` on are compared; those below `next` have been.
+    /// Entries from `from` on are subject to comparison; those below `next` have been compared.
     from: u64,
     next: u64,
     looked_at_ms: u64,
@@ -141,7 +141,7 @@ impl Watch {
         self.skew.set_span(span_ms);
     }
 
-    /// A subscription has found its place: the comparison starts afresh with the entry `from`.
+    /// Restarts the comparison at the entry `from`, because a subscription has been aligned.
     pub(crate) fn start(&mut self, side: Side, from: u64, now_ms: u64) {
         self.behind[side.index()] = None;
         self.starving[side.index()] = Starving::default();
@@ -154,24 +154,24 @@ impl Watch {
         (self.from, self.next) = (from, from);
     }
 
-    /// The joining subscription's frames from before its place was found have this much to say about the skew.
+    /// Resets the skew to the estimate from the joining subscription's frames before the cut.
     pub(crate) fn usual_skew(&mut self, skew_ms: Option<u64>, now_ms: u64) {
         self.skew = Skew::of(self.skew.span_ms(), skew_ms, now_ms);
     }
 
-    /// The side's connection ended or is another one: what it lacked is of the past.
+    /// Clears the side's behind state, because its connection has ended or was replaced.
     pub(crate) fn forget(&mut self, side: Side) {
         self.behind[side.index()] = None;
         self.starving = Default::default();
     }
 
-    /// The side has lost its place: whether it is behind is judged by numbers now.
+    /// Notes that the side has lost its alignment, so it is now judged by message counts.
     pub(crate) fn lost(&mut self, side: Side) {
         self.starving[side.index()] = Starving::default();
     }
 
-    /// Which lines count now, live and with a place. At this moment the one that counts no more had delivered last, or the one that
-    /// counts again first.
+    /// Updates which sides are live and aligned. `at_ms` is the time of the last frame of a side that drops out, or of the
+    /// first frame of one that comes back.
     pub(crate) fn count(&mut self, counts: [bool; 2], at_ms: u64) -> Option<Change> {
         let mut found = None;
         for side in Side::BOTH {
@@ -181,7 +181,7 @@ impl Watch {
                 (true, true) => {
                     solo.end(at_ms);
                     if self.behind[side.index()].is_some() {
-                        // Known to lack messages before, and all the time.
+                        // The side was already behind, and has been throughout.
                         let unproven = solo.lacks(at_ms, 0);
                         found = found.or(unproven.map(|(from, to)| Change::Unproven(side, from, to)));
                     }
@@ -192,33 +192,33 @@ impl Watch {
         found
     }
 
-    /// If the side is all there is, it has been so since then at the latest.
+    /// Backdates the start of the period in which this side is the only one, if it is.
     pub(crate) fn alone_since(&mut self, side: Side, at_ms: u64) {
         self.solo[side.index()].back_to(at_ms);
     }
 
-    /// Since when the side is all there is though it is known to lack messages.
+    /// Returns since when the side has been the only one, if it is also behind.
     pub(crate) fn lacking_alone_since_ms(&self, side: Side) -> Option<u64> {
         self.solo[side.index()].since_ms().filter(|_| self.is_behind(side))
     }
 
-    /// Everything that the side had read by `through_ms` has been shown.
+    /// Notes that every frame that the side had read by `through_ms` has been merged.
     pub(crate) fn caught_up(&mut self, side: Side, through_ms: u64) {
         self.clocks[side.index()].caught_up(through_ms);
     }
 
-    /// Nothing has told yet how far apart the lines are: a line could be silent for the whole span unnoticed.
+    /// Returns whether the skew is still unknown, so that a side could be silent for the whole span unnoticed.
     pub(crate) fn is_unmeasured(&self) -> bool {
         self.skew.is_guess()
     }
 
-    /// Both lines have been read for long enough since a moment to say that one that has brought nothing is silent.
+    /// Returns whether both sides have been read long enough since `moment_ms` to conclude that one without frames is silent.
     pub(crate) fn has_read_since(&self, moment_ms: u64) -> bool {
         self.clocks.iter().all(|clock| clock.counted_since(moment_ms) >= READ_MS_MIN)
     }
 
-    /// The same to say that what one lacks of then it will not bring any more, as far as the usual skew goes; while nothing is known
-    /// of that, the one that was seen.
+    /// Returns whether both sides have been read long enough to conclude that messages missing at `moment_ms` will not
+    /// arrive. Allows for the usual skew, or for `seen_skew_ms` while that is unknown.
     pub(crate) fn has_matched_since(&self, moment_ms: u64, seen_skew_ms: u64) -> bool {
         let late_ms = if self.skew.is_guess() {
             Skew::of(self.skew.span_ms(), Some(seen_skew_ms), moment_ms).late_ms()
@@ -228,47 +228,47 @@ impl Watch {
         self.has_read_since(moment_ms.saturating_add(late_ms))
     }
 
-    /// The moment since which both subscriptions have been read for this long; `None` if they have not.
+    /// Returns the time since which both subscriptions have been read for `for_ms`; `None` if they have not.
     pub(crate) fn read_until_ms(&self, for_ms: u64) -> Option<u64> {
         Some(self.clocks[0].counted_back(for_ms)?.min(self.clocks[1].counted_back(for_ms)?))
     }
 
-    /// The time by which entries expire for one subscription: it stands still while the subscription is not being read.
+    /// Returns the time by which entries expire for one subscription. It stops while the subscription is not being read.
     pub(crate) fn read_ms(&self, side: Side, span_ms: u64) -> Option<u64> {
         self.clocks[side.index()].read_ms(span_ms)
     }
 
-    /// The age from which a message that has not come is missing.
+    /// Returns the age at which an undelivered message counts as missing.
     pub(crate) fn late_ms(&self) -> u64 {
         self.skew.late_ms()
     }
 
-    /// Whether both subscriptions have delivered the same messages of this kind.
+    /// Returns whether both subscriptions have delivered the same messages of this kind.
     pub(crate) fn is_shared(&self, shape: Shape) -> bool {
         shape == Shape::UNKNOWN || self.kinds.is_shared(shape)
     }
 
-    /// Both subscriptions delivered a message of this kind before they were aligned.
+    /// Notes that both subscriptions delivered a message of this kind before they were aligned.
     pub(crate) fn note_shared(&mut self, shape: Shape) {
         self.kinds.note_shared(shape);
     }
 
-    /// Whether the next look is due.
+    /// Returns whether the next check is due.
     pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         now_ms >= self.looked_at_ms.saturating_add(LOOK_EVERY_MS)
     }
 
-    /// The first entry that has not been compared.
+    /// Returns the ordinal of the first entry that has not been compared.
     pub(crate) fn next(&self) -> u64 {
         self.next
     }
 
-    /// Entries made until then are older than the usual skew on both lines; `None` if there are none.
+    /// Returns the creation time up to which entries are older than the usual skew on both sides; `None` if none is.
     pub(crate) fn ripe_until_ms(&self) -> Option<u64> {
         self.read_until_ms(self.skew.late_ms())
     }
 
-    /// Compares an entry, the next in order, that both lines have delivered and whose shape is not known.
+    /// Records the next entry, which both sides have delivered and whose shape is unknown.
     #[inline]
     pub(crate) fn agree(&mut self, ordinal: u64, at_ms: u64) {
         self.next = ordinal + 1;
@@ -290,7 +290,7 @@ impl Watch {
         }
     }
 
-    /// Compares an entry, the next in order.
+    /// Compares the next entry.
     pub(crate) fn compare(&mut self, ordinal: u64, seen: &Seen) {
         self.take_in_agreed();
         self.next = ordinal + 1;
@@ -307,12 +307,12 @@ impl Watch {
         }
     }
 
-    /// An entry that no live line has delivered, or that is not to be compared.
+    /// Skips an entry that no live side has delivered, or that is not to be compared.
     pub(crate) fn pass(&mut self, ordinal: u64) {
         self.next = self.next.max(ordinal + 1);
     }
 
-    /// A line has delivered its copy of an entry.
+    /// Notes that a side has delivered its copy of an entry.
     #[inline]
     pub(crate) fn matched(&mut self, found: Match) {
         let skew_ms = found.at_ms.abs_diff(found.created_at_ms);
@@ -332,15 +332,15 @@ impl Watch {
         }
     }
 
-    /// The side lacked nothing when the entry was made: this is its copy, and no later repeat.
+    /// Returns whether the side lacked nothing when the entry was created, so that this is its copy and not a later repeat.
     #[inline]
     fn was_whole(&self, found: Match) -> bool {
         self.behind[found.side.index()].is_none() && found.created_at_ms >= self.measured_from_ms[found.side.index()]
     }
 
-    /// Both lines speak, though how far apart they are is not known yet. What one of them lacks from before was told when the other was
-    /// accepted without it, and is no reason to end a line that delivers now; however late the other one brought it, as a process does
-    /// that was frozen.
+    /// Restarts the comparison at `from`, because both sides now deliver although their skew is still unknown. Messages that
+    /// one side lacked earlier were reported when the other was accepted without alignment. They must not cause a working
+    /// subscription to be reconnected, however late the other side delivered them (as a frozen process does).
     #[cold]
     fn met(&mut self, from: u64) {
         self.take_in_agreed();
@@ -359,7 +359,7 @@ impl Watch {
         self.shares.matched_late(side, created_at_ms);
     }
 
-    /// Applies the rules. `delivered` holds what each line has delivered by now; `None` for one that is down.
+    /// Applies the rules. `delivered` holds each side's progress so far; `None` for a side that is down.
     pub(crate) fn look(&mut self, delivered: [Option<Delivered>; 2], now_ms: u64) -> Vec<Change> {
         self.looked_at_ms = now_ms;
         self.take_in_agreed();
@@ -404,7 +404,7 @@ impl Watch {
         self.ripe_until_ms().is_some_and(|ripe_ms| ripe_ms >= self.judged_from_ms[side.index()])
     }
 
-    /// The side lacks messages, as was seen before anything could be compared one by one: it is judged by what comes from now on.
+    /// Marks the side as behind on evidence from alignment. Only later messages can show that it has caught up.
     pub(crate) fn found(&mut self, side: Side, behind: Behind, now_ms: u64) -> Vec<Change> {
         self.judged_from_ms[side.index()] = now_ms + READ_MS_MIN;
         if self.behind[side.index()].replace(behind).is_some() {
@@ -422,7 +422,7 @@ impl Watch {
 
     fn compare_lines(&self, side: Side) -> Verdict {
         let Some(ripe_ms) = self.ripe_until_ms() else { return Verdict::Unclear };
-        // First, as what it lacked some seconds ago is of the past by then.
+        // Check this first: messages that the side lacked some seconds ago no longer matter if it keeps up now.
         if self.kinds.has_no_run(side) && self.recent.is_clean(side, ripe_ms) {
             return Verdict::KeepsUp;
         }
@@ -460,12 +460,12 @@ impl Watch {
         self.behind[side.index()].map(|behind| behind.since_ms)
     }
 
-    /// What `side` alone has delivered of the last minute's messages.
+    /// Returns the share of the last minute's messages that only `side` has delivered.
     pub(crate) fn alone(&self, side: Side, now_ms: u64) -> Share {
         self.shares.lacks(side.other(), now_ms)
     }
 
-    /// The latest messages that `side` alone has delivered.
+    /// Returns the latest messages that only `side` has delivered.
     pub(crate) fn samples(&self, side: Side) -> impl Iterator<Item = &Alone> {
         self.samples[side.index()].iter()
     }
@@ -475,11 +475,11 @@ impl Watch {
     }
 }
 
-/// What one look at one line says.
+/// The result of one check of one side.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Lacks(Behind),
     KeepsUp,
-    /// Not enough to change an opinion.
+    /// Too little evidence to change the side's state.
     Unclear,
 }

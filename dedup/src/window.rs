@@ -1,9 +1,9 @@
-//! The window: the remembered entries of a stream, one per output record, in the order of their making.
+//! The deduplication window: one entry per output record of a stream, in creation order.
 //!
-//! The merge asks it whether a frame is the copy of an entry that its subscription has not seen yet; alignment closes entries for
-//! joining subscriptions. An entry is forgotten when every live subscription has seen it and it is in the topic, or when the ones that have
-//! not are past it by more than the span; where nothing may come twice, when all are. It never looks at payloads and knows
-//! subscriptions only as slots.
+//! The merge asks it whether a frame is a copy of an entry that the frame's subscription has not seen yet. Alignment closes
+//! earlier entries to a joining subscription. An entry is removed once it is committed and every live subscription has
+//! either seen it or is more than the span past it. If messages never repeat, all must be past it. The window never reads
+//! payloads, and knows subscriptions only as slots.
 
 use std::collections::hash_map::Entry as Place;
 use std::collections::{HashMap, VecDeque};
@@ -14,13 +14,13 @@ use crate::fingerprint::Folding;
 use crate::slots::{Slot, SlotSet};
 use crate::{Distinct, Fingerprint, Options, RecordId, Shape, room};
 
-/// A fresh frame advances its subscription by the time since its last frame, but by no more than this share of the span: a
-/// stalled subscription that catches up has not progressed while it stalled.
+/// A new message advances its subscription by the time since its last frame, but at most by the span divided by this:
+/// a subscription that catches up after a stall made no progress during the stall.
 const STEP_SHARE: u64 = 100;
-/// Messages with one number among which a repeat is looked for.
+/// Maximum number of entries with the same fingerprint that are searched for a resent message.
 const SAME_NUMBER_MAX: usize = 64;
 
-/// One output record and who has seen it.
+/// One output record and the subscriptions that have seen it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Entry {
     pub(crate) fingerprint: Fingerprint,
@@ -38,23 +38,23 @@ impl Entry {
     }
 }
 
-/// How far a subscription has come, on the scale of entry creation.
+/// A subscription's progress, measured in entry creation time.
 #[derive(Debug, Clone, Copy, Default)]
 struct Progress {
     at_ms: u64,
     last_frame_ms: u64,
 }
 
-/// What [`Window::claim`] found; `ordinal` is the entry's number for life.
+/// The result of [`Window::claim`]. `ordinal` is the entry's permanent number.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sighting {
     pub(crate) ordinal: u64,
     pub(crate) record: RecordId,
     pub(crate) created_at_ms: u64,
     pub(crate) shape: Shape,
-    /// No other entry has its fingerprint.
+    /// No other entry has the same fingerprint.
     pub(crate) is_unique: bool,
-    /// The slot had seen it before.
+    /// The slot had already seen the entry.
     pub(crate) again: bool,
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct Window {
     /// Ordinal of the front entry.
     base: u64,
     chains: HashMap<Fingerprint, Chain, Folding>,
-    /// Slots in use; of subscriptions that still deliver; that were in use before and have to be wiped first.
+    /// Slots that are in use, slots whose subscription is live, and freed slots that must be wiped before reuse.
     taken: SlotSet,
     live: SlotSet,
     stale: SlotSet,
@@ -92,7 +92,7 @@ impl Window {
         self.span_ms = span_ms;
     }
 
-    /// Takes a free slot for a subscription whose matches start with entries made at `from_ms` or later.
+    /// Allocates a slot for a subscription whose matches start with entries created at `from_ms` or later.
     pub(crate) fn open_slot(&mut self, from_ms: u64) -> Slot {
         let slot = self.taken.first_missing().expect("at most four of the eight slots are in use");
         if self.stale.contains(slot) {
@@ -110,7 +110,7 @@ impl Window {
         self.stale = self.stale.with(slot);
     }
 
-    /// Says whether the slot's subscription still delivers; entries wait only for those that do.
+    /// Sets whether the slot's subscription is live. Entries wait only for live subscriptions.
     pub(crate) fn set_live(&mut self, slot: Slot, live: bool) {
         self.live = if live { self.live.with(slot) } else { self.live.without(slot) };
     }
@@ -131,14 +131,14 @@ impl Window {
         progress.at_ms = progress.at_ms.max(at_ms);
     }
 
-    /// Entries made before this time match no frame of the slot.
+    /// Returns the creation time before which entries match no frame of the slot.
     pub(crate) fn oldest_ms(&self, slot: Slot) -> u64 {
         self.progress[slot.index()].at_ms.saturating_sub(self.span_ms)
     }
 
-    /// The entry that a frame of `slot` is a copy of, and whether its fingerprint is unique: the oldest one that the slot has not seen.
-    /// Where the server may send a message again, an equal entry that the slot has seen comes first.
-    /// `content` is `None` if the frame's bytes are not here: its number alone does not show that it is sent again.
+    /// Finds the entry that a frame of `slot` is a copy of: the oldest one that the slot has not seen. Also returns whether
+    /// its fingerprint is unique. If the server may resend messages, an equal entry that the slot has seen takes precedence.
+    /// `content` is `None` if the payload is not available; a sequence number alone does not prove a resend.
     #[inline]
     pub(crate) fn find(&mut self, slot: Slot, fingerprint: Fingerprint, content: Option<u64>) -> Option<(u64, bool)> {
         let (base, entries, oldest_ms) = (self.base, &self.entries, self.oldest_ms(slot));
@@ -176,12 +176,12 @@ impl Window {
         Some(Sighting { ordinal, record, created_at_ms, shape, is_unique, again })
     }
 
-    /// Whether an entry has this fingerprint.
+    /// Returns whether an entry has this fingerprint.
     pub(crate) fn has(&self, fingerprint: Fingerprint) -> bool {
         self.chains.contains_key(&fingerprint)
     }
 
-    /// Whether one of them has this content too, and was made at `since_ms` or later.
+    /// Returns whether an entry created at `since_ms` or later has this fingerprint and content.
     pub(crate) fn has_equal(&self, fingerprint: Fingerprint, content: u64, since_ms: u64) -> bool {
         let ordinals = self.chains.get(&fingerprint).into_iter().flat_map(Chain::newest).take(SAME_NUMBER_MAX);
         ordinals
@@ -189,18 +189,18 @@ impl Window {
             .any(|entry| entry.content == content && entry.created_at_ms >= since_ms)
     }
 
-    /// Whether exactly one entry has this fingerprint.
+    /// Returns whether exactly one entry has this fingerprint.
     pub(crate) fn is_unique(&self, fingerprint: Fingerprint) -> bool {
         matches!(self.chains.get(&fingerprint), Some(Chain::One(_)))
     }
 
-    /// Whether the slot's subscription has yet to deliver the newest entry.
+    /// Returns whether the slot's subscription has yet to deliver the newest entry.
     #[inline]
     pub(crate) fn is_lagging(&self, slot: Slot) -> bool {
         self.entries.back().is_some_and(|entry| !entry.seen.contains(slot))
     }
 
-    /// The entries, newest first.
+    /// Returns the entries, newest first.
     pub(crate) fn newest(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter().rev()
     }
@@ -214,7 +214,7 @@ impl Window {
         self.insert(entry)
     }
 
-    /// Adds an entry that no frame is matched for; returns its ordinal.
+    /// Adds an entry without advancing any slot; returns its ordinal.
     pub(crate) fn insert(&mut self, entry: Entry) -> u64 {
         let ordinal = self.next_ordinal();
         self.chains.entry(entry.fingerprint).and_modify(|chain| chain.push(ordinal)).or_insert(Chain::One(ordinal));
@@ -222,7 +222,7 @@ impl Window {
         ordinal
     }
 
-    /// The ordinal of the next entry.
+    /// Returns the ordinal of the next entry.
     pub(crate) fn next_ordinal(&self) -> u64 {
         self.base + self.entries.len() as u64
     }
@@ -231,7 +231,7 @@ impl Window {
         self.entries.get(usize::try_from(ordinal.checked_sub(self.base)?).ok()?)
     }
 
-    /// Marks every entry that `is_closed` picks as seen by `slot`.
+    /// Marks every entry that `is_closed` selects as seen by `slot`.
     pub(crate) fn close_for(&mut self, slot: Slot, is_closed: impl Fn(u64, &Entry) -> bool) {
         for (ordinal, entry) in (self.base..).zip(&mut self.entries) {
             if is_closed(ordinal, entry) {
@@ -240,14 +240,15 @@ impl Window {
         }
     }
 
-    /// What a node whose subscription has this slot has to be told of, to recognise it after a takeover.
+    /// Returns the entries that must be sent to the node with this slot, so that it recognises them after a takeover.
     pub(crate) fn unknown_to(&self, slot: Slot) -> impl Iterator<Item = &Entry> {
         self.entries
             .iter()
             .filter(move |entry| self.is_unknown_to(slot, entry) && entry.created_at_ms >= self.oldest_ms(slot))
     }
 
-    /// Where nothing may come twice, that is also what was there before it: a later connection may begin with it.
+    /// Returns whether the slot's node must be sent this entry. If messages never repeat, that includes entries from before
+    /// its subscription, because a later connection may start by resending them.
     pub(crate) fn is_unknown_to(&self, slot: Slot, entry: &Entry) -> bool {
         self.distinct == Distinct::All || !entry.seen.contains(slot)
     }
@@ -261,7 +262,7 @@ impl Window {
         self.entries.front().map(|entry| (self.base, entry, self.live.minus(entry.seen)))
     }
 
-    /// Whether the front entry is of no use to any subscription. Without a live one, entries wait for the span.
+    /// Returns whether no subscription needs the front entry. Without a live subscription, entries are kept for the span.
     pub(crate) fn front_is_spent(&self, now_ms: u64) -> bool {
         let Some((_, entry, missing)) = self.front() else { return false };
         let is_past = |at_ms: u64| at_ms > entry.created_at_ms.saturating_add(self.span_ms);
@@ -286,7 +287,7 @@ impl Window {
         }
     }
 
-    /// Bytes of heap per entry it has room for, for the benchmark's report.
+    /// Returns the heap bytes allocated for the entries and their index.
     pub(crate) fn heap_bytes(&self) -> usize {
         // A bucket of the standard map: the pair and one control byte, at a load of 7/8.
         let bucket = size_of::<(Fingerprint, Chain)>() + 1;

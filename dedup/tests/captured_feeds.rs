@@ -1,6 +1,6 @@
-//! Every captured feed through two skewed connections: the topic must hold each line exactly as often as the feed sent it.
+//! Replays each captured feed over two skewed connections. The topic must hold each message as often as the feed sent it.
 //!
-//! The second connection starts in the middle of things and, once, each connection drops and comes back.
+//! The second connection starts mid-stream, and the first one drops and reconnects once.
 
 #![allow(clippy::disallowed_methods, reason = "the test reads captures; the crate itself does no I/O")]
 
@@ -9,12 +9,12 @@ use std::{collections::HashMap, path::Path, process::ExitCode};
 use libtest_mimic::{Arguments, Completion, Trial};
 use twinfeed_dedup::{Fingerprint, Frame, FrameKind, Merge, Notice, Options, SubscriptionId};
 
-/// How many frames the second connection is behind the first; the skew must not matter, nor its sign.
+/// Lags of the second connection behind the first, in frames. Neither the size nor the sign of the skew may matter.
 const LAGS_FRAMES: [isize; 4] = [-40, -3, 5, 60];
 
 struct Connection {
     subscription: SubscriptionId,
-    /// Position in the feed of its next frame, and its position on the connection.
+    /// The next frame's position in the feed, and the last frame's index on this connection.
     position: usize,
     index: u64,
 }
@@ -55,7 +55,7 @@ fn assert_output_equals_input(name: &str, capture: &str) {
     let feed: Vec<&str> =
         capture.lines().filter_map(|line| line.split_once('\t')).map(|(_, payload)| payload).collect();
     assert!(feed.len() > 100, "{name} has only {} messages", feed.len());
-    // The shortest capture has little after its middle to align in.
+    // The shortest capture has few messages after its midpoint to align on.
     let lag_max = feed.len() as isize / 8;
     for lag in LAGS_FRAMES.map(|lag| lag.min(lag_max)) {
         let mut merge = Merge::new(Options::default(), 1);
@@ -70,7 +70,7 @@ fn assert_output_equals_input(name: &str, capture: &str) {
                 second.position = behind;
                 merge.standby_subscription(Some(second.subscription), now_ms);
             }
-            // The first connection drops where the second is aligned, comes back 20 frames later, and then the other one.
+            // The first connection drops halfway, when the second is aligned, and reconnects 20 frames later.
             if step == feed.len() / 2 {
                 merge.own_subscription(None, now_ms);
                 first = Connection::new(3, step + 20);

@@ -1,4 +1,4 @@
-//! Streams in which nothing may come twice, one promise at a time; the simulation tells the long stories.
+//! Tests of streams whose messages never repeat, one guarantee each. The simulation covers longer scenarios.
 
 use twinfeed_dedup::{
     Distinct, Fingerprint, Frame, FrameKind, Merge, Observed, Options, Retention, Side, SubscriptionId, TailRecord,
@@ -24,20 +24,20 @@ fn written(merge: &mut Merge<u64>, now_ms: u64) -> Vec<u64> {
 }
 
 #[test]
-fn what_one_subscription_repeats_is_written_once() {
+fn a_message_that_one_subscription_repeats_is_written_once() {
     let mut merge = Merge::new(options(), 1);
     merge.own_subscription(Some(OWN), 0);
     let observed = [7, 7, 8, 7].map(|number| merge.frame(frame(OWN, merge.next_index(OWN).unwrap_or(1), number), 0));
     assert_eq!(observed, [Observed::Fresh, Observed::Duplicate, Observed::Fresh, Observed::Duplicate]);
     assert_eq!(written(&mut merge, 0), [7, 8]);
-    // It is in the topic, and nobody else is to deliver it: it is remembered all the same.
+    // The message is committed and no other subscription is due to deliver it, but it stays in the window.
     assert_eq!(merge.frame(frame(OWN, 5, 7), 5_000), Observed::Duplicate);
 }
 
-/// The standby's line was there before the owner's, and its server sends the first message twice. All of that is written, once. It is no
-/// reason to call the owner's line behind, when the feed pauses soon, nor to take longer than other streams until both are redundant.
+/// The standby's subscription starts earlier in the feed than the owner's, and its server sends the first message twice.
+/// That must neither mark the owner's side as behind when the feed pauses, nor delay redundancy.
 #[test]
-fn a_line_lacks_nothing_of_what_came_before_it() {
+fn a_subscription_is_not_behind_for_messages_that_precede_it() {
     let mut merge = Merge::new(options(), 1);
     merge.own_subscription(Some(OWN), 0);
     merge.standby_joined();
@@ -64,7 +64,7 @@ fn a_line_lacks_nothing_of_what_came_before_it() {
 }
 
 #[test]
-fn lines_that_repeat_themselves_all_the_time_are_aligned() {
+fn subscriptions_with_frequent_resends_are_aligned() {
     let mut merge = Merge::new(options(), 1);
     merge.own_subscription(Some(OWN), 0);
     merge.standby_joined();
@@ -79,9 +79,9 @@ fn lines_that_repeat_themselves_all_the_time_are_aligned() {
     assert_eq!((merge.status().standby_aligned, written(&mut merge, 400).len()), (true, 320));
 }
 
-/// A stream cannot become one in its life, nor cease to be.
+/// `Options::distinct` is fixed for the lifetime of a stream.
 #[test]
-fn new_options_do_not_change_it() {
+fn new_options_do_not_change_distinct() {
     let mut merge = Merge::new(options(), 1);
     merge.configure(Options::default());
     merge.own_subscription(Some(OWN), 0);
@@ -91,10 +91,10 @@ fn new_options_do_not_change_it() {
     assert_eq!(written(&mut merge, 0), [7]);
 }
 
-/// Its later connection may begin with what the former owner had written long before the standby was there, or with what the standby
-/// itself has delivered and let go.
+/// The new owner's next connection may start with messages that the former owner wrote long before the standby joined,
+/// or with messages that the standby itself has delivered and released.
 #[test]
-fn after_a_takeover_all_of_it_is_still_known() {
+fn all_messages_are_still_known_after_a_takeover() {
     let mut merge = Merge::new(options(), 1);
     merge.own_subscription(Some(OWN), 0);
     for n in 1..=100 {
@@ -122,7 +122,7 @@ fn after_a_takeover_all_of_it_is_still_known() {
 }
 
 #[test]
-fn what_was_found_elsewhere_is_written_once_whoever_brings_it_later() {
+fn a_message_from_another_source_is_written_once_even_if_a_subscription_delivers_it_later() {
     let add = |merge: &mut Merge<u64>, number: u64| {
         let frame = frame(SubscriptionId::NONE, 1, number);
         merge.add(frame.fingerprint, frame.bytes, frame.payload, 10)

@@ -1,6 +1,6 @@
-//! Two lines of one feed, second by second: which one is behind, which is only late, quiet or talkative, and what is said of it.
+//! Tests of lag detection: a side that is behind must be reported, and one that is only late, quiet or chatty must not.
 //!
-//! Time is virtual; a rig delivers a feed on both lines as told and writes down what the merge says of them.
+//! Time is virtual. A fixture delivers a feed on both sides as scripted, and records the merge's notices.
 
 use std::collections::VecDeque;
 
@@ -10,12 +10,12 @@ use twinfeed_dedup::{
 };
 
 const STEP_MS: u64 = 10;
-/// How often a node says that all it has read has been shown: a fifth of a second, and as late as timers are.
+/// Interval at which a node reports that it has caught up: 200 ms, plus typical timer lateness.
 const SAYS_EVERY_MS: u64 = 210;
 const SECOND: u64 = 1_000;
 const MINUTE: u64 = 60_000;
 
-/// Who gets a message: the owner's line, the standby's.
+/// Whether the owner's side and the standby's side receive a message.
 type Gets = [bool; 2];
 const BOTH: Gets = [true, true];
 
@@ -35,7 +35,7 @@ struct Rig {
     index: [u64; 2],
     skew_ms: [u64; 2],
     under_way: [VecDeque<(u64, String)>; 2],
-    /// Whether each node says that it has shown all it has read, and whether it reads. What comes meanwhile waits.
+    /// Whether each node reports that it has caught up, and whether it reads. Frames queue up while it does not.
     awake: [bool; 2],
     reads: [bool; 2],
     sent: u64,
@@ -73,7 +73,7 @@ impl Rig {
         rig
     }
 
-    /// The former owner is gone; its successor's line has not said anything yet.
+    /// Creates a fixture just after a takeover, before the new owner's subscription has delivered anything.
     fn taken_over(skew_ms: [u64; 2]) -> Self {
         let mut rig = Self::new(skew_ms);
         let mut retention = Retention::new(Options::default());
@@ -108,7 +108,7 @@ impl Rig {
         (self.seed >> 33) % below
     }
 
-    /// The server sends something on one line or both.
+    /// Sends a payload on one side or both.
     fn send(&mut self, payload: &str, gets: Gets) {
         for side in [0, 1].into_iter().filter(|side| gets[*side]) {
             let jitter_ms = self.random(8);
@@ -119,7 +119,7 @@ impl Rig {
         }
     }
 
-    /// The next trade of a channel.
+    /// Sends the next trade of a channel.
     fn trade(&mut self, channel: &str, gets: Gets) {
         self.sent += 1;
         let (price, id) = (self.random(100), self.sent);
@@ -173,7 +173,7 @@ impl Rig {
         }
     }
 
-    /// Lets time pass; `feed` is asked each step what the server sends.
+    /// Advances time, calling `feed` at each step to send messages.
     fn run(&mut self, lasts_ms: u64, mut feed: impl FnMut(&mut Self)) {
         let until_ms = self.now_ms + lasts_ms;
         while self.now_ms < until_ms {
@@ -182,7 +182,7 @@ impl Rig {
         }
     }
 
-    /// A feed of one channel with so many milliseconds between two messages, until both lines count.
+    /// Runs a feed of one channel with a message every `every_ms`, until both sides are aligned and redundant.
     fn warm_up(&mut self, every_ms: u64) {
         self.run(40 * SECOND, |rig| rig.every(every_ms, |rig| rig.trade("ticker", BOTH)));
         let status = self.merge.status();
@@ -218,22 +218,22 @@ impl Rig {
         assert!(said.is_empty(), "{scene}: {said:?}");
     }
 
-    /// Runs a feed of which a line lacks something from now on, until the merge says so.
+    /// Runs a feed in which `side` lacks messages from now on, until the merge reports it as behind.
     fn assert_found(&mut self, side: Side, within_ms: u64, scene: &str, mut feed: impl FnMut(&mut Self)) {
         let began_ms = self.now_ms;
         while self.behind_since_ms(side).is_none() {
-            assert!(self.now_ms < began_ms + within_ms, "{scene}: {side:?} not found in {within_ms} ms");
+            assert!(self.now_ms < began_ms + within_ms, "{scene}: {side:?} not detected in {within_ms} ms");
             feed(self);
             self.step();
         }
         let since_ms = self.behind_since_ms(side).expect("the loop waited for it");
         assert!((began_ms..began_ms + within_ms).contains(&since_ms), "{scene}: since {since_ms}, began {began_ms}");
-        assert_eq!(self.behind_since_ms(side.other()), None, "{scene}: the other line is not behind");
+        assert_eq!(self.behind_since_ms(side.other()), None, "{scene}: the other side is not behind");
         let status = self.merge.status();
         assert!(status.at_risk, "{scene}: {status:?}");
         assert_eq!(status.redundant, side == Side::Own, "{scene}: {status:?}");
         self.commit();
-        assert_eq!(self.acked_redundant, side == Side::Own, "{scene}: what the standby is told");
+        assert_eq!(self.acked_redundant, side == Side::Own, "{scene}: the ack to the standby");
         let last = self.said_behind().last().map(|(_, notice)| notice.clone());
         let Some(Notice::Behind { side: said, since_ms: at_ms, lacks, .. }) = last else { panic!("{scene}: {last:?}") };
         assert_eq!((said, at_ms), (side, since_ms), "{scene}");
@@ -241,10 +241,10 @@ impl Rig {
     }
 }
 
-// --- silent, partly silent, dripping -------------------------------------------------------------------------------------------
+// --- silent, partly silent, trickling ------------------------------------------------------------------------------------------
 
 #[test]
-fn a_silent_line_is_behind_at_once() {
+fn a_silent_side_is_soon_behind() {
     for (every_ms, within_ms) in [(1, 1_700), (10, 1_700), (100, 1_900), (1_000, 6_000), (10_000, 22_000)] {
         for side in Side::BOTH {
             let scene = format!("one message in {every_ms} ms");
@@ -260,8 +260,8 @@ fn a_silent_line_is_behind_at_once() {
 }
 
 #[test]
-fn a_line_with_one_silent_channel_of_three_is_behind() {
-    // The slow channels would drown in the quick one, but for their shape.
+fn a_side_with_one_silent_channel_of_three_is_behind() {
+    // Only their shapes make the slow channels detectable next to the fast one.
     for (every_ms, within_ms) in [(10, 3_000), (1_000, 6_000), (5_000, 25_000)] {
         for side in Side::BOTH {
             for silent in ["ticker", "book", "trades"] {
@@ -282,9 +282,9 @@ fn a_line_with_one_silent_channel_of_three_is_behind() {
     }
 }
 
-/// Without a look at shapes, by numbers alone.
+/// Without shapes, detection relies on message counts alone.
 #[test]
-fn a_silent_part_is_found_without_shapes() {
+fn partial_silence_is_detected_without_shapes() {
     for side in Side::BOTH {
         let mut rig = Rig::new([15, 0]);
         rig.merge.look_at_shapes(|_| Shape::UNKNOWN);
@@ -300,10 +300,10 @@ fn a_silent_part_is_found_without_shapes() {
 }
 
 #[test]
-fn a_line_that_drips_is_behind() {
+fn a_side_that_delivers_a_trickle_is_behind() {
     for every_ms in [1, 10, 100] {
         for side in Side::BOTH {
-            let scene = format!("one of a hundred comes, one message in {every_ms} ms");
+            let scene = format!("one in a hundred is delivered, one message in {every_ms} ms");
             let mut rig = Rig::new([0, 30]);
             rig.warm_up(every_ms);
             let mut drip = 0;
@@ -315,16 +315,16 @@ fn a_line_that_drips_is_behind() {
             };
             rig.assert_found(side, 3_500, &scene, &mut feed);
             rig.run(30 * SECOND, feed);
-            assert!(rig.behind_since_ms(side).is_some(), "{scene}: a drip does not end it");
-            assert_eq!(rig.said_behind().len(), 1, "{scene}: said once");
+            assert!(rig.behind_since_ms(side).is_some(), "{scene}: a trickle is not a recovery");
+            assert_eq!(rig.said_behind().len(), 1, "{scene}: reported once");
         }
     }
 }
 
-// --- what is not behind --------------------------------------------------------------------------------------------------------
+// --- not behind ----------------------------------------------------------------------------------------------------------------
 
 #[test]
-fn honest_pauses_are_no_silence() {
+fn a_pause_of_the_whole_feed_makes_no_side_behind() {
     let mut rig = Rig::new([0, 200]);
     rig.warm_up(100);
     for pause in [3, 10, 45, 300, 20] {
@@ -336,12 +336,12 @@ fn honest_pauses_are_no_silence() {
             (0..10).for_each(|_| rig.trade("ticker", BOTH));
         }
     });
-    rig.assert_never_behind("pauses of both lines");
+    rig.assert_never_behind("pauses of both sides");
     assert!(!rig.merge.status().at_risk);
 }
 
 #[test]
-fn a_skew_of_ninety_percent_of_the_span_is_usual() {
+fn a_skew_of_ninety_percent_of_the_span_is_tolerated() {
     for skew_ms in [[0, 9_000], [9_000, 0]] {
         for every_ms in [10, 200] {
             let mut rig = Rig::new(skew_ms);
@@ -350,7 +350,7 @@ fn a_skew_of_ninety_percent_of_the_span_is_usual() {
             rig.assert_never_behind("a skew of nine seconds");
             assert!(!rig.merge.status().at_risk, "{:?}", rig.merge.status());
             assert!((8_900..9_200).contains(&rig.merge.status().skew_ms), "{:?}", rig.merge.status());
-            // And silence is found all the same.
+            // Silence is still detected.
             let side = if skew_ms[0] > 0 { Side::Own } else { Side::Standby };
             rig.under_way[place(side)].clear();
             rig.run(15 * SECOND, |rig| rig.every(every_ms, |rig| rig.trade("ticker", only(side.other()))));
@@ -360,7 +360,7 @@ fn a_skew_of_ninety_percent_of_the_span_is_usual() {
 }
 
 #[test]
-fn a_skew_that_changes_slowly_is_usual() {
+fn a_skew_that_changes_slowly_is_tolerated() {
     let mut rig = Rig::new([0, 10]);
     rig.warm_up(50);
     rig.run(10 * MINUTE, |rig| {
@@ -379,9 +379,9 @@ fn a_skew_that_changes_slowly_is_usual() {
     assert!(!rig.merge.status().at_risk);
 }
 
-/// Heartbeats with a connection's name or number, on both lines, however quiet the market.
+/// Both sides receive heartbeats with a per-connection name or number, at all levels of market activity.
 #[test]
-fn what_a_connection_says_for_itself_makes_no_line_behind() {
+fn per_connection_messages_make_no_side_behind() {
     for with_shapes in [true, false] {
         for (beat_ms, trade_ms) in
             [(1_000, 10), (1_000, 1_000), (1_000, MINUTE), (30_000, MINUTE), (30_000, 200), (100, 20)]
@@ -402,7 +402,7 @@ fn what_a_connection_says_for_itself_makes_no_line_behind() {
                     }
                 }
                 rig.every(trade_ms, |rig| rig.trade("ticker", BOTH));
-                // A line asks for something more and gets its answers at once.
+                // One side subscribes to more channels and gets a burst of responses.
                 if with_shapes && rig.now_ms.is_multiple_of(7 * MINUTE) {
                     for id in 0..5 {
                         let answer = format!(r#"{{"result":null,"id":{}}}"#, rig.now_ms + id);
@@ -417,9 +417,9 @@ fn what_a_connection_says_for_itself_makes_no_line_behind() {
     }
 }
 
-/// Silence is found beside heartbeats.
+/// Heartbeats do not mask a silent data channel.
 #[test]
-fn a_silent_market_beside_heartbeats_is_found() {
+fn silence_is_detected_despite_heartbeats() {
     for side in Side::BOTH {
         for (trade_ms, within_ms) in [(100, 3_000), (1_000, 6_000), (20_000, 35_000)] {
             let scene = format!("trades each {trade_ms} ms");
@@ -441,9 +441,9 @@ fn a_silent_market_beside_heartbeats_is_found() {
     }
 }
 
-/// One of a hundred messages is lost: a difference, and shown as one.
+/// Losing one message in a hundred is reported as a difference between the feeds.
 #[test]
-fn a_small_loss_is_a_difference_and_no_silence() {
+fn a_small_loss_is_a_difference_and_not_silence() {
     for every_ms in [1, 10, 100, 1_000] {
         for side in Side::BOTH {
             let scene = format!("one message in {every_ms} ms, {side:?} loses one of a hundred");
@@ -475,7 +475,7 @@ fn a_small_loss_is_a_difference_and_no_silence() {
 
 // --- frozen nodes, broken relays -----------------------------------------------------------------------------------------------
 
-/// A node sleeps; the other goes on. When it wakes it says that nothing waits before it has read what has come meanwhile.
+/// One node freezes while the other continues. On waking, it reports being caught up before it has read its backlog.
 #[test]
 fn a_frozen_standby_is_not_behind() {
     for asleep_ms in [2_000, 20_000] {
@@ -489,13 +489,13 @@ fn a_frozen_standby_is_not_behind() {
             rig.reads[1] = true;
             rig.run(5 * SECOND, |rig| rig.every(20, |rig| rig.trade("ticker", BOTH)));
         }
-        rig.assert_never_behind("a standby that slept");
+        rig.assert_never_behind("a frozen standby");
     }
 }
 
-/// Time jumps for both: the owner slept. Its own backlog is read first, the standby's comes slowly after it.
+/// The owner freezes, so time jumps for both sides. It reads its own backlog first; the standby's arrives later.
 #[test]
-fn a_frozen_owner_takes_no_line_for_behind() {
+fn a_frozen_owner_reports_no_side_as_behind() {
     let mut rig = Rig::new([0, 20]);
     rig.warm_up(20);
     for _ in 0..3 {
@@ -510,12 +510,12 @@ fn a_frozen_owner_takes_no_line_for_behind() {
         rig.awake = [true; 2];
         rig.run(20 * SECOND, |rig| rig.every(20, |rig| rig.trade("ticker", BOTH)));
     }
-    rig.assert_never_behind("an owner that slept");
+    rig.assert_never_behind("a frozen owner");
     assert!(!rig.merge.status().at_risk, "{:?}", rig.merge.status());
 }
 
 #[test]
-fn a_broken_relay_makes_no_line_behind() {
+fn a_broken_relay_makes_no_side_behind() {
     let mut rig = Rig::new([0, 20]);
     rig.warm_up(20);
     for broken_ms in [500, 3_000, 60_000] {
@@ -526,13 +526,13 @@ fn a_broken_relay_makes_no_line_behind() {
     }
     rig.assert_never_behind("a broken relay");
     assert!(!rig.merge.status().at_risk, "{:?}", rig.merge.status());
-    assert!(rig.merge.status().skew_ms < 1_000, "a backlog is no measure of the skew: {:?}", rig.merge.status());
+    assert!(rig.merge.status().skew_ms < 1_000, "a backlog must not count as skew: {:?}", rig.merge.status());
 }
 
-// --- the end of it -------------------------------------------------------------------------------------------------------------
+// --- recovery ------------------------------------------------------------------------------------------------------------------
 
 #[test]
-fn a_line_that_delivers_again_has_caught_up_and_is_redundant_after_a_commit() {
+fn a_side_that_delivers_again_has_caught_up_and_is_redundant_after_a_commit() {
     for side in Side::BOTH {
         let mut rig = Rig::new([0, 20]);
         rig.warm_up(20);
@@ -550,7 +550,7 @@ fn a_line_that_delivers_again_has_caught_up_and_is_redundant_after_a_commit() {
         assert_eq!(ends.len(), 1, "{:?}", rig.notices);
         assert!(ends[0].0 == side && (20_000..28_000).contains(&ends[0].1), "{ends:?}");
         assert!(!rig.merge.status().at_risk && rig.acked_redundant, "{:?}", rig.merge.status());
-        // What it has not delivered is still told of, and leaves with the minute.
+        // The missed messages stay in the status for a minute.
         let alone = |rig: &Rig| {
             let status = rig.merge.status();
             if side == Side::Standby { status.own_alone } else { status.standby_alone }
@@ -572,7 +572,7 @@ fn after_a_silence_redundancy_waits_for_a_commit() {
     rig.assert_found(Side::Standby, 3_000, "silent", |rig| {
         rig.every(20, |rig| rig.trade("ticker", only(Side::Own)));
     });
-    // Kafka takes nothing: the batch in flight stays in flight.
+    // Kafka is stalled, so the batch stays in flight.
     let batch = loop {
         rig.trade("ticker", BOTH);
         if let Some(batch) = rig.merge.cut(rig.now_ms, 1, usize::MAX) {
@@ -596,12 +596,12 @@ fn after_a_silence_redundancy_waits_for_a_commit() {
     assert_eq!(status.standby_behind_since_ms, None, "{status:?}");
     assert!(!status.redundant && status.at_risk, "{status:?}");
     rig.merge.committed();
-    assert!(!rig.merge.status().redundant, "what was found meanwhile is not written yet");
+    assert!(!rig.merge.status().redundant, "the records queued meanwhile are not committed yet");
     rig.run(SECOND, |rig| rig.every(20, |rig| rig.trade("ticker", BOTH)));
     assert!(rig.merge.status().redundant);
 }
 
-/// A backlog that comes in the end corrects what was said of the line.
+/// A backlog that arrives late corrects the share of unmatched messages.
 #[test]
 fn late_copies_correct_the_share() {
     let mut rig = Rig::new([0, 20]);
@@ -609,7 +609,7 @@ fn late_copies_correct_the_share() {
     rig.skew_ms[1] = 5_000;
     rig.run(5 * SECOND, |rig| rig.every(20, |rig| rig.trade("ticker", BOTH)));
     assert!(rig.merge.status().own_alone.messages > 150, "{:?}", rig.merge.status());
-    // Well within the minute: they are corrected, not forgotten.
+    // Less than a minute passes, so the counts are corrected rather than expired.
     rig.run(40 * SECOND, |rig| rig.every(20, |rig| rig.trade("ticker", BOTH)));
     let status = rig.merge.status();
     assert_eq!((status.own_alone.messages, status.standby_alone.messages), (0, 0), "{status:?}");
@@ -617,7 +617,7 @@ fn late_copies_correct_the_share() {
 }
 
 #[test]
-fn a_line_that_is_connected_anew_is_judged_afresh() {
+fn a_reconnected_side_is_judged_from_scratch() {
     for side in Side::BOTH {
         let mut rig = Rig::new([0, 20]);
         rig.warm_up(20);
@@ -631,11 +631,11 @@ fn a_line_that_is_connected_anew_is_judged_afresh() {
         rig.run(2 * MINUTE, |rig| rig.every(20, |rig| rig.trade("ticker", BOTH)));
         assert_eq!(rig.said_behind().len(), 1, "{:?}", rig.notices);
         assert!(!rig.merge.status().at_risk, "{:?}", rig.merge.status());
-        assert_eq!(rig.written, rig.sent, "nothing lost, nothing doubled");
+        assert_eq!(rig.written, rig.sent, "nothing lost, nothing duplicated");
     }
 }
 
-/// The times in which messages may be missing, as far as they were told.
+/// Returns the periods in which messages were reported as possibly missing.
 fn holes(rig: &Rig) -> Vec<(u64, u64)> {
     let hole = |(_, notice): &(u64, Notice)| match notice {
         Notice::Unproven { from_ms, to_ms, .. } => Some((*from_ms, *to_ms)),
@@ -644,12 +644,14 @@ fn holes(rig: &Rig) -> Vec<(u64, u64)> {
     rig.notices.iter().filter_map(hole).collect()
 }
 
-/// One channel of a line is silent when its twin goes, known or not known yet: nobody delivers the channel until the twin is back.
+/// One channel is silent on one side when the other side disconnects, whether or not that has been detected yet. No side
+/// delivers the channel until the other is back.
 #[test]
-fn a_line_found_lacking_was_no_proof_while_it_was_alone() {
+fn a_gap_is_reported_for_the_time_when_an_incomplete_side_was_the_only_one() {
     for (every_ms, known_after_ms) in [(20, 200), (20, 5_000), (1_000, 1_500), (1_000, 12_000)] {
         for side in Side::BOTH {
-            let scene = format!("{side:?}, a message in {every_ms} ms, {known_after_ms} ms before its twin goes");
+            let scene =
+                format!("{side:?}, a message in {every_ms} ms, {known_after_ms} ms before the other side disconnects");
             let mut rig = Rig::new([0, 20]);
             let feed = |rig: &mut Rig, gets: Gets, of_channel: Gets| {
                 rig.every(20, |rig| rig.trade("ticker", gets));
@@ -661,29 +663,29 @@ fn a_line_found_lacking_was_no_proof_while_it_was_alone() {
             let gone_ms = rig.now_ms;
             rig.disconnect(side.other());
             rig.run(1_500, |rig| feed(rig, only(side), [false; 2]));
-            assert_eq!(holes(&rig), [], "{scene}: nobody can know yet");
+            assert_eq!(holes(&rig), [], "{scene}: not detectable yet");
             rig.connect(side.other());
             let back_ms = rig.now_ms;
             rig.called_redundant_ms = 0;
             rig.run(MINUTE, |rig| feed(rig, BOTH, only(side.other())));
             let [(from_ms, to_ms)] = holes(&rig)[..] else { panic!("{scene}: {:?}", rig.notices) };
-            assert_eq!(rig.called_redundant_ms, 0, "{scene}: since its twin was back it was never whole");
-            // The twin has delivered until then, and from then on; the quick channel does so every 20 ms, and a line may be late.
+            assert_eq!(rig.called_redundant_ms, 0, "{scene}: at risk ever since the other side reconnected");
+            // The bounds are the other side's last and first frames. Allow for the fast channel's 20 ms interval and for skew.
             assert!((gone_ms - 60..=gone_ms).contains(&from_ms), "{scene}: {from_ms}, gone at {gone_ms}");
-            let aligned_ms = rig.aligned_ms().expect("lines of which one leaves out a channel are aligned");
+            let aligned_ms = rig.aligned_ms().expect("the sides are aligned although one omits a channel");
             assert!((back_ms..=back_ms + 8_000).contains(&to_ms), "{scene}: {to_ms}, back at {back_ms}");
-            assert_eq!(to_ms, aligned_ms, "{scene}: not all of what came until then could be told from copies");
-            // What the twin alone had when it was aligned is no copy.
+            assert_eq!(to_ms, aligned_ms, "{scene}: frames before the alignment may have been mistaken for copies");
+            // The other side's unmatched frames from before the alignment are written too.
             let lost = rig.sent - rig.written;
             assert!(lost <= 1_500 / every_ms + 4, "{scene}: {lost} lost");
         }
     }
 }
 
-/// The owner died while a channel of the other line was silent: nothing is known of the new pair, and what the whole line has is
-/// buffered for some seconds only.
+/// The owner died while a channel was silent on the standby's side. Nothing is known about the new pair, and the buffer
+/// holds only a few seconds of the complete side's frames.
 #[test]
-fn a_line_that_lacks_a_channel_is_found_after_a_takeover_however_quick_the_feed() {
+fn a_side_that_lacks_a_channel_is_detected_after_a_takeover_at_any_rate() {
     for per_step in [1, 10, 50] {
         let mut rig = Rig::taken_over([0, 20]);
         rig.run(6 * SECOND, |rig| {
@@ -695,15 +697,15 @@ fn a_line_that_lacks_a_channel_is_found_after_a_takeover_however_quick_the_feed(
         let aligned_ms = rig.aligned_ms().unwrap_or(u64::MAX);
         assert!(aligned_ms < 4 * SECOND, "{per_step} in {STEP_MS} ms: {:?}", rig.notices);
         assert!(rig.behind_since_ms(Side::Own).is_some(), "{per_step}: {:?}", rig.merge.status());
-        // The buffer holds 8,192 frames; a third of what it had to let go is of the channel that nobody else delivered.
+        // The buffer holds 8,192 frames. A third of those that it dropped belong to the channel that only this side has.
         let lost = rig.sent - rig.written;
         assert!(lost <= 30 + per_step * 400 / 3 - (8_192 / 3).min(per_step * 400 / 3), "{per_step}: {lost} lost");
     }
 }
 
-/// The owner died while the other line was silent: whatever the next standby brings until that one speaks, nobody else has.
+/// The owner died while the standby's side was silent. Until that side delivers again, only the next standby has the messages.
 #[test]
-fn a_line_that_was_silent_at_the_takeover_is_no_reference_for_what_came_before_it_spoke() {
+fn a_side_that_was_silent_at_the_takeover_is_not_a_reference_for_earlier_messages() {
     for silent_ms in [400, 1_000, 1_900, 5_000] {
         let mut rig = Rig::taken_over([0, 20]);
         rig.run(silent_ms, |rig| rig.trade("ticker", only(Side::Standby)));
@@ -713,10 +715,10 @@ fn a_line_that_was_silent_at_the_takeover_is_no_reference_for_what_came_before_i
     }
 }
 
-/// A line is seconds late when the relay of its twin gets stuck, and both are replaced: what it has brought meanwhile is older than what
-/// the twin had delivered, and no proof of what came since.
+/// The owner's side is seconds late when the relay stalls, and then both sides are replaced. What the late side delivered
+/// meanwhile is older than the standby's last frame, so it does not extend coverage.
 #[test]
-fn what_a_late_line_brings_is_no_proof() {
+fn a_late_side_does_not_extend_coverage() {
     let mut rig = Rig::new([0, 20]);
     let feed = |rig: &mut Rig| rig.every(20, |rig| rig.trade("ticker", BOTH));
     rig.warm_up(20);
@@ -726,7 +728,7 @@ fn what_a_late_line_brings_is_no_proof() {
     rig.reads[place(Side::Standby)] = false;
     rig.run(SECOND, feed);
     assert!(rig.behind_since_ms(Side::Own).is_some(), "{:?}", rig.notices);
-    assert!(rig.written <= written + 3, "all that it has brought are copies");
+    assert!(rig.written <= written + 3, "the late side has delivered only copies");
     rig.skew_ms[place(Side::Own)] = 0;
     rig.connect(Side::Own);
     rig.merge.standby_left();
@@ -739,7 +741,7 @@ fn what_a_late_line_brings_is_no_proof() {
 }
 
 #[test]
-fn a_line_that_lacks_nothing_was_a_proof_while_it_was_alone() {
+fn no_gap_is_reported_for_the_time_when_a_complete_side_was_the_only_one() {
     for side in Side::BOTH {
         let mut rig = Rig::new([0, 20]);
         rig.warm_up(20);
@@ -754,9 +756,9 @@ fn a_line_that_lacks_nothing_was_a_proof_while_it_was_alone() {
     }
 }
 
-/// Three seconds of copies are proof enough: what falls silent then was whole when the other line came.
+/// Three seconds of copies prove that a side was complete when the other side joined, even if it then falls silent.
 #[test]
-fn a_line_that_falls_silent_soon_after_the_other_came_was_a_proof_too() {
+fn no_gap_is_reported_for_a_side_that_falls_silent_soon_after_the_other_joined() {
     for side in Side::BOTH {
         let mut rig = Rig::new([0, 20]);
         rig.run(3 * SECOND, |rig| rig.every(20, |rig| rig.trade("ticker", BOTH)));
@@ -767,9 +769,9 @@ fn a_line_that_falls_silent_soon_after_the_other_came_was_a_proof_too() {
     }
 }
 
-/// It is silent, or drips, from its first moment: it never finds its place, and is behind all the same.
+/// A subscription that is silent or trickles from the start is never aligned, but is still reported as behind.
 #[test]
-fn a_new_line_that_is_silent_again_is_behind_again() {
+fn a_new_subscription_that_is_silent_again_is_behind_again() {
     for (side, drip_every) in [(Side::Own, 0), (Side::Standby, 0), (Side::Own, 100), (Side::Standby, 100)] {
         let mut rig = Rig::new([0, 20]);
         rig.warm_up(20);
@@ -784,7 +786,7 @@ fn a_new_line_that_is_silent_again_is_behind_again() {
             });
         };
         rig.run(3 * SECOND, &mut feed);
-        rig.assert_never_behind("it may come yet");
+        rig.assert_never_behind("the copies may still arrive");
         rig.run(30 * SECOND, &mut feed);
         assert!(rig.behind_since_ms(side).is_some(), "{side:?}, {drip_every}: {:?}", rig.merge.status());
         rig.run(MINUTE, |rig| rig.every(20, |rig| rig.trade("ticker", BOTH)));
@@ -793,9 +795,9 @@ fn a_new_line_that_is_silent_again_is_behind_again() {
     }
 }
 
-/// Beside a quick feed a heartbeat once a second, and the answer to the subscription, are next to nothing.
+/// Compared with a fast feed, one heartbeat a second and a subscription response are negligible.
 #[test]
-fn a_new_line_that_only_says_things_for_itself_is_behind_as_soon_as_a_silent_one() {
+fn a_new_subscription_with_only_control_messages_is_behind_as_soon_as_a_silent_one() {
     for side in Side::BOTH {
         let mut rig = Rig::new([0, 20]);
         rig.warm_up(10);
@@ -813,9 +815,9 @@ fn a_new_line_that_only_says_things_for_itself_is_behind_as_soon_as_a_silent_one
     }
 }
 
-/// It could be matched with nothing, as its twin was silent: what is usual between them is measured as soon as both speak.
+/// The subscription could not be aligned because the other side was silent. The skew is measured as soon as both deliver.
 #[test]
-fn a_line_that_could_be_matched_with_nothing_is_soon_known_well_enough_to_be_behind() {
+fn a_subscription_accepted_without_alignment_soon_has_a_measured_skew() {
     for side in Side::BOTH {
         let mut rig = Rig::new([0, 20]);
         rig.warm_up(20);
@@ -826,31 +828,31 @@ fn a_line_that_could_be_matched_with_nothing_is_soon_known_well_enough_to_be_beh
         let fiat = rig.notices.iter().filter(|(_, notice)| matches!(notice, Notice::AlignedByFiat { .. })).count();
         assert_eq!(fiat, 1, "{side:?}: {:?}", rig.notices);
         rig.run(500, |rig| rig.every(20, |rig| rig.trade("ticker", BOTH)));
-        assert!(rig.merge.status().at_risk, "{side:?}: fallen silent now, it would be missed only after the span");
+        assert!(rig.merge.status().at_risk, "{side:?}: silence now would be detected only after the span");
         rig.run(8 * SECOND, |rig| rig.every(20, |rig| rig.trade("ticker", BOTH)));
         assert!(!rig.merge.status().at_risk, "{side:?}: {:?}", rig.notices);
-        rig.assert_never_behind("it has spoken again, and was called silent before");
+        rig.assert_never_behind("the silent side delivers again, and its silence was already reported");
         rig.assert_found(side, 2 * SECOND, "the skew is known", |rig| {
             rig.every(20, |rig| rig.trade("ticker", only(side.other())));
         });
     }
 }
 
-/// What a line says again after its silence is taken for what it never got. It may not pass for lateness.
+/// After a silence, a side's repeats match messages that it never received. That must not be measured as skew.
 #[test]
-fn repeats_after_a_silence_are_no_skew() {
+fn repeats_after_a_silence_are_not_skew() {
     for (side, is_soon) in [(Side::Own, false), (Side::Standby, false), (Side::Own, true), (Side::Standby, true)] {
         let mut rig = Rig::new([0, 20]);
         let talk = |rig: &mut Rig, gets: Gets| {
             rig.sent += 1;
-            // Most say again what was said in the last ten seconds.
+            // Most messages repeat one of the last ten seconds.
             let again = rig.random(5) < 3;
             let n = rig.sent - if again { rig.random(rig.sent.min(2_000)) } else { 0 };
             rig.send(&format!(r#"{{"channel":"ticker","n":{n}}}"#), gets);
         };
         rig.run(MINUTE, |rig| rig.every(5, |rig| talk(rig, BOTH)));
         if is_soon {
-            // Accepted without a match, so that nothing is known of the skew.
+            // Accepted without alignment, so the skew is unknown.
             rig.disconnect(side.other());
             rig.run(500, |_| ());
             rig.connect(side.other());
@@ -863,9 +865,9 @@ fn repeats_after_a_silence_are_no_skew() {
     }
 }
 
-/// After a silence a channel's repeats are taken for what the line never got, for as long as the span: no sign of lateness.
+/// For a span after a silence, a channel's repeats match messages that the side never received. That is not lateness.
 #[test]
-fn a_channel_that_falls_silent_again_is_found_as_soon_as_the_first_time() {
+fn a_channel_that_falls_silent_again_is_detected_as_soon_as_the_first_time() {
     for (side, seed) in Side::BOTH.into_iter().flat_map(|side| (1..5).map(move |seed| (side, seed))) {
         let mut rig = Rig::new([0, 20]);
         rig.seed = seed;
@@ -895,9 +897,9 @@ fn a_channel_that_falls_silent_again_is_found_as_soon_as_the_first_time() {
     }
 }
 
-/// Many messages say again what was said a moment ago: which of them a joining subscription's are copies of nobody knows.
+/// Many messages repeat a recent one, so it is ambiguous which of them a joining subscription's frames are copies of.
 #[test]
-fn a_joining_subscription_of_a_feed_that_repeats_itself_knows_the_skew() {
+fn the_skew_of_a_joining_subscription_is_measured_on_a_repetitive_feed() {
     for (side, seed) in Side::BOTH.into_iter().flat_map(|side| (1..20).map(move |seed| (side, seed))) {
         let mut rig = Rig::new([0, 20]);
         rig.seed = seed;
@@ -923,9 +925,9 @@ fn a_joining_subscription_of_a_feed_that_repeats_itself_knows_the_skew() {
     }
 }
 
-/// A kind of message that comes only now, and a feed in which hardly a kind comes twice.
+/// Almost every message of this feed is of a new kind.
 #[test]
-fn a_silent_line_of_free_text_is_behind() {
+fn a_silent_side_of_a_free_text_feed_is_behind() {
     const WORDS: [&str; 12] =
         ["red", "blue", "fox", "over", "lazy", "dog", "jumps", "quick", "brown", "sleeps", "green", "again"];
     for side in Side::BOTH {
@@ -944,10 +946,10 @@ fn a_silent_line_of_free_text_is_behind() {
     }
 }
 
-// --- what status says ----------------------------------------------------------------------------------------------------------
+// --- status --------------------------------------------------------------------------------------------------------------------
 
 #[test]
-fn lines_that_never_align_show_their_messages_side_by_side() {
+fn a_subscription_that_never_aligns_provides_sample_frames() {
     let mut rig = Rig::new([0, 20]);
     let mut n = 0;
     rig.run(30 * SECOND, |rig| {
@@ -964,12 +966,12 @@ fn lines_that_never_align_show_their_messages_side_by_side() {
     assert_eq!(samples.len(), 3);
     assert_eq!(samples[2].0, rig.index[1]);
     assert!(samples[2].1.contains(r#""connection":"b""#));
-    assert_eq!(rig.merge.samples(Side::Own, 3).count(), 0, "the owner's line is the reference");
+    assert_eq!(rig.merge.samples(Side::Own, 3).count(), 0, "the owner's subscription is the reference");
     rig.assert_never_behind("both deliver");
 }
 
 #[test]
-fn messages_of_one_line_alone_are_kept_for_showing() {
+fn unmatched_messages_are_kept_as_samples() {
     let mut rig = Rig::new([0, 20]);
     rig.warm_up(20);
     for n in 0..7 {
@@ -986,7 +988,7 @@ fn messages_of_one_line_alone_are_kept_for_showing() {
 }
 
 #[test]
-fn idle_subscriptions_become_redundant_and_stay_so_when_something_comes() {
+fn idle_subscriptions_become_redundant_and_stay_so_when_messages_arrive() {
     let mut rig = Rig::new([0, 20]);
     rig.run(3 * SECOND, |_| {});
     let status = rig.merge.status();

@@ -1,4 +1,4 @@
-//! What a merge and a retention promise one by one, as short stories; the simulation tells the long ones.
+//! Tests of the guarantees of a merge and a retention, one short scenario each. The simulation covers longer scenarios.
 
 use proptest::prelude::*;
 use twinfeed_dedup::{
@@ -22,7 +22,7 @@ fn tail_record(id: RecordId, payload: &str, (subscription, index): (Subscription
     TailRecord { id, fingerprint: fingerprint(payload), subscription, index, acknowledged: false }
 }
 
-/// The numbered payloads `m<from>` to `m<until - 1>` with indices from `index` on.
+/// Delivers the payloads `m<from>` to `m<until - 1>`, with indices from `index` on.
 fn deliver(
     merge: &mut Merge<String>,
     subscription: SubscriptionId,
@@ -47,7 +47,7 @@ fn acks(merge: &mut Merge<String>) -> Vec<Ack> {
     acks.collect()
 }
 
-/// A merge whose two subscriptions have delivered `m0..m100`, all of it committed and acknowledged.
+/// Creates a merge whose two subscriptions have delivered `m0..m100`, all committed and acknowledged.
 fn redundant_merge() -> Merge<String> {
     let mut merge = Merge::new(Options::default(), 7);
     merge.own_subscription(Some(OWN), 0);
@@ -120,17 +120,17 @@ fn a_quiet_feed_becomes_redundant_without_a_commit() {
     for number in 10..20 {
         merge.frame(frame(STANDBY, number - 9, &format!("m{number}")), number * 200);
     }
-    assert!(merge.status().standby_aligned, "ten equal frames over two seconds are believed");
+    assert!(merge.status().standby_aligned, "ten equal frames over two seconds are enough");
     merge.idle_cut(4_000);
     let told = acks(&mut merge);
     assert_eq!(told.len(), 1);
     assert!(told[0].redundant && told[0].resolved.len() == 10);
     merge.idle_cut(4_010);
-    assert_eq!(acks(&mut merge), [], "no news, no ack");
+    assert_eq!(acks(&mut merge), [], "no change, no ack");
 }
 
 #[test]
-fn ten_equal_frames_at_once_are_not_believed() {
+fn ten_equal_frames_in_one_burst_do_not_align() {
     let mut merge = Merge::new(Options::default(), 1);
     merge.own_subscription(Some(OWN), 0);
     deliver(&mut merge, OWN, 1, 0..20, 0);
@@ -140,7 +140,7 @@ fn ten_equal_frames_at_once_are_not_believed() {
     assert!(!merge.status().standby_aligned);
 }
 
-/// What a new owner knows to be in the topic without having delivered it.
+/// Returns the number of records that a new owner knows to be in the topic without having delivered them.
 fn surplus(retention: Retention<String>) -> usize {
     Merge::take_over(Options::default(), 8, retention, [], 1_000).status().entries
 }
@@ -157,7 +157,7 @@ fn unseen_records_reach_the_standby_and_leave_its_surplus_again() {
         deliver(&mut merge, STANDBY, 101, 100..100 + delivered_too, 60);
         merge.idle_cut(70);
         for message in merge.take_messages() {
-            retention.receive(message).expect("an ack has no bytes");
+            retention.receive(message).expect("an ack cannot fail to decode");
         }
         assert!(retention.is_redundant());
         assert_eq!(surplus(retention), left);
@@ -165,7 +165,7 @@ fn unseen_records_reach_the_standby_and_leave_its_surplus_again() {
 }
 
 #[test]
-fn frames_before_and_beyond_the_next_index_are_not_taken_in() {
+fn frames_before_and_beyond_the_next_index_are_ignored() {
     let mut merge = redundant_merge();
     assert_eq!(merge.next_index(STANDBY), Some(101));
     assert_eq!(merge.frame(frame(STANDBY, 100, "m99"), 40), Observed::Ignored(Ignored::AlreadyReceived));
@@ -178,7 +178,7 @@ fn frames_before_and_beyond_the_next_index_are_not_taken_in() {
 }
 
 #[test]
-fn a_lone_subscription_that_reconnects_is_accepted_by_fiat() {
+fn a_lone_subscription_that_reconnects_is_accepted_without_alignment() {
     let mut merge = Merge::new(Options::default(), 1);
     merge.own_subscription(Some(OWN), 0);
     deliver(&mut merge, OWN, 1, 0..100, 1_000);
@@ -193,7 +193,7 @@ fn a_lone_subscription_that_reconnects_is_accepted_by_fiat() {
 }
 
 #[test]
-fn a_gap_has_its_beginning_however_long_it_was() {
+fn a_gap_keeps_its_start_time_however_long_it_lasts() {
     let mut merge = Merge::new(Options::default(), 1);
     merge.own_subscription(Some(OWN), 0);
     deliver(&mut merge, OWN, 1, 0..5, 1_000);
@@ -220,7 +220,7 @@ fn a_lone_subscription_that_reconnects_with_a_backlog_is_matched() {
     assert_eq!(merge.take_notices(), [Notice::Aligned { subscription: LATER, after_frames: 5 }]);
 }
 
-/// Nothing to vote with: the standby never aligns, and the owner's messages flow all the same.
+/// No fingerprint can vote for an offset, so the standby never aligns. The owner's messages are still written.
 #[test]
 fn a_feed_without_unique_payloads_flows_and_stays_at_risk() {
     let mut merge = Merge::new(Options::default(), 1);
@@ -241,10 +241,10 @@ fn a_feed_without_unique_payloads_flows_and_stays_at_risk() {
     assert!(status.at_risk && !status.standby_aligned, "{status:?}");
     assert_eq!(status.joining_frames, Options::default().joining_frames_max, "the buffer is bounded");
     let resolved: usize = acks(&mut merge).iter().map(|ack| ack.resolved.len()).sum();
-    assert_eq!(resolved, 20_000 - status.joining_frames, "what left the buffer need not be retained");
+    assert_eq!(resolved, 20_000 - status.joining_frames, "frames that left the buffer need not be retained");
 }
 
-/// The owner's connection comes back, never aligns, and then the standby's ends: the owner's goes on.
+/// The owner reconnects and is not aligned when the standby's connection ends. The stream continues with the owner's.
 #[test]
 fn an_unaligned_own_subscription_takes_over_when_the_reference_ends() {
     let mut merge = redundant_merge();
@@ -269,7 +269,7 @@ fn a_silent_reference_does_not_hold_a_delivering_subscription_for_ever() {
     assert_eq!(cut(&mut merge, 4_000).len(), 60);
 }
 
-/// A backlog after a stalled relay arrives at once: that is no reason to give up on a quiet owner.
+/// The backlog of a stalled relay arrives in one burst. That does not prove that a quiet owner is silent.
 #[test]
 fn a_backlog_does_not_make_the_reference_silent() {
     let mut merge = redundant_merge();
@@ -282,7 +282,7 @@ fn a_backlog_does_not_make_the_reference_silent() {
 }
 
 #[test]
-fn a_standby_that_lags_beyond_the_window_aligns_anew() {
+fn a_standby_that_lags_beyond_the_window_realigns() {
     let options = Options { entries_max: 1_024, ring_frames_max: 512, ..Options::default() };
     let mut merge = Merge::new(options, 1);
     merge.own_subscription(Some(OWN), 0);
@@ -295,7 +295,7 @@ fn a_standby_that_lags_beyond_the_window_aligns_anew() {
     assert!(merge.take_notices().contains(&Notice::AlignmentLost { subscription: STANDBY }));
     deliver(&mut merge, STANDBY, 101, 100..3_000, 20);
     assert!(merge.status().standby_aligned, "the backlog has aligned it again");
-    assert_eq!(cut(&mut merge, 30).len(), 3_000, "and repeated nothing");
+    assert_eq!(cut(&mut merge, 30).len(), 3_000, "and duplicated nothing");
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn a_subscription_that_ended_does_not_hold_the_window() {
 }
 
 #[test]
-fn feeds_that_differ_are_reported_and_united() {
+fn feeds_that_differ_are_reported_and_their_union_is_written() {
     let mut merge = redundant_merge();
     for number in 0..5_000_u64 {
         let now_ms = 100 + number * 10;
@@ -359,7 +359,7 @@ fn takeover_writes_what_the_topic_lacks_and_nothing_else() {
         whole: true,
         redundant: true,
     };
-    retention.receive(ToStandby::Ack(ack)).expect("an ack has no bytes");
+    retention.receive(ToStandby::Ack(ack)).expect("an ack cannot fail to decode");
     for (index, payload) in (1..).zip(["a", "b", "a", "c", "d"]) {
         retention.frame(frame(STANDBY, index, payload));
     }
@@ -377,23 +377,23 @@ fn takeover_writes_what_the_topic_lacks_and_nothing_else() {
     assert_eq!(merge.frame(frame(STANDBY, 7, "e"), 10), Observed::Fresh);
 }
 
-/// An owner that is cut off from its peers goes on writing until it is fenced: what its last ack says is long past, and the
-/// new standby has connected meanwhile.
+/// A partitioned owner keeps writing until it is fenced, so its last ack is far out of date. The new standby has
+/// connected in the meantime.
 #[test]
-fn a_joining_subscription_finds_what_a_cut_off_owner_wrote_after_its_last_ack() {
+fn a_joining_subscription_matches_what_a_partitioned_owner_wrote_after_its_last_ack() {
     let mut retention = Retention::new(Options::default());
     retention.subscribed(STANDBY);
     (1..=2_000).for_each(|index| retention.frame(frame(STANDBY, index, &format!("m{index}"))));
     let resolved = (1..=50).map(|index| Resolved { subscription: STANDBY, index, record: RecordId::UNKNOWN }).collect();
     let ack = Ack { subscription: STANDBY, unseen: Vec::new(), resolved, aligned: true, whole: true, redundant: true };
-    retention.receive(ToStandby::Ack(ack)).expect("an ack has no bytes");
+    retention.receive(ToStandby::Ack(ack)).expect("an ack cannot fail to decode");
     let tail = (51..=2_000).map(|n| tail_record(RecordId { epoch: 3, sequence: n }, &format!("m{n}"), (OWN, n)));
     let mut merge = Merge::take_over(Options::default(), 4, retention, tail, 0);
     assert_eq!(cut(&mut merge, 0).len(), 0, "the topic has everything");
     merge.standby_joined();
     merge.standby_subscription(Some(LATER), 10);
     let mut written = Vec::new();
-    // What it got while the takeover was under way comes at once, what follows comes from both.
+    // The frames received during the takeover arrive in one burst; later ones arrive on both subscriptions.
     for n in 501..=2_100 {
         merge.frame(frame(LATER, n - 500, &format!("m{n}")), 20);
         if n > 2_000 {
@@ -407,20 +407,20 @@ fn a_joining_subscription_finds_what_a_cut_off_owner_wrote_after_its_last_ack() 
     assert_eq!(written, expected);
 }
 
-/// A standby whose owner died before it had aligned it knows nothing of its place in the feed: repeats must not be taken
-/// for those that the topic has had long before.
+/// A standby whose owner died before aligning it does not know its position in the feed. Its repeats must not be matched
+/// with much older records of the topic.
 #[test]
-fn a_standby_that_was_never_aligned_finds_its_place_in_the_tail() {
+fn a_standby_that_was_never_aligned_finds_its_position_in_the_tail() {
     // Every third message is a repeat.
     let payload = |n: u64| if n.is_multiple_of(3) { format!("r{}", n % 4) } else { format!("m{n}") };
     for (first, expected_from) in [(901, 1_001), (1_001, 1_001), (1_011, 1_011)] {
         let mut retention = Retention::new(Options::default());
-        // What an earlier line of it had not seen is no matter of this one.
+        // The surplus of an earlier subscription does not apply to this one.
         retention.subscribed(LATER);
         let unseen = vec![(RecordId { epoch: 2, sequence: 9 }, fingerprint("r1"))];
         let ack =
             Ack { subscription: LATER, unseen, resolved: Vec::new(), aligned: true, whole: true, redundant: true };
-        retention.receive(ToStandby::Ack(ack)).expect("an ack has no bytes");
+        retention.receive(ToStandby::Ack(ack)).expect("an ack cannot fail to decode");
         retention.subscribed(STANDBY);
         for n in first..=1_100 {
             retention.frame(frame(STANDBY, n + 1 - first, &payload(n)));
@@ -434,7 +434,7 @@ fn a_standby_that_was_never_aligned_finds_its_place_in_the_tail() {
     }
 }
 
-/// Frames that begin after the tail, and say again once what it holds: nothing of them is old.
+/// The frames start after the tail, and some repeat its payloads. All of them are new messages.
 #[test]
 fn a_standby_without_an_overlap_loses_no_repeat() {
     for lacks in [0, 1] {
@@ -453,9 +453,9 @@ fn a_standby_without_an_overlap_loses_no_repeat() {
     }
 }
 
-/// The line without a place leaves a channel out, and much is said twice.
+/// The unaligned subscription omits a channel, and many payloads occur twice.
 #[test]
-fn a_standby_that_lacks_a_channel_finds_its_place_in_the_tail() {
+fn a_standby_that_lacks_a_channel_finds_its_position_in_the_tail() {
     let payload = |n: u64| if n.is_multiple_of(4) { format!("m{}", n / 2) } else { format!("m{n}") };
     let is_lacked = |n: u64| n.is_multiple_of(3);
     let mut retention = Retention::new(Options::default());
@@ -470,9 +470,9 @@ fn a_standby_that_lacks_a_channel_finds_its_place_in_the_tail() {
     assert_eq!(written, expected);
 }
 
-/// While a batch is long under way, the owner's line comes: it may have begun before the standby's, and have what nobody else has.
+/// The standby's connection ends while a batch is in flight. The ack must not wait for the commit.
 #[test]
-fn a_standby_hears_at_once_that_it_is_redundant_no_more() {
+fn a_standby_is_notified_at_once_when_it_is_no_longer_redundant() {
     let mut merge = redundant_merge();
     deliver(&mut merge, OWN, 101, 100..110, 30);
     assert_eq!(cut(&mut merge, 40).len(), 10);
@@ -480,12 +480,12 @@ fn a_standby_hears_at_once_that_it_is_redundant_no_more() {
     merge.caught_up(Side::Own, 200);
     assert_eq!(acks(&mut merge).last().map(|ack| ack.redundant), Some(false));
     merge.caught_up(Side::Own, 400);
-    assert!(acks(&mut merge).is_empty(), "it knows");
+    assert!(acks(&mut merge).is_empty(), "the change is sent only once");
 }
 
-/// Acks of an owner that has forgotten a standby's lines say nothing of the frames that are left of them.
+/// Once the owner has forgotten a standby's subscriptions, its acks do not cover their remaining frames.
 #[test]
-fn what_a_forgotten_standby_holds_has_no_place() {
+fn the_frames_of_a_forgotten_standby_are_unaligned() {
     let mut retention = Retention::new(Options::default());
     retention.subscribed(STANDBY);
     let ack = Ack {
@@ -496,17 +496,17 @@ fn what_a_forgotten_standby_holds_has_no_place() {
         whole: true,
         redundant: true,
     };
-    retention.receive(ToStandby::Ack(ack)).expect("an ack has no bytes");
+    retention.receive(ToStandby::Ack(ack)).expect("an ack cannot fail to decode");
     retention.frame(frame(STANDBY, 1, "x"));
     assert!(!retention.has_unplaced());
     retention.forgotten();
     assert!(retention.has_unplaced());
 }
 
-/// The last connection had its place, the present one not yet: what was acknowledged is new to the frames of the one, and may be
-/// among those of the other.
+/// The previous subscription was aligned and the current one is not yet. Acknowledged records cannot match the former's
+/// frames, but may match the latter's.
 #[test]
-fn a_line_with_a_place_and_one_without_are_matched_each_with_its_own_part_of_the_tail() {
+fn an_aligned_and_an_unaligned_subscription_each_match_their_own_part_of_the_tail() {
     let mut retention = Retention::new(Options::default());
     retention.subscribed(LATER);
     let ack = |resolved| Ack {
@@ -517,8 +517,8 @@ fn a_line_with_a_place_and_one_without_are_matched_each_with_its_own_part_of_the
         whole: true,
         redundant: true,
     };
-    retention.receive(ToStandby::Ack(ack(Vec::new()))).expect("an ack has no bytes");
-    // A heartbeat that the topic has had before, and one message that only this line brought.
+    retention.receive(ToStandby::Ack(ack(Vec::new()))).expect("an ack cannot fail to decode");
+    // A heartbeat that equals an earlier record, and a message that only this subscription delivered.
     retention.frame(frame(LATER, 1, "heartbeat"));
     retention.frame(frame(LATER, 2, "alone"));
     retention.subscribed(STANDBY);
@@ -542,7 +542,7 @@ fn a_line_with_a_place_and_one_without_are_matched_each_with_its_own_part_of_the
 }
 
 #[test]
-fn a_retention_gives_up_the_oldest_and_continues_a_relay_anywhere() {
+fn a_retention_drops_the_oldest_frame_and_resumes_a_relay_at_any_index() {
     let mut retention = Retention::new(Options::default());
     retention.subscribed(STANDBY);
     (1..=5).for_each(|index| retention.frame(frame(STANDBY, index, "x")));
@@ -551,10 +551,10 @@ fn a_retention_gives_up_the_oldest_and_continues_a_relay_anywhere() {
     assert_eq!(retention.drop_oldest().map(|dropped| (dropped.frame.index, dropped.is_gap)), Some((1, false)));
     let resolved = vec![Resolved { subscription: STANDBY, index: 3, record: RecordId::UNKNOWN }];
     let ack = Ack { subscription: LATER, unseen: Vec::new(), resolved, aligned: true, whole: true, redundant: true };
-    retention.receive(ToStandby::Ack(ack)).expect("an ack has no bytes");
+    retention.receive(ToStandby::Ack(ack)).expect("an ack cannot fail to decode");
     let left: Vec<u64> = retention.retained().map(|frame| frame.index).collect();
     assert_eq!(left, [2, 4, 5]);
-    assert!(!retention.is_redundant(), "the ack speaks of another subscription");
+    assert!(!retention.is_redundant(), "the ack is for another subscription");
 }
 
 #[test]
@@ -566,7 +566,7 @@ fn a_damaged_snapshot_changes_nothing() {
     assert_eq!(surplus(retention), 0);
 }
 
-/// The window in ten lines: the count of a payload in the topic is the largest count of any subscription.
+/// Reference model of the window: the count of a payload in the topic is its largest count on any subscription.
 fn naive(frames: &[(bool, u8)]) -> Vec<u8> {
     let (mut written, mut seen) = (Vec::new(), [[0; 256]; 2]);
     for (is_standby, payload) in frames {
@@ -580,9 +580,9 @@ fn naive(frames: &[(bool, u8)]) -> Vec<u8> {
 }
 
 proptest! {
-    /// Aligned subscriptions in any order, with any repeats, give what the naive window gives.
+    /// For aligned subscriptions in any order and with any repeats, the output equals that of the reference model.
     #[test]
-    fn the_window_is_the_naive_window(frames in prop::collection::vec((any::<bool>(), 0_u8..6), 0..400), commits in 1_usize..40) {
+    fn the_window_agrees_with_the_naive_model(frames in prop::collection::vec((any::<bool>(), 0_u8..6), 0..400), commits in 1_usize..40) {
         let mut merge = redundant_merge();
         let (mut indices, mut written) = ([100_u64; 2], Vec::new());
         for (number, (is_standby, payload)) in frames.iter().enumerate() {
@@ -603,7 +603,7 @@ proptest! {
         payloads.sort_unstable();
         expected.sort_unstable();
         prop_assert_eq!(payloads, expected);
-        // Everything the standby delivered is resolved, once each. Index 0 is no frame: it expires a record from the surplus.
+        // Every frame of the standby is resolved exactly once. Index 0 is not a frame: it removes a record from the surplus.
         let mut resolved: Vec<u64> = acks(&mut merge).iter().flat_map(|ack| &ack.resolved).map(|frame| frame.index).collect();
         resolved.retain(|index| *index > 0);
         resolved.sort_unstable();
@@ -617,7 +617,7 @@ fn heavy(subscription: SubscriptionId, index: u64, payload: &str, bytes: usize) 
     Frame { bytes, ..frame(subscription, index, payload) }
 }
 
-/// A standby whose copies differ never aligns: its buffer has a limit of its own, and no record goes for it.
+/// A standby whose copies differ never aligns. Its buffer has a separate limit, so no record is dropped because of it.
 #[test]
 fn a_joining_subscription_that_never_aligns_costs_no_record() {
     const FRAME_BYTES: usize = 40_000;
@@ -643,7 +643,11 @@ fn a_joining_subscription_that_never_aligns_costs_no_record() {
     assert_eq!(written, 10_000);
     let joining = merge.status().joining_frames;
     assert_eq!(joining * FRAME_BYTES, merge.bytes().joining);
-    assert_eq!(resolved, 10_000 - joining, "what left the buffer is resolved: the standby need not keep it");
+    assert_eq!(
+        resolved,
+        10_000 - joining,
+        "frames that left the buffer are resolved, so the standby need not keep them"
+    );
 }
 
 #[test]
@@ -662,7 +666,7 @@ fn one_frame_is_always_allowed() {
     assert_eq!((merge.status().joining_frames, merge.bytes().joining), (1, 10));
 }
 
-/// Nothing else delivers: the buffer's frames are all there is, and none may go.
+/// No other subscription delivers these frames, so none may be dropped.
 #[test]
 fn a_full_buffer_without_a_reference_is_accepted_and_not_evicted() {
     let options = Options { joining_bytes_max: 65_536, ..Options::default() };
@@ -701,8 +705,8 @@ fn sums_of_bytes_are_exact() {
     let resolved = vec![Resolved { subscription: STANDBY, index: 3, record: RecordId::UNKNOWN }];
     let ack =
         Ack { subscription: STANDBY, unseen: Vec::new(), resolved, aligned: false, whole: true, redundant: false };
-    retention.receive(ToStandby::Ack(ack.clone())).expect("an ack has no bytes");
-    retention.receive(ToStandby::Ack(ack)).expect("an ack has no bytes");
+    retention.receive(ToStandby::Ack(ack.clone())).expect("an ack cannot fail to decode");
+    retention.receive(ToStandby::Ack(ack)).expect("an ack cannot fail to decode");
     assert_eq!(retention.bytes(), 400);
     retention.drop_oldest();
     retention.subscribed(LATER);
@@ -710,9 +714,9 @@ fn sums_of_bytes_are_exact() {
     assert_eq!((retention.bytes(), retention.retained_frames()), (0, 0));
 }
 
-/// What its owner does not count on is no gap; what it does count on is one, and ends redundancy until it is resolved.
+/// Dropping a frame is a gap only if the owner relies on it. The standby is then not redundant until the frame is resolved.
 #[test]
-fn a_full_retention_says_which_drop_is_a_gap() {
+fn a_full_retention_reports_which_drop_is_a_gap() {
     let ack = |resolved: &[u64], redundant| {
         let resolved =
             resolved.iter().map(|&index| Resolved { subscription: STANDBY, index, record: RecordId::UNKNOWN });
@@ -723,16 +727,16 @@ fn a_full_retention_says_which_drop_is_a_gap() {
     let mut retention = Retention::new(Options::default());
     retention.subscribed(STANDBY);
     (1..=9).for_each(|index| retention.frame(frame(STANDBY, index, "x")));
-    assert_eq!(is_gap(&mut retention), Some(false), "the owner's own line has it");
-    retention.receive(ack(&[2], true)).expect("an ack has no bytes");
+    assert_eq!(is_gap(&mut retention), Some(false), "the owner's own subscription has it");
+    retention.receive(ack(&[2], true)).expect("an ack cannot fail to decode");
     assert!(retention.is_redundant());
-    assert_eq!(is_gap(&mut retention), Some(true), "3: the owner counts on it");
-    assert!(!retention.is_redundant(), "whatever the owner says");
-    retention.receive(ack(&[4], true)).expect("an ack has no bytes");
+    assert_eq!(is_gap(&mut retention), Some(true), "the owner relies on frame 3");
+    assert!(!retention.is_redundant(), "despite the owner's ack");
+    retention.receive(ack(&[4], true)).expect("an ack cannot fail to decode");
     assert!(!retention.is_redundant());
-    retention.receive(ack(&[3], true)).expect("an ack has no bytes");
+    retention.receive(ack(&[3], true)).expect("an ack cannot fail to decode");
     assert!(retention.is_redundant(), "its content is in the topic after all");
-    // A reconnect: what the earlier subscription delivered is counted on, what the new one delivers is not yet.
+    // After a reconnect, the owner relies on the earlier subscription's frames, but not yet on the new one's.
     retention.subscribed(LATER);
     retention.frame(frame(LATER, 1, "x"));
     assert_eq!(
@@ -741,14 +745,15 @@ fn a_full_retention_says_which_drop_is_a_gap() {
     );
     retention.frame(frame(LATER, 2, "x"));
     retention.owner_gone();
-    assert_eq!(is_gap(&mut retention), Some(true), "nobody else has it now");
+    assert_eq!(is_gap(&mut retention), Some(true), "no other node has it now");
 }
 
 // --- windows that are too small -----------------------------------------------------------------------------------------------------
 
-/// The standby lags beyond the window, and then the owner's line is down: the backlog repeats nothing, however slowly it comes.
+/// The standby lags beyond the window, and then the owner's connection ends. However slowly the backlog arrives, it causes
+/// no duplicates.
 #[test]
-fn a_lone_laggard_beyond_the_window_repeats_nothing() {
+fn a_lone_subscription_that_lags_beyond_the_window_duplicates_nothing() {
     let options = Options { entries_max: 1_024, ring_frames_max: 512, ..Options::default() };
     let mut merge = Merge::new(options, 1);
     merge.own_subscription(Some(OWN), 0);
@@ -759,7 +764,7 @@ fn a_lone_laggard_beyond_the_window_repeats_nothing() {
     assert!(merge.status().standby_aligned);
     deliver(&mut merge, OWN, 101, 100..1_100, 10);
     merge.own_subscription(None, 20);
-    // The relay was slow: what it held comes in pieces, over a second.
+    // The relay was slow, and its backlog arrives gradually over more than a second.
     let mut written = cut(&mut merge, 30).len();
     merge.committed();
     for (index, number) in (101..).zip(100..2_000) {
@@ -772,20 +777,20 @@ fn a_lone_laggard_beyond_the_window_repeats_nothing() {
 }
 
 #[test]
-fn a_window_that_is_full_before_its_span_says_so() {
+fn a_window_that_is_full_before_its_span_reports_the_shorter_span() {
     let options = Options { entries_max: 1_024, ..Options::default() };
     let mut merge = Merge::new(options, 1);
     merge.own_subscription(Some(OWN), 0);
     for number in 0..3_000 {
         merge.frame(frame(OWN, number + 1, &format!("m{number}")), number);
     }
-    let held_ms = merge.status().span_cut_to_ms.expect("1,024 entries are one second of ten");
+    let held_ms = merge.status().span_cut_to_ms.expect("1,024 entries cover one second of the ten-second span");
     assert!((1_000..1_100).contains(&held_ms), "{held_ms}");
     merge.idle_cut(70_000);
     assert_eq!(merge.status().span_cut_to_ms, None);
 }
 
-/// First frames that are older than the last one of what they could not be matched with: the bounds hold both.
+/// The joining subscription's first frames are older than the reference's last frame. The gap's bounds include both.
 #[test]
 fn a_gap_never_ends_before_it_begins() {
     let mut merge = redundant_merge();
@@ -799,8 +804,8 @@ fn a_gap_never_ends_before_it_begins() {
     assert_eq!(merge.take_notices(), [Notice::MayDuplicate { subscription: LATER, frames: 20 }, fiat]);
 }
 
-/// The line of the new owner is silent from before the takeover, and nobody knew: the gap begins with the last message that
-/// somebody has.
+/// The new owner's subscription has been silent since before the takeover, undetected. The gap begins with the last
+/// message that either node received.
 #[test]
 fn a_gap_after_a_takeover_begins_with_what_was_delivered_last() {
     let mut retention = Retention::new(Options::default());
@@ -823,7 +828,7 @@ fn a_gap_after_a_takeover_begins_with_what_was_delivered_last() {
     let status = merge.status();
     assert!(!status.own_aligned && status.redundant && status.at_risk, "{status:?}");
     merge.frame(frame(STANDBY, 1, "m150"), 14_600);
-    assert!(merge.status().at_risk, "one copy does not show where it stands");
+    assert!(merge.status().at_risk, "one copy does not prove a position");
     deliver(&mut merge, STANDBY, 2, 151..180, 14_700);
     assert!(merge.status().at_risk, "these may be repeats of what it lacked");
     deliver(&mut merge, STANDBY, 31, 180..200, 15_800);
@@ -831,10 +836,10 @@ fn a_gap_after_a_takeover_begins_with_what_was_delivered_last() {
         deliver(&mut merge, LATER, index, index..index + 30, at_ms);
         deliver(&mut merge, STANDBY, index - 149, index..index + 30, at_ms + 50);
     }
-    assert!(!merge.status().at_risk, "it would be missed by now");
+    assert!(!merge.status().at_risk, "the skew is measured by now, so silence would be detected");
 }
 
-/// Both lines are up and idle; then the first message comes and the owner dies, with or without having written it.
+/// Both sides are connected and idle. The first message arrives and the owner dies, with or without having written it.
 #[test]
 fn the_first_message_after_an_idle_time_is_safe() {
     for written in [false, true] {
@@ -848,9 +853,9 @@ fn the_first_message_after_an_idle_time_is_safe() {
     }
 }
 
-/// The new owner's line has given up, and its standby brings what the former owner has written while this node was frozen.
+/// The new owner has no subscription, and its standby delivers messages that the former owner wrote while this node was frozen.
 #[test]
-fn an_owner_without_a_line_compares_its_standbys_with_the_topic() {
+fn an_owner_without_a_subscription_aligns_its_standby_with_the_topic() {
     let written = |n: u64| tail_record(RecordId { epoch: 3, sequence: n + 1 }, &format!("m{n}"), (OWN, n + 1));
     let mut merge =
         Merge::take_over(Options::default(), 4, Retention::new(Options::default()), (0..200).map(written), 0);
@@ -861,9 +866,9 @@ fn an_owner_without_a_line_compares_its_standbys_with_the_topic() {
     assert_eq!(payloads, (200..210).map(|n| format!("m{n}")).collect::<Vec<_>>());
 }
 
-/// The only line that is left has been matched a moment ago, and ends too. A standby that has started over is older than that moment.
+/// The only remaining subscription ends just after it was aligned. A restarted standby delivers frames from before that cut.
 #[test]
-fn what_a_line_brought_before_it_was_matched_is_a_reference_too() {
+fn frames_from_before_an_alignment_serve_as_a_reference_too() {
     let mut merge = redundant_merge();
     merge.own_subscription(Some(LATER), 40);
     deliver(&mut merge, STANDBY, 101, 100..200, 50);
@@ -877,9 +882,10 @@ fn what_a_line_brought_before_it_was_matched_is_a_reference_too() {
     assert_eq!(cut(&mut merge, 1_000).len(), 110, "m100 to m209, each once");
 }
 
-/// The owner's line has begun before its reference, with a repeat of what comes later. A standby that starts over is cut between the two.
+/// The owner's subscription starts before its reference, with a payload that recurs later. A reconnected standby's cut falls
+/// between the two occurrences.
 #[test]
-fn a_repeat_from_before_the_reference_takes_the_place_of_no_later_message() {
+fn a_repeat_from_before_the_reference_does_not_replace_a_later_message() {
     let payload = |n: u64| if [5, 85].contains(&n) { "again".to_owned() } else { format!("m{n}") };
     let bring = |merge: &mut Merge<String>, subscription, numbers: std::ops::Range<u64>| {
         (1..).zip(numbers).for_each(|(index, n)| _ = merge.frame(frame(subscription, index, &payload(n)), 10));

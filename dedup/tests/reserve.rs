@@ -1,4 +1,4 @@
-//! A line that finds its place in the topic by itself: what it takes over then is exactly what the topic lacks.
+//! Tests that a second standby that has found its own position writes exactly what the topic lacks at a takeover.
 
 #![allow(clippy::expect_used, reason = "a failed step of a test is a failed test")]
 
@@ -7,7 +7,7 @@ use twinfeed_dedup::{Fingerprint, Frame, FrameKind, Merge, Options, RecordId, Re
 const LINE: SubscriptionId = SubscriptionId(1);
 const OWNERS: SubscriptionId = SubscriptionId(2);
 
-/// Each tenth message is the same one again.
+/// Returns the n-th payload. Every tenth one is the same.
 fn payload(n: u64) -> String {
     if n % 10 == 5 { "again".to_owned() } else { format!("m{n}") }
 }
@@ -20,9 +20,9 @@ fn frame(n: u64) -> Frame<String> {
     Frame { subscription: LINE, index: n, fingerprint: fingerprint(n), bytes: 1, payload: payload(n) }
 }
 
-/// The owner's own line lacked one, and it came with the other's, far behind: in the feed's order it is not where it is in the topic.
+/// The owner's subscription missed a message, which the standby's delivered much later, so it is out of order in the topic.
 #[test]
-fn a_repeat_is_not_taken_for_a_message_that_was_written_late() {
+fn a_repeat_is_not_mistaken_for_a_message_that_was_written_late() {
     let mut topic: Vec<u64> = (1..=380).collect();
     let late = topic.remove(104);
     topic.insert(280, late);
@@ -34,7 +34,7 @@ fn a_repeat_is_not_taken_for_a_message_that_was_written_late() {
     retention.subscribed(LINE);
     (1..=350).for_each(|n| retention.frame(frame(n)));
     retention.follow(&trail, |_, _| false).expect("hundreds of messages in common");
-    assert!(retention.is_redundant(), "it has a place");
+    assert!(retention.is_redundant(), "it has found its position");
     (351..=400).for_each(|n| retention.frame(frame(n)));
 
     let of = |at: usize, n: u64| TailRecord {
@@ -48,7 +48,7 @@ fn a_repeat_is_not_taken_for_a_message_that_was_written_late() {
     let mut merge = Merge::take_over(Options::default(), 2, retention, tail, 0);
     let written: Vec<String> = merge
         .cut(0, usize::MAX, usize::MAX)
-        .expect("the rest of the line")
+        .expect("the remaining frames")
         .into_iter()
         .map(|record| record.payload)
         .collect();

@@ -1,7 +1,7 @@
-//! The promise under random kills, reconnects and relay breaks: nothing lost, nothing repeated, order kept.
+//! Tests the guarantee under random kills, reconnects and relay breaks: nothing lost, nothing duplicated, order kept.
 //!
-//! `TWINFEED_SEEDS` sets the seeds per test and share of repeats (default 50; the slow profile is 10,000; tests with longer
-//! runs take a part of them), `TWINFEED_SEED` runs a single one. A failure names its seed and the command that repeats it.
+//! `TWINFEED_SEEDS` sets the number of seeds per test and share of repeats (default 50; the slow profile uses 10,000; long
+//! tests run a fraction). `TWINFEED_SEED` runs a single seed. A failure prints its seed and the command that reproduces it.
 
 mod simulation;
 
@@ -12,7 +12,7 @@ use simulation::{Bug, Outcome, Scenario, run};
 
 const SEEDS: u64 = 50;
 
-/// What a number of runs came to.
+/// The summed outcomes of several runs.
 #[derive(Debug, Default)]
 struct Total {
     runs: u64,
@@ -54,7 +54,7 @@ fn setting(name: &str) -> Option<u64> {
     env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name}={value} is not a number")))
 }
 
-/// Runs a part (one in `share`) of the configured seeds.
+/// Runs one in `share` of the configured seeds.
 fn runs(name: &str, scenario: &Scenario, share: u64) -> Total {
     let mut total = Total::default();
     let seeds = match setting("TWINFEED_SEED") {
@@ -87,7 +87,7 @@ fn assert_exact(name: &str, scenario: &Scenario, share: u64) {
     let total = runs(name, scenario, share);
     if let Some(seed) = total.first_bad_seed {
         panic!(
-            "{} lost, {} duplicated, {} out of order, {} silences missed, {} lines falsely behind, first with seed {seed} at {:.0} % repeats; repeat it with \
+            "{} lost, {} duplicated, {} out of order, {} silences missed, {} sides wrongly reported as behind, first with seed {seed} at {:.0} % repeats; reproduce it with \
              TWINFEED_SEED={seed} cargo test -p twinfeed-dedup --test takeover_simulation {name} -- --nocapture",
             total.lost,
             total.duplicated,
@@ -106,7 +106,7 @@ fn in_order_feeds_are_exact() {
     }
 }
 
-/// Rarely repeated payloads stay exact; what heavily repeated ones leave is the residue of the executable model.
+/// With reordering, the merge is exact only if few payloads repeat. The next test bounds the error for many repeats.
 #[test]
 fn interleaving_feeds_are_exact_up_to_thirty_percent_repeats() {
     for repeats in [0.0, 0.3] {
@@ -116,9 +116,9 @@ fn interleaving_feeds_are_exact_up_to_thirty_percent_repeats() {
 }
 
 #[test]
-fn interleaving_feeds_with_many_repeats_leave_no_more_than_the_model() {
+fn interleaving_feeds_with_many_repeats_stay_within_the_error_bound() {
     for (repeats, residue_max) in [(0.7, 0.05), (0.95, 0.3)] {
-        let name = "interleaving_feeds_with_many_repeats_leave_no_more_than_the_model";
+        let name = "interleaving_feeds_with_many_repeats_stay_within_the_error_bound";
         let total = runs(name, &Scenario::of_the_model(repeats, 3.0), 1);
         println!("    {:.3} messages per takeover", total.per_takeover());
         if setting("TWINFEED_SEED").is_none() {
@@ -144,20 +144,20 @@ fn connections_that_drop_while_joining_are_exact() {
     }
 }
 
-/// A line falls silent while its twin goes on: it is found in time and connected anew, and nothing is lost or repeated.
+/// One side falls silent while the other continues. It is detected in time and reconnected, without loss or duplicates.
 #[test]
-fn silent_lines_are_found_and_exact() {
+fn silent_subscriptions_are_detected_and_exact() {
     for (gap_ms, repeats, reorder_ms) in
         [(1.0, 0.0, 0.0), (1.0, 0.7, 0.0), (1.0, 0.3, 3.0), (20.0, 0.3, 0.0), (100.0, 0.0, 0.0)]
     {
         let messages = (60_000.0 / gap_ms) as usize;
         let base = Scenario::of_the_model(repeats, reorder_ms);
         let scenario = Scenario { gap_ms, messages, silences: 4, flaps: 2, kills: 2, relay_breaks: 1, ..base };
-        assert_exact("silent_lines_are_found_and_exact", &scenario, 12);
+        assert_exact("silent_subscriptions_are_detected_and_exact", &scenario, 12);
     }
 }
 
-/// Few messages: joining subscriptions have to be believed early, or nothing is ever redundant.
+/// On a slow feed, joining subscriptions must align on few messages, or the stream would never become redundant.
 #[test]
 fn slow_feeds_align_and_are_exact() {
     for (gap_ms, repeats) in [(20.0, 0.0), (20.0, 0.3), (200.0, 0.0), (200.0, 0.3), (1_000.0, 0.3)] {
@@ -176,10 +176,10 @@ fn fast_feeds_are_exact() {
     }
 }
 
-/// Servers send again, on the same line and on the next: each message is written once all the same.
+/// Servers resend messages, on the same connection and on the next. Each message is still written once.
 #[test]
-fn where_nothing_may_come_twice_nothing_does() {
-    let name = "where_nothing_may_come_twice_nothing_does";
+fn distinct_messages_are_written_once_despite_resends() {
+    let name = "distinct_messages_are_written_once_despite_resends";
     let base = Scenario::of_distinct_messages();
     assert_exact(name, &base, 1);
     assert_exact(name, &Scenario { reorder_ms: 3.0, ..base.clone() }, 2);
@@ -199,13 +199,14 @@ fn kills_right_after_reconnects_are_exact() {
     }
 }
 
-/// The bugs that the suite seeds into whole nodes, here in the merge alone. `cargo test -p twinfeed-dedup --features faults`.
+/// Injects into the merge alone the bugs that other suites inject into whole nodes.
+/// Run with `cargo test -p twinfeed-dedup --features faults`.
 #[cfg(feature = "faults")]
 #[test]
-fn each_seeded_bug_is_noticed() {
+fn each_injected_bug_is_detected() {
     use twinfeed_dedup::Bug::{DedupOff, NoAlignment, PrefixAcks, ReleaseBeforeCommit};
     for bug in [NoAlignment, PrefixAcks, ReleaseBeforeCommit, DedupOff] {
-        // Only where the connections interleave differently is a later frame resolved first.
+        // A later frame is resolved first only if the connections interleave differently.
         let (repeats, reorder_ms) = if bug == PrefixAcks { (0.0, 10.0) } else { (0.7, 0.0) };
         let mut scenario = Scenario::of_the_model(repeats, reorder_ms);
         let mut total = Total::default();
@@ -218,9 +219,10 @@ fn each_seeded_bug_is_noticed() {
     }
 }
 
-/// The same, rule by rule: messages are remembered though every line has them, and a line without a common message is not counted on.
+/// Each rule for distinct messages is needed: entries are kept after every side has delivered them, a standby is not relied
+/// on before it is redundant, and a takeover reads the tail.
 #[test]
-fn each_rule_for_what_may_not_come_twice_is_noticed() {
+fn each_removed_rule_for_distinct_messages_is_detected() {
     let base = Scenario::of_distinct_messages();
     let mut forgetful = base.clone();
     forgetful.options.distinct = Distinct::None;
@@ -234,9 +236,9 @@ fn each_rule_for_what_may_not_come_twice_is_noticed() {
     }
 }
 
-/// Every rule of the protocol is needed: without it the simulation must lose or repeat messages.
+/// Every rule of the protocol is needed: without it the simulation must lose or duplicate messages.
 #[test]
-fn each_rule_taken_away_is_noticed() {
+fn each_removed_rule_is_detected() {
     for bug in [
         Bug::NoAlignment,
         Bug::NoWaitForRedundant,
@@ -252,7 +254,7 @@ fn each_rule_taken_away_is_noticed() {
         }
         match bug {
             Bug::AckWithoutSubscription => scenario = Scenario { bug, ..chased_by_kills(0.7) },
-            // Only where the connections interleave differently is a later frame resolved first.
+            // A later frame is resolved first only if the connections interleave differently.
             Bug::PrefixAcks => scenario = Scenario { bug, ..Scenario::of_the_model(0.0, 10.0) },
             _ => {}
         }

@@ -1,6 +1,6 @@
-//! The chosen fields: a tree of names, and which of its two sides counts.
+//! The field selection: a tree of member names, and whether the named fields are included or excluded.
 //!
-//! `reading` goes down the tree with the message; equal choices are equal values, however they were written.
+//! `reading` walks the tree while it parses a message. Equivalent selections compare equal, however they were written.
 
 use std::collections::BTreeSet;
 
@@ -10,18 +10,18 @@ use super::pointer::{POINTERS_MAX, PointerError, pointer_names};
 use super::reading::{digest, read};
 use crate::{Fingerprint, FrameKind};
 
-/// Tells a message that is compared byte for byte from one that is read. Persisted, as are the two below.
+/// Separates byte-for-byte fingerprints from field fingerprints. Persisted, as are the two seeds below.
 const WHOLE_SEED: u64 = 0x6279_7465_666f_7262;
 const ALL_BUT_SEED: u64 = 1;
 const ONLY_SEED: u64 = 2;
 
-/// The fields of a JSON message by which it is recognised.
+/// The JSON fields that identify a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fields {
-    /// What is not named counts.
+    /// The named fields are excluded and all others are compared.
     pub(super) rest_counts: bool,
     root: Names,
-    /// Made of the choice, so that fingerprints of two choices are never equal.
+    /// Derived from the selection, so that different selections yield different fingerprints.
     seed: u64,
 }
 
@@ -32,54 +32,54 @@ pub(super) struct Names(Vec<Named>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Named {
     name: Box<[u8]>,
-    /// The same as a place in a list, if it can be one.
+    /// The name as an array index, if it is a valid one.
     place: Option<u64>,
     leads: Leads,
 }
 
-/// What is behind a name.
+/// The target of a name in the tree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Leads {
-    /// Further names.
+    /// The next level of names.
     To(Names),
     /// The field itself.
     Field,
-    /// A number of the message, the first or the second that is asked for. It is no part of the digest.
+    /// The first or second sequence number to extract. It is not part of the digest.
     Number(usize),
 }
 
-/// What of a value counts.
+/// The part of a JSON value that goes into the digest.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Part<'a> {
     All,
     Nothing,
-    /// It depends on the names in it.
+    /// Decided per member, by these names.
     By(&'a Names),
-    /// Its value is asked for, and nothing else of it.
+    /// Nothing; the value is extracted as a sequence number.
     Number(usize),
 }
 
-/// What a message says of its place.
+/// The digest and sequence numbers extracted from a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Caught {
-    /// Of the fields that count.
+    /// Digest of the selected fields.
     pub(super) digest: u128,
     pub(super) numbers: [Option<u64>; 2],
 }
 
 impl Fields {
-    /// All of a message but these fields, as JSON pointers.
+    /// Selects everything except the fields at these JSON pointers.
     ///
     /// # Errors
-    /// One of them is no pointer, or there are too many.
+    /// A pointer is invalid, or there are too many.
     pub fn all_but(pointers: &[&str]) -> Result<Self, PointerError> {
         Self::new(true, pointers)
     }
 
-    /// These fields alone, as JSON pointers.
+    /// Selects only the fields at these JSON pointers.
     ///
     /// # Errors
-    /// One of them is no pointer, or there are too many.
+    /// A pointer is invalid, or there are too many.
     pub fn only(pointers: &[&str]) -> Result<Self, PointerError> {
         Self::new(false, pointers)
     }
@@ -92,7 +92,7 @@ impl Fields {
         for pointer in pointers {
             ways.insert(pointer_names(pointer)?);
         }
-        // In this order a field comes before what lies in it, which adds nothing.
+        // Sorted, a field precedes the fields nested in it, which are redundant and are skipped.
         let mut seed = if rest_counts { ALL_BUT_SEED } else { ONLY_SEED };
         let mut root = Names::default();
         for way in ways {
@@ -103,7 +103,7 @@ impl Fields {
         Ok(Self { rest_counts, root, seed })
     }
 
-    /// One or two numbers, and the fields that say what they count.
+    /// Selects one or two sequence numbers, and the fields that identify their channel.
     pub(super) fn numbered((number, other): (&str, Option<&str>), by: &[&str]) -> Result<Self, PointerError> {
         if by.len() > POINTERS_MAX {
             return Err(PointerError::TooMany);
@@ -121,7 +121,7 @@ impl Fields {
         Ok(Self { rest_counts: false, root, seed })
     }
 
-    /// The numbers of a message; `None` if it is no JSON.
+    /// Extracts the sequence numbers of a message; `None` if it is not JSON.
     pub(super) fn catch(&self, payload: &[u8]) -> Option<Caught> {
         read(self, payload)
     }
@@ -141,7 +141,7 @@ impl Fields {
         }
     }
 
-    /// For what cannot be compared by its fields.
+    /// Fingerprints all bytes of a payload that cannot be compared by its fields.
     pub(super) fn fingerprint_of_whole(&self, kind: FrameKind, payload: &[u8]) -> Fingerprint {
         Fingerprint::seeded(kind, payload, self.seed ^ WHOLE_SEED)
     }
@@ -152,13 +152,13 @@ impl Fields {
         !matches!(part, Part::Nothing)
     }
 
-    /// What counts of a member.
+    /// Returns the selected part of an object member.
     #[inline]
     pub(super) fn of_member<'a>(&self, part: Part<'a>, name: &[u8]) -> Part<'a> {
         self.below(part, |named| *named.name == *name)
     }
 
-    /// What counts of an element of a list.
+    /// Returns the selected part of an array element.
     #[inline]
     pub(super) fn of_element<'a>(&self, part: Part<'a>, place: u64) -> Part<'a> {
         self.below(part, |named| named.place == Some(place))
@@ -182,14 +182,14 @@ impl Fields {
 }
 
 impl Names {
-    /// Adds the way to a field; false if it lies in one that is named already, or around one.
+    /// Adds the path to a field; returns false if it is inside, or contains, a field that is already named.
     fn add(&mut self, way: &[String], leads: &Leads) -> bool {
         let Some((name, below)) = way.split_first() else { return false };
         if let Some(known) = self.0.iter_mut().find(|named| *named.name == *name.as_bytes()) {
             let Leads::To(names) = &mut known.leads else { return false };
             return names.add(below, leads);
         }
-        // `01` is no place (RFC 6901).
+        // `01` is not an array index (RFC 6901).
         let place = name.parse().ok().filter(|place: &u64| place.to_string() == *name);
         let leads = if below.is_empty() {
             leads.clone()
@@ -203,7 +203,7 @@ impl Names {
     }
 }
 
-/// Adds a way to the seed that stands for a choice.
+/// Mixes a path into the seed of a selection.
 fn seed_with(seed: u64, way: &[String]) -> u64 {
     let seed = way.iter().fold(seed, |seed, name| xxh3_64_with_seed(name.as_bytes(), seed));
     xxh3_64_with_seed(b"/", seed)
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_choice_is_the_same_however_it_is_written() {
+    fn equivalent_selections_are_equal() {
         let all_but = |pointers: &[&str]| Fields::all_but(pointers).expect("pointers");
         assert_eq!(all_but(&["/a", "/b/c"]), all_but(&["/b/c", "/a/x", "/a", "/a"]));
         assert_ne!(all_but(&["/a"]), Fields::only(&["/a"]).expect("a pointer"));
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_regarded_where_it_or_something_in_it_counts() {
+    fn a_pointer_matters_if_it_or_a_nested_field_is_selected() {
         let but = Fields::all_but(&["/a", "/b/0/c"]).expect("pointers");
         let regarded = |fields: &Fields| ["/a", "/a/x", "/b", "/b/0/c", "/b/1/c", "/d"].map(|at| fields.regards(at));
         assert_eq!(regarded(&but), [false, false, true, false, true, true]);

@@ -1,4 +1,4 @@
-//! What makes one message of two texts, and what does not.
+//! Tests of which JSON documents get the same fingerprint.
 
 use std::collections::HashSet;
 
@@ -32,7 +32,7 @@ fn assert_all_differ(identity: &Identity, texts: &[&str]) {
 }
 
 #[test]
-fn how_a_message_is_written_does_not_matter() {
+fn json_formatting_does_not_matter() {
     let whole = all_but(&[]);
     assert_one(
         &whole,
@@ -45,7 +45,7 @@ fn how_a_message_is_written_does_not_matter() {
 }
 
 #[test]
-fn what_a_message_says_does() {
+fn different_values_have_different_fingerprints() {
     assert_all_differ(
         &all_but(&[]),
         &[
@@ -84,7 +84,7 @@ fn what_a_message_says_does() {
 }
 
 #[test]
-fn what_is_left_out_may_differ_and_nothing_else() {
+fn only_ignored_fields_may_differ() {
     let identity = all_but(&["/conn", "/data/0/sent", "/a~1b"]);
     assert_one(
         &identity,
@@ -109,7 +109,7 @@ fn what_is_left_out_may_differ_and_nothing_else() {
 }
 
 #[test]
-fn only_what_is_named_counts_and_without_it_every_byte() {
+fn only_named_fields_are_compared_or_all_bytes_if_they_are_absent() {
     let identity = only(&["/id", "/data/seq"]);
     assert_one(&identity, &[r#"{"id":7,"data":{"seq":1,"at":5},"conn":1}"#, r#"{"data":{"at":[6],"seq":1.0},"id":7}"#]);
     assert_one(&identity, &[r#"{"id":7,"data":{}}"#, r#"{"id":7,"data":[1,2]}"#, r#"{"id":7}"#]);
@@ -121,7 +121,7 @@ fn only_what_is_named_counts_and_without_it_every_byte() {
             r#"{"id":7}"#,
             r#"{"data":{"seq":7}}"#,
             r#"{"id":{}}"#,
-            // None of them has a field that is named.
+            // These have none of the named fields.
             r#"{"event":"heartbeat","at":1}"#,
             r#"{"event":"heartbeat","at":2}"#,
             r#"{"event":"heartbeat", "at":2}"#,
@@ -133,7 +133,7 @@ fn only_what_is_named_counts_and_without_it_every_byte() {
 }
 
 #[test]
-fn what_is_no_json_is_compared_byte_for_byte() {
+fn invalid_json_is_compared_byte_for_byte() {
     let identity = all_but(&["/a"]);
     let deep = |depth: usize, inside: &str| format!("{}{inside}{}", "[".repeat(depth), "]".repeat(depth));
     let texts = [
@@ -174,17 +174,17 @@ fn what_is_no_json_is_compared_byte_for_byte() {
 }
 
 #[test]
-fn another_choice_makes_nothing_equal() {
+fn different_identities_give_different_fingerprints() {
     let identities = [Identity::Content, all_but(&[]), all_but(&["/a"]), only(&["/a"]), only(&["/a", "/b"])];
     for text in ["ping", "{}", r#"{"a":1}"#, r#"{"b":1}"#] {
         let found: HashSet<Fingerprint> = identities.iter().map(|identity| of(identity, text)).collect();
         assert_eq!(found.len(), identities.len(), "{text}");
     }
     let binary = identities.map(|identity| identity.of(FrameKind::Binary, b"{}") == of(&identity, "{}"));
-    assert_eq!(binary, [false; 5], "kinds are apart");
+    assert_eq!(binary, [false; 5], "text and binary frames differ");
 }
 
-/// Records outlive a release, and the two nodes of a stream may be of different ones: these values must never change.
+/// Records outlive a release, and the two nodes of a stream may run different releases: these values must never change.
 #[test]
 fn golden_fingerprints() {
     let text = r#"{"id":7,"price":1.50,"tags":["\u0061",true,null],"x":{"y":-0.0,"conn":3}}"#;
@@ -197,7 +197,7 @@ fn golden_fingerprints() {
     assert_eq!(of(&all_but(&["/a"]), "ping").to_string(), "70133af4a29f3ceaa926006f27061537");
 }
 
-/// Any document, with its members in another order, and everything written differently.
+/// An arbitrary JSON document, which can be serialised in two ways that differ in member order and notation.
 #[derive(Debug, Clone)]
 enum Value {
     Word(&'static str),
@@ -260,7 +260,7 @@ fn written(value: &Value, is_other: bool) -> String {
 
 proptest! {
     #[test]
-    fn any_document_written_otherwise_is_the_same(value in value()) {
+    fn any_document_has_the_same_digest_in_another_notation(value in value()) {
         let (one, other) = (written(&value, false), written(&value, true));
         let fields = Fields::all_but(&[]).expect("nothing is named");
         prop_assert!(reading::digest(&fields, one.as_bytes()).is_some(), "{}", one);

@@ -1,14 +1,14 @@
-//! Numbers in JSON: where one ends, and its exact decimal value, written in one way only.
+//! JSON numbers: scanning, and the canonical form of their exact decimal value.
 //!
-//! That way is without an exponent, and without zeros at the end of a fraction. So a number as feeds write it is its own form, or begins
-//! with it, and nothing has to be copied.
+//! The canonical form has no exponent and no trailing zeros in the fraction. For the numbers that feeds usually send it
+//! is a prefix of the input, so nothing is copied.
 
 use super::text::Scratch;
 
-/// Further than any double reaches; beyond it a few bytes would stand for megabytes of zeros.
+/// Beyond the range of a double. Without a limit, a few bytes could expand to megabytes of zeros.
 const EXPONENT_MAX: i64 = 400;
 
-/// Reads the number at `at`; returns the place behind it and its form, which may lie in `scratch`.
+/// Parses the number at `at`; returns its end offset and its canonical form, which may be stored in `scratch`.
 #[inline]
 pub(super) fn number<'a>(bytes: &'a [u8], at: usize, scratch: &'a mut Scratch) -> Option<(usize, &'a [u8])> {
     let whole = at + usize::from(bytes.get(at) == Some(&b'-'));
@@ -60,7 +60,7 @@ fn with_exponent<'a>(
     if size > EXPONENT_MAX {
         return Some((end, &bytes[at..end]));
     }
-    // Digits before the point; not above none if the value is below 0.1.
+    // Number of digits before the decimal point; negative if the value is below 0.1.
     let before = (point - whole) as i64 - zeros as i64 + exponent;
     scratch.clear();
     scratch.extend_from_slice(&bytes[at..whole]);
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exponent_that_stands_for_megabytes_is_left_as_it_is() {
+    fn a_huge_exponent_is_not_expanded() {
         for text in ["1e401", "-1.50e-99999999999999999999999999", "1e4000000"] {
             assert_eq!(form(text).as_deref(), Some(text));
         }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_is_none() {
+    fn invalid_numbers_are_rejected() {
         for text in ["", "-", "01", "-01", "1.", ".5", "1e", "1e+", "+1", "1.e3", "0x10", "--1", "1.5.2"] {
             assert_eq!(form(text), None, "{text}");
         }

@@ -1,6 +1,6 @@
-//! Messages that carry a number of the feed: which one it is, of which count, and which ones it stands for.
+//! Identity by sequence number: extracts a message's channel and the range of numbers that it covers.
 //!
-//! A message is recognised by its number, whatever else differs. `fields` has the way to it, `reading` goes there.
+//! Messages with the same channel and number get the same fingerprint. `fields` holds the paths and `reading` parses.
 
 use super::fields::{Caught, Fields};
 use super::pointer::PointerError;
@@ -9,43 +9,43 @@ use crate::{Fingerprint, FrameKind};
 /// Persisted in fingerprints.
 const NUMBERED_SEED: u64 = 0x6e75_6d62_6572_6564;
 
-/// What a message says of those before it.
+/// The way in which a message refers to its predecessor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Before<'a> {
-    /// Nothing: each number is one more than the one before.
+    /// No reference: sequence numbers increase by one.
     Nothing,
-    /// The number of the message before is at this JSON pointer.
+    /// The previous message's number is at this JSON pointer.
     Number(&'a str),
-    /// A message stands for all numbers from the one at this pointer on.
+    /// The message covers a range of numbers, the first of which is at this JSON pointer.
     First(&'a str),
 }
 
-/// Where the number of a message is.
+/// The location of the sequence number in a feed's messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Numbered {
     fields: Fields,
-    /// Pointers to what says which count a number belongs to.
+    /// Pointers to the fields that identify the channel.
     by: Vec<String>,
     names_previous: bool,
     has_ranges: bool,
 }
 
-/// What a message stands for: the numbers between these two, which belong to it.
+/// The inclusive range of sequence numbers that a message covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
-    /// The same for all messages of one count, such as a symbol's.
+    /// Identifies the counter that the numbers belong to, such as that of one symbol.
     pub channel: u128,
-    /// The first of its numbers.
+    /// The first number.
     pub from: u64,
-    /// The last, by which it is recognised.
+    /// The last number, which identifies the message.
     pub to: u64,
 }
 
 impl Numbered {
-    /// The number is at this JSON pointer, and counted for each value of the fields at `by` alone.
+    /// Reads the number at the JSON pointer `number`. Each combination of values at `by` is a channel with its own counter.
     ///
     /// # Errors
-    /// One of them is no pointer, there are too many, or one lies in another.
+    /// A pointer is invalid, there are too many, or one is nested in another.
     pub fn new(number: &str, before: Before<'_>, by: &[&str]) -> Result<Self, PointerError> {
         let (other, names_previous) = match before {
             Before::Nothing => (None, false),
@@ -61,12 +61,12 @@ impl Numbered {
         })
     }
 
-    /// What the message stands for; `None` if it has no number.
+    /// Returns the range that a message covers; `None` if it has no sequence number.
     pub fn place(&self, payload: &[u8]) -> Option<Place> {
         let Caught { digest: channel, numbers: [number, other] } = self.fields.catch(payload)?;
         let to = number?;
         let from = match other {
-            // It names itself where it is the first.
+            // The first message names itself as its predecessor.
             Some(previous) if self.names_previous => previous.saturating_add(1).min(to),
             Some(first) => first.min(to),
             None => to,
@@ -74,7 +74,7 @@ impl Numbered {
         Some(Place { channel, from, to })
     }
 
-    /// The pointers to what says which count a number belongs to.
+    /// Returns the pointers to the fields that identify the channel.
     pub fn by(&self) -> &[String] {
         &self.by
     }
@@ -86,12 +86,12 @@ impl Numbered {
         self.fingerprint_of(channel, to)
     }
 
-    /// Whether a message may stand for several numbers.
+    /// Returns whether a message may cover several numbers.
     pub fn has_ranges(&self) -> bool {
         self.has_ranges
     }
 
-    /// The fingerprint of the message whose last number is `to`.
+    /// Returns the fingerprint of the message whose last number is `to`.
     pub fn fingerprint_of(&self, channel: u128, to: u64) -> Fingerprint {
         let mut name = [0; 24];
         name[..16].copy_from_slice(&channel.to_le_bytes());
@@ -113,19 +113,19 @@ mod tests {
     }
 
     #[test]
-    fn a_message_stands_for_its_number_or_for_all_since_the_one_before() {
+    fn a_message_covers_its_number_or_the_range_since_its_predecessor() {
         let alone = Numbered::new("/data/u", Before::Nothing, &[]).expect("pointers");
         assert_eq!(place(&alone, r#"{"data":{"x":[1,{}],"u":7,"pu":3}}"#), Some((7, 7)));
         let linked = Numbered::new("/data/u", Before::Number("/data/pu"), &[]).expect("pointers");
         assert_eq!(place(&linked, r#"{"data":{"pu":3,"u":7}}"#), Some((4, 7)));
-        assert_eq!(place(&linked, r#"{"data":{"u":7}}"#), Some((7, 7)), "the first says nothing of one before");
+        assert_eq!(place(&linked, r#"{"data":{"u":7}}"#), Some((7, 7)), "the first message has no predecessor");
         assert_eq!(place(&linked, r#"{"data":{"u":7,"pu":9}}"#), Some((7, 7)));
         let ranged = Numbered::new("/u", Before::First("/U"), &[]).expect("pointers");
-        assert_eq!(place(&ranged, r#"{"U":"4","u":"7"}"#), Some((4, 7)), "numbers may be written as texts");
+        assert_eq!(place(&ranged, r#"{"U":"4","u":"7"}"#), Some((4, 7)), "numbers may be strings");
     }
 
     #[test]
-    fn what_has_no_number_has_no_place() {
+    fn a_message_without_a_valid_number_has_no_range() {
         let numbered = Numbered::new("/n", Before::Nothing, &[]).expect("pointers");
         let without = [
             "",
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn each_count_has_numbers_of_its_own() {
+    fn each_channel_has_its_own_counter() {
         let numbered = Numbered::new("/n", Before::Nothing, &["/s", "/a/0"]).expect("pointers");
         let channel = |text: &str| numbered.place(text.as_bytes()).map(|place| place.channel);
         let one = channel(r#"{"s":"btc","a":["x",1],"n":1}"#);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_have_one_number_whatever_else_they_say() {
+    fn equal_numbers_give_equal_fingerprints_whatever_else_differs() {
         let numbered = Numbered::new("/n", Before::Nothing, &["/s"]).expect("pointers");
         let of = |text: &str| numbered.fingerprint(FrameKind::Text, text.as_bytes());
         let one = of(r#"{"s":1,"n":5,"sent":10}"#);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_has_one_meaning() {
+    fn overlapping_pointers_are_rejected() {
         let new = |before, by: &[&str]| Numbered::new("/a/n", before, by).err();
         assert_eq!(new(Before::Nothing, &["/a"]), Some(PointerError::Overlap));
         assert_eq!(new(Before::Nothing, &["/a/n/x"]), Some(PointerError::Overlap));

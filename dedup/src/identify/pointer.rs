@@ -1,28 +1,28 @@
-//! JSON pointers (RFC 6901): the names on the way to a field.
+//! JSON pointer (RFC 6901) parsing.
 //!
-//! `fields` makes a tree of them; the configuration's reader shows their errors.
+//! `fields` builds a tree from the parsed pointers. The configuration parser reports the errors to the user.
 
-/// Says why a text is no pointer to a field.
+/// An invalid JSON pointer, or an invalid set of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PointerError {
-    /// It does not begin with a slash.
+    /// The pointer does not begin with a slash.
     #[error("a JSON pointer begins with a slash: /data/time")]
     NoSlash,
-    /// A tilde stands for itself.
-    #[error("in a JSON pointer ~ is written ~0, and / within a name ~1")]
+    /// A tilde is not escaped.
+    #[error("in a JSON pointer, escape ~ as ~0 and / within a name as ~1")]
     Tilde,
-    /// There are more than `POINTERS_MAX`.
+    /// There are more than `POINTERS_MAX` pointers.
     #[error("more than 64 fields are named")]
     TooMany,
-    /// A field would mean two things.
-    #[error("a field is named twice, or lies in another that is named")]
+    /// Two pointers overlap, so a field would have two roles.
+    #[error("a field is named twice, or is nested in another named field")]
     Overlap,
 }
 
-/// Each member of a message is held against the names of its level.
+/// Bounds the linear search that compares each member of a message with the names at its level.
 pub(super) const POINTERS_MAX: usize = 64;
 
-/// The names on the way, unescaped.
+/// Splits a JSON pointer into its unescaped reference tokens.
 ///
 /// # Errors
 /// [`PointerError::NoSlash`] or [`PointerError::Tilde`].

@@ -1,7 +1,8 @@
-//! One pass over a JSON message: the digest of the fields that count, without a document in memory.
+//! A single-pass JSON parser that computes the digest of the selected fields without building a document.
 //!
-//! A member's digest is made of its name and its value, an object's of the sum of its members', so their order does not matter and nothing
-//! has to be sorted or kept. An element of a list has its place for a name. Persisted in fingerprints: the golden test below must not change.
+//! A member's digest covers its name and value. An object's digest is derived from the sum of its members' digests, so
+//! order is irrelevant and nothing is sorted or buffered. An array element uses its index as its name. Digests are
+//! persisted in fingerprints: the values in the `golden_fingerprints` test must not change.
 
 use xxhash_rust::xxh3::{xxh3_128, xxh3_128_with_seed};
 
@@ -9,25 +10,25 @@ use super::fields::{Caught, Fields, Part};
 use super::number::number;
 use super::text::{Scratch, run_end, unescape};
 
-/// Deeper messages are not read: a hostile one would use up the stack.
+/// Maximum nesting depth, so that a hostile message cannot overflow the stack.
 const DEPTH_MAX: u32 = 64;
 
-/// What a value is, so that `"1"`, `1`, `[]` and `{}` differ.
+/// Type tags, so that `"1"`, `1`, `[]` and `{}` differ.
 const TEXT: u64 = 0x7465_7874_0000_0001;
 const NUMBER: u64 = 0x6e75_6d62_0000_0002;
 const WORD: u64 = 0x776f_7264_0000_0003;
 const OBJECT: u64 = 0x6f62_6a65_0000_0004;
 const LIST: u64 = 0x6c69_7374_0000_0005;
 
-/// Spreads the places of a list over all bits.
+/// Multiplier that spreads array indices over all bits.
 const PLACE: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// The digest of what counts in a message; `None` if it is no JSON, too deep, or nothing in it counts.
+/// Returns the digest of the selected fields; `None` if the message is not JSON, is too deep, or has none of them.
 pub(super) fn digest(fields: &Fields, payload: &[u8]) -> Option<u128> {
     read(fields, payload).map(|caught| caught.digest).filter(|digest| *digest != NOTHING)
 }
 
-/// The same with the numbers that are asked for; `None` if it is no JSON or too deep.
+/// Returns the digest and the requested sequence numbers; `None` if the message is not JSON or is too deep.
 pub(super) fn read(fields: &Fields, payload: &[u8]) -> Option<Caught> {
     let mut reading = Reading { bytes: payload, at: 0, fields, numbers: [None; 2] };
     let digest = reading.value(0, fields.root(), 0)?;
@@ -35,7 +36,7 @@ pub(super) fn read(fields: &Fields, payload: &[u8]) -> Option<Caught> {
     (reading.at == payload.len()).then_some(Caught { digest, numbers: reading.numbers })
 }
 
-/// The digest of what does not count. No value has it, but for one chance in 2^128.
+/// The digest of an ignored value. A real value has it with probability 2^-128.
 const NOTHING: u128 = 0;
 
 struct Reading<'a> {
@@ -53,7 +54,7 @@ impl Reading<'_> {
         }
     }
 
-    /// The next byte that is no white space.
+    /// Consumes the next byte that is not white space.
     #[inline]
     fn next(&mut self) -> Option<u8> {
         self.skip_space();
@@ -62,12 +63,12 @@ impl Reading<'_> {
         Some(byte)
     }
 
-    /// The digest of the next value, under a name that `seed` stands for.
+    /// Returns the digest of the next value. `seed` is derived from the value's name.
     fn value(&mut self, seed: u64, part: Part<'_>, depth: u32) -> Option<u128> {
         let counts = match part {
             Part::All => true,
             Part::Nothing => false,
-            // A field further down is not there.
+            // A scalar cannot contain the named fields.
             Part::By(_) => self.fields.rest_counts,
             Part::Number(place) => return self.number(place, depth),
         };
@@ -89,7 +90,7 @@ impl Reading<'_> {
         }
     }
 
-    /// A number that is asked for; many feeds write theirs as texts. Anything else is none.
+    /// Extracts a sequence number, which many feeds send as a string. Any other value yields no number.
     fn number(&mut self, place: usize, depth: u32) -> Option<u128> {
         let of = |digits: &[u8]| std::str::from_utf8(digits).ok()?.parse::<u64>().ok();
         self.skip_space();
@@ -109,7 +110,7 @@ impl Reading<'_> {
         Some(NOTHING)
     }
 
-    /// An object or list is there for its own sake, unless it only leads to fields that count.
+    /// Returns the digest of an object or array. If it only leads to named fields, it counts only when one is present.
     #[inline]
     fn whole(&self, sum: u128, (seed, what): (u64, u64), part: Part<'_>) -> u128 {
         let counts = match part {
@@ -171,7 +172,7 @@ impl Reading<'_> {
         None
     }
 
-    /// Reads a text from behind its opening quote.
+    /// Parses a string whose opening quote has been consumed.
     #[inline]
     fn text<T>(&mut self, take: impl FnOnce(&[u8]) -> T) -> Option<T> {
         let end = run_end(self.bytes, self.at)?;
@@ -185,7 +186,7 @@ impl Reading<'_> {
         Some(take(&plain))
     }
 
-    /// Reads the rest of a word whose first letter has been read.
+    /// Parses the rest of a literal whose first letter has been consumed.
     fn word(&mut self, word: &'static [u8]) -> Option<&'static [u8]> {
         let from = self.at - 1;
         self.at = from + word.len();

@@ -1,20 +1,20 @@
-//! Texts in JSON: where one ends, and its characters without escapes.
+//! JSON strings: scanning and unescaping.
 
 use smallvec::SmallVec;
 
-/// Room for a text without escapes, or a number written out; longer ones go to the heap, and none is longer than its message allows.
+/// Buffer for an unescaped string or an expanded number. Longer ones go to the heap, bounded by the message size.
 pub(super) type Scratch = SmallVec<[u8; 128]>;
 
 const EACH: u64 = 0x0101_0101_0101_0101;
 const HIGH: u64 = 0x8080_8080_8080_8080;
 
-/// The first byte, from `at` on, that ends a plain run of a text: a quote, a backslash, or one that no text may hold.
+/// Finds the first quote, backslash or control character at or after `at`.
 #[inline]
 pub(super) fn run_end(bytes: &[u8], mut at: usize) -> Option<usize> {
     while let Some(eight) = bytes.get(at..at + 8).and_then(|eight| eight.first_chunk::<8>()) {
         let eight = u64::from_le_bytes(*eight);
         let zero = |word: u64| word.wrapping_sub(EACH) & !word & HIGH;
-        // The lowest mark is right; those above it may come of a carry.
+        // Only the lowest mark is reliable; higher ones may be caused by a carry.
         let marks = zero(eight ^ (EACH * u64::from(b'"')))
             | zero(eight ^ (EACH * u64::from(b'\\')))
             | eight.wrapping_sub(EACH * 0x20) & !eight & HIGH;
@@ -27,7 +27,7 @@ pub(super) fn run_end(bytes: &[u8], mut at: usize) -> Option<usize> {
     rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..0x20)).map(|place| at + place)
 }
 
-/// Writes a text out, from behind its opening quote; returns the place behind the closing one.
+/// Unescapes the string that starts at `at`, after its opening quote; returns the offset after the closing quote.
 pub(super) fn unescape(bytes: &[u8], mut at: usize, plain: &mut Scratch) -> Option<usize> {
     loop {
         let end = run_end(bytes, at)?;
@@ -73,7 +73,7 @@ fn hex(bytes: &[u8], at: usize) -> Option<u32> {
     digits.iter().try_fold(0, |sum, digit| Some(sum << 4 | char::from(*digit).to_digit(16)?))
 }
 
-/// As UTF-8 does, and half a pair in the same manner: it is no character, and equal to itself.
+/// Encodes a code point as UTF-8. A lone surrogate is encoded by the same scheme (WTF-8), so it equals only itself.
 fn encode(code: u32, plain: &mut Scratch) {
     match char::from_u32(code) {
         Some(character) => plain.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_ends_at_the_first_of_its_marks_wherever_it_lies() {
+    fn a_run_ends_at_the_first_special_byte_at_any_offset() {
         for length in 0..40 {
             for mark in [b'"', b'\\', 0, 0x1f] {
                 let mut bytes = vec![b'!'; length];

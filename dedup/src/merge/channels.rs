@@ -12,7 +12,7 @@ use crate::probation::Trust;
 use crate::recurring::Recurring;
 use crate::{Fingerprint, Side};
 
-/// Bytes at the start of a payload in which the name of its channel is looked for.
+/// Number of bytes at the start of a payload that are searched for its channel name.
 const NAME_BYTES_MAX: usize = 256;
 
 type Fingerprints = HashSet<Fingerprint, Folding>;
@@ -34,7 +34,7 @@ impl<P> Merge<P> {
                 && !with.joiner[anchor.joiner].may_share_preamble(&with.reference[anchor.ring])
         };
         let found = find_cut_of_lacking(&joiner, &ring, self.options.interleave_frames_max, lasts, is_steady);
-        // The buffer of a quick feed holds less than that time, so the first sighting counts.
+        // A fast feed's buffer covers less than that time, so measure from the first detection.
         let since_ms = found.map(|found| {
             self.joining(side).and_then(|joining| joining.lacking_since_ms).unwrap_or(at_ms(found.first.joiner))
         });
@@ -47,13 +47,14 @@ impl<P> Merge<P> {
         alignment
     }
 
-    /// `None` if the joining subscription's extra messages do not recur: they are a preamble then, and no channel that the reference lacks.
+    /// Builds the alignment at a cut; `None` if the joining subscription's extra messages do not recur, because they are
+    /// then a preamble and not a channel that the reference lacks.
     fn alignment_at(&self, side: Side, with: &Comparison<'_>, found: LackingCut) -> Option<Alignment> {
         let LackingCut { cut, first, leaves_out: [joiner_lacks, reference_lacks] } = found;
         let [in_joiner, in_reference]: [Fingerprints; 2] =
             [&with.joiner, &with.reference].map(|list| list.iter().map(|sample| sample.fingerprint).collect());
         let mut alignment = with.at(cut);
-        // What the reference alone has may only be late on the joining subscription.
+        // Messages that only the reference has may just be late on the joining subscription.
         let between = with.frames().take(cut.ring).skip(first.ring);
         alignment.open.extend(between.filter(|past| !in_joiner.contains(&past.fingerprint)).map(|past| past.ordinal));
         if found.is_lopsided() && joiner_lacks > reference_lacks {
@@ -94,7 +95,7 @@ impl<P> Merge<P> {
     }
 }
 
-/// The frames that the other subscription does not have, of kinds that keep coming.
+/// Returns the frames of recurring kinds that the other subscription does not have.
 fn recurring_extras(samples: &[Sample], in_other: &Fingerprints) -> Vec<Sample> {
     let mut extra: Vec<Sample> =
         samples.iter().filter(|sample| !in_other.contains(&sample.fingerprint)).copied().collect();
@@ -104,7 +105,7 @@ fn recurring_extras(samples: &[Sample], in_other: &Fingerprints) -> Vec<Sample> 
     extra
 }
 
-/// The runs of letters and digits that hold a letter.
+/// Returns the alphanumeric runs that contain a letter.
 fn words(payload: &[u8]) -> impl Iterator<Item = &[u8]> {
     let runs = payload[..payload.len().min(NAME_BYTES_MAX)].split(|byte| !byte.is_ascii_alphanumeric());
     runs.filter(|run| run.iter().any(u8::is_ascii_alphabetic))

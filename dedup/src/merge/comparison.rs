@@ -1,7 +1,7 @@
-//! The two lines compared: entries in, and out of it which line is behind, and what one line alone has.
+//! Comparison of the two subscriptions: detects a side that is behind, and messages that only one side delivers.
 //!
-//! The merge calls it when an entry is forgotten and when a line is known to have caught up; the judgement itself is the watch's.
-//! It decides what the standby and the operator are told of it, and nothing about what is written.
+//! This module passes entries to the `Watch` when they are removed and when a side has caught up, and the `Watch`
+//! applies the rules. Its findings become notices for the operator and acks for the standby.
 
 use super::Merge;
 use crate::member::{Member, Side, Stage};
@@ -10,17 +10,17 @@ use crate::watch::{Behind, Change, Delivered, Seen, Watch};
 use crate::window::Entry;
 use crate::{Alone, Distinct, MergeStatus, Notice, Shape};
 
-/// How long a cut of the span is shown.
+/// How long the status reports a shortened span.
 const SPAN_CUT_SHOWN_MS: u64 = 60_000;
 
 impl<P> Merge<P> {
-    /// Everything that this side's node had read from its connection by `through_ms` has been given to the merge. Only with this
-    /// can a line be told from a process that was frozen, an inbox that is never empty, or a relay that is broken or slow.
+    /// Reports that every frame that this side's node had read by `through_ms` has been passed to the merge. This is what
+    /// distinguishes a silent subscription from a frozen process, an inbox that never empties, or a broken or slow relay.
     ///
-    /// For the owner: the last moment of which nothing waits in its inbox any more. For the standby:
-    /// the time at which the owner sent the question that the standby, all sent, has answered on the same ordered channel; the time
-    /// of the answer would count what a slow channel still holds. Some five times a second; a longer time between
-    /// two calls counts as 400 ms.
+    /// For the owner, pass the latest time from which no frame is still in the inbox. For the standby, pass the time at
+    /// which the owner sent the probe that the standby has answered, after its frames, on the same ordered channel. The
+    /// time of the answer would wrongly include frames that a slow channel still holds. Call this about five times a
+    /// second; a longer interval between two calls counts as 400 ms.
     pub fn caught_up(&mut self, side: Side, through_ms: u64) {
         self.advance(through_ms);
         self.watch.caught_up(side, through_ms);
@@ -32,18 +32,18 @@ impl<P> Merge<P> {
         self.look_if_due();
     }
 
-    /// The latest messages that a line alone has delivered, oldest first, at most five: by record and fingerprint.
+    /// Returns the last five or fewer messages that only this side has delivered, oldest first.
     pub fn alone(&self, side: Side) -> impl Iterator<Item = &Alone> {
         self.watch.samples(side)
     }
 
-    /// The newest frames of a side that is joining, with their indices, oldest first: what to show beside the reference's.
+    /// Returns the newest frames of a joining side with their indices, oldest first, for display next to the reference's.
     pub fn samples(&self, side: Side, frames_max: usize) -> impl Iterator<Item = (u64, &P)> {
         let newest = self.joining(side).into_iter().flat_map(move |joining| joining.newest(frames_max));
         newest.map(|frame| (frame.index, &frame.payload))
     }
 
-    /// Returns the state at a glance.
+    /// Returns a summary of the current state.
     pub fn status(&self) -> MergeStatus {
         let live = |side: Side| self.members[side.index()].as_ref().filter(|member| member.live);
         let is_aligned = |side: Side| live(side).is_some_and(Member::is_live_and_aligned);
@@ -79,12 +79,12 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Frames that the side's present subscription has delivered.
+    /// Returns the number of frames that the side's current subscription has delivered.
     pub(super) fn frames_of(&self, side: Side) -> u64 {
         self.members[side.index()].as_ref().map_or(0, |member| member.next_index - 1)
     }
 
-    /// The two lines, if both count.
+    /// Returns the slots of the two subscriptions, if both are live and aligned.
     pub(super) fn lines(&self) -> Option<[Slot; 2]> {
         let slot_of = |side: Side| {
             let member = self.members[side.index()].as_ref().filter(|member| member.live)?;
@@ -93,7 +93,7 @@ impl<P> Merge<P> {
         Some([slot_of(Side::Own)?, slot_of(Side::Standby)?])
     }
 
-    /// Compares the front entry, which is about to be forgotten, if that has not been done.
+    /// Compares the front entry before it is removed, unless it has been compared already.
     pub(super) fn compare_front(&mut self) {
         let Some((ordinal, entry, _)) = self.window.front() else { return };
         if ordinal < self.watch.next() {
@@ -105,7 +105,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Compares what is ripe, and applies the rules.
+    /// Compares the entries that both sides have had time to deliver, and applies the rules.
     pub(super) fn look_if_due(&mut self) {
         if !self.watch.is_due(self.now_ms) {
             return;
@@ -137,15 +137,15 @@ impl<P> Merge<P> {
             self.tell(change);
         }
         self.expire();
-        // A batch that is long under way is no reason for the standby to believe what is no more.
-        // Nor to keep a repeat of what is written: behind a long backlog it would not remember that any more.
+        // Do not wait for a slow commit: the standby must learn of state changes, and must release repeats of written
+        // records, whose originals it would have forgotten after a long backlog.
         let has_repeats = self.options.distinct != Distinct::None && self.ledger.has_resolved();
         if let Some(standing) = self.standing().filter(|standing| has_repeats || self.ledger.is_news(*standing)) {
             self.ledger.ack(standing, self.queue.committed(), None);
         }
     }
 
-    /// A line counts from now on, or no more; `at_ms` is when it delivered first, or last.
+    /// Updates which sides are live and aligned. `at_ms` is when the changed side delivered its first or last frame.
     pub(super) fn count(&mut self, at_ms: u64) {
         let counts =
             Side::BOTH.map(|side| self.members[side.index()].as_ref().is_some_and(Member::is_live_and_aligned));
@@ -154,7 +154,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// A line was seen to lack messages when its twin, or itself, found its place.
+    /// Marks a side as behind because alignment showed that it omits messages.
     pub(super) fn found_behind(&mut self, side: Side, behind: Behind) {
         for change in self.watch.found(side, behind, self.now_ms) {
             self.tell(change);
@@ -176,7 +176,7 @@ impl<P> Merge<P> {
             }
             Change::CaughtUp(_, behind) => {
                 if let Stage::Aligned(aligned) = &mut member.stage {
-                    // What it lacked may not be in the topic yet: redundant only after a commit, as after alignment.
+                    // The messages that it missed may not be committed yet, so it is redundant only after a commit.
                     aligned.redundant_from = found;
                 }
                 Notice::CaughtUp { subscription, side, lasted_ms: lasted_ms(behind.since_ms) }
@@ -190,7 +190,7 @@ impl<P> Merge<P> {
         self.notify(notice);
     }
 
-    /// The front entry goes because the window is full, though the span is not over.
+    /// Records that the full window is dropping its front entry before the span has elapsed.
     pub(super) fn note_span_cut(&mut self) {
         let Some((_, entry, _)) = self.window.front() else { return };
         let held_ms = self.now_ms.saturating_sub(entry.created_at_ms);
@@ -205,7 +205,7 @@ impl<P> Merge<P> {
     }
 }
 
-/// Shows an entry to the watch. One from neither of the two present subscriptions tells nothing of them.
+/// Passes an entry to the watch. An entry that neither current subscription delivered is skipped.
 #[inline]
 fn compare(watch: &mut Watch, ordinal: u64, entry: &Entry, lines: [Slot; 2]) {
     let lacks = lines.map(|slot| !entry.seen.contains(slot));

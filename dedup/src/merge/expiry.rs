@@ -27,7 +27,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Tells the standby, once, that no frame can be a copy of this entry any more.
+    /// Notifies the standby, once, that no frame can match this entry any more.
     fn remove_from_surplus(&mut self, ordinal: u64) {
         let standby =
             self.members[Side::Standby.index()].as_ref().filter(|_| self.standby_present && ordinal >= self.expired);
@@ -40,7 +40,7 @@ impl<P> Merge<P> {
         self.expired = self.expired.max(ordinal + 1);
     }
 
-    /// Forgets entries that nobody needs any more, and the oldest ones if there are too many.
+    /// Removes entries that are no longer needed, and the oldest ones if the window is full.
     pub(super) fn retire(&mut self) {
         let floor = self.rings_floor();
         while let Some((ordinal, entry, missing)) = self.window.front() {
@@ -59,7 +59,8 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Entries from here on may be needed by a joining subscription. A ring that ended a span ago needs none: it only recognises a replay.
+    /// Returns the oldest ordinal that a joining subscription may need. A ring that ended more than a span ago needs no
+    /// entries, because it is only used to recognise a replay.
     fn rings_floor(&self) -> u64 {
         let oldest_ms = self.now_ms.saturating_sub(self.options.span_ms);
         let members = self.members.iter().flatten().filter(|member| member.live || member.last_frame_ms >= oldest_ms);
@@ -68,7 +69,7 @@ impl<P> Merge<P> {
         aligned.filter_map(|aligned| aligned.ring.floor()).min().unwrap_or(u64::MAX)
     }
 
-    /// The window is full and the front entry must go: a subscription that still needs it, while the other is past it, starts over.
+    /// Called when the full window drops its front entry. If only one subscription still needs it, that one must realign.
     fn unalign_laggards(&mut self, missing: SlotSet) {
         self.note_span_cut();
         let Some(slots) = self.lines() else { return };

@@ -12,15 +12,15 @@ use crate::probation::{Held, Trust};
 use crate::window::Entry;
 use crate::{DiscardReason, Frame, Shape};
 
-/// How long the other subscription may deliver a message out of order, and how close two differing copies of a message are.
+/// How late the other subscription may deliver a message, and the maximum time between two copies whose bytes differ.
 const REORDER_MS: u64 = 250;
 /// The usual time by which a message is overtaken on a connection that interleaves differently.
 const OVERTAKEN_MS: u64 = 20;
-/// A run of repeats is a replay if this many of them had come only once.
+/// A run of repeats is a replay if this many of the repeated messages had occurred only once.
 const REPLAY_FRAMES_MIN: usize = 3;
 /// A recurring payload is suspect when a subscription has delivered it this often in a row.
 const ECHOES_MIN: u32 = 16;
-/// The oldest held frames among which a copy is looked for; a later one is matched when it is released.
+/// Maximum number of held frames, oldest first, that are searched for a copy. Later ones are matched on release.
 const SEARCHED_MAX: usize = 1_024;
 
 /// The decision on a held frame.
@@ -32,13 +32,13 @@ enum Fate {
 }
 
 impl<P> Merge<P> {
-    /// Whether the other subscription can be relied on to deliver what this one has.
+    /// Returns whether the other subscription can be relied on to deliver the same messages.
     fn other_carries(&self, side: Side) -> bool {
         let other = self.members[side.other().index()].as_ref();
         other.is_some_and(Member::is_live_and_aligned) && !self.watch.is_behind(side.other())
     }
 
-    /// Whether the subscription lacks the other one's newest messages.
+    /// Returns whether the subscription lacks the other one's newest messages.
     #[inline]
     fn lags(&self, side: Side) -> bool {
         let aligned = self.members[side.index()].as_ref().and_then(Member::aligned);
@@ -50,7 +50,7 @@ impl<P> Merge<P> {
             || self.watch.is_behind(side)
     }
 
-    /// Writes the frames that a subscription has followed with a new message: they were real.
+    /// Writes a subscription's waiting frames. It has since delivered a new message, so they were real data.
     #[inline]
     pub(super) fn write_waiting(&mut self, side: Side) {
         while let Some(member) = self.members[side.index()].as_mut().filter(|member| member.is_waiting()) {
@@ -59,7 +59,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Holds an unmatched frame back if there is a reason to; otherwise returns it.
+    /// Holds an unmatched frame back if necessary; otherwise returns it.
     #[inline]
     pub(super) fn hold(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Option<Frame<P>> {
         let member = self.members[side.index()].as_mut()?;
@@ -111,7 +111,7 @@ impl<P> Merge<P> {
         None
     }
 
-    /// Whether the other subscription, which is on probation, has delivered this frame too.
+    /// Returns whether the other subscription is on probation and has delivered this frame too.
     fn is_confirmed(&self, side: Side, frame: &Frame<P>) -> bool {
         let other = self.members[side.other().index()].as_ref().filter(|other| other.probation.is_some());
         let mut held = other.into_iter().flat_map(|other| other.held.iter().take(SEARCHED_MAX));
@@ -142,12 +142,12 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Whether a message of this kind has a place in the feed's order; a control message has none.
+    /// Returns whether messages of this kind are ordered within the feed. Control messages are not.
     fn is_live(&self, shape: Shape) -> bool {
         self.watch.is_shared(shape) || self.kinds.contains(shape)
     }
 
-    /// The subscription has delivered a copy of a unique message, so its held frames precede what has been written.
+    /// Marks the held frames as passed: the subscription has since delivered a copy of a unique, written message.
     #[inline]
     pub(super) fn pass_held(&mut self, side: Side, copy: &Frame<P>) {
         if let Some(member) = self.members[side.index()].as_ref().filter(|member| member.is_waiting()) {
@@ -155,11 +155,11 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Marks the held frames before `position` as passed by a message of this kind, if that has a place in the feed's order.
+    /// Marks the held frames before `position` as passed by a message of this kind, unless it is a control message.
     fn pass_before(&mut self, side: Side, position: usize, shape: Shape) {
         let is_live = self.is_live(shape);
         let Some(member) = self.members[side.index()].as_mut().filter(|_| is_live) else { return };
-        // A stuck subscription may still deliver heartbeats, which say nothing about its repeats.
+        // A stuck subscription may still deliver heartbeats, which prove nothing about its repeats.
         let last = member.held.range(..position).next_back();
         if member.probation.is_some() || !last.is_some_and(|last| last.is_repeat && last.shape != shape) {
             let waiting = member.held.range_mut(..position).rev().take_while(|held| !held.is_passed);
@@ -206,12 +206,12 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Whether a subscription that repeats itself is behind. On a fast feed its buffer is full before the watch can say so.
+    /// Returns whether a repeating subscription is behind. On a fast feed its buffer fills before the watch detects that.
     fn is_stuck(&self, side: Side, member: &Member<P>, is_final: bool) -> bool {
         self.watch.is_behind(side) || is_final && member.echoes >= ECHOES_MIN && self.lags(side)
     }
 
-    /// A repeat is real unless its subscription lacks the other's newer messages and turns out to be behind.
+    /// Decides on a held repeat. It is real unless its subscription lacks the other's newer messages and proves to be behind.
     fn fate_of_repeat(&self, side: Side, member: &Member<P>, is_final: bool) -> Fate {
         let held = &member.held[0];
         let other = self.members[side.other().index()].as_ref();
@@ -265,7 +265,7 @@ impl<P> Merge<P> {
             return self.fate_of_repeat(side, member, is_final);
         }
         if self.watch.ripe_until_ms().is_none_or(|ripe_ms| ripe_ms < held.at_ms) {
-            // The other subscription's node is not being heard from, or there is no more time to wait for it.
+            // The other side has not caught up to this frame. Wait for that, but not indefinitely.
             return if is_final || age_ms >= 2 * self.watch.late_ms() { Fate::Write } else { Fate::Wait };
         }
         let waiting = || member.held.iter().filter(|held| !held.is_passed);
@@ -289,7 +289,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Whether the other subscription has delivered a message of the same kind at the same time, which this one has not.
+    /// Returns whether the other subscription delivered an unmatched message of the same kind at about the same time.
     fn has_counterpart(&self, member: &Member<P>, held: &Held<P>) -> bool {
         let Some(slot) = member.aligned().map(|aligned| aligned.slot) else { return false };
         let recent = self.window.newest().take_while(|entry| entry.created_at_ms + REORDER_MS >= held.at_ms);
@@ -297,7 +297,7 @@ impl<P> Merge<P> {
         near.any(|entry| !entry.seen.contains(slot) && [held.shape, Shape::UNKNOWN].contains(&entry.shape))
     }
 
-    /// The subscription leads from here on.
+    /// Ends the probation: the subscription is the leading one from now on.
     pub(super) fn end_probation(&mut self, side: Side) {
         self.settle_held(side, true);
         if let Some(member) = &mut self.members[side.index()] {

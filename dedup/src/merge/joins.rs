@@ -1,7 +1,7 @@
-//! Alignment of a joining subscription: finding its position beside a reference, and making it a member that counts.
+//! Alignment of a joining subscription: finds its position relative to a reference, and admits it to the merge.
 //!
-//! Called whenever a frame arrives, a connection changes or a batch is cut. The joining subscription's frames from before the cut are never
-//! written (rule 2); the rest are replayed through the window. `switch` handles a joining subscription whose reference has stopped.
+//! Runs on every frame, connection change and batch boundary. The joining subscription's frames before the cut are never
+//! written (rule 2); the rest are replayed through the window. `switch` handles a reference that has stopped.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -20,10 +20,10 @@ use crate::slots::Slot;
 use crate::watch::Behind;
 use crate::{DiscardReason, Fingerprint, Frame, Notice, RecordId, Resolved, Shape, SubscriptionId, snapshot};
 
-/// The joining subscription's latest frames from which the skew is estimated: earlier ones may have come with a backlog.
+/// Number of most recent frames from which the skew is estimated. Earlier ones may have arrived as a backlog.
 const SKEWS_MAX: usize = 16;
 
-/// What a joining subscription is compared with.
+/// The reference that a joining subscription is compared with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     /// The other side's subscription, live or not.
@@ -32,7 +32,7 @@ pub(super) enum Source {
     Ended,
 }
 
-/// A joining subscription's position, and what the reference has around it.
+/// A joining subscription's position, and the reference's frames around it.
 pub(super) struct Alignment {
     /// The joining subscription's first frame after the cut.
     pub(super) cut: usize,
@@ -42,9 +42,9 @@ pub(super) struct Alignment {
     pub(super) open: HashSet<u64, Folding>,
     /// The reference's frames before the cut, by fingerprint: the joining subscription's frames before the cut may be copies of them.
     pub(super) pool: HashMap<Fingerprint, SmallVec<[Past; 2]>, Folding>,
-    /// Messages before the cut that are written all the same, because they belong to a channel that the reference lacks.
+    /// Messages before the cut that are written anyway, because they belong to a channel that the reference lacks.
     pub(super) missing: HashSet<Fingerprint, Folding>,
-    /// The side that lacks a channel, and how many of its messages.
+    /// The side that lacks a channel, and the number of messages that it lacks.
     pub(super) lacking: Option<(Side, u64)>,
     pub(super) trust: Trust,
 }
@@ -72,7 +72,7 @@ pub(super) struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    /// The reference's frames that are compared.
+    /// Returns the reference's frames that are compared.
     pub(super) fn frames(&self) -> impl Iterator<Item = &Past> {
         self.aligned.ring.since(self.skipped)
     }
@@ -127,7 +127,7 @@ impl<P> Merge<P> {
         references.find_map(|with| continuation(&with.pair).map(|cut| with.at(cut)))
     }
 
-    /// Both connections are subscribed and have been read through a silence: whatever comes next comes on both.
+    /// Aligns on a silence that both subscribed connections have been read through: the next message will arrive on both.
     fn find_quiet_cut(&self, side: Side, with: &Comparison<'_>) -> Option<Alignment> {
         let [member, other] = [side, side.other()].map(|side| self.members[side.index()].as_ref());
         let (member, other) = (member.filter(|member| member.live)?, other?);
@@ -173,7 +173,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Everything up to the cut is settled between the two subscriptions; from the cut on, the joining subscription counts.
+    /// Applies an alignment: settles the frames before the cut, and merges the joining subscription from the cut on.
     pub(super) fn align(&mut self, side: Side, alignment: Alignment) {
         let Alignment { cut, slot: reference, open, mut pool, missing, lacking, trust } = alignment;
         let made_ms = open.iter().filter_map(|ordinal| self.window.get(*ordinal)).map(|entry| entry.created_at_ms);
@@ -187,7 +187,7 @@ impl<P> Merge<P> {
         let after_cut = frames.split_off(cut);
         let repeated = pool.iter().filter(|(_, equal)| equal.len() > 1).map(|(fingerprint, _)| *fingerprint);
         let repeated: HashSet<Fingerprint, Folding> = repeated.collect();
-        // From the cut backwards: of equal frames it is the first ones that the reference never had.
+        // Match backwards from the cut: among equal frames, the earliest are those that the reference never had.
         let copy_of = |(_, frame): &(Sample, Frame<P>)| {
             pool.get_mut(&frame.fingerprint)?.pop().map(|past| (!repeated.contains(&frame.fingerprint), past))
         };
@@ -201,7 +201,7 @@ impl<P> Merge<P> {
                 None => self.discard(side, &frame, DiscardReason::Preamble),
                 Some((is_unique, past)) => {
                     self.copy_before_cut(side, &frame, Past { index: frame.index, at_ms: sample.at_ms, ..past });
-                    // A replayed message says nothing about the skew, and neither does a repeat.
+                    // Replayed and repeated messages cannot be used to measure the skew.
                     if is_unique && past.at_ms + SILENCE_MS >= opened_ms {
                         self.watch.note_shared(sample.shape);
                         skews.truncate(SKEWS_MAX - 1);
@@ -211,7 +211,7 @@ impl<P> Merge<P> {
                 }
             }
         }
-        // The value that two thirds do not exceed, as some are repeats of what the other subscription never got.
+        // Use the two-thirds quantile, because some samples are repeats of messages that the other subscription never got.
         let mut skews = Vec::from(skews);
         skews.sort_unstable();
         let is_beside =
@@ -226,7 +226,7 @@ impl<P> Merge<P> {
         self.replay(side, after_cut);
     }
 
-    /// A frame from before the cut that the reference has delivered too. It enters the ring, for the next joining subscription.
+    /// Counts a frame from before the cut as a duplicate, and adds it to the ring for the next joining subscription.
     pub(super) fn copy_before_cut(&mut self, side: Side, frame: &Frame<P>, past: Past) {
         self.counts.duplicate[side.index()] += 1;
         if let Some(aligned) = self.aligned_mut(side) {

@@ -1,4 +1,4 @@
-//! What is written though no line has brought it: messages from elsewhere, and words of the owner's own.
+//! Records that no subscription delivered: messages from another source, and records that the owner generates.
 
 use super::Merge;
 use crate::queue::NO_ENTRY;
@@ -7,8 +7,8 @@ use crate::window::Entry;
 use crate::{Fingerprint, Frame, SubscriptionId};
 
 impl<P> Merge<P> {
-    /// Writes a message that was found elsewhere, unless it is known; returns whether it does. A line that brings it later brings a copy. Only
-    /// where nothing may come twice: elsewhere nobody could tell whether it is a repeat.
+    /// Writes a message from another source unless it is already known; returns whether it was queued. If a subscription
+    /// delivers it later, that frame is a duplicate. Only messages that never repeat are accepted: others are ambiguous.
     pub fn add(&mut self, fingerprint: Fingerprint, bytes: usize, payload: P, now_ms: u64) -> bool {
         self.advance(now_ms);
         if !self.options.distinct.holds_for(fingerprint) || self.window.has(fingerprint) {
@@ -20,7 +20,7 @@ impl<P> Merge<P> {
         true
     }
 
-    /// Writes what is no message of the feed, so that nothing can be a copy of it.
+    /// Writes a record that is not a feed message, so no frame can ever match it.
     pub fn say(&mut self, fingerprint: Fingerprint, bytes: usize, payload: P) {
         self.push(fingerprint, bytes, payload, NO_ENTRY);
     }

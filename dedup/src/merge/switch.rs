@@ -18,20 +18,20 @@ use crate::recurring::Recurring;
 use crate::ring::Past;
 use crate::{DiscardReason, Fingerprint, Notice, Shape};
 
-/// A reference is given half as long again as its longest recent pause to answer, but no more than this.
+/// Upper bound on the silence timeout of a reference, which is otherwise 1.5 times its longest recent pause.
 const PATIENCE_MS_MAX: u64 = 60_000;
 /// A joining subscription with this many frames is past its welcome.
 const BUSY_FRAMES: usize = 64;
 
 impl<P> Merge<P> {
-    /// Whether the other subscription is live and delivers what the joining subscription delivers, or is expected to.
+    /// Returns whether the other subscription is live and delivers, or is expected to deliver, the same messages.
     pub(super) fn has_reference(&self, side: Side) -> bool {
         let Some(other) = self.members[side.other().index()].as_ref() else { return false };
         let is_silent = self.joining(side).is_some_and(|joining| joining.silent_reference == Some(other.next_index));
         other.is_live_and_aligned() && !is_silent && !self.options.has(Bug::NoAlignment)
     }
 
-    /// The joining subscription's frames since the reference's last one that are neither late copies nor part of a preamble.
+    /// Returns the joining subscription's frames since the reference's last one, except late copies and preamble frames.
     pub(super) fn unanswered(&self, side: Side, with: &Comparison<'_>) -> Vec<Sample> {
         let [Some(member), Some(other)] = [side, side.other()].map(|side| self.members[side.index()].as_ref()) else {
             return Vec::new();
@@ -84,7 +84,8 @@ impl<P> Merge<P> {
         }
     }
 
-    /// A joining subscription without a reference waits for its first live message, and then a moment longer: it may begin with a replay.
+    /// Returns whether to switch to a joining subscription that has no reference. The switch waits for its first live
+    /// message, and then a little longer, because it may begin with a replay.
     pub(super) fn is_switch_due(&mut self, side: Side) -> bool {
         let (now_ms, has_reference) = (self.now_ms, self.has_reference(side));
         let has_past = self.ended.is_some() || self.aligned_mut(side.other()).is_some();
@@ -108,12 +109,12 @@ impl<P> Merge<P> {
                     self.kinds.contains(sample.shape) || own.contains(sample.shape)
                 })
             };
-        // What a subscription that fell behind delivers first has been written: the end of its backlog is worth waiting for.
+        // A subscription that fell behind starts with frames that are already written, so wait for the end of its backlog.
         let wait_ms = if joining.lags { self.options.span_ms } else { self.options.fiat_wait_ms };
         is_started && now_ms >= joining.alone_since_ms.get_or_insert(now_ms).saturating_add(wait_ms)
     }
 
-    /// Makes the joining subscription the subscription that is written.
+    /// Makes the joining subscription the one that is written.
     pub(super) fn switch_to(&mut self, side: Side) {
         if let Some(alignment) = self.find_continuation(side).filter(|_| !self.options.has(Bug::NoAlignment)) {
             return self.align(side, alignment);
@@ -183,7 +184,7 @@ impl<P> Merge<P> {
         (found.duplicates_max > 0).then_some(duplicates).into_iter().chain([gap]).collect()
     }
 
-    /// The stream's first subscription is still waiting for its first live message, so there is no coverage that could end.
+    /// Returns whether the stream's first subscription still awaits its first live message, so coverage has not begun.
     fn is_starting(&self, side: Side) -> bool {
         let first =
             self.members[side.other().index()].as_ref().filter(|other| Some(other.id) == self.first && other.live);
@@ -195,13 +196,13 @@ impl<P> Merge<P> {
         })
     }
 
-    /// Whether the subscription that was switched to may still be in its preamble, so that the end of the gap before it is not known.
+    /// Returns whether the subscription that was switched to may still be in its preamble, so the gap's end is unknown.
     pub(super) fn is_resuming(&self, member: &Member<P>) -> bool {
         let is_early = self.now_ms < member.opened_ms + SUBSCRIBE_MS && member.next_index <= BUSY_FRAMES as u64;
         is_early && self.lines().is_none()
     }
 
-    /// Makes an aligned subscription a joining subscription again. `lags`: its next frames are a backlog.
+    /// Returns an aligned subscription to the joining state. With `lags`, its next frames are treated as a backlog.
     pub(super) fn unalign(&mut self, side: Side, lags: bool) {
         let mut joining = Joining::new(&self.options, self.now_ms);
         joining.lags = lags;

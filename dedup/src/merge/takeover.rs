@@ -1,4 +1,4 @@
-//! Takeover: a standby's retention and the tail of the topic become the merge of the new owner.
+//! Takeover: builds the new owner's merge from the standby's retention and the tail of the topic.
 //!
 //! Called once, by the pipeline, after the new producer has fenced the old one and the assignment has been confirmed. The order
 //! matters: surplus, tail, frames of earlier subscriptions, then the current one's history in index order.
@@ -20,10 +20,10 @@ use crate::slots::{Slot, SlotSet};
 use crate::window::Entry;
 use crate::{DiscardReason, Distinct, Fingerprint, Frame, Options, RecordId, Retention, SubscriptionId, TailRecord};
 
-/// The times of a takeover.
+/// The timestamps that a takeover needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Takeover {
-    /// The present moment on the merge's clock.
+    /// The current time on the merge's clock.
     pub now_ms: u64,
     /// The same moment on the clock of [`Inspector::received_ms`](crate::Inspector).
     pub wall_ms: u64,
@@ -32,28 +32,29 @@ pub struct Takeover {
 }
 
 impl Takeover {
-    /// A receive time on the merge's clock.
+    /// Converts a receive time to the merge's clock.
     fn local_ms(self, received_ms: u64) -> u64 {
         self.now_ms.saturating_sub(self.wall_ms.saturating_sub(received_ms))
     }
 }
 
-/// How the frames that no owner had aligned continue the topic. Times are those of [`Inspector::received_ms`](crate::Inspector).
+/// The outcome of a takeover for frames that no owner had aligned. Times are on the clock of
+/// [`Inspector::received_ms`](crate::Inspector).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Handover {
     /// The receive times between which frames were skipped or written without proof.
     pub doubt_ms: Option<(u64, u64)>,
-    /// At most so many frames are written twice, provided that the skew is within half a second.
+    /// Upper bound on the frames that are written twice, provided that the skew is within half a second.
     pub duplicates_max: u64,
-    /// The live subscription was subscribed before the topic ends, and received nothing near that end: there is no gap.
+    /// There is no gap: the live subscription was subscribed before the topic's end, and received nothing near that end.
     pub is_continuous: bool,
 }
 
 impl<P> Merge<P> {
-    /// Becomes the owner with everything the standby retained. `tail` holds the records of the topic from the last acknowledged
-    /// offsets to the end; records that the retention knows already may be among them. What turns out to be missing in the topic is
-    /// ready for the first batch. `epoch` is above every epoch of the records.
+    /// Builds the new owner's merge from the standby's retention. `tail` holds the topic's records from the last
+    /// acknowledged offsets to the end, and may include records that the retention already knows. Frames that are missing
+    /// from the topic are queued for the first batch. `epoch` must be above the epoch of every record.
     pub fn take_over(
         options: Options,
         epoch: u64,
@@ -64,7 +65,7 @@ impl<P> Merge<P> {
         Self::take_over_at(options, epoch, retention, tail, Takeover { now_ms, wall_ms: 0, written_ms: 0 }).0
     }
 
-    /// The same with receive times, by which entries expire and frames that no owner had aligned continue the topic.
+    /// Like [`Merge::take_over`], with receive times. They expire entries and position the frames that no owner had aligned.
     pub fn take_over_at(
         options: Options,
         epoch: u64,
@@ -74,7 +75,7 @@ impl<P> Merge<P> {
     ) -> (Self, Handover) {
         let mut merge = Self::new(options, epoch);
         merge.advance(times.now_ms);
-        // Something may be in the topic: a first subscription that comes only now is a joining subscription.
+        // The topic may hold records, so even the first subscription has to be aligned.
         merge.is_first = false;
         let Remains { has_place, current, mut held, earlier, mut surplus, sifted, inspector } =
             retention.into_remains();
@@ -85,7 +86,7 @@ impl<P> Merge<P> {
         let mut mine: BTreeSet<SubscriptionId> = held.iter().map(|held| held.id).chain(earlier).collect();
         mine.extend(current.as_ref().map(|current| current.id));
         let known: BTreeSet<RecordId> = surplus.keys().copied().collect();
-        // What came on no line has no place among what a line has brought, and can only be a message that comes on one later.
+        // Records that no subscription delivered have no position in the feed's order; they can only match later frames.
         let (outside, mut tail): (Vec<TailRecord>, Vec<_>) =
             tail.into_iter().partition(|record| record.subscription == SubscriptionId::NONE);
         if has_place {
@@ -130,7 +131,7 @@ impl<P> Merge<P> {
         (merge, handover)
     }
 
-    /// Removes from the subscriptions that no owner had aligned what precedes the end of the topic.
+    /// Removes the frames that precede the end of the topic from the subscriptions that no owner had aligned.
     fn place_unaligned(
         &self,
         held: &mut VecDeque<Held<P>>,
@@ -166,9 +167,9 @@ impl<P> Merge<P> {
         (places, handover)
     }
 
-    /// This node has no line, or one that has said nothing yet, so the standby's can be compared only with what is written: it may have brought
-    /// all of that while this node was frozen. `written` has the entry of each record, where there is one. The entries `in_topic` that are
-    /// too old to be compared precede any position that is found, so later frames are no copies of them.
+    /// Makes the topic the reference, because this node's subscription is absent or has no frames yet. The standby's may have
+    /// delivered all those records while this node was frozen. `written` has each record's entry, if any. Entries `in_topic`
+    /// that are too old to be compared precede any position that can be found, so later frames cannot match them.
     fn refer_to_topic(&mut self, mut written: Vec<(TailRecord, Option<u64>)>, in_topic: Range<u64>, at_ms: u64) {
         let records_max =
             if self.options.distinct == Distinct::Numbered { NEAR_RECORDS } else { self.options.ring_frames_max };
@@ -213,7 +214,7 @@ impl<P> Merge<P> {
         }
     }
 
-    /// A slot for a subscription of this node: what its frames can be no copies of is closed to it.
+    /// Opens a slot for a subscription of this node, and closes it to the entries that its frames cannot be copies of.
     fn open_slot(&mut self, subscription: SubscriptionId, places: &Places) -> Slot {
         let slot = self.window.open_slot(0);
         self.window.close_for(slot, |_, entry| !places.are_open_to(subscription, entry.record));
@@ -227,10 +228,10 @@ impl<P> Merge<P> {
         places: &Places,
         times: Takeover,
     ) {
-        // Should the connection be away now, a gap begins here at the latest.
+        // If the connection is down now, a gap begins here at the latest.
         self.covered_until_ms = Some(self.now_ms);
         if current.history.is_empty() && !current.was_aligned {
-            // Nothing shows where it stands, or that it is subscribed.
+            // There is no evidence of its position, or that it is subscribed.
             let member = Member::new(current.id, Stage::Joining(Joining::new(&self.options, self.now_ms)), self.now_ms);
             self.members[Side::Own.index()] = Some(Member { live: current.connected, ..member });
             return;
@@ -245,7 +246,7 @@ impl<P> Merge<P> {
             let (fingerprint, index, at_ms) = (received.fingerprint, received.index, times.local_ms(received.at_ms));
             let ordinal = match recent.remove(&index) {
                 Some(frame) => self.replay_one(slot, frame, times),
-                // Resolved already: known, for the next joining subscription's alignment and for a message that is sent again.
+                // Already resolved. Keep an entry, to align the next joining subscription and to match resent messages.
                 None => {
                     let entry = Entry::new(fingerprint, self.name_unknown(RecordId::UNKNOWN), at_ms, SlotSet::of(slot));
                     self.window.insert(Entry { content: received.content, ..entry })
@@ -262,8 +263,8 @@ impl<P> Merge<P> {
         self.count(self.now_ms);
     }
 
-    /// Right after a takeover: when the own line had delivered last, and until when all that the former owner's delivered is in the
-    /// topic. What may be missing began then, and not with the takeover. `None` for what is not known.
+    /// Backdates the start of a possible gap; call it right after a takeover. `own_ms` is when this node's subscription last
+    /// delivered, and `twins_ms` is the time up to which the former owner's frames are in the topic. `None` means unknown.
     pub fn delivered_until(&mut self, own_ms: Option<u64>, twins_ms: Option<u64>) {
         if let Some(last_ms) = own_ms.max(twins_ms).filter(|last_ms| *last_ms < self.now_ms) {
             self.covered_until_ms = self.covered_until_ms.map(|_| last_ms);
@@ -294,18 +295,18 @@ impl<P> Merge<P> {
         self.window.insert(Entry::new(fingerprint, self.name_unknown(record), self.now_ms, seen))
     }
 
-    /// Where the record of the next entry is unknown, it gets a name that no other has.
+    /// Returns a unique placeholder id for the next entry if its record is unknown.
     fn name_unknown(&self, record: RecordId) -> RecordId {
         if record.epoch == 0 { RecordId { epoch: 0, sequence: self.window.next_ordinal() + 1 } } else { record }
     }
 }
 
-/// Which records of the topic the frames of this node may be copies of.
+/// The records of the topic that this node's frames may be copies of.
 #[derive(Default)]
 struct Places {
-    /// Told to this standby by the former owner, which resolved the frames of aligned subscriptions with them.
+    /// Records that the former owner acknowledged to this standby, resolving the aligned subscriptions' frames with them.
     acknowledged: BTreeSet<RecordId>,
-    /// Per subscription that has no place: what of the tail it overlaps with.
+    /// Per unaligned subscription, the records of the tail that it overlaps.
     overlaps: BTreeMap<SubscriptionId, BTreeSet<RecordId>>,
 }
 
@@ -314,8 +315,8 @@ impl Places {
         self.overlaps.values().any(|overlap| overlap.contains(&record))
     }
 
-    /// The frames of a subscription without a place are compared with what it overlaps with and with nothing else: what the ones
-    /// before it alone have is older.
+    /// Returns whether the subscription's frames may match this record. An unaligned subscription matches only the records
+    /// that it overlaps, because those that only earlier subscriptions delivered are older.
     fn are_open_to(&self, subscription: SubscriptionId, record: RecordId) -> bool {
         match self.overlaps.get(&subscription) {
             Some(overlap) => overlap.contains(&record),
@@ -324,7 +325,7 @@ impl Places {
     }
 }
 
-/// What was written since the line's place was found and is older than it: see [`skipped`].
+/// Removes the records that were written after the subscription's position was found but precede it; see [`skipped`].
 fn leave_out_skipped(
     line: Vec<Fingerprint>,
     surplus: &mut BTreeMap<RecordId, Fingerprint>,

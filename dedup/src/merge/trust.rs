@@ -1,4 +1,4 @@
-//! Changes of the trust in an alignment: one that was assumed is confirmed or given up, and subscriptions that differed agree again.
+//! Transitions of `Trust`: an assumed alignment is confirmed or abandoned, and differing subscriptions agree again.
 
 use super::Merge;
 use crate::Side;
@@ -16,7 +16,7 @@ impl<P> Merge<P> {
             let member = self.members[side.index()].as_mut()?;
             let on = member.probation.as_mut()?;
             let Trust::Assumed(balance) = &mut on.trust else { return None };
-            // Equal control messages come on both, each at its own time.
+            // Equal control messages arrive on both subscriptions, at unrelated times.
             let counts = is_unique || member.last_frame_ms < on.differed_ms;
             let step = match (lacks[side.index()], lacks[side.other().index()]) {
                 (false, false) if is_unique => {
@@ -32,13 +32,13 @@ impl<P> Merge<P> {
         })
     }
 
-    /// Whether the two subscriptions were aligned by equal messages, and not by a silence; `None` unless both are aligned.
+    /// Returns whether the subscriptions were aligned by equal messages rather than by silence; `None` unless both are aligned.
     pub fn is_aligned_by_messages(&self) -> Option<bool> {
         let mut on_probation = self.members.iter().flatten().filter_map(|member| member.probation.as_ref());
         self.lines().map(|_| !on_probation.any(|on| matches!(on.trust, Trust::Assumed(_))))
     }
 
-    /// Whether each subscription delivers messages that the other lacks, so that neither can replace the other.
+    /// Returns whether each subscription delivers messages that the other lacks, so that neither can replace the other.
     pub(super) fn subscriptions_differ(&self) -> bool {
         let on_probation = self.members.iter().flatten().filter_map(|member| member.probation.as_ref());
         self.lines().is_some() && on_probation.into_iter().any(|on| matches!(on.trust, Trust::Differs))

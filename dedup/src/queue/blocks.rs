@@ -1,18 +1,18 @@
-//! A row of items in blocks, which takes the memory that its items need.
+//! A deque of fixed-size blocks, whose memory use stays proportional to its length.
 //!
-//! One ring would double when it is full, be copied for that while the stream waits, and touch all of its room by going round: up to
-//! three times of what a backlog of small messages needs, when memory is scarcest.
+//! A single ring buffer would double when full, stall the stream while it is copied, and touch all its capacity as it
+//! wraps around. That takes up to three times the memory that a backlog of small messages needs, when memory is scarcest.
 
 use std::collections::VecDeque;
 
-/// Some hundred kilobytes of records.
+/// A few hundred kilobytes of records.
 const BLOCK_ITEMS_MAX: usize = 4_096;
 
 #[derive(Debug)]
 pub(super) struct Blocks<T> {
     /// Older than `last`, oldest first; none is empty.
     earlier: VecDeque<VecDeque<T>>,
-    /// All there is while nothing piles up, and kept when it is empty.
+    /// The only block while there is no backlog. It stays allocated when empty.
     last: VecDeque<T>,
     len: usize,
 }
@@ -61,7 +61,7 @@ impl<T> Blocks<T> {
         self.earlier.iter().flatten().chain(&self.last)
     }
 
-    /// Those behind the ones at the front for which `is_before` holds, without a walk over these.
+    /// Returns the items after the prefix for which `is_before` holds, which is found by binary search.
     pub(super) fn after(&self, is_before: impl Fn(&T) -> bool) -> impl Iterator<Item = &T> {
         let from = self.earlier.partition_point(|block| block.back().is_some_and(&is_before));
         let blocks = self.earlier.range(from..).chain([&self.last]);
@@ -82,7 +82,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
         #[test]
-        fn it_is_a_deque_that_never_has_two_blocks_of_room_to_spare(
+        fn behaves_like_a_deque_with_less_than_two_blocks_of_spare_capacity(
             steps in prop::collection::vec((0..4, 0..3 * BLOCK_ITEMS_MAX), 1..20)
         ) {
             let (mut blocks, mut plain, mut next) = (Blocks::new(), VecDeque::new(), 0);

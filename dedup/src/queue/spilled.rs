@@ -1,9 +1,9 @@
-//! The oldest part of a queue, whose frames the caller keeps outside of memory. Here stay their numbers, as runs.
+//! The oldest part of a queue, whose frames the caller has spilled to disk. Only their numbers stay in memory, as runs.
 
 use super::{NO_ENTRY, Queue, Waiting};
 use crate::Frame;
 
-/// Records whose sequences follow each other, and so do their entries in the window.
+/// A run of records with consecutive sequences and consecutive window ordinals.
 #[derive(Debug)]
 pub(super) struct Run {
     sequence: u64,
@@ -12,7 +12,7 @@ pub(super) struct Run {
 }
 
 impl<P> Queue<P> {
-    /// The first records of the epoch are in the spill already.
+    /// Starts the epoch with `records` records that are already in the spill.
     pub(crate) fn begin_with_spilled(&mut self, records: u64) {
         self.assigned = records;
         self.spilled.extend((records > 0).then_some(Run { sequence: 1, ordinal: NO_ENTRY, records }));
@@ -22,7 +22,7 @@ impl<P> Queue<P> {
         !self.restored.is_empty() || !self.spilled.is_empty()
     }
 
-    /// All that are not cut, wherever they are.
+    /// Returns the number of records that are not yet in a batch, in memory or spilled.
     pub(crate) fn waiting_records(&self) -> usize {
         self.restored.len() + self.spilled.iter().map(|run| run.records as usize).sum::<usize>() + self.ready.len()
     }
@@ -60,8 +60,8 @@ impl<P> Queue<P> {
                 None => missing += 1,
             }
         }
-        // With them goes what was never evicted of the same. Else memory would stay full, the feed would push out a few more during each
-        // transaction, and each batch would end before those: the backlog would never shrink.
+        // Also move the records up to `through` that were never evicted. Otherwise memory would stay full, each transaction
+        // would evict a few more, and each batch would end before those: the backlog would never shrink.
         while let Some(waiting) = self.ready.pop_front_if(|waiting| waiting.sequence <= through) {
             self.ready_bytes -= waiting.frame.bytes;
             self.restored.push_back(waiting);

@@ -1,9 +1,9 @@
-//! Where the line of a standby in reserve stands, found by itself: the owner only says what the end of the topic looks like.
+//! The position of a second standby's subscription in the topic, found from the recent commits that the owner sends.
 //!
-//! A reserve relays nothing, so nobody resolves its frames one by one. It looks for the place of its own line in what was written last, as
-//! an owner does with a joining subscription: what comes before a clean cut is in the topic, what comes after is kept. All that a takeover
-//! needs follows from that, and stays true whoever owns the stream by then (docs/adr/0023). An owner that has never met the line and is to
-//! merge it gets it from a little before that place on, so that it can be matched at once.
+//! A second standby relays nothing, so its frames are never resolved individually. Instead it aligns its subscription with
+//! the recent commits, as an owner aligns a joining subscription: frames before a clean cut are in the topic, and later ones
+//! are kept. That is all a takeover needs, and it stays valid when the owner changes (docs/adr/0023). For an owner that does
+//! not know the subscription, the relay starts shortly before that position, so that it can be aligned immediately.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -11,23 +11,23 @@ use super::{Held, Retention};
 use crate::alignment::{EQUAL_FRAMES_MIN, find_cut, skipped, take_one, times};
 use crate::{Ack, Fingerprint, Frame, RecordId, Resolved, SubscriptionId};
 
-/// Frames from before the place that are kept, and what they may weigh together: an owner needs some to match the line with its own.
+/// Maximum number and total size of the frames kept from before the position. An owner needs some for alignment.
 const SETTLED_FRAMES_MAX: usize = 256;
 const SETTLED_BYTES_MAX: usize = 1024 * 1024;
 
-/// A place of the current subscription in the topic.
+/// The position of the current subscription in the topic.
 #[derive(Debug)]
 pub(super) struct Place {
     /// The topic holds every frame before this index.
     before: u64,
-    /// Records that were there by then, and of which the line may still bring copies.
+    /// Records that were in the topic by then, and that the subscription may still deliver copies of.
     surplus: BTreeMap<RecordId, Fingerprint>,
-    /// What an owner that is matching the line has resolved meanwhile. It counts when the line is aligned: until then nothing of it may
-    /// leave, or a later repeat would be taken for the copy of its record.
+    /// Frames that an owner has resolved while aligning the subscription. They are released only once it is aligned;
+    /// otherwise a later repeat would be mistaken for a copy of their record.
     later: Vec<Resolved>,
 }
 
-/// Frames of the current subscription from before its place.
+/// Frames of the current subscription from before its position.
 #[derive(Debug)]
 pub(super) struct Settled<P> {
     frames: VecDeque<Frame<P>>,
@@ -52,9 +52,9 @@ impl<P> Settled<P> {
 }
 
 impl<P> Retention<P> {
-    /// Looks for the place of the live line in what the topic held last, in its order, and lets go of what comes before. Returns the last
-    /// record that the line has delivered by then; `None` without a place. `lasts`: whether two frames are so far apart in time that an
-    /// overlap between them may be believed though it is short.
+    /// Finds the live subscription's position in the topic's recent records, given in order, and releases the frames before
+    /// it. Returns the last record that the subscription has delivered; `None` if no position is found. `lasts` decides
+    /// whether two frames are far enough apart in time for a short overlap between them to count.
     pub fn follow(
         &mut self,
         topic: &[(RecordId, Fingerprint)],
@@ -74,7 +74,7 @@ impl<P> Retention<P> {
         let (before, after) = topic.split_at(cut.ring);
         let surplus = self.surplus_of(&fingerprints[cut.joiner..], after);
         let through = first_owed(&fingerprints[cut.joiner..], &surplus, after).or(before.last().copied())?.0;
-        // What a former owner has resolved behind the cut may be in any record. Behind the known place nothing is left to go back to.
+        // Frames after the cut that a former owner resolved may be in any record. Frames before the known position are gone.
         if last < released_through || self.place.as_ref().is_some_and(|place| last + 1 < place.before) {
             return None;
         }
@@ -87,7 +87,7 @@ impl<P> Retention<P> {
         Some(through)
     }
 
-    /// What of the topic the line may still deliver, or has delivered since.
+    /// Returns the records of the topic that the subscription may still deliver, or has delivered since the cut.
     fn surplus_of(&self, line: &[Fingerprint], topic: &[(RecordId, Fingerprint)]) -> Vec<(RecordId, Fingerprint)> {
         let written: Vec<Fingerprint> = topic.iter().map(|(_, fingerprint)| *fingerprint).collect();
         let mut skipped = skipped(line, &written, self.options.interleave_frames_max).into_iter().peekable();
@@ -95,7 +95,7 @@ impl<P> Retention<P> {
         topic.iter().enumerate().filter(is_open).map(|(_, record)| *record).collect()
     }
 
-    /// Everything before this frame of the current subscription is in the topic.
+    /// Releases everything before this index of the current subscription, because it is in the topic.
     fn settle(&mut self, id: SubscriptionId, before: u64) {
         for held in std::mem::take(&mut self.held) {
             let Held { frames, was_aligned, copied_through, .. } = held;
@@ -114,24 +114,24 @@ impl<P> Retention<P> {
         self.broken.retain(|broken, (through, _)| *broken == id && *through >= before);
     }
 
-    /// Nobody acknowledges what it holds any more. What was acknowledged before is of use until another owner comes, so only a place of its own
-    /// counts.
+    /// Reports that this node is now a second standby and gets no more acks. Earlier acks are valid only until the owner
+    /// changes, so only a position of its own makes it redundant.
     pub fn in_reserve(&mut self) {
         (self.aligned, self.redundant) = (false, false);
     }
 
-    /// Whether it has found the place of its line by itself, and no owner has given it another since.
+    /// Returns whether the subscription has found its own position, and no owner has aligned it since.
     pub fn has_place(&self) -> bool {
         self.place.is_some()
     }
 
-    /// The same of a line that goes on: it can be relayed from there to an owner that has never met it.
+    /// Like [`Retention::has_place`], and still connected: the subscription can be relayed to an owner that does not know it.
     pub fn keeps_place(&self) -> bool {
         self.has_place() && self.current.as_ref().is_some_and(|current| current.connected)
     }
 
-    /// The line goes on under another name, for an owner that knows nothing of it: from a little before its place on, numbered from 1.
-    /// Returns how many frames it has had under that name.
+    /// Gives the subscription a new id, for an owner that does not know it, and renumbers its frames from 1, starting
+    /// shortly before its position. Returns the number of frames under the new id.
     pub fn renamed(&mut self, id: SubscriptionId) -> u64 {
         let Self { current: Some(current), place: Some(place), .. } = self else { return 0 };
         let settled = std::mem::take(&mut self.settled).frames;
@@ -146,7 +146,7 @@ impl<P> Retention<P> {
             }
             frames.insert(index, Frame { subscription: id, index, ..frame });
         }
-        // Older ones are remembered without a number: nobody will ask for them.
+        // Older frames get index 0, because they are never looked up by index.
         for received in &mut current.history {
             received.index = numbers.get(&received.index).copied().unwrap_or(0);
         }
@@ -159,8 +159,8 @@ impl<P> Retention<P> {
         received
     }
 
-    /// While the line has a place of its own, an owner's acks count from the moment at which it has matched the line, and written what it
-    /// held then: now they say all that the place does. Returns what counts now.
+    /// Returns the part of an ack that applies now. While the subscription has its own position, resolutions are deferred
+    /// until the owner has aligned it and committed everything that it held then. From then on acks replace the position.
     pub(super) fn in_force(&mut self, ack: Ack) -> Ack {
         let Some(place) = &mut self.place else { return ack };
         let speaks_of_current = self.current.as_ref().is_some_and(|current| current.id == ack.subscription);
@@ -175,14 +175,14 @@ impl<P> Retention<P> {
         Ack { resolved, ..ack }
     }
 
-    /// Lets the oldest frames go until no more are held than an owner would keep of a joining subscription.
+    /// Drops the oldest frames until the retention is within the limits of an owner's buffer for a joining subscription.
     pub fn shorten(&mut self) {
         let (frames_max, bytes_max) = (self.options.joining_frames_max, self.options.joining_bytes_max);
         let frames = |retention: &Self| retention.held.iter().map(|held| held.frames.len()).sum::<usize>();
         while (self.bytes > bytes_max || frames(self) > frames_max) && self.drop_oldest().is_some() {}
     }
 
-    /// For a takeover: the frames and records that count from the place on, instead of what any owner has said; whether there is a place.
+    /// For a takeover, replaces the acknowledged state with the frames and records after the position; false if there is none.
     pub(super) fn apply_place(&mut self) -> bool {
         let (Some(place), Some(current)) = (self.place.take(), &self.current) else { return false };
         self.held.retain(|held| held.id == current.id);
@@ -194,7 +194,7 @@ impl<P> Retention<P> {
         true
     }
 
-    /// A frame of this subscription had to go. Without one that is not in the topic there is no place to go on from.
+    /// Handles a dropped frame; returns whether it precedes the position. Dropping a later frame invalidates the position.
     pub(super) fn let_go(&mut self, id: SubscriptionId, index: u64) -> bool {
         let is_settled = |place: &Place| index < place.before;
         let is_current = self.current.as_ref().is_some_and(|current| current.id == id);
@@ -206,7 +206,7 @@ impl<P> Retention<P> {
     }
 }
 
-/// The last record before the first that the line has yet to deliver.
+/// Returns the record before the first one that the subscription has yet to deliver.
 fn first_owed(
     line: &[Fingerprint],
     surplus: &[(RecordId, Fingerprint)],

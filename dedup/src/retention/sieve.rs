@@ -1,8 +1,9 @@
-//! The first half of a takeover whose backlog does not fit into memory: which of its frames the topic lacks (docs/adr/0031).
+//! Reconciles a spilled backlog with the topic, as the first half of a takeover (docs/adr/0031).
 //!
-//! The sieve is shown every frame once, oldest first, and names them by their positions in that order. For a subscription that the former
-//! owner had aligned it decides as [`Merge::take_over`](crate::Merge::take_over) does, by surplus and tail, and exactly. All other frames,
-//! and what a former life of the node has left, are one line in which the end of the topic has to be found; there the caller tells a gap.
+//! The caller passes every frame to the [`Sieve`] once, oldest first, and frames are identified by their position in that
+//! order. For a subscription that the former owner had aligned, the decision is exact and uses the surplus and the tail, as in
+//! [`Merge::take_over`](crate::Merge::take_over). All other frames, including those left by an earlier process, form one
+//! sequence in which the end of the topic has to be found; for these the caller reports a gap.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 
@@ -11,45 +12,45 @@ use crate::fingerprint::Folding;
 use crate::overlap::{Overlap, overlap};
 use crate::{Distinct, Fingerprint, Frame, Options, Ranges, RecordId, SubscriptionId, TailRecord};
 
-/// The end of the topic is looked for among frames that were read so much before or after its last record, at most.
+/// The end of the topic is searched for only among frames read within this time of its last record.
 const NEAR_MS: u64 = 10_000;
 
-/// Finds out what of a backlog is to be written. It changes nothing before [`Sieve::finish`], so it may be dropped at any time.
+/// Finds the frames of a backlog that must be written. It has no effect before [`Sieve::finish`], so it is safe to drop.
 #[derive(Debug)]
 pub struct Sieve {
     options: Options,
     tail: Vec<TailRecord>,
-    /// When the last of these was read.
+    /// When the last record of the tail was read from the feed.
     end_ms: u64,
-    /// Frames of this node that are records of the tail themselves.
+    /// This node's frames that were themselves written as records of the tail.
     written: BTreeSet<(SubscriptionId, u64)>,
     /// Records of which an aligned subscription may have copies.
     open: Unmatched,
-    /// What may come only once and has, as much of it as a window remembers.
+    /// Fingerprints already seen on a feed whose messages never repeat, bounded by the size of a window.
     once: HashSet<Fingerprint, Folding>,
     once_in_order: VecDeque<Fingerprint>,
     position: u64,
     kept: Ranges,
     unplaced: Ranges,
-    /// Those of them that may overlap with the tail, with the time of their read.
+    /// The unaligned frames that may overlap the tail, with their read time as payload.
     near: BTreeMap<u64, Frame<u64>>,
-    /// Behind the last that is older than these.
+    /// The position after the last frame that is older than those in `near`.
     near_from: u64,
     sequel: Option<Sequel>,
 }
 
-/// What a [`Sieve`] has found.
+/// The result of a [`Sieve`].
 #[derive(Debug)]
 pub struct Sifted {
     /// Positions of the frames that the topic lacks. They are the first records of the new epoch.
     pub kept: Ranges,
-    /// Where what a former life has left continues the topic exactly: when the last frame was read up to which nothing is missing.
+    /// If frames left by an earlier process continue the topic exactly: the read time of the last one with no hole before it.
     pub whole_until_ms: Option<u64>,
-    /// Elsewhere: when the first frame was read of which it is not certain whether the topic has it.
+    /// Otherwise: the read time of the first frame that may or may not be in the topic.
     pub doubt_from_ms: Option<u64>,
 }
 
-/// Frames that go on where the topic ends, by their numbers.
+/// A run of frames whose numbers continue exactly where the topic ends.
 #[derive(Debug)]
 struct Sequel {
     from: u64,
@@ -73,7 +74,7 @@ impl Numbers {
     }
 }
 
-/// Records that wait for a copy each.
+/// Records that have not been matched with a frame yet.
 #[derive(Debug, Default)]
 struct Unmatched(HashMap<Fingerprint, BTreeSet<RecordId>, Folding>);
 
@@ -96,7 +97,7 @@ impl Unmatched {
 }
 
 impl Sieve {
-    /// `tail` as for a takeover; `end_ms`: when its last record was read, by the clock of the frames' times.
+    /// Creates a sieve. `tail` is as for a takeover; `end_ms` is when its last record was read, on the frames' clock.
     pub fn new<P>(retention: &Retention<P>, tail: Vec<TailRecord>, end_ms: u64) -> Self {
         let mine: BTreeSet<SubscriptionId> = retention
             .subscriptions()
@@ -124,12 +125,12 @@ impl Sieve {
         }
     }
 
-    /// The position of the next frame.
+    /// Returns the position of the next frame.
     pub fn position(&self) -> u64 {
         self.position
     }
 
-    /// A frame that a former life or role has left; `record`: what it was to become.
+    /// Processes a frame left by an earlier process or role. `record` is the id that had been assigned to it, if any.
     pub fn see_left<P>(&mut self, frame: &Frame<P>, record: Option<RecordId>, read_ms: u64) {
         let numbers = Numbers { record, subscription: frame.subscription, index: frame.index };
         if let Some(&TailRecord { id, fingerprint, subscription, index, .. }) = self.tail.last() {
@@ -147,7 +148,7 @@ impl Sieve {
         self.see(frame, false, read_ms);
     }
 
-    /// The copy of a frame of this retention. It counts if it was evicted and is not resolved; returns whether it does.
+    /// Processes the spilled copy of a retained frame. Returns whether it counts, that is, it is evicted and unresolved.
     pub fn see_copy<P>(&mut self, retention: &Retention<P>, frame: &Frame<P>, read_ms: u64) -> bool {
         let held =
             retention.held.iter().find(|held| held.id == frame.subscription && held.evicted.contains(frame.index));
@@ -194,8 +195,8 @@ impl Sieve {
         false
     }
 
-    /// Sifts what is in memory, too, and leaves the retention for a takeover without a tail: it holds only what is to be written, and
-    /// as surplus what its line has yet to deliver.
+    /// Reconciles the frames in memory too, and prepares the retention for a takeover without a tail: it keeps only the
+    /// frames to be written, and as surplus the records that its subscription has yet to deliver.
     pub fn finish<P>(mut self, retention: &mut Retention<P>, read_ms: impl Fn(&P) -> u64) -> Sifted {
         let outside = self.position;
         for held in &retention.held {
@@ -216,7 +217,7 @@ impl Sieve {
         Sifted { kept: self.kept, whole_until_ms: self.sequel.map(|sequel| sequel.until_ms), doubt_from_ms }
     }
 
-    /// Takes what the topic holds out of the frames without a place; returns the records that they have yet to bring.
+    /// Removes the unaligned frames that the topic already holds; returns the records that their subscription has yet to deliver.
     fn place(&mut self) -> Unmatched {
         let before = self.sequel.as_ref().map_or(self.near_from, |sequel| sequel.from);
         for passed in self.unplaced.within(0..before) {
@@ -243,7 +244,7 @@ impl Sieve {
     }
 }
 
-/// What may come only once, of what the line has delivered and the owner has resolved.
+/// Returns the fingerprints of the subscription's resolved frames, if the feed's messages never repeat.
 fn released<P>(retention: &Retention<P>) -> impl Iterator<Item = Fingerprint> {
     retention.current.iter().flat_map(move |line| {
         let once = line.history.iter().filter(|_| retention.options.distinct == Distinct::All);
@@ -252,7 +253,7 @@ fn released<P>(retention: &Retention<P>) -> impl Iterator<Item = Fingerprint> {
     })
 }
 
-/// The known records of messages that may come only once.
+/// Returns the known records, if the feed's messages never repeat.
 fn distinct<P>(retention: &Retention<P>, tail: &[TailRecord]) -> impl Iterator<Item = (RecordId, Fingerprint)> {
     let surplus = retention.surplus.iter().map(|(record, fingerprint)| (*record, *fingerprint));
     let known = surplus.chain(tail.iter().map(|record| (record.id, record.fingerprint)));

@@ -1,5 +1,5 @@
-//! What a retention offers to a caller that keeps a backlog outside of memory (docs/adr/0031). An evicted frame is retained like any
-//! other, until the owner resolves it; it cannot be relayed any more, and a takeover needs a [`Sieve`](super::Sieve) for it.
+//! The retention's interface for a caller that spills a backlog to disk (docs/adr/0031). An evicted frame stays retained
+//! until the owner resolves it, but it can no longer be relayed, and a takeover needs a [`Sieve`](super::Sieve) for it.
 
 use std::ops::Range;
 
@@ -7,19 +7,19 @@ use super::Retention;
 use crate::{Frame, SubscriptionId};
 
 impl<P> Retention<P> {
-    /// The frames of which the caller has no copy, oldest first. None while the line has a place of its own: it keeps that by its
-    /// oldest frames.
+    /// Returns the frames that the caller has not copied, oldest first. Empty while the subscription has its own position,
+    /// because tracking that needs the oldest frames.
     pub fn uncopied(&self) -> impl Iterator<Item = &Frame<P>> {
         let held = self.held.iter().filter(|_| !self.has_place());
         held.flat_map(|held| held.frames.range(held.copied_through + 1..).map(|(_, frame)| frame))
     }
 
-    /// The caller has copies of this subscription's frames through this index.
+    /// Reports that the caller has copies of this subscription's frames up to and including this index.
     pub fn copied(&mut self, subscription: SubscriptionId, through: u64) {
         self.held.iter_mut().filter(|held| held.id == subscription).for_each(|held| held.copied_through = through);
     }
 
-    /// Lets go of the oldest frame in memory, if the caller has a copy; returns whether it did.
+    /// Evicts the oldest frame in memory if the caller has a copy; returns whether it did.
     pub fn evict(&mut self) -> bool {
         let oldest = self.held.iter_mut().find(|held| !held.frames.is_empty());
         let Some(held) = oldest.filter(|_| self.place.is_none()) else { return false };
@@ -32,18 +32,18 @@ impl<P> Retention<P> {
         true
     }
 
-    /// Whether the caller alone has something that is retained.
+    /// Returns whether any retained frame has been evicted.
     pub fn has_evicted(&self) -> bool {
         self.held.iter().any(|held| !held.evicted.is_empty())
     }
 
-    /// How many of these frames are retained, and the caller alone has.
+    /// Returns how many of these frames are retained but evicted.
     pub fn evicted(&self, subscription: SubscriptionId, indices: &Range<u64>) -> u64 {
         let held = self.held.iter().filter(|held| held.id == subscription);
         held.flat_map(|held| held.evicted.within(indices.clone())).map(|range| range.end - range.start).sum()
     }
 
-    /// Whether any of these frames is retained.
+    /// Returns whether any of these frames is retained.
     pub fn needs(&self, subscription: SubscriptionId, indices: &Range<u64>) -> bool {
         self.evicted(subscription, indices) > 0
             || self.retained_from(subscription, indices.start).next().is_some_and(|frame| frame.index < indices.end)

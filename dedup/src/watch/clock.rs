@@ -1,34 +1,34 @@
-//! A line's own clock: it goes only while everything that the line's node had read is known to have been shown to the merge.
+//! A per-side clock that advances only while all frames read by the side's node are known to have reached the merge.
 //!
-//! A process that was frozen, a relay that is broken or slow, an inbox that is never empty: the line is not behind for them.
-//! The watch asks it how old an entry is on this line.
+//! The watch measures the age of entries on it, so that a frozen process, a broken or slow relay, or an inbox that never
+//! empties does not make a side count as behind.
 
 use std::collections::VecDeque;
 
-/// A longer step between two reports counts as this much: who says twice a second that nothing waits is not believed for
-/// the time between. Two of the usual steps, as timers are late.
+/// A longer interval between two reports counts as this much, because the node may not have been reading in between.
+/// It is twice the usual interval, because timers fire late.
 const STEP_MS_MAX: u64 = 400;
-/// What is remembered of the past: where within a stretch the time stood still is not.
+/// Resolution of the history. The clock does not record where within one interval it stood still.
 const STRETCH_MS: u64 = 1_000;
 const MARKS_MAX: usize = 128;
 
-/// Where the clock stood at a moment.
+/// The clock's reading at a point in time.
 #[derive(Debug, Clone, Copy, Default)]
 struct Mark {
     at_ms: u64,
     counted_ms: u64,
 }
 
-/// Its time is at most as much as has passed: an entry is never taken for older than it is.
+/// A clock that never runs faster than real time, so that the age of an entry is never overestimated.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
     now: Mark,
-    /// Oldest first, the last one not after `now`. Before the first nothing counts.
+    /// Oldest first; the last is not after `now`. Time before the first mark does not count.
     marks: VecDeque<Mark>,
 }
 
 impl Clock {
-    /// Time before `now_ms` does not count.
+    /// Restarts the clock, so that time before `now_ms` does not count.
     pub(crate) fn restart(&mut self, now_ms: u64) {
         self.now.at_ms = self.now.at_ms.max(now_ms);
         self.marks.clear();
@@ -47,7 +47,7 @@ impl Clock {
         }
     }
 
-    /// Where there are too many marks, the past is told in longer stretches.
+    /// Adds a mark, halving the resolution of the history if it is full.
     fn mark(&mut self, mark: Mark) {
         if self.marks.len() >= MARKS_MAX {
             let mut place = 0;
@@ -59,27 +59,27 @@ impl Clock {
         self.marks.push_back(mark);
     }
 
-    /// The line was read all the time between two moments, the second of which is now.
+    /// Returns whether the side was read without interruption from `from_ms` until now.
     pub(crate) fn is_good(&self, from_ms: u64, now_ms: u64) -> bool {
         let is_heard = now_ms.saturating_sub(self.now.at_ms) <= super::UNHEARD_MS_MAX;
         is_heard && self.counted_since(from_ms) >= self.now.at_ms.saturating_sub(from_ms)
     }
 
-    /// The moment since which this much time has counted; `None` if there was none.
+    /// Returns the time since which the clock has advanced by `counted_ms`; `None` if it has not advanced that far.
     pub(crate) fn counted_back(&self, counted_ms: u64) -> Option<u64> {
         let stood_at_ms = self.now.counted_ms.checked_sub(counted_ms)?;
         let before = self.marks.partition_point(|mark| mark.counted_ms <= stood_at_ms).checked_sub(1)?;
-        // If the time stood still within the stretch, then after the moment, for all that is known.
+        // If the clock stood still within this interval, assume conservatively that it did so after the returned time.
         Some(self.marks[before].at_ms + (stood_at_ms - self.marks[before].counted_ms))
     }
 
-    /// The present moment less the time that has not counted of the last `span_ms`, or since the clock was started.
+    /// Returns the current time, less the time that did not count within the last `span_ms` or since the restart.
     pub(crate) fn read_ms(&self, span_ms: u64) -> Option<u64> {
         let counted_ms = self.now.counted_ms.checked_sub(self.marks.front()?.counted_ms + STEP_MS_MAX)?.min(span_ms);
         Some(self.counted_back(counted_ms)? + counted_ms)
     }
 
-    /// How much time has counted since a moment.
+    /// Returns how far the clock has advanced since `moment_ms`.
     pub(crate) fn counted_since(&self, moment_ms: u64) -> u64 {
         let after = self.marks.partition_point(|mark| mark.at_ms <= moment_ms);
         let end = self.marks.get(after).unwrap_or(&self.now);
@@ -111,9 +111,9 @@ mod tests {
         assert_eq!(clock.counted_since(1_900), 500, "it does not run backwards");
     }
 
-    /// A node speaks when a timer says so, and timers are late.
+    /// Nodes report on a timer, and timers fire late.
     #[test]
-    fn steps_that_are_a_little_late_count_whole() {
+    fn slightly_late_steps_count_in_full() {
         let mut clock = Clock::default();
         clock.restart(0);
         (1..=300).for_each(|step| clock.caught_up(step * 204));
@@ -121,17 +121,17 @@ mod tests {
         assert!(clock.is_good(0, 61_200));
     }
 
-    /// However many pauses there were, and however long ago: never older, and not much younger.
+    /// For any number of pauses, however long ago, an age is never overestimated and only slightly underestimated.
     #[test]
-    fn an_entry_is_never_older_than_what_has_counted() {
+    fn the_age_of_an_entry_is_never_overestimated() {
         let mut clock = Clock::default();
         clock.restart(0);
         let mut counted = vec![0_u64];
         for n in 0..3_000_u64 {
-            // Freezes of some seconds now and then, among steps of all lengths.
+            // Occasional freezes of several seconds, among steps of all lengths.
             let step_ms = if n % 97 == 0 { 5_000 } else { 1 + n * 7 % 390 };
             let (last_ms, stood_ms) = (counted.len() as u64 - 1, counted[counted.len() - 1]);
-            // As late as can be: it counts at the end of the step.
+            // The model counts each step's time as late as possible, at the end of the step.
             let counts_ms = step_ms.min(STEP_MS_MAX);
             counted.extend((1..=step_ms).map(|ms| stood_ms + (ms + counts_ms).saturating_sub(step_ms)));
             clock.caught_up(last_ms + step_ms);

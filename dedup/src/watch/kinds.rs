@@ -1,31 +1,31 @@
-//! Kinds of messages, told apart by their shape: for each, the run of messages that a line lacks in a row.
+//! Per kind of message (distinguished by shape), the run of consecutive messages that each side lacks.
 //!
-//! A kind that both lines have delivered messages of is *shared*; one that they have not is what each connection says for itself and
-//! proves nothing. The whole stream is a kind, too, of all messages that prove something or whose shape is not known.
+//! A kind is *shared* if both sides have delivered the same messages of it. Other kinds are per-connection control messages
+//! and prove nothing. The whole stream is tracked as a kind too, comprising all messages of shared or unknown shape.
 
 use super::Behind;
 use crate::{Shape, Side};
 
-/// Kinds that are remembered; the one that has not come for longest goes.
+/// Maximum number of kinds tracked; the least recently seen is evicted.
 const KINDS_MAX: usize = 128;
-/// A run of so many that lasts so long is no loss of single messages.
+/// Minimum length and duration of a run that indicates silence rather than the loss of single messages.
 const RUN_MESSAGES_MIN: u32 = 3;
 const RUN_LASTS_MS_MIN: u64 = 500;
-/// A kind is shared once both lines have delivered so many messages of it: answers to a subscription come once.
+/// Minimum number of common messages for a kind to be shared. It excludes subscription responses, which arrive once.
 const SHARED_MIN: u32 = 4;
-/// A lack of one message is enough if nothing else has come for twice the feed's longest pause of late, within reason.
+/// One missing message suffices if nothing else arrives for twice the feed's longest recent pause, up to `PAUSE_MS_MAX`.
 const PAUSE_BUCKET_MS: u64 = 30_000;
 const PAUSE_MS_MAX: u64 = 10_000;
-/// The last kinds of shared messages that decide whether a new kind is worth a remark.
+/// Number of common messages sampled to decide whether new kinds are usual on this feed.
 const NOVELTY_SAMPLES: u32 = 64;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Kind {
     shape: Shape,
-    /// Messages that both lines have delivered, and pairs of messages that each has delivered for itself.
+    /// The number of messages that both sides delivered, and of pairs of unmatched messages, one from each side.
     shared: u32,
     apart: u32,
-    /// By side: what it lacks in a row, and since when.
+    /// Per side: the number of consecutive messages that it lacks, and since when.
     run: [u32; 2],
     lacks_from_ms: [u64; 2],
     last_ms: u64,
@@ -36,7 +36,7 @@ impl Kind {
         self.shared >= SHARED_MIN && self.shared > self.apart.saturating_mul(2)
     }
 
-    /// The line lacks more in a row than the other does: what each says for itself is no lack.
+    /// Returns how much longer this side's run is than the other's, so that per-connection messages cancel out.
     fn excess(&self, side: Side) -> u32 {
         self.run[side.index()].saturating_sub(self.run[side.other().index()])
     }
@@ -61,7 +61,7 @@ impl Kind {
     }
 }
 
-/// The longest pauses between two messages that count, of this half of a minute and of the one before.
+/// The longest pauses between two relevant messages, in the current and the previous 30-second bucket.
 #[derive(Debug, Clone, Copy, Default)]
 struct Pauses {
     began_at_ms: u64,
@@ -88,25 +88,25 @@ impl Pauses {
 
 #[derive(Debug, Default)]
 pub(crate) struct Kinds {
-    /// All messages that count.
+    /// All relevant messages, tracked as one kind.
     whole: Kind,
     pauses: Pauses,
     kinds: Vec<Kind>,
-    /// Shared messages of late, of `NOVELTY_SAMPLES`, whose kind was new.
+    /// The number of common messages in the current sample of `NOVELTY_SAMPLES` whose kind was new.
     novel: u32,
     samples: u32,
     novelty_is_usual: bool,
 }
 
 impl Kinds {
-    /// What the lines share is remembered, what a line lacks is not.
+    /// Resets the runs of missing messages, but keeps which kinds are shared.
     pub(crate) fn forget_runs(&mut self) {
         self.whole = Kind::default();
         self.pauses = Pauses::default();
         self.kinds.iter_mut().for_each(|kind| kind.run = [0; 2]);
     }
 
-    /// Takes in a message; returns whether a line that lacks it lacks anything, as far as its kind says.
+    /// Records a message; returns whether, given its kind, lacking it counts against a side.
     pub(crate) fn compare(&mut self, shape: Shape, lacks: [bool; 2], at_ms: u64) -> bool {
         let is_shared_now = lacks == [false; 2];
         if shape == Shape::UNKNOWN {
@@ -128,7 +128,7 @@ impl Kinds {
             self.count_novelty(is_new);
             return true;
         }
-        // Where hardly a kind comes twice, a new one may well be lacking.
+        // On a feed whose kinds rarely repeat, a missing message of a new kind counts too.
         let counts = kind.is_shared() || (is_new && self.novelty_is_usual);
         kind.lack(lacks, at_ms);
         if counts {
@@ -138,7 +138,7 @@ impl Kinds {
         counts
     }
 
-    /// Takes in messages of no known shape that both lines have delivered, all within a second.
+    /// Records messages of unknown shape that both sides have delivered, all within one second.
     pub(crate) fn agree(&mut self, messages: u32, first_ms: u64, last_ms: u64) {
         self.pauses.message(first_ms);
         self.pauses.message(last_ms);
@@ -177,7 +177,7 @@ impl Kinds {
         (oldest, true)
     }
 
-    /// A message that was lacking has come after all; returns whether it had counted, as far as is known.
+    /// Notes that a missing message has arrived late; returns whether it had probably counted against the side.
     pub(crate) fn matched_late(&mut self, shape: Shape, side: Side) -> bool {
         self.whole.run[side.index()] = 0;
         let Some(kind) = self.kinds.iter_mut().find(|kind| kind.shape == shape) else { return true };
@@ -187,8 +187,8 @@ impl Kinds {
         counted
     }
 
-    /// The run that shows that the line is silent, in one kind or altogether. Of a line that delivers nothing that the lines
-    /// share, one message of a shared kind is enough.
+    /// Returns the run that shows the side to be silent, in one kind or overall. If the side delivers no shared messages at
+    /// all, one missing message of a shared kind is enough.
     pub(crate) fn longest_run(&self, side: Side, ripe_ms: u64) -> Option<Behind> {
         let lasts_ms = |kind: &Kind| ripe_ms.saturating_sub(kind.lacks_from_ms[side.index()]);
         let is_long = |kind: &&Kind| kind.excess(side) >= RUN_MESSAGES_MIN && lasts_ms(kind) >= RUN_LASTS_MS_MIN;
@@ -202,7 +202,7 @@ impl Kinds {
         Some(Behind { since_ms, lacks: u64::from(longest) })
     }
 
-    /// In each kind that the lines share, the line has delivered the latest message, or no fewer than the other.
+    /// Returns whether, in every shared kind, the side has delivered the latest message or lacks no more than the other.
     pub(crate) fn has_no_run(&self, side: Side) -> bool {
         self.whole.excess(side) == 0 && self.kinds.iter().all(|kind| !kind.is_shared() || kind.excess(side) == 0)
     }

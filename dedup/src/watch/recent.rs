@@ -1,20 +1,20 @@
-//! The last seconds, one by one: what part of the messages a line lacks that comes through in drips, or in parts.
+//! Per-second counts of missing messages, to detect a side that delivers only a trickle or a part of the feed.
 //!
-//! Kept by the time at which a message was first delivered, so that a late copy corrects the right second.
+//! Counts are keyed by the time at which a message was first delivered, so that a late copy corrects the right second.
 
 use super::Behind;
 use crate::Side;
 
 const SECONDS: usize = 10;
 const SECOND_MS: u64 = 1_000;
-/// A line that lacks this share of the messages more than the other does is behind; less is a difference between the lines.
+/// A side is behind if it lacks this percentage more than the other. Less is reported only as a difference.
 const PERCENT_MIN: u64 = 5;
-/// Seconds in which it has to lack next to nothing until it has caught up.
+/// Number of seconds in which a side must lack almost nothing to have caught up.
 const CLEAN_SECONDS_MIN: usize = 3;
-/// What chance leaves between two lines that lose a message now and then, or say something for themselves.
+/// Tolerance for the random imbalance caused by occasional losses and per-connection messages.
 const CHANCE_MESSAGES: u64 = 2;
 
-/// When the second of a moment is over.
+/// Returns the end of the second that contains `at_ms`.
 pub(crate) fn second_end_ms(at_ms: u64) -> u64 {
     (at_ms / SECOND_MS + 1) * SECOND_MS
 }
@@ -42,7 +42,7 @@ impl Recent {
         second
     }
 
-    /// Takes in messages of one second that no line lacks.
+    /// Records messages of one second that both sides have delivered.
     pub(crate) fn agree(&mut self, messages: u64, at_ms: u64) {
         self.second(at_ms).messages += messages;
     }
@@ -67,7 +67,7 @@ impl Recent {
         }
     }
 
-    /// The seconds up to a moment, newest first.
+    /// Returns the non-empty seconds up to `ripe_ms`, newest first.
     fn until(&self, ripe_ms: u64) -> impl Iterator<Item = &Second> {
         let newest = ripe_ms / SECOND_MS;
         (0..SECONDS as u64)
@@ -77,7 +77,7 @@ impl Recent {
             .map(|(_, second)| second)
     }
 
-    /// The part that shows that the line drips, or is partly silent.
+    /// Returns the deficit that shows the side to deliver only a trickle, or to be partly silent.
     pub(crate) fn part(&self, side: Side, ripe_ms: u64) -> Option<Behind> {
         let (mine, other) = (side.index(), side.other().index());
         let mut sum = Second::default();
@@ -94,7 +94,7 @@ impl Recent {
         (is_no_chance && is_much).then_some(Behind { since_ms: sum.first_lack_ms[mine], lacks: excess })
     }
 
-    /// The latest seconds in which anything came: the line lacks next to nothing of them.
+    /// Returns whether the side lacks almost nothing of the latest seconds that had any messages.
     pub(crate) fn is_clean(&self, side: Side, ripe_ms: u64) -> bool {
         let (mut messages, mut lacks) = (0, [0; 2]);
         for second in self.until(ripe_ms).take(CLEAN_SECONDS_MIN) {

@@ -1,20 +1,20 @@
-//! Which messages are worth a look at their shape: all of a slow feed, a part of a quick one.
+//! Selects the messages whose shape is computed: all of a slow feed, and a sample of a fast one.
 //!
-//! A kind that is silent shows in any part of its messages, and a look costs more than a merge.
+//! A silent kind shows in any sample of its messages, and computing a shape costs more than merging a frame.
 
-/// Looks per second, about: one thousandth of a core.
+/// Approximate number of shapes computed per second, which takes a thousandth of a core.
 const LOOKS_PER_SECOND: u32 = 1_024;
 
 #[derive(Debug, Default)]
 pub(crate) struct Sampler {
     second_ends_ms: u64,
     messages: u32,
-    /// One in so many plus one, a power of two.
+    /// One message in `mask + 1` is sampled; that is a power of two.
     mask: u64,
 }
 
 impl Sampler {
-    /// Counts a message, and picks it by its own bits: whichever line delivers it.
+    /// Counts a message and returns whether to sample it. The choice uses its hash, so it is the same for both sides.
     pub(crate) fn picks(&mut self, hash: u64, now_ms: u64) -> bool {
         if now_ms >= self.second_ends_ms {
             let part = (self.messages / LOOKS_PER_SECOND + 1).next_power_of_two();
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_feed_is_looked_at_whole_and_a_quick_one_in_part() {
+    fn a_slow_feed_is_inspected_in_full_and_a_fast_one_is_sampled() {
         let mut sampler = Sampler::default();
         let mut looks = |per_second: u64| {
             (0..3 * per_second)

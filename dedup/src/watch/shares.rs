@@ -1,15 +1,15 @@
-//! The last minute: how many of its messages one line alone has. What a fault would cost, and whether the feeds differ.
+//! Each side's share of unmatched messages in the last minute. It shows what a fault would cost, and whether the feeds differ.
 //!
-//! Everything counts here, also what a connection says for itself: a takeover would not have it.
+//! All messages count here, including per-connection ones, because a takeover would lose those too.
 
 use crate::{Share, Side};
 
 const BUCKETS: usize = 12;
 const BUCKET_MS: u64 = 5_000;
-/// A difference is reported from this share on, in messages of a thousand, and gone below the other.
+/// A difference is reported from the first share up, and cleared at or below the second.
 const DIFFERS_PER_MILLE: u64 = 5;
 const AGREES_PER_MILLE: u64 = 1;
-/// Fewer messages are no difference between feeds.
+/// Minimum number of unmatched messages for a difference to be reported.
 const DIFFERS_MESSAGES_MIN: u64 = 5;
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -34,7 +34,7 @@ impl Shares {
         bucket
     }
 
-    /// Takes in messages of one second that no line lacks.
+    /// Records messages of one second that both sides have delivered.
     pub(crate) fn agree(&mut self, messages: u64, at_ms: u64) {
         self.bucket(at_ms).messages += messages;
     }
@@ -56,7 +56,7 @@ impl Shares {
         }
     }
 
-    /// What the side lacks of the last minute's messages.
+    /// Returns the share of the last minute's messages that the side lacks.
     pub(crate) fn lacks(&self, side: Side, now_ms: u64) -> Share {
         let oldest = (now_ms / BUCKET_MS).saturating_sub(BUCKETS as u64 - 1);
         let mut share = Share::default();

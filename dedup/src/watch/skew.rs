@@ -1,28 +1,28 @@
-//! The usual skew of the two lines: by how much the later copy of a message comes later in ordinary times.
+//! Estimates the usual skew: the normal delay between the two copies of a message.
 //!
-//! Each second's copies have a typical skew, which two thirds of them do not exceed; the largest of half a minute to a minute is
-//! usual. Not the largest of all copies: a repeat may be taken for an older occurrence that the line never got, for as long as the
-//! span, and would make whatever is behind look late. Where nothing is known at first, half of the span is taken until a second
-//! of copies has said more.
+//! The *typical* skew of a second is the two-thirds quantile of its copies. The *usual* skew is the largest typical skew of
+//! the last 30 to 60 seconds. The maximum over all copies would be wrong: a repeat can match an occurrence up to a span
+//! older that the side never received, and a side that is behind would then seem merely late. Without an initial estimate,
+//! half the span is assumed until a second of copies has been measured.
 
-/// A typical skew counts for one to two of these.
+/// A typical skew stays in effect for one to two buckets of this length.
 const BUCKET_MS: u64 = 30_000;
-/// Copies of so long a time, and so many, have a typical skew; of a slow feed as many as came in the longer one.
+/// Minimum duration and number of copies for a typical skew. On a slow feed, `STRETCH_MS_MAX` ends the interval.
 const STRETCH_MS: u64 = 1_000;
 const STRETCH_SAMPLES_MIN: u32 = 16;
 const STRETCH_MS_MAX: u64 = 10_000;
-/// Added to what is usual before a message counts as lacking: pauses of a network and of two schedulers.
+/// Margin for network and scheduler pauses, added to the usual skew before a message counts as missing.
 const MARGIN_MS: u64 = 1_000;
-/// Copies that are too late in so many more different seconds than the span has are usual. What a line delivers at once after
-/// a pause is not, nor are repeats taken for what it never got.
+/// Late copies become the usual skew if they occur in this many more distinct seconds than the span has. This excludes
+/// a burst after a pause, and repeats that match messages which the side never received.
 const LATE_SECONDS_MORE: u64 = 2;
-/// The good part of copies.
+/// A second counts as late if at least one in this many of its copies is late.
 const LATE_ONE_IN: u64 = 4;
 
 #[derive(Debug)]
 pub(crate) struct Skew {
     span_ms: u64,
-    /// The largest of the last bucket and of this one.
+    /// The largest typical skew in the previous bucket and in the current one.
     last_ms: u64,
     this_ms: u64,
     began_at_ms: u64,
@@ -33,7 +33,7 @@ pub(crate) struct Skew {
     late_seconds: u64,
     late_second: u64,
     doubtful: Doubtful,
-    /// From what age on a message is lacking.
+    /// The age at which a message counts as missing.
     late_ms: u64,
 }
 
@@ -42,7 +42,7 @@ impl Skew {
         Self::of(span_ms, None, 0)
     }
 
-    /// Starts with what a joining subscription's first frames say; without any, with half of the span.
+    /// Starts with the estimate from a joining subscription's first frames, or with half the span if there is none.
     pub(crate) fn of(span_ms: u64, skew_ms: Option<u64>, now_ms: u64) -> Self {
         let mut skew = Self {
             span_ms,
@@ -70,7 +70,7 @@ impl Skew {
         self.span_ms
     }
 
-    /// Takes in by how much a copy came later than its twin.
+    /// Records the delay between the two copies of a message.
     #[inline]
     pub(crate) fn sample(&mut self, skew_ms: u64, at_ms: u64) {
         if self.stretch.is_over(at_ms) {
@@ -83,8 +83,8 @@ impl Skew {
         }
     }
 
-    /// The same of a line that lacked something when the message was made: its copy may be a repeat, or the line has become slower.
-    /// Then a good part of all copies is late, and that goes on.
+    /// Like [`Self::sample`], for a side that lacked messages when the entry was created. A late copy may then be a repeat.
+    /// The side counts as having become slower only if a significant share of all copies stays late.
     pub(crate) fn sample_of_lacking(&mut self, skew_ms: u64, at_ms: u64) {
         self.count(at_ms);
         if skew_ms > self.late_ms {
@@ -102,7 +102,7 @@ impl Skew {
 
     #[cold]
     fn conclude_second(&mut self, at_ms: u64) {
-        // A line that takes a repeat for an older message falls behind its own time, and goes on for longer than the span.
+        // Repeats that match older messages can keep a side looking late for longer than the span, so wait twice as long.
         if let Some(usual_ms) = self.doubtful.conclude(at_ms, self.late_seconds_max() * 2) {
             self.this_ms = self.this_ms.max(usual_ms);
             self.settle();
@@ -116,7 +116,7 @@ impl Skew {
     #[cold]
     fn conclude(&mut self, at_ms: u64) {
         let typical_ms = std::mem::take(&mut self.stretch).typical_ms();
-        // What is later than late must go on for longer.
+        // A skew above the late threshold is adopted only if it persists; see `late`.
         if typical_ms <= self.late_ms {
             self.this_ms = self.this_ms.max(typical_ms);
         }
@@ -142,7 +142,8 @@ impl Skew {
         }
     }
 
-    /// Twice the usual skew and a second, but no more than the span where a quarter more than usual leaves room.
+    /// Sets the late threshold to twice the usual skew plus the margin, capped at the span, but at least 1.25 times the
+    /// usual skew plus the margin.
     fn settle(&mut self) {
         let usual_ms = self.usual_ms();
         let ample_ms = usual_ms.saturating_mul(2).saturating_add(MARGIN_MS).min(self.span_ms);
@@ -150,7 +151,7 @@ impl Skew {
         self.late_ms = ample_ms.max(least_ms);
     }
 
-    /// No copies have told anything yet.
+    /// Returns whether the skew is still assumed rather than measured.
     pub(crate) fn is_guess(&self) -> bool {
         self.is_guess
     }
@@ -159,20 +160,20 @@ impl Skew {
         self.last_ms.max(self.this_ms)
     }
 
-    /// From what age on a message that has not come is lacking.
+    /// Returns the age at which an undelivered message counts as missing.
     pub(crate) fn late_ms(&self) -> u64 {
         self.late_ms
     }
 }
 
-/// Late copies that may be repeats, second by second.
+/// Per-second counts of late copies that may be repeats.
 #[derive(Debug, Default)]
 struct Doubtful {
     second_ends_ms: u64,
-    /// All copies of the second, and the doubtful late ones.
+    /// All copies in the current second, and the late ones that may be repeats.
     copies: u64,
     late: u64,
-    /// Seconds in a row with a good part of late ones, and the largest skew in them.
+    /// The number of consecutive seconds with a significant share of late copies, and the largest skew in them.
     seconds: u64,
     largest_ms: u64,
 }
@@ -183,7 +184,7 @@ impl Doubtful {
         self.largest_ms = self.largest_ms.max(skew_ms);
     }
 
-    /// A second is over: the skew that has become usual, once that has gone on for longer than `seconds_max`.
+    /// Ends a second. Returns the new usual skew once the lateness has lasted longer than `seconds_max`.
     fn conclude(&mut self, at_ms: u64, seconds_max: u64) -> Option<u64> {
         if self.late * LATE_ONE_IN < self.copies.max(1) {
             (self.seconds, self.largest_ms) = (0, 0);
@@ -195,7 +196,7 @@ impl Doubtful {
     }
 }
 
-/// The copies of a second or so, by their skew: powers of two, each in eight parts.
+/// A histogram of about one second's skews, with eight buckets per power of two.
 #[derive(Debug)]
 struct Stretch {
     began_at_ms: u64,
@@ -229,7 +230,7 @@ impl Stretch {
         self.counts[class(skew_ms)] += 1;
     }
 
-    /// What two thirds of the copies do not exceed.
+    /// Returns the two-thirds quantile.
     fn typical_ms(&self) -> u64 {
         let mut wanted = (self.samples * 2).div_ceil(3);
         let found = self.counts.iter().position(|count| {
@@ -246,7 +247,7 @@ fn class(skew_ms: u64) -> usize {
     usize::try_from(class).map_or(CLASSES - 1, |class| class.min(CLASSES - 1))
 }
 
-/// The largest skew of a class, in milliseconds.
+/// Returns the largest skew in a histogram bucket, in milliseconds.
 fn largest_of(class: usize) -> u64 {
     let class = class as u64;
     if class < 2 * PARTS {
@@ -273,11 +274,11 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_typical_one_of_a_minute_is_usual_and_then_forgotten() {
+    fn the_usual_skew_is_the_largest_typical_skew_of_the_last_minute() {
         let mut skew = Skew::of(10_000, Some(20), 0);
         assert_eq!((skew.usual_ms(), skew.late_ms()), (20, 1_040));
         (0..100).for_each(|n| skew.sample(if n % 4 == 0 { 1_000 } else { 10 }, n * 50));
-        assert_eq!(skew.usual_ms(), 20, "some are no measure");
+        assert_eq!(skew.usual_ms(), 20, "a minority of late copies is ignored");
         (0..100).for_each(|n| skew.sample(703, 5_000 + n * 50));
         skew.sample(10, 11_000);
         assert_eq!((skew.usual_ms(), skew.late_ms()), (703, 2_406));
@@ -286,10 +287,10 @@ mod tests {
     }
 
     #[test]
-    fn a_guess_lasts_until_a_second_of_copies_has_come() {
+    fn the_skew_is_assumed_until_a_second_of_copies_has_arrived() {
         let mut skew = Skew::of(10_000, None, 0);
         (0..100).for_each(|n| skew.sample(if n % 4 == 0 { 7_000 } else { 20 }, 60_000 + n * 10));
-        assert_eq!((skew.is_guess(), skew.late_ms()), (true, 10_000), "however long nothing came before");
+        assert_eq!((skew.is_guess(), skew.late_ms()), (true, 10_000), "the preceding silence does not count");
         skew.sample(20, 61_000);
         assert_eq!((skew.is_guess(), skew.late_ms()), (false, 1_042));
         let mut slow = Skew::of(10_000, None, 0);
@@ -300,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_skew_near_the_span_has_room() {
+    fn a_skew_near_the_span_keeps_a_margin() {
         assert_eq!(Skew::of(10_000, Some(4_000), 0).late_ms(), 9_000);
         assert_eq!(Skew::of(10_000, Some(6_000), 0).late_ms(), 10_000);
         assert_eq!(Skew::of(10_000, Some(9_000), 0).late_ms(), 12_250);
@@ -308,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn repeats_of_what_a_line_lacked_are_not_usual_and_a_line_that_became_slower_is() {
+    fn repeats_of_missed_messages_do_not_raise_the_skew_but_a_lasting_delay_does() {
         let copies = |skew: &mut Skew, from_s: u64, until_s: u64, late_one_in: u64| {
             for n in from_s * 100..until_s * 100 {
                 skew.sample_of_lacking(if n % late_one_in == 0 { 6_000 } else { 10 }, n * 10);
@@ -316,17 +317,17 @@ mod tests {
         };
         let mut skew = Skew::of(10_000, Some(10), 0);
         copies(&mut skew, 0, 60, 10);
-        assert_eq!(skew.usual_ms(), 10, "a few, however long");
+        assert_eq!(skew.usual_ms(), 10, "a few late copies never count");
         copies(&mut skew, 60, 80, 2);
         copies(&mut skew, 80, 90, 1_000);
         copies(&mut skew, 90, 110, 2);
-        assert_eq!(skew.usual_ms(), 10, "many, for twice the span");
+        assert_eq!(skew.usual_ms(), 10, "many late copies, but for only twice the span");
         copies(&mut skew, 110, 140, 3);
         assert_eq!(skew.usual_ms(), 6_000);
     }
 
     #[test]
-    fn a_burst_after_a_pause_is_not_usual_and_a_new_skew_is() {
+    fn a_burst_after_a_pause_does_not_raise_the_skew_but_a_lasting_delay_does() {
         let mut skew = Skew::of(10_000, Some(10), 0);
         (0..9_000).for_each(|n| skew.sample(9_000, n));
         assert_eq!(skew.usual_ms(), 10);

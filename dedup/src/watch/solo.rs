@@ -1,26 +1,26 @@
-//! Times in which one line was all there was. Whether it was whole can only be said by its twin, afterwards: a line that turns out
-//! to lack messages as soon as it is compared lacked them before, and nobody else delivered them.
+//! Periods in which only one side was delivering. Whether that side was complete is known only once the other is back: a
+//! side that lacks messages as soon as it is compared is assumed to have lacked them before, so they may be lost.
 
 use std::ops::RangeInclusive;
 
-/// A line that lacks nothing for so long after its twin came was whole before, too. Long enough for a channel with a message every
-/// few seconds to show.
+/// A side that lacks nothing for this long after the other is back was complete before too. This is long enough to
+/// notice a channel with one message every few seconds.
 const PROVEN_AFTER_MS: u64 = 5_000;
-/// A line whose lack begins later than twice the usual time between the messages that it lacks had delivered some of them: it was
-/// whole before. Never sooner than this, as messages come in bursts, and never later.
+/// If a side starts to lack messages later than twice their usual interval after the other is back, it has delivered some
+/// of them and was complete before. That delay is clamped to this range; the lower bound allows for bursts.
 const BEGAN_WITHIN_MS: RangeInclusive<u64> = 200..=PROVEN_AFTER_MS;
 
-/// What is not proven of one line.
+/// The periods for which one side's completeness is not proven.
 #[derive(Debug, Default)]
 pub(crate) struct Solo {
-    /// Nobody else counts, since then.
+    /// Start of the current period in which this side is the only live and aligned one.
     since_ms: Option<u64>,
-    /// The last such time, while it may still turn out that the line lacked messages.
+    /// The last such period, until the side is proven complete or incomplete.
     past: Option<(u64, u64)>,
 }
 
 impl Solo {
-    /// The twin has delivered until then, and does not count any more.
+    /// Begins a period: the other side last delivered at `from_ms` and has dropped out.
     pub(crate) fn begin(&mut self, from_ms: u64) {
         if self.since_ms.is_none() {
             let unproven = self.past.take();
@@ -28,14 +28,14 @@ impl Solo {
         }
     }
 
-    /// The twin counts; what it has delivered begins at this moment.
+    /// Ends the period: the other side is back and delivers from `at_ms` on.
     pub(crate) fn end(&mut self, at_ms: u64) {
         if let Some(from_ms) = self.since_ms.take() {
             self.past = Some((from_ms, at_ms.max(from_ms)));
         }
     }
 
-    /// The twin had not delivered any more since an earlier moment.
+    /// Backdates the current period, because the other side had stopped delivering earlier.
     pub(crate) fn back_to(&mut self, at_ms: u64) {
         self.since_ms = self.since_ms.map(|since_ms| since_ms.min(at_ms));
     }
@@ -44,12 +44,13 @@ impl Solo {
         self.since_ms
     }
 
-    /// Of what was delivered until then the line lacks nothing.
+    /// Notes that the side lacks none of the messages up to `through_ms`.
     pub(crate) fn proven(&mut self, through_ms: u64) {
         self.past.take_if(|(_, to_ms)| through_ms >= to_ms.saturating_add(PROVEN_AFTER_MS));
     }
 
-    /// The line lacks messages since a moment, one in `every_ms`: the time in which nobody delivered them, if it lacked them before.
+    /// Notes that the side has lacked one message every `every_ms` since `since_ms`. Returns the period in which such
+    /// messages may have been lost, if the side probably lacked them then too.
     pub(crate) fn lacks(&mut self, since_ms: u64, every_ms: u64) -> Option<(u64, u64)> {
         let within_ms = every_ms.saturating_mul(2).clamp(*BEGAN_WITHIN_MS.start(), *BEGAN_WITHIN_MS.end());
         self.past.take().filter(|(_, to_ms)| since_ms <= to_ms.saturating_add(within_ms))
@@ -61,10 +62,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_twin_that_had_fallen_silent_before_it_went_left_the_line_alone_earlier() {
+    fn a_period_is_backdated_to_when_the_other_side_fell_silent() {
         let mut solo = Solo::default();
         solo.back_to(5_000);
-        assert_eq!(solo.since_ms(), None, "it is not alone");
+        assert_eq!(solo.since_ms(), None, "no period has begun");
         solo.begin(10_000);
         solo.back_to(9_000);
         solo.back_to(9_500);
@@ -73,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_proven_adds_up() {
+    fn unproven_periods_are_merged() {
         let mut solo = Solo::default();
         solo.begin(1_000);
         solo.begin(2_000);
@@ -82,11 +83,11 @@ mod tests {
         solo.begin(7_000);
         solo.end(9_000);
         assert_eq!(solo.lacks(9_100, 10), Some((1_000, 9_000)));
-        assert_eq!(solo.lacks(9_100, 10), None, "it is told once");
+        assert_eq!(solo.lacks(9_100, 10), None, "a period is reported once");
     }
 
     #[test]
-    fn a_line_that_lacked_nothing_at_first_was_whole_before() {
+    fn a_side_that_lacks_nothing_at_first_was_complete_before() {
         let mut solo = Solo::default();
         solo.begin(1_000);
         solo.end(3_000);

@@ -1,30 +1,30 @@
-//! A line that has no place yet and delivers next to nothing, while the other goes on: there is nothing to compare message by
-//! message, so their numbers are compared.
+//! Detects an unaligned subscription that delivers almost nothing while the other one continues. Its messages cannot be
+//! compared individually, so the message counts are compared.
 //!
-//! A line that was connected anew because it was silent, and is silent again, is found here.
+//! This catches a subscription that was reconnected because it was silent, and is silent again.
 
 use super::clock::Clock;
 use super::{Behind, Verdict};
 
-/// Messages of the other line from which on a judgement makes sense, and also one about a line that drips.
+/// Minimum number of the other side's messages for detecting silence, and for detecting a trickle.
 const OTHER_MESSAGES_MIN: u64 = 3;
 const DRIPS_MESSAGES_MIN: u64 = 32;
-/// A line that delivers less than one in so many of the other's messages starves, and one in so many is enough to end it.
+/// A side is behind below one in `STARVES_BELOW` of the other's messages, and has recovered from one in `FED_FROM`.
 const STARVES_BELOW: u64 = 10;
 const FED_FROM: u64 = 2;
-/// What the other delivers in the first moments may be older than this subscription.
+/// Initial period that is ignored, because the other side's messages may predate this subscription.
 const BEGINS_AFTER_MS: u64 = 5_000;
-/// And what it delivers then is counted for so long, so that a line that says a little for itself is told from one that lags.
+/// Minimum counting period after that, to distinguish a side with only control messages from one that is late.
 const COUNTED_MS: u64 = 2_000;
 
-/// What a line's present subscription has delivered.
+/// The alignment state and frame count of a side's current subscription.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Delivered {
     pub(crate) is_aligned: bool,
     pub(crate) frames: u64,
 }
 
-/// Counts from a moment on.
+/// The message counts of both sides since a starting point.
 #[derive(Debug, Default)]
 pub(crate) struct Starving {
     began: Option<Began>,
@@ -35,12 +35,12 @@ struct Began {
     at_ms: u64,
     mine: u64,
     other: u64,
-    /// When the other had delivered enough to judge by, and how much it was.
+    /// When the other side had delivered enough messages for a verdict, and how many.
     enough: Option<(u64, u64)>,
 }
 
 impl Starving {
-    /// `patience_ms` is how long it may take for the other's messages to come here: no skew is known yet.
+    /// Checks the side. `patience_ms` is the timeout for its copies of the other's messages, as no skew is known yet.
     pub(crate) fn look(
         &mut self,
         (mine, other): (Delivered, Delivered),
@@ -59,7 +59,7 @@ impl Starving {
         if there < OTHER_MESSAGES_MIN || now_ms < began.at_ms.saturating_add(BEGINS_AFTER_MS + COUNTED_MS) {
             return Verdict::Unclear;
         }
-        // What came until now is compared with what was there some time ago.
+        // Compare this side's current count with the other side's count of one timeout ago.
         let (enough_at_ms, was_there) = *began.enough.get_or_insert((now_ms, there));
         if clock.counted_since(enough_at_ms) < patience_ms {
             return Verdict::Unclear;

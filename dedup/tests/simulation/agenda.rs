@@ -1,12 +1,12 @@
-//! What happens when: events by their time, and among those of one instant in the order in which they were entered. Both
-//! simulations live by it; the order depends on nothing else, so that a seed repeats a run.
+//! The event queue of both simulations. Events are ordered by time and then by insertion, and by nothing else, so that a
+//! seed reproduces a run.
 
 use std::collections::BTreeMap;
 
 #[derive(Debug)]
 pub(crate) struct Agenda<E> {
     entered: u64,
-    /// By time in microseconds and number of entry.
+    /// Keyed by time in microseconds and insertion number.
     events: BTreeMap<(u64, u64), E>,
 }
 
@@ -22,7 +22,7 @@ impl<E> Agenda<E> {
         self.events.insert((at_us, self.entered), event);
     }
 
-    /// The next event and its time, unless that is later than `until_us`.
+    /// Removes the next event and returns it with its time, unless that is later than `until_us`.
     pub(crate) fn pop_until(&mut self, until_us: u64) -> Option<(u64, E)> {
         let first = self.events.first_entry().filter(|first| first.key().0 <= until_us)?;
         Some((first.key().0, first.remove()))

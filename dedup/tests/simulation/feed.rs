@@ -1,10 +1,10 @@
-//! The feed of a simulated run: what a server sends, and when. Every simulation of this crate draws its feed here.
+//! The feed generator for all simulations of this crate: the messages that a server sends, and their times.
 
 use twinfeed_dedup::{Fingerprint, FrameKind};
 
 use super::prng::Prng;
 
-/// What a feed is like.
+/// The parameters of a feed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Shape {
     pub(crate) messages: usize,
@@ -21,7 +21,7 @@ pub(crate) struct Message {
     pub(crate) fingerprint: Fingerprint,
 }
 
-/// Makes the feed: unique payloads, and a share drawn from a few hot ones.
+/// Generates a feed of unique payloads, with a share drawn from a few frequent ones.
 pub(crate) fn make_feed(shape: Shape, prng: &mut Prng) -> Vec<Message> {
     let hot = [1, 3, 20][prng.below(3)];
     let mut sent_us = 0;

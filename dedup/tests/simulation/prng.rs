@@ -1,4 +1,4 @@
-//! A seeded generator (splitmix64), so that every run can be repeated from the number it printed.
+//! A seeded generator (splitmix64), so that every run can be reproduced from the seed that it printed.
 
 /// Pseudo-random numbers, the same on every machine.
 #[derive(Debug, Clone)]

@@ -1,20 +1,20 @@
-//! What a run of the simulation is made of: the feed, the faults, and the rule that is taken away on purpose.
+//! The parameters of a simulation run: the feed, the faults, and the injected bug.
 
 use twinfeed_dedup::{Distinct, Options};
 
 use super::feed::Shape;
 
-/// A rule of the protocol that a run leaves out, to see that the simulation notices.
+/// A protocol rule that a run breaks, to check that the simulation detects it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Bug {
     None,
-    /// A joining subscription counts at once, wherever it stands.
+    /// A joining subscription is accepted immediately, whatever its position.
     NoAlignment,
     /// The owner is killed as soon as there is a standby.
     NoWaitForRedundant,
-    /// An ack speaks of whatever subscription the standby has now.
+    /// An ack applies to the standby's current subscription, whichever that is.
     AckWithoutSubscription,
-    /// An ack for one frame stands for all frames before it.
+    /// An ack for one frame also releases all earlier frames.
     PrefixAcks,
     /// A frame is released as soon as the owner has it.
     ReleasedBeforeCommit,
@@ -37,18 +37,18 @@ pub(crate) struct Scenario {
     pub(crate) relay_breaks: u32,
     /// Connections also drop while a subscription is still joining.
     pub(crate) flaps_while_joining: bool,
-    /// Times that one line falls silent, connection and all else as before, until it is found and connected anew.
+    /// Number of times that one side falls silent while still connected, until that is detected and it reconnects.
     pub(crate) silences: u32,
-    /// Reconnects are quicker than the relay, and the owner is to be killed right after them.
+    /// Reconnects are faster than the relay, and the owner is killed right after them.
     pub(crate) kills_chase_flaps: bool,
-    /// A server begins each connection with what it sent last, and sends some messages twice; none may be written twice.
+    /// The server starts each connection with a replay, and sends some messages twice. None may be written twice.
     pub(crate) sends_again: bool,
     pub(crate) bug: Bug,
     pub(crate) options: Options,
 }
 
 impl Scenario {
-    /// The run of the executable model: one message per millisecond, three kills, four reconnects.
+    /// Returns the baseline scenario: one message per millisecond, three kills, four reconnects.
     pub(crate) fn of_the_model(repeats: f64, reorder_ms: f64) -> Self {
         let options = Options { span_ms: 2_000, ..Options::default() };
         Self {
@@ -68,7 +68,7 @@ impl Scenario {
         }
     }
 
-    /// Messages have ids, and servers send them again.
+    /// Returns a scenario in which messages have unique ids and servers resend them.
     pub(crate) fn of_distinct_messages() -> Self {
         let model = Self::of_the_model(0.0, 0.0);
         Self { sends_again: true, options: Options { distinct: Distinct::All, ..model.options.clone() }, ..model }

@@ -1,4 +1,4 @@
-//! The world of a run: the nodes, the channels between them, the topic, the event queue and the faults.
+//! The state of a simulation run: the nodes, the channels between them, the topic, the event queue and the faults.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -14,19 +14,19 @@ use super::scenario::{Bug, Scenario};
 
 const SKEW_MS_MAX: f64 = 50.0;
 const CHANNEL_MS_MAX: f64 = 5.0;
-/// What a connection begins with, where servers send again.
+/// Number of messages replayed at the start of a connection, if the server resends.
 const SENT_AGAIN: usize = 50;
 const SENT_TWICE_RATE: f64 = 0.02;
 const COMMIT_EVERY_US: u64 = 10_000;
-/// How often a node says that it has shown, or sent, all that it has read.
+/// Interval at which a node reports that it has merged, or relayed, every frame that it has read.
 const CAUGHT_UP_EVERY_US: u64 = 100_000;
-/// How long a line may be silent beside a speaking twin until it must have been found: skew, margin and a few messages. One that
-/// was aligned out of a broken relay's backlog takes its age, of five seconds at most, for the skew at first.
+/// Deadline for detecting a silent side while the other delivers: skew, margin and a few messages. A subscription that was
+/// aligned from a broken relay's backlog initially mistakes the backlog's age, at most five seconds, for the skew.
 const FOUND_WITHIN_US: u64 = 8_000_000;
-/// Time for everything under way to arrive after the feed's last message.
+/// Time for everything in flight to arrive after the feed's last message.
 const AFTERMATH_US: u64 = 6_000_000;
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub(crate) lost: u64,
@@ -37,7 +37,7 @@ pub(crate) struct Outcome {
     pub(crate) flaps: u32,
     pub(crate) relay_breaks: u32,
     pub(crate) silences: u32,
-    /// Silences that were not found in time, and lines that were called behind and were not.
+    /// The number of silences that were not detected in time, and of sides wrongly reported as behind.
     pub(crate) missed: u32,
     pub(crate) falsely_behind: u32,
 }
@@ -53,7 +53,7 @@ struct Node {
     index: u64,
     /// Offset of the topic as of the last ack.
     acked_offset: usize,
-    /// Number of the last owner message taken in.
+    /// Number of the last message received from the owner.
     received_through: u64,
 }
 
@@ -64,12 +64,12 @@ enum Role {
     Standby(Box<Retention<()>>),
 }
 
-/// What the standby says to the owner, in order.
+/// A message from the standby to the owner.
 #[derive(Debug, Clone)]
 enum Upward {
     Subscription(Option<SubscriptionId>),
     Frame(Frame<()>),
-    /// The answer to a question of the owner's, asked at this time.
+    /// The answer to a probe that the owner sent at this time.
     AllSent {
         asked_ms: u64,
     },
@@ -114,7 +114,7 @@ enum Event {
     Join {
         epoch: u64,
     },
-    /// Both nodes say how far they are.
+    /// Both nodes report how far they have caught up.
     Look {
         epoch: u64,
     },
@@ -124,7 +124,7 @@ enum Event {
     },
 }
 
-/// The ordered channel between owner and standby. Breaking it loses what is under way; a new `generation` starts over.
+/// The ordered channel between owner and standby. A break loses the messages in flight and starts a new `generation`.
 #[derive(Debug, Default)]
 struct Link {
     generation: u64,
@@ -153,7 +153,7 @@ struct World<'a> {
     in_flight: Option<Vec<Record<()>>>,
     subscriptions: u64,
     covered_from_us: u64,
-    /// The subscription that delivers nothing any more.
+    /// The subscription that has fallen silent.
     silent: Option<SubscriptionId>,
     outcome: Outcome,
 }
@@ -238,11 +238,11 @@ impl<'a> World<'a> {
             Event::Look { epoch } if epoch == self.epoch => self.look(),
             Event::Silence => self.fall_silent(),
             Event::SilenceMustBeFound { subscription } => {
-                // Once the feed has ended nothing shows that a line is silent.
+                // Silence cannot be detected after the feed has ended.
                 let goes_on = self.feed.last().is_some_and(|message| message.sent_us > self.now_us);
                 self.outcome.missed += u32::from(goes_on && self.silent == Some(subscription));
             }
-            // Of an earlier epoch, or lost with a broken link.
+            // These belong to an earlier epoch, or were lost with a broken link.
             Event::Relayed { .. }
             | Event::Told { .. }
             | Event::CommitTick { .. }
@@ -320,7 +320,7 @@ impl<'a> World<'a> {
         }
         let from = self.feed.partition_point(|message| message.sent_us < first_us);
         let sends_again = self.scenario.sends_again;
-        // Not what is older than the span: it may be forgotten.
+        // Replay at most half a span, because older messages may have left the window.
         let remembered_us = first_us.saturating_sub(self.scenario.options.span_ms * 500);
         let remembered = self.feed.partition_point(|message| message.sent_us < remembered_us);
         let again_from = if sends_again { remembered.max(from.saturating_sub(SENT_AGAIN)) } else { from };
@@ -396,7 +396,7 @@ impl<'a> World<'a> {
         let ack =
             Ack { subscription: nobody, unseen: Vec::new(), resolved, aligned: true, whole: true, redundant: true };
         if let Some(standby) = self.standby {
-            self.retention(standby).receive(ToStandby::Ack(ack)).expect("an ack has no bytes to misread");
+            self.retention(standby).receive(ToStandby::Ack(ack)).expect("an ack cannot fail to decode");
         }
     }
 
@@ -429,7 +429,7 @@ impl<'a> World<'a> {
         self.link.unconfirmed.retain(|(unconfirmed, _, _)| *unconfirmed > number);
     }
 
-    /// Applies the seeded bugs that live in messages.
+    /// Applies the injected bugs that alter acks.
     fn distort(&mut self, standby: NodeId, message: ToStandby) -> ToStandby {
         let ToStandby::Ack(mut ack) = message else { return message };
         let subscription = self.nodes[standby].subscription;
@@ -451,7 +451,7 @@ impl<'a> World<'a> {
     }
 
     fn break_relay(&mut self) {
-        // While the owner's connection is down, too, it would be the second fault at a time.
+        // A break while the owner's connection is down would be a second simultaneous fault.
         let is_allowed = self.standby.is_some()
             && !self.vacant
             && self.silent.is_none()
@@ -474,7 +474,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// The standby continues every subscription where the owner expects it; the owner repeats what was not confirmed.
+    /// Reconnects the relay. The standby resumes each subscription at the expected index; the owner resends unconfirmed messages.
     fn mend_relay(&mut self) {
         let Some(standby) = self.standby else { return };
         self.link.is_up = true;
@@ -502,7 +502,7 @@ impl<'a> World<'a> {
 
     // --- silence -----------------------------------------------------------------------------------------------------------
 
-    /// The owner's inbox is empty here between two events; the standby answers by return.
+    /// Reports both sides as caught up. The owner's inbox is empty between two events, and the standby answers immediately.
     fn look(&mut self) {
         let now_ms = self.now_ms();
         self.merge().caught_up(Side::Own, now_ms);
@@ -518,7 +518,7 @@ impl<'a> World<'a> {
         self.after(CAUGHT_UP_EVERY_US, Event::Look { epoch: self.epoch });
     }
 
-    /// A line is behind: it is connected anew.
+    /// Reconnects a side that was reported as behind.
     fn found(&mut self, subscription: SubscriptionId, side: Side) {
         if self.silent != Some(subscription) {
             self.outcome.falsely_behind += 1;
@@ -537,7 +537,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// One line delivers nothing any more, while everything else is as it should be.
+    /// Makes one side silent, provided that there is no other fault.
     fn fall_silent(&mut self) {
         let victim = self.standby.filter(|_| !self.vacant && self.link.is_up && self.silent.is_none());
         let is_allowed = victim.is_some() && self.merge().status().own_aligned && self.standby_is_redundant();
@@ -598,7 +598,7 @@ impl<'a> World<'a> {
         if self.outcome.kills >= self.scenario.kills {
             return;
         }
-        // A line that has just fallen silent is a fault, too, until it has been found.
+        // A side that has just fallen silent counts as a fault until it is detected.
         let is_allowed = !self.vacant && self.silent.is_none() && self.standby_is_redundant();
         let Some(standby) = self.standby.filter(|_| is_allowed) else {
             let again_us = if self.scenario.kills_chase_flaps { 1_000 } else { 20_000 };
@@ -651,7 +651,7 @@ impl<'a> World<'a> {
         self.subscribe(node);
     }
 
-    /// One connection drops: never both, and, unless the scenario is rough, only while both are aligned.
+    /// Drops one connection, never both. Unless `flaps_while_joining` is set, this happens only while both are aligned.
     fn flap(&mut self) {
         let Some(node) = self.choose_victim() else {
             self.after(20_000, Event::Flap);
@@ -693,7 +693,7 @@ impl<'a> World<'a> {
         if own_aligned && redundant {
             return Some(if self.link.is_up && self.prng.chance(0.5) { self.owner } else { standby });
         }
-        // Before the first alignment the standby alone may have seen the feed's first messages: two faults at a time again.
+        // Before the first alignment, only the standby may have the feed's first messages, so a drop would be a double fault.
         let rough = self.scenario.flaps_while_joining && self.outcome.flaps + self.outcome.kills > 0;
         if rough && own_aligned && self.nodes[standby].subscription.is_some() {
             return Some(standby);
@@ -706,7 +706,7 @@ impl<'a> World<'a> {
 
     fn settle_accounts(mut self) -> Outcome {
         let mut balance: HashMap<Fingerprint, i64> = HashMap::new();
-        // What was sent before the first connection may come again on one, and is written once then.
+        // A message sent before the first connection may be replayed on a later one, and is then written once.
         let again: HashSet<Fingerprint> =
             self.topic.iter().filter(|_| self.scenario.sends_again).map(|record| record.fingerprint).collect();
         let is_owed =
@@ -723,7 +723,7 @@ impl<'a> World<'a> {
         self.outcome
     }
 
-    /// Sequences are dense per epoch, and the records of a subscription are in the order of its frames.
+    /// Counts violations of the order: sequences are dense per epoch, and a subscription's records follow its frame order.
     fn count_disordered(&self) -> u64 {
         let mut sequences: HashMap<u64, u64> = HashMap::new();
         let mut indices: HashMap<SubscriptionId, u64> = HashMap::new();
