@@ -1,5 +1,5 @@
-//! Makes certificates for a small cluster that has no authority of its own: one authority, and what it signs. Pure but for the clock
-//! and randomness; `twinfeed tls` writes the files.
+//! A minimal CA for a cluster that has none: creates the CA certificate and issues node and client certificates. It does no
+//! I/O apart from using the clock and randomness; `twinfeed tls` writes the files.
 
 use std::time::{Duration, SystemTime};
 
@@ -11,9 +11,9 @@ use rcgen::{
 use crate::{certificate::AUTHORITY_OF, identity::Identity};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// An authority outlives many generations of certificates: exchanging it is more work.
+/// Lifetime of the CA. It outlives many generations of certificates, because rotating it is more work.
 const AUTHORITY_DAYS: u32 = 3_650;
-/// Certificates begin a little earlier, as clocks differ.
+/// Certificates are backdated by this much, to allow for clock skew.
 const CLOCKS_DIFFER: Duration = Duration::from_secs(60 * 60);
 
 /// A certificate and its key, both as PEM.
@@ -23,16 +23,16 @@ pub struct Issued {
     pub key: String,
 }
 
-/// Signs for one cluster.
+/// The CA of one cluster.
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
 }
 
 impl Authority {
-    /// Makes an authority for the cluster of this name.
+    /// Creates a self-signed CA certificate and key for the named cluster.
     ///
     /// # Errors
-    /// When the system gives no randomness.
+    /// The system's random number generator fails.
     pub fn make(cluster: &str) -> Result<Issued, rcgen::Error> {
         let key = KeyPair::generate()?;
         let mut params = valid_for(AUTHORITY_DAYS);
@@ -42,19 +42,19 @@ impl Authority {
         Ok(Issued { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
     }
 
-    /// Takes up an authority that was made earlier.
+    /// Loads an existing CA.
     ///
     /// # Errors
-    /// When the texts are no certificate and key.
+    /// The PEM texts are not a valid certificate and key.
     pub fn load(authority: &Issued) -> Result<Self, rcgen::Error> {
         let key = KeyPair::from_pem(&authority.key)?;
         Ok(Self { issuer: Issuer::from_ca_cert_pem(&authority.certificate, key)? })
     }
 
-    /// Makes a certificate for a node or a client, with a key of its own. `hosts` are the names and addresses at which it is reached.
+    /// Issues a certificate with a new key for a node or a client. `hosts` are its DNS names and IP addresses.
     ///
     /// # Errors
-    /// When a host is no name, or the system gives no randomness.
+    /// A host is not a valid name, or the system's random number generator fails.
     pub fn issue(&self, identity: &Identity, hosts: &[String], days: u32) -> Result<Issued, rcgen::Error> {
         let key = KeyPair::generate()?;
         let mut params = valid_for(days);

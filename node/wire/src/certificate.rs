@@ -1,4 +1,4 @@
-//! What a certificate says: for whom it speaks, and how long. Pure; that an authority has signed it is checked in the handshake.
+//! The names and validity period of a certificate, and the check that it identifies a node. The handshake verifies its signature.
 
 use std::{
     fmt,
@@ -10,40 +10,43 @@ use x509_parser::{certificate::X509Certificate, extensions::GeneralName, prelude
 
 use crate::identity::{Identity, Kind};
 
-/// Begins the name of an authority that `twinfeed tls` makes; the cluster's follows.
+/// Prefix of the common name of a CA created by `twinfeed tls`. The cluster name follows it.
 pub(crate) const AUTHORITY_OF: &str = "twinfeed cluster ";
 
-/// The names of a certificate and the time that it is valid for.
+/// The names and validity period of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
-    /// From `twinfeed tls`; None for one that somebody else has made.
+    /// The identity written by `twinfeed tls`; `None` for a certificate from another CA.
     pub identity: Option<Identity>,
     pub dns: Vec<String>,
     pub addresses: Vec<IpAddr>,
-    /// Who has signed it, as the certificate says.
+    /// The issuer's distinguished name, as stated in the certificate.
     pub issuer: String,
     pub not_before: SystemTime,
     pub not_after: SystemTime,
 }
 
-/// A node as the cluster knows it: what its certificate must say.
+/// The node that a certificate is expected to identify.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Node<'a> {
     pub cluster: &'a str,
-    /// None while nobody knows it: then the host decides alone.
+    /// The node's name; `None` if it is not known yet, in which case only the cluster or the host is checked.
     pub name: Option<&'a str>,
-    /// Of the address at which others reach it, without the port.
+    /// The host of the node's advertised address, without the port.
     pub host: &'a str,
 }
 
 impl Certificate {
-    /// Reads the names of a certificate in DER.
+    /// Parses a DER certificate.
     ///
     /// # Errors
-    /// Why it is none.
+    /// The reason why it is invalid, phrased to follow the name of the certificate.
     pub fn read(der: &[u8]) -> Result<Self, String> {
-        let (_, parsed) = X509Certificate::from_der(der).map_err(|error| format!("is no certificate: {error}"))?;
-        let names = parsed.subject_alternative_name().map_err(|error| format!("has unreadable names: {error}"))?;
+        let (_, parsed) =
+            X509Certificate::from_der(der).map_err(|error| format!("is not a valid certificate: {error}"))?;
+        let names = parsed
+            .subject_alternative_name()
+            .map_err(|error| format!("has invalid subject alternative names: {error}"))?;
         let names = names.map(|names| names.value.general_names.as_slice()).unwrap_or_default();
         let (mut identity, mut dns, mut addresses) = (None, Vec::new(), Vec::new());
         for name in names {
@@ -65,29 +68,29 @@ impl Certificate {
         })
     }
 
-    /// Of an authority that `twinfeed tls` has made: the name of its cluster. It has signed itself.
+    /// Returns the cluster name of a self-signed CA certificate created by `twinfeed tls`.
     pub fn cluster_of_authority(&self) -> Option<&str> {
         self.issuer.strip_prefix("CN=")?.strip_prefix(AUTHORITY_OF)
     }
 
-    /// Whether it is this node's. A certificate of `twinfeed tls` names cluster and node; one of somebody else's authority must
-    /// name the node, or the host at which it is reached, and wildcards do not count: they would speak for every node.
+    /// Checks that the certificate identifies this node. One from `twinfeed tls` must name the cluster and the node. One from
+    /// another CA must name the node or its host. Wildcards are not accepted, because they would match every node.
     ///
     /// # Errors
-    /// Whose it is instead, as the end of a sentence that begins with the certificate.
+    /// A description of the mismatch, phrased to follow "the certificate".
     pub fn speaks_for(&self, node: &Node<'_>) -> Result<(), String> {
         let Node { cluster, name, host } = *node;
         match &self.identity {
-            Some(own) if own.cluster != cluster => Err(format!("is of cluster `{}`, this is `{cluster}`", own.cluster)),
-            Some(own) if own.kind == Kind::Client => Err(format!("is that of client `{}`, not a node's", own.name)),
+            Some(own) if own.cluster != cluster => Err(format!("is for cluster `{}`, not `{cluster}`", own.cluster)),
+            Some(own) if own.kind == Kind::Client => Err(format!("is for client `{}`, not for a node", own.name)),
             Some(own) => match name {
-                Some(name) if own.name != name => Err(format!("is that of node `{}`, not of `{name}`", own.name)),
+                Some(name) if own.name != name => Err(format!("is for node `{}`, not `{name}`", own.name)),
                 _ => Ok(()),
             },
             None if name.is_some_and(|name| self.names(name)) || self.names(host) => Ok(()),
             None => {
                 let wanted = name.map_or_else(|| format!("`{host}`"), |name| format!("`{name}` or `{host}`"));
-                Err(format!("is for {self}, and must name {wanted}"))
+                Err(format!("is for {self}, but must name {wanted}"))
             }
         }
     }
@@ -101,13 +104,13 @@ impl Certificate {
     }
 }
 
-/// All names, for people.
+/// Lists all names of the certificate, for messages.
 impl fmt::Display for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let own = self.identity.iter().map(ToString::to_string);
         let hosts = self.dns.iter().cloned().chain(self.addresses.iter().map(ToString::to_string));
         let names: Vec<String> = own.chain(hosts).collect();
-        if names.is_empty() { f.write_str("nobody") } else { f.write_str(&names.join(", ")) }
+        if names.is_empty() { f.write_str("(no names)") } else { f.write_str(&names.join(", ")) }
     }
 }
 
@@ -139,15 +142,15 @@ mod tests {
         let n1 = Node { cluster: "prod", name: Some("n1"), host: "10.0.0.1" };
         let table: [(Certificate, Option<&str>); 10] = [
             (certificate(Some("twinfeed://prod/node/n1"), &[], &[]), None),
-            (certificate(Some("twinfeed://prod/node/n2"), &["n1"], &["10.0.0.1"]), Some("of node `n2`, not of `n1`")),
-            (certificate(Some("twinfeed://test/node/n1"), &["n1"], &[]), Some("of cluster `test`, this is `prod`")),
-            (certificate(Some("twinfeed://prod/client/n1"), &["n1"], &[]), Some("of client `n1`, not a node's")),
+            (certificate(Some("twinfeed://prod/node/n2"), &["n1"], &["10.0.0.1"]), Some("for node `n2`, not `n1`")),
+            (certificate(Some("twinfeed://test/node/n1"), &["n1"], &[]), Some("for cluster `test`, not `prod`")),
+            (certificate(Some("twinfeed://prod/client/n1"), &["n1"], &[]), Some("for client `n1`, not for a node")),
             (certificate(None, &["N1"], &[]), None),
             (certificate(None, &[], &["10.0.0.1"]), None),
-            (certificate(None, &["n2", "n3"], &["10.0.0.2"]), Some("for n2, n3, 10.0.0.2, and must name `n1` or")),
-            (certificate(None, &["*"], &[]), Some("for *, and must name")),
+            (certificate(None, &["n2", "n3"], &["10.0.0.2"]), Some("for n2, n3, 10.0.0.2, but must name `n1` or")),
+            (certificate(None, &["*"], &[]), Some("for *, but must name")),
             (certificate(None, &["10.0.0.1"], &[]), Some("must name")),
-            (certificate(None, &[], &[]), Some("for nobody")),
+            (certificate(None, &[], &[]), Some("for (no names)")),
         ];
         for (certificate, refusal) in table {
             match (certificate.speaks_for(&n1), refusal) {
@@ -159,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_node_without_a_known_name_the_cluster_or_the_host_counts() {
+    fn a_node_without_a_known_name_is_matched_by_cluster_or_host() {
         let stranger = Node { cluster: "prod", name: None, host: "[::1]" };
         assert_eq!(certificate(Some("twinfeed://prod/node/n7"), &[], &[]).speaks_for(&stranger), Ok(()));
         assert_eq!(certificate(None, &[], &["::1"]).speaks_for(&stranger), Ok(()));

@@ -1,5 +1,5 @@
-//! One connection, made or accepted, and who its other end is. Where places are scarce, the listener can take the place of one that
-//! has been silent for longest.
+//! An outgoing or accepted connection and the identity of its peer. A listener at its connection limit can close the
+//! connection that has been idle longest.
 
 use std::{
     io,
@@ -23,17 +23,17 @@ use tonic::transport::server::Connected;
 
 use crate::{certificate::Certificate, error::cause};
 
-/// The other end of a connection; in the extensions of every request that comes over it.
+/// The peer of a connection. It is available in the extensions of every request on that connection.
 #[derive(Debug, Clone)]
 pub struct Peer {
     pub address: SocketAddr,
-    /// Whether others on the way can neither read nor change what is said.
+    /// Whether the connection uses TLS.
     pub is_protected: bool,
-    /// Signed by an authority that this end believes, valid in the handshake, and its holder has the key. None where none was shown.
+    /// The peer's certificate, which the handshake verified against a trusted CA. `None` if the peer presented none.
     pub certificate: Option<Arc<Certificate>>,
 }
 
-/// Bytes that connections have carried, before TLS.
+/// Counters of the bytes sent and received, excluding TLS overhead.
 #[derive(Debug, Default)]
 pub struct Traffic {
     sent: AtomicU64,
@@ -74,11 +74,11 @@ impl Stream {
     }
 }
 
-/// What a listener knows of a connection that it has handed out.
+/// A listener's permit for an accepted connection. It tracks the idle time and lets the listener close the connection.
 #[derive(Debug)]
 pub(crate) struct Place {
     since: Instant,
-    /// When something was last heard, in microseconds since then.
+    /// Time of the last read, in microseconds after `since`.
     heard_us: AtomicU64,
     is_taken: AtomicBool,
     reader: AtomicWaker,
@@ -94,7 +94,7 @@ impl Place {
         self.age_us().saturating_sub(self.heard_us.load(Relaxed))
     }
 
-    /// Ends the connection.
+    /// Revokes the permit, so that the connection's next read fails.
     pub(crate) fn take(&self) {
         self.is_taken.store(true, Relaxed);
         self.reader.wake();
@@ -124,7 +124,7 @@ impl Connection {
         })
     }
 
-    /// Adds what it carries to this account.
+    /// Counts the connection's bytes in `traffic`.
     pub(crate) fn counted_in(self, traffic: Arc<Traffic>) -> Self {
         Self { traffic, ..self }
     }
@@ -140,7 +140,7 @@ impl Connection {
         written
     }
 
-    /// With TLS 1.3 a client learns only from its first read that its certificate was refused.
+    /// Rewrites a TLS read error for operators. With TLS 1.3 a client learns only on its first read that its certificate was rejected.
     fn say(&self, error: io::Error) -> io::Error {
         match error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
             true => io::Error::new(error.kind(), cause(&self.peer.address.to_string(), &error)),
@@ -162,7 +162,10 @@ impl AsyncRead for Connection {
         if let Some(place) = &self.place {
             place.reader.register(cx.waker());
             if place.is_taken.load(Relaxed) {
-                return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "silent, and others need its place")));
+                return Poll::Ready(Err(io::Error::new(
+                    io::ErrorKind::TimedOut,
+                    "idle connection closed: the listener is at its connection limit",
+                )));
             }
         }
         let before = buffer.filled().len();

@@ -1,5 +1,5 @@
-//! What this end shows and whom it believes, from PEM files. They are read at the start and whenever somebody calls `refresh`; what
-//! cannot be used then changes nothing. Each new connection takes what is valid at its moment; earlier ones live on.
+//! The local certificate and the trusted CAs, loaded from PEM files at startup and on `refresh`. A failed refresh changes
+//! nothing. Each new connection uses the current credentials; existing connections are unaffected.
 
 use std::{
     fmt,
@@ -19,29 +19,29 @@ use crate::{
     pem::{self, unusable},
 };
 
-/// Where the PEM files are.
+/// The paths of the PEM files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Files {
-    /// This end's certificate with those that lead to its authority, and its key. A listener must have them.
+    /// The local certificate chain and its private key. Required for a listener.
     pub own: Option<(PathBuf, PathBuf)>,
-    /// Authorities whose certificates are believed, several in one file while they are exchanged. None: the public ones, and
-    /// nobody can show a certificate to a listener.
+    /// The trusted CA certificates; the file holds several during a rotation. With `None` the public CAs are trusted, and a
+    /// listener does not accept client certificates.
     pub authority: Option<PathBuf>,
 }
 
-/// This end's certificate and the authorities that it believes. Clones share what is read.
+/// The local certificate and the trusted CAs. Clones share the loaded state.
 #[derive(Clone)]
 pub struct Credentials {
     files: Arc<Files>,
     now: Arc<RwLock<Arc<Loaded>>>,
 }
 
-/// What the files said when they were last usable.
+/// The last valid contents of the files, parsed.
 pub(crate) struct Loaded {
     texts: Texts,
     pub(crate) own: Option<(Arc<CertifiedKey>, Certificate)>,
     pub(crate) roots: Arc<RootCertStore>,
-    /// Whether clients can show certificates.
+    /// Whether a CA file is configured, so that clients can present certificates.
     pub(crate) has_authority: bool,
     pub(crate) provider: Arc<CryptoProvider>,
 }
@@ -52,7 +52,7 @@ impl Loaded {
     }
 }
 
-/// Contents of certificate, key and authority file.
+/// The raw contents of the certificate, key and CA files.
 #[derive(PartialEq, Eq)]
 struct Texts {
     own: Option<(Vec<u8>, Vec<u8>)>,
@@ -69,18 +69,18 @@ impl Credentials {
     /// Reads the files.
     ///
     /// # Errors
-    /// When one cannot be read, holds something else, or the key is not that of the certificate.
+    /// A file is unreadable or invalid, or the key does not match the certificate.
     pub fn load(files: Files) -> Result<Self, Error> {
         let loaded = Loaded::of(&files, Texts::read(&files)?)?;
         Ok(Self { files: Arc::new(files), now: Arc::new(RwLock::new(Arc::new(loaded))) })
     }
 
-    /// Reads the files again; true when they have changed, and what they say now counts for every new connection. Blocks for the
-    /// time of three small reads.
+    /// Reloads the files and returns whether they have changed. New connections then use the new contents. Blocks for three
+    /// small reads.
     ///
     /// # Errors
-    /// As for `load`; what was read before stays in use. Also between two writes of an exchange of certificate and key: only a
-    /// second error is worth telling.
+    /// As for `load`; the previous credentials stay in use. This also fails between the writes of a new certificate and its
+    /// key, so report only a second consecutive error.
     pub fn refresh(&self) -> Result<bool, Error> {
         let texts = Texts::read(&self.files)?;
         if texts == self.now().texts {
@@ -91,7 +91,7 @@ impl Credentials {
         Ok(true)
     }
 
-    /// The certificate that this end shows now.
+    /// Returns the current local certificate.
     pub fn certificate(&self) -> Option<Certificate> {
         self.now().own.as_ref().map(|(_, certificate)| certificate.clone())
     }

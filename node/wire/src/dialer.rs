@@ -1,5 +1,5 @@
-//! Dials: the connector of a `tonic` endpoint. TCP, then TLS as the protection asks for, then proof that the other end is the one
-//! that was meant. The endpoint's `connect_timeout` bounds all of it, and its address is written `http://host:port` either way.
+//! The connector for a `tonic` endpoint: opens TCP, negotiates TLS as configured, and verifies the peer's identity. The
+//! endpoint's `connect_timeout` covers all three steps. Its address is written `http://host:port`, with or without TLS.
 
 use std::{
     fmt, io,
@@ -31,15 +31,15 @@ use crate::{
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Names of the nodes that are to be found at an address, `host:port`; empty where nobody knows.
+/// Looks up the names of the nodes at an address (`host:port`); empty if none is known.
 pub type NamesAt = Arc<dyn Fn(&str) -> Vec<String> + Send + Sync>;
 
-/// Who must answer.
+/// The identity that the peer must prove.
 #[derive(Clone)]
 pub enum Whom {
-    /// Whoever has a certificate for the host that is dialled.
+    /// Any server with a certificate for the dialled host.
     Host,
-    /// A node of this cluster; where `names_at` knows who lives at its address, one of them and no other.
+    /// A node of this cluster. If `names_at` returns names for the address, it must be one of those.
     Node { cluster: String, names_at: NamesAt },
 }
 
@@ -52,14 +52,14 @@ impl fmt::Debug for Whom {
     }
 }
 
-/// Makes connections, each with what the credentials are at that moment.
+/// A connection factory. Each connection uses the credentials that are current when it is opened.
 #[derive(Debug, Clone)]
 pub struct Dialer {
     protection: Protection,
     whom: Whom,
-    /// What is spoken over TLS.
+    /// The ALPN protocol to offer.
     protocol: &'static str,
-    /// Of all connections that it has made.
+    /// Byte counters shared by all connections of this dialer.
     traffic: Arc<Traffic>,
 }
 
@@ -68,19 +68,19 @@ impl Dialer {
         Self { protection, whom, protocol: "h2", traffic: Arc::default() }
     }
 
-    /// The same for HTTP/1.1.
+    /// Offers HTTP/1.1 instead of HTTP/2.
     #[must_use]
     pub fn for_http1(self) -> Self {
         Self { protocol: "http/1.1", ..self }
     }
 
-    /// The same, with an account of what its connections carry.
+    /// Counts the bytes of this dialer's connections in `traffic`.
     #[must_use]
     pub fn counted_in(self, traffic: Arc<Traffic>) -> Self {
         Self { traffic, ..self }
     }
 
-    /// A dialer for `Endpoint::connect_with_connector`.
+    /// Returns a connector for `Endpoint::connect_with_connector`.
     pub fn connector(&self) -> Connector {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
@@ -98,7 +98,7 @@ impl Dialer {
         let address = uri.authority().map(ToString::to_string).unwrap_or_default();
         match self.handshake(credentials, &uri, &address, plain).await {
             Ok(stream) => self.dialled(Stream::Tls(Box::new(stream.into()))),
-            // It has answered with something that is no TLS.
+            // The peer's answer was not TLS, so retry in plain text.
             Err(error) if plain_too && speaks_no_tls(&error) => {
                 self.dialled(Stream::Plain(tcp.call(uri).await?.into_inner()))
             }
@@ -148,7 +148,7 @@ fn config(loaded: &Loaded, verifier: Arc<dyn ServerCertVerifier>) -> io::Result<
         Some((own, _)) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone()))),
         None => builder.with_no_client_auth(),
     };
-    // A resumed session would skip the check of the other end.
+    // A resumed session would skip the check of the peer's certificate.
     config.resumption = Resumption::disabled();
     Ok(config)
 }
@@ -158,7 +158,7 @@ fn speaks_no_tls(error: &io::Error) -> bool {
     matches!(inner, Some(rustls::Error::InvalidMessage(_)))
 }
 
-/// What a `tonic` endpoint connects with.
+/// The connector service for a `tonic` endpoint.
 #[derive(Clone)]
 pub struct Connector {
     tcp: HttpConnector,
@@ -166,7 +166,7 @@ pub struct Connector {
 }
 
 impl Connector {
-    /// Bounds each attempt to one of a name's addresses.
+    /// Sets the TCP connect timeout, which bounds each attempt on one of the host's addresses.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.tcp.set_connect_timeout(Some(timeout));

@@ -1,4 +1,4 @@
-//! Why there is no connection or no certificate, in sentences: a TLS library's words say what, and not what to do.
+//! Connection and certificate errors, worded for operators: the TLS library's own messages do not say what to do.
 
 use std::{
     io,
@@ -9,7 +9,7 @@ use std::{
 
 use rustls::{AlertDescription, CertificateError};
 
-/// Why files or a connection cannot be used.
+/// An error in loading credentials or establishing a connection.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("cannot read `{}`", path.display())]
@@ -20,18 +20,18 @@ pub enum Error {
     },
     #[error("`{}` {why}", path.display())]
     Unusable { path: PathBuf, why: String },
-    /// The other end was reached, and one of the two does not accept the other.
+    /// The peer was reached, but one side rejected the other in the handshake.
     #[error("{address}: {why}")]
     Refused { address: String, why: String },
-    /// Somebody else lives there now.
+    /// The certificate at this address does not identify the expected node.
     #[error("{address}: {why}")]
     AnotherNode { address: String, why: String },
 }
 
 impl Error {
-    /// Of a handshake that has failed.
+    /// Converts the error of a failed handshake.
     pub(crate) fn of_handshake(address: String, error: &io::Error) -> Self {
-        let why = cause("the other end", error);
+        let why = cause("the peer", error);
         match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
             Some(rustls::Error::InvalidCertificate(CertificateError::Other(_))) => Self::AnotherNode { address, why },
             _ => Self::Refused { address, why },
@@ -39,10 +39,10 @@ impl Error {
     }
 }
 
-/// Refusals are logged at most this often, with the number of those that were not.
+/// Minimum interval between two logged rejections. Each log line includes the number that were suppressed.
 const TELL_EVERY: Duration = Duration::from_secs(5);
 
-/// Tells of refused clients at a bounded rate: anybody can cause them.
+/// A rate-limited log of rejected clients, because any client can cause rejections.
 #[derive(Debug, Default)]
 pub struct Refusals(Mutex<Told>);
 
@@ -53,7 +53,7 @@ struct Told {
 }
 
 impl Refusals {
-    /// Logs why somebody was refused, unless something was logged a moment ago.
+    /// Logs why a client was rejected, unless another rejection was logged recently.
     pub fn tell(&self, listener: &str, why: &str) {
         let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if told.at.is_some_and(|at| at.elapsed() < TELL_EVERY) {
@@ -65,12 +65,13 @@ impl Refusals {
     }
 }
 
-/// Says of a failed handshake, or of the first read after it, what was wrong with whom. `they` is the other end, as the
-/// beginning of a sentence.
+/// Describes the error of a failed handshake, or of the first read after it. `they` names the peer in the message.
 pub(crate) fn cause(they: &str, error: &io::Error) -> String {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(error) => sentence(they, error),
-        None if error.kind() == io::ErrorKind::UnexpectedEof => format!("{they} ended the connection in the handshake"),
+        None if error.kind() == io::ErrorKind::UnexpectedEof => {
+            format!("{they} closed the connection during the TLS handshake")
+        }
         None => error.to_string(),
     }
 }
@@ -80,27 +81,29 @@ fn sentence(they: &str, error: &rustls::Error) -> String {
     match error {
         Tls::InvalidCertificate(error) => certificate(they, error),
         Tls::NoCertificatesPresented => {
-            format!("{they} shows no certificate, and only nodes with one of this cluster's authority may speak here")
+            format!("{they} presented no certificate; a certificate signed by this cluster's CA is required")
         }
-        Tls::InvalidMessage(_) => format!("{they} does not speak TLS: `tls.internal` or its like differs"),
-        Tls::AlertReceived(alert) => format!("{they} refuses the certificate of this end: {}", alert_text(*alert)),
-        other => format!("TLS with {they}: {other}"),
+        Tls::InvalidMessage(_) => {
+            format!("{they} does not use TLS; check that the TLS settings, such as `tls.internal`, match on both sides")
+        }
+        Tls::AlertReceived(alert) => format!("{they} rejected the local certificate: {}", alert_text(*alert)),
+        other => format!("TLS error with {they}: {other}"),
     }
 }
 
 fn certificate(they: &str, error: &CertificateError) -> String {
     match error {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            format!("the certificate of {they} has expired: make a new one, `twinfeed tls renew` does")
+            format!("the certificate of {they} has expired; renew it with `twinfeed tls renew`")
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            format!("the certificate of {they} is not valid yet: one of the two clocks is wrong")
+            format!("the certificate of {they} is not valid yet; check the clocks of both hosts")
         }
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            format!("the certificate of {they} is of an authority that is not in the `authority` file of this end")
+            format!("the certificate of {they} is signed by an unknown CA; check the local CA file (`authority`)")
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            format!("the certificate of {they} must be for clients and servers alike (extended key usage)")
+            format!("the certificate of {they} must allow both client and server authentication (extended key usage)")
         }
         CertificateError::Other(why) => format!("the certificate of {they} {why}"),
         other => format!("the certificate of {they} cannot be used: {other}"),
@@ -110,11 +113,11 @@ fn certificate(they: &str, error: &CertificateError) -> String {
 fn alert_text(alert: AlertDescription) -> String {
     match alert {
         AlertDescription::CertificateExpired => "it has expired".to_owned(),
-        // The second, when two authorities bear one name.
+        // `DecryptError` is sent when two CAs have the same name.
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
-            "it is of an authority that the other end does not know".to_owned()
+            "it is signed by a CA that the peer does not trust".to_owned()
         }
-        AlertDescription::CertificateRequired => "none was shown".to_owned(),
+        AlertDescription::CertificateRequired => "none was presented, and one is required".to_owned(),
         other => format!("{other:?}"),
     }
 }

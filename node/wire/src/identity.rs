@@ -1,25 +1,25 @@
-//! The name that `twinfeed tls` writes into a certificate: a node or a person of one cluster, as a URI.
+//! The identity URI that `twinfeed tls` writes into a certificate. It names a node or a client of one cluster.
 
 use std::{fmt, str::FromStr};
 
 const SCHEME: &str = "twinfeed://";
-/// As for names in a node's configuration.
+/// The same limit as for names in a node's configuration.
 const NAME_BYTES_MAX: usize = 63;
 
-/// Whose certificate it is. Written as `twinfeed://CLUSTER/node/NAME` or `twinfeed://CLUSTER/client/NAME`.
+/// The holder of a certificate. Written as `twinfeed://CLUSTER/node/NAME` or `twinfeed://CLUSTER/client/NAME`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Identity {
-    /// The cluster's name, not its id: certificates are made before the first start.
+    /// The cluster's name rather than its id, because certificates are created before the first start.
     pub cluster: String,
     pub kind: Kind,
     pub name: String,
 }
 
-/// What a certificate's holder is to the cluster.
+/// The role of a certificate's holder in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
     Node,
-    /// A person or a program that administers it.
+    /// A person or a program that administers the cluster.
     Client,
 }
 
@@ -44,7 +44,7 @@ impl fmt::Display for Identity {
     }
 }
 
-/// The text is no identity: another kind of URI, or a name that no node can have.
+/// The text is not an identity: it is another kind of URI, or contains an invalid name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NotAnIdentity;
 
@@ -65,7 +65,7 @@ impl FromStr for Identity {
     }
 }
 
-/// Whether a cluster, a node or a person can be called this: 1 to 63 letters, digits, dots, dashes or underscores.
+/// Returns whether this is a valid cluster, node or client name: 1 to 63 letters, digits, dots, dashes or underscores.
 pub fn is_name(text: &str) -> bool {
     let fits = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     (1..=NAME_BYTES_MAX).contains(&text.len()) && text.chars().all(fits)
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_is_what_its_uri_says() {
+    fn an_identity_round_trips_through_its_uri() {
         let identity = Identity { cluster: "prod".to_owned(), kind: Kind::Node, name: "n1".to_owned() };
         assert_eq!(identity.to_string(), "twinfeed://prod/node/n1");
         assert_eq!("twinfeed://prod/node/n1".parse(), Ok(identity));

@@ -1,10 +1,10 @@
-//! Connections: the one room that dials, listens, says who the other end is, and limits. The node's three listeners, its calls to
-//! other nodes and `wsctl` go through it. It knows nothing of what is said over a connection, and decides nothing about rights.
+//! The transport layer: dials, listens, identifies peers and limits connections. The node's three listeners, its calls to
+//! other nodes, and `wsctl` use it. It is independent of the application protocol, and makes no authorisation decisions.
 //!
-//! - [`Credentials`]: this end's certificate, its key and the authorities it believes, reread when the files change;
-//! - [`Listener`]: accepts, whatever slow or silent clients do, and yields a [`Connection`] with its [`Peer`];
-//! - [`Dialer`]: the connector of a `tonic` endpoint; the other end must be who it should be;
-//! - [`Certificate`], [`Identity`]: for whom a certificate speaks.
+//! - [`Credentials`]: the local certificate, its key and the trusted CAs, reloaded when the files change;
+//! - [`Listener`]: accepts connections without being blocked by slow clients, and yields a [`Connection`] with its [`Peer`];
+//! - [`Dialer`]: the connector for a `tonic` endpoint, which verifies the peer's identity;
+//! - [`Certificate`], [`Identity`]: the names in a certificate.
 
 #[cfg(feature = "authority")]
 pub mod authority;
@@ -26,18 +26,18 @@ pub use error::{Error, Refusals};
 pub use identity::{Identity, Kind, is_name};
 pub use listener::{Clients, Listener, Terms};
 
-/// How a listener or a dialer protects what is said.
+/// The TLS mode of a listener or a dialer.
 #[derive(Debug, Clone)]
 pub enum Protection {
     /// Plain text.
     Off,
-    /// TLS with whoever speaks it, plain text with everybody else: for turning it on in a running cluster.
+    /// TLS with peers that support it, and plain text with the others. Used to enable TLS in a running cluster.
     Optional(Credentials),
     Required(Credentials),
 }
 
 impl Protection {
-    /// What this end shows and believes; None where everything is plain text.
+    /// Returns the credentials; `None` if TLS is off.
     pub fn credentials(&self) -> Option<&Credentials> {
         match self {
             Self::Off => None,

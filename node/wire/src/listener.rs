@@ -1,6 +1,6 @@
-//! Accepts connections, whatever slow, silent or many clients do. Everything that a client can delay happens beside the accepting:
-//! its first byte, its handshake. Both are bounded in time and number, and where there are too many, the oldest makes room:
-//! honest ones are through within milliseconds.
+//! A listener that slow, silent or numerous clients cannot block. The wait for a client's first byte and its handshake run
+//! concurrently with the accept loop, and are bounded in time and number. At the limit the oldest is dropped, because a
+//! well-behaved client finishes within milliseconds.
 
 use std::{
     collections::VecDeque,
@@ -31,48 +31,48 @@ use crate::{
     error::{Refusals, cause},
 };
 
-/// Longest time to a client's first byte, and to the end of its handshake.
+/// Timeout for a client's first byte and TLS handshake together.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
-/// Clients that have not come that far yet. Each holds a socket and some 20 KB.
+/// Maximum number of pending handshakes. Each holds a socket and about 20 KB.
 const HANDSHAKES_MAX: usize = 256;
-/// After an error of the listener itself, such as too many open files.
+/// Delay after an accept error, such as too many open files.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What a listener asks of its clients.
+/// The configuration of a listener.
 #[derive(Debug, Clone)]
 pub struct Terms {
-    /// For the log: which listener it is.
+    /// The listener's name in logs.
     pub name: &'static str,
     pub protection: Protection,
     pub clients: Clients,
-    /// What is spoken over TLS, `h2` or `http/1.1`, the preferred first. Clients that do not say what they speak are welcome.
+    /// The ALPN protocols (`h2`, `http/1.1`), in order of preference. Clients without ALPN are accepted too.
     pub protocols: &'static [&'static str],
-    /// Connections at a time; for one more, the one that has been silent for longest ends.
+    /// Maximum number of open connections. At the limit, a new one closes the one that has been idle longest.
     pub connections_max: usize,
 }
 
-/// Who may speak over TLS.
+/// The client certificate policy of a TLS listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clients {
-    /// Whoever shows a certificate of a known authority.
+    /// Clients must present a certificate signed by a trusted CA.
     Certified,
-    /// Everybody. A certificate that is shown must be good.
+    /// A client certificate is optional, but must be valid if presented.
     Anybody,
 }
 
-/// A bound port with its terms.
+/// A bound port and its configuration.
 pub struct Listener {
     tcp: TcpListener,
     terms: Terms,
     config: Option<(Arc<Loaded>, Arc<ServerConfig>)>,
     handshakes: FuturesUnordered<Pin<Box<dyn Future<Output = Greeted> + Send>>>,
-    /// Of those, the oldest first. Dropping a sender ends its handshake.
+    /// Cancellation handles of the pending handshakes, oldest first. Dropping a sender aborts its handshake.
     waiting: VecDeque<oneshot::Sender<()>>,
     places: Vec<Weak<Place>>,
     refusals: Refusals,
 }
 
-/// What became of a client; an error is worth telling, if it says something.
+/// The outcome of a handshake. An error has a message if it is worth logging.
 type Greeted = Result<(Stream, SocketAddr), Option<String>>;
 
 impl Listener {
@@ -81,35 +81,35 @@ impl Listener {
         Self { tcp, terms, config: None, handshakes: FuturesUnordered::new(), waiting, places, refusals }
     }
 
-    /// A listener that everybody may speak to, in plain text.
+    /// Creates a plain-text listener that accepts any client.
     pub fn plain(name: &'static str, tcp: TcpListener, connections_max: usize) -> Self {
         let protection = Protection::Off;
         Self::new(tcp, Terms { name, protection, clients: Clients::Anybody, protocols: &[], connections_max })
     }
 
-    /// The address that it is bound to.
+    /// Returns the bound address.
     ///
     /// # Errors
-    /// The system's.
+    /// The operating system's error.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.tcp.local_addr()
     }
 
-    /// The next connection whose client has said something, and shown what the terms ask for.
+    /// Returns the next connection whose client has sent data and completed any required handshake.
     ///
     /// # Cancel safety
-    /// Nothing is lost.
+    /// Cancelling loses no connection.
     pub async fn accept(&mut self) -> Connection {
         loop {
             tokio::select! {
-                // Whoever is through, and whoever has to go, before anybody new.
+                // Handle completed and aborted handshakes before accepting new clients.
                 biased;
                 Some(greeted) = self.handshakes.next() => if let Some(connection) = self.greeted(greeted) {
                     return connection;
                 },
                 accepted = self.tcp.accept() => match accepted {
                     Ok((stream, address)) => self.greet(stream, address),
-                    // The client has gone again.
+                    // The client has already disconnected.
                     Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                     Err(error) => {
                         tracing::warn!(listener = self.terms.name, %error, "wire.accept_failed");
@@ -120,7 +120,7 @@ impl Listener {
         }
     }
 
-    /// All connections, as `tonic` takes them.
+    /// Returns the connections as a stream for `tonic`.
     pub fn incoming(self) -> impl Incoming<Item = io::Result<Connection>> + Send {
         futures_util::stream::unfold(self, |mut listener| async {
             let connection = listener.accept().await;
@@ -129,7 +129,7 @@ impl Listener {
     }
 
     fn greet(&mut self, stream: TcpStream, address: SocketAddr) {
-        // What fails here fails again with the first byte.
+        // If this fails, reading the first byte fails too.
         let _ = stream.set_nodelay(true);
         while self.handshakes.len() >= HANDSHAKES_MAX && self.waiting.pop_front().is_some_and(|end| end.is_closed()) {}
         self.waiting.retain(|end| !end.is_closed());
@@ -167,7 +167,7 @@ impl Listener {
         None
     }
 
-    /// A place for a new connection.
+    /// Returns a permit for a new connection. At the limit, closes the connection that has been idle longest.
     fn place(&mut self) -> Arc<Place> {
         if self.places.len() >= self.terms.connections_max {
             self.places.retain(|place| place.strong_count() > 0);
@@ -184,7 +184,7 @@ impl Listener {
         place
     }
 
-    /// The configuration of what the credentials are now; None where everything is plain text.
+    /// Returns the TLS configuration for the current credentials; `None` if TLS is off.
     fn config(&mut self) -> Option<Arc<ServerConfig>> {
         let now = self.terms.protection.credentials()?.now();
         if let Some((_, config)) = self.config.as_ref().filter(|(of, _)| Arc::ptr_eq(of, &now)) {
@@ -204,8 +204,8 @@ impl Listener {
     }
 }
 
-/// Waits for the client's first byte, as every protocol here begins with the client, and makes the handshake if it begins one.
-/// None when it goes without a word, as probes of a port do.
+/// Waits for the client's first byte (in every protocol here the client sends first), and performs the TLS handshake if
+/// one begins. Returns `None` if the client disconnects without sending anything, as port probes do.
 async fn greet(stream: TcpStream, config: Option<Arc<ServerConfig>>, plain_too: bool) -> io::Result<Option<Stream>> {
     /// First byte of every TLS client.
     const HANDSHAKE: u8 = 0x16;
@@ -223,9 +223,11 @@ async fn greet(stream: TcpStream, config: Option<Arc<ServerConfig>>, plain_too: 
 }
 
 fn config(loaded: &Loaded, terms: &Terms) -> Result<ServerConfig, String> {
-    let (own, _) = loaded.own.as_ref().ok_or("a listener needs a certificate")?;
+    let (own, _) = loaded.own.as_ref().ok_or("a TLS listener needs a certificate")?;
     let verifier: Arc<dyn ClientCertVerifier> = match (loaded.has_authority, terms.clients) {
-        (false, Clients::Certified) => return Err("a listener for certified clients needs an authority".into()),
+        (false, Clients::Certified) => {
+            return Err("a listener that requires client certificates needs a CA file".into());
+        }
         (false, Clients::Anybody) => WebPkiClientVerifier::no_client_auth(),
         (true, clients) => {
             let builder = WebPkiClientVerifier::builder_with_provider(loaded.roots.clone(), loaded.provider.clone());

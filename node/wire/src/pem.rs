@@ -1,4 +1,4 @@
-//! Reads PEM files: bounded, regular files only, and without quoting what is in them.
+//! Reads PEM files. Only regular files of bounded size are accepted, and errors never quote their contents.
 
 use std::{fs::File, io::Read as _, path::Path};
 
@@ -6,12 +6,12 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 
 use crate::error::Error;
 
-/// Largest file read, in bytes: all the world's public authorities fit.
+/// Maximum file size in bytes. A bundle of all public CAs fits.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Error> {
     let unreadable = |source| Error::Unreadable { path: path.to_owned(), source };
-    // Before it is opened: a pipe would wait for a writer for ever.
+    // Check before opening, because opening a FIFO blocks until it has a writer.
     let kind = std::fs::metadata(path).map_err(unreadable)?;
     if !kind.is_file() || kind.len() > FILE_BYTES_MAX {
         return Err(unusable(path, format!("must be a regular file of at most {FILE_BYTES_MAX} bytes")));

@@ -1,5 +1,5 @@
-//! Whether a dialled node is the one that it should be. Chain, time and signature are webpki's to judge; the name is compared by
-//! the cluster's own rule, as nodes move between hosts and a host may have many.
+//! Verifies that a dialled peer is the expected node. webpki checks the chain, validity period and signature. The name is
+//! checked by the cluster's own rule, because nodes move between hosts and one host may run several.
 
 use std::sync::Arc;
 
@@ -19,12 +19,12 @@ use crate::{
     credentials::Loaded,
 };
 
-/// Accepts one node.
+/// A server certificate verifier that accepts only the expected node.
 #[derive(Debug)]
 pub(crate) struct NodeVerifier {
     pub(crate) trusted: Trusted,
     pub(crate) cluster: String,
-    /// One of these; any node, where there are none.
+    /// The accepted node names; if empty, any node of the cluster is accepted.
     pub(crate) names: Vec<String>,
     pub(crate) host: String,
 }
@@ -41,7 +41,7 @@ impl NodeVerifier {
     }
 }
 
-/// Whom to believe.
+/// The credentials that hold the trusted CAs.
 pub(crate) struct Trusted(pub(crate) Arc<Loaded>);
 
 impl std::fmt::Debug for Trusted {
@@ -50,7 +50,7 @@ impl std::fmt::Debug for Trusted {
     }
 }
 
-/// Ends a sentence that begins with the certificate.
+/// An identity mismatch, phrased to follow "the certificate".
 #[derive(Debug)]
 struct NotThisNode(String);
 

@@ -1,7 +1,10 @@
-//! Listener and dialer over real sockets: who is refused and what is said of it, files that change, clients that want to be in the way.
+//! Tests of the listener and dialer over real sockets: rejections and their messages, reloaded files, and stalling clients.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-#![allow(clippy::disallowed_methods, reason = "the supervisor is the node's, and a server of a test ends with it")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the task supervisor belongs to the node crate, and a test's server ends with the test"
+)]
 
 use std::{
     fs,
@@ -25,7 +28,7 @@ use twinfeed_wire::{
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// An authority with a directory for what it signs.
+/// A test CA with a directory for the certificates that it issues.
 struct Office {
     directory: TempDir,
     own: Issued,
@@ -41,7 +44,7 @@ impl Office {
         Authority::load(&self.own).unwrap().issue(&identity, &["127.0.0.1".to_owned()], days).unwrap()
     }
 
-    /// Writes what a node has, and reads it.
+    /// Issues a certificate, writes a node's files with `believed` as the trusted CA, and loads them.
     fn credentials(&self, uri: &str, believed: &Self) -> Credentials {
         self.take(&self.issue(uri, 30), believed)
     }
@@ -72,7 +75,7 @@ async fn listener(protection: Protection) -> (Listener, SocketAddr) {
     (Listener::new(tcp, terms), address)
 }
 
-/// Answers every connection's first byte with one of its own, and tells who has come.
+/// Answers the first byte of every connection with one byte, and reports each peer.
 fn answering(mut listener: Listener) -> tokio::sync::mpsc::UnboundedReceiver<Peer> {
     let (told, peers) = tokio::sync::mpsc::unbounded_channel();
     tokio::spawn(async move {
@@ -82,7 +85,7 @@ fn answering(mut listener: Listener) -> tokio::sync::mpsc::UnboundedReceiver<Pee
             tokio::spawn(async move {
                 if connection.read_u8().await.is_ok() && connection.write_u8(2).await.is_ok() {
                     let _ = told.send(connection.peer().clone());
-                    // Held open until the client goes.
+                    // Keep the connection open until the client disconnects.
                     let _ = connection.read_u8().await;
                 }
             });
@@ -104,13 +107,13 @@ async fn dial(protection: Protection, address: SocketAddr) -> Result<Connection,
     };
     match timeout(DEADLINE, spoken).await.unwrap() {
         Ok(2) => Ok(connection),
-        Ok(_) => Err("it says something else".to_owned()),
+        Ok(_) => Err("unexpected answer".to_owned()),
         Err(error) => Err(error.to_string()),
     }
 }
 
 #[tokio::test]
-async fn each_end_learns_who_the_other_is() {
+async fn both_sides_learn_the_identity_of_their_peer() {
     let office = Office::new("prod");
     let server = office.credentials("twinfeed://prod/node/n2", &office);
     let (listener, address) = listener(Protection::Required(server)).await;
@@ -125,7 +128,7 @@ async fn each_end_learns_who_the_other_is() {
 }
 
 #[tokio::test]
-async fn what_connections_carry_is_counted() {
+async fn bytes_sent_and_received_are_counted() {
     let (listener, address) = listener(Protection::Off).await;
     let (_peers, traffic) = (answering(listener), Arc::<Traffic>::default());
     let dialer = Dialer::new(Protection::Off, Whom::Host).counted_in(traffic.clone());
@@ -138,7 +141,7 @@ async fn what_connections_carry_is_counted() {
     }
 }
 
-/// Who is refused by whom, and the words for it.
+/// Checks which side rejects which certificate, and the error message.
 #[tokio::test]
 async fn strangers_are_refused_by_name() {
     let (office, other) = (Office::new("prod"), Office::new("prod"));
@@ -149,19 +152,19 @@ async fn strangers_are_refused_by_name() {
     }
     let node = |name: &str| office.credentials(&format!("twinfeed://prod/node/{name}"), &office);
     let table = [
-        // What the server shows, what the client shows, what the client is told.
+        // The server's credentials, the client's credentials, and the client's error.
         (node("n2"), node("n1"), ""),
         (node("n2"), office.take(&expired, &office), "it has expired"),
         (
             node("n2"),
             other.credentials("twinfeed://prod/node/n1", &office),
-            "an authority that the other end does not know",
+            "rejected the local certificate: it is signed by a CA that the peer does not trust",
         ),
-        (other.credentials("twinfeed://prod/node/n2", &office), node("n1"), "an authority that is not in"),
+        (other.credentials("twinfeed://prod/node/n2", &office), node("n1"), "is signed by an unknown CA"),
         (office.take(&expired, &office), node("n1"), "has expired"),
-        (node("n3"), node("n1"), "is that of node `n3`, not of `n2`"),
-        (office.credentials("twinfeed://test/node/n2", &office), node("n1"), "is of cluster `test`, this is `prod`"),
-        (office.credentials("twinfeed://prod/client/n2", &office), node("n1"), "of client `n2`, not a node's"),
+        (node("n3"), node("n1"), "is for node `n3`, not `n2`"),
+        (office.credentials("twinfeed://test/node/n2", &office), node("n1"), "is for cluster `test`, not `prod`"),
+        (office.credentials("twinfeed://prod/client/n2", &office), node("n1"), "for client `n2`, not for a node"),
     ];
     for (server, client, words) in table {
         let (listener, address) = listener(Protection::Required(server)).await;
@@ -173,7 +176,7 @@ async fn strangers_are_refused_by_name() {
 }
 
 #[tokio::test]
-async fn plain_text_and_tls_meet_only_where_both_are_welcome() {
+async fn plain_text_and_tls_peers_connect_only_if_their_modes_allow_it() {
     let office = Office::new("prod");
     let on = |name: &str| office.credentials(&format!("twinfeed://prod/node/{name}"), &office);
     let required = |name: &str| Protection::Required(on(name));
@@ -217,12 +220,12 @@ async fn files_that_change_count_for_the_next_connection_and_broken_ones_do_not(
     let both = format!("{}{}", office.own.certificate, next.own.certificate);
     write(directory.path(), &next.issue("twinfeed://prod/node/n2", 30), &both);
     assert!(server.refresh().unwrap());
-    assert!(dial(Protection::Required(old), address).await.unwrap_err().contains("authority that is not in"));
+    assert!(dial(Protection::Required(old), address).await.unwrap_err().contains("is signed by an unknown CA"));
     let new = next.credentials("twinfeed://prod/node/n1", &next);
     assert!(dial(Protection::Required(new), address).await.is_ok());
 }
 
-/// More silent clients than the listener waits for, and some that stop in the middle of a handshake.
+/// Opens more stalled connections than the listener's handshake limit. Half stay silent, and half stop mid-handshake.
 #[tokio::test]
 async fn clients_that_say_nothing_are_in_nobodys_way() {
     let office = Office::new("prod");
@@ -233,7 +236,7 @@ async fn clients_that_say_nothing_are_in_nobodys_way() {
     for number in 0..600 {
         let mut stream = TcpStream::connect(address).await.unwrap();
         if number % 2 == 0 {
-            // The header of a handshake message that never comes.
+            // The header of a handshake record whose body is never sent.
             stream.write_all(&[0x16, 3, 1, 2, 0]).await.unwrap();
         }
         silent.push(stream);
@@ -243,10 +246,10 @@ async fn clients_that_say_nothing_are_in_nobodys_way() {
     assert!(honest.is_ok(), "{honest:?}");
     let mut oldest = silent.swap_remove(0);
     let ended = timeout(DEADLINE, oldest.read_u8()).await.unwrap();
-    assert!(ended.is_err(), "the oldest has made room");
+    assert!(ended.is_err(), "the oldest handshake was dropped");
 }
 
-/// An established connection that says nothing makes room for one that does.
+/// At the connection limit, an idle connection is closed in favour of a new one.
 #[tokio::test]
 async fn a_full_listener_gives_the_place_of_the_one_silent_for_longest() {
     let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -257,6 +260,6 @@ async fn a_full_listener_gives_the_place_of_the_one_silent_for_longest() {
     let _third = dial(Protection::Off, address).await.unwrap();
     let mut first = first;
     let ended = timeout(DEADLINE, first.read_u8()).await.unwrap();
-    assert!(ended.is_err(), "it was silent for longest");
-    assert!(timeout(Duration::from_millis(50), second.read_u8()).await.is_err(), "it lives");
+    assert!(ended.is_err(), "the first connection was idle longest");
+    assert!(timeout(Duration::from_millis(50), second.read_u8()).await.is_err(), "the second stays open");
 }
