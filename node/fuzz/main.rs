@@ -1,7 +1,7 @@
-//! The targets for libFuzzer, which looks for bytes that take new ways through the code. `just fuzz` builds and runs it.
+//! The libFuzzer entry point. `TWINFEED_FUZZ` selects the target; `just fuzz` builds and runs it.
 
 #![no_main]
-#![allow(unsafe_code, reason = "libFuzzer calls the target by its name in C")]
+#![allow(unsafe_code, reason = "libFuzzer calls the target through a C symbol")]
 
 mod targets;
 
@@ -15,7 +15,7 @@ fuzz_target!(|bytes: &[u8]| {
     let target = TARGET.get_or_init(|| {
         let name = env::var("TWINFEED_FUZZ").unwrap_or_default();
         let found = targets::TARGETS.iter().find(|(target, _)| *target == name);
-        found.unwrap_or_else(|| panic!("TWINFEED_FUZZ names no target: {name:?}")).1
+        found.unwrap_or_else(|| panic!("unknown target in TWINFEED_FUZZ: {name:?}")).1
     });
     target(bytes);
 });

@@ -1,6 +1,6 @@
-//! What reads bytes that somebody else has made, each as a function of them. A target fails by a panic, or by not ending.
+//! Fuzz targets, one for each parser of external input. A target fails by panicking or hanging.
 
-#![allow(clippy::disallowed_methods, reason = "a session runs on a runtime of its own here")]
+#![allow(clippy::disallowed_methods, reason = "the websocket target runs its session on its own runtime")]
 
 #[path = "../tests/feed/kit.rs"]
 mod kit;
@@ -27,10 +27,10 @@ use twinfeed_transform::{Chain, Message};
 
 type Target = fn(&[u8]);
 
-/// A field that no comparison regards.
+/// The field that the `identity` target excludes from the comparison.
 const LEFT_OUT: &str = "left out";
 
-/// Each has a directory of this name in `corpora`.
+/// The targets by name. Each has a directory of that name in `corpora`.
 pub(crate) const TARGETS: [(&str, Target); 10] = [
     ("apply", apply),
     ("connector", connector),
@@ -44,23 +44,23 @@ pub(crate) const TARGETS: [(&str, Target); 10] = [
     ("websocket", websocket),
 ];
 
-/// Commands of the Raft log, one a line. Whatever they are, a replica that was restored from a snapshot stays equal.
+/// Applies Raft log commands, one per line. For any commands, a replica restored from a snapshot must stay equal.
 fn apply(bytes: &[u8]) {
     let mut state = State::from_json(bytes).unwrap_or_default();
     let proposals = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Proposal>(line).ok());
     for (index, proposal) in proposals.enumerate() {
-        // A node stops there.
+        // A node stops at a cluster version that it does not support.
         if SPEAKS.check_stored(state.cluster_version()).is_err() {
             return;
         }
-        let mut replica = State::from_json(&state.to_json()).expect("own bytes decode");
+        let mut replica = State::from_json(&state.to_json()).expect("a snapshot round-trips");
         let index = index as u64 + 1;
         assert_eq!(state.apply(index, &proposal), replica.apply(index, &proposal));
         assert_eq!(state, replica);
     }
 }
 
-/// A configuration as JSON or as a properties file.
+/// Parses a configuration as JSON or as a properties file.
 fn configuration(text: &[u8]) -> Option<BTreeMap<String, String>> {
     let text = std::str::from_utf8(text).ok()?;
     if text.starts_with('{') { serde_json::from_str(text).ok() } else { twinfeed_properties::read(text).ok() }
@@ -68,23 +68,23 @@ fn configuration(text: &[u8]) -> Option<BTreeMap<String, String>> {
 
 fn connector(bytes: &[u8]) {
     let Some(mut config) = configuration(bytes) else { return };
-    // Without them little else is looked at.
+    // Add the required keys, because validation checks little else without them.
     for (key, value) in [("websocket.url", "wss://feed.example/ws"), ("kafka.topic", "t")] {
         config.entry(key.to_owned()).or_insert_with(|| value.to_owned());
     }
     let config = Config::from(config);
     if let Err(problems) = ConnectorSpec::parse("c", &config) {
-        assert!(!problems.is_empty(), "refused without a reason");
+        assert!(!problems.is_empty(), "rejected without a reason");
     }
 }
 
-/// The first line and what is below it.
+/// Splits the input into its first line and the rest.
 fn two_parts(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let end = bytes.iter().position(|byte| *byte == b'\n')?;
     Some((&bytes[..end], &bytes[end + 1..]))
 }
 
-/// JSON pointers, and below them a message.
+/// Fingerprints a message. The input is a line of JSON pointers, followed by the message.
 fn identity(bytes: &[u8]) {
     let Some((pointers, payload)) = two_parts(bytes) else { return };
     let Ok(pointers) = std::str::from_utf8(pointers) else { return };
@@ -95,18 +95,22 @@ fn identity(bytes: &[u8]) {
     if let Ok(numbered) = Numbered::new(pointers[0], Before::Nothing, &pointers[1..]) {
         numbered.place(payload);
     }
-    // Beyond 64 levels, or without a field, bytes are compared.
+    // A message deeper than 64 levels, or without a field, is compared byte for byte.
     let levels_max = payload.iter().filter(|byte| matches!(byte, b'[' | b'{')).count();
     let has_fields = serde_json::from_slice::<BTreeMap<String, serde_json::Value>>(payload)
         .is_ok_and(|fields| fields.keys().any(|name| name != LEFT_OUT));
     if levels_max <= 64 && has_fields {
         let identity = Identity::Fields(Arc::new(Fields::all_but(&[&format!("/{LEFT_OUT}")]).expect("a pointer")));
         let spaced = [b"\n ", payload, b" "].concat();
-        assert_eq!(identity.of(FrameKind::Text, payload), identity.of(FrameKind::Text, &spaced), "white space counts");
+        assert_eq!(
+            identity.of(FrameKind::Text, payload),
+            identity.of(FrameKind::Text, &spaced),
+            "white space is ignored"
+        );
     }
 }
 
-/// node.toml.
+/// Loads the input as `node.toml`.
 fn node(bytes: &[u8]) {
     thread_local!(static FILE: tempfile::NamedTempFile = tempfile::NamedTempFile::new().expect("a file"));
     FILE.with(|file| {
@@ -127,17 +131,17 @@ fn snapshot_of_a_merge(bytes: &[u8]) {
     }
 }
 
-/// A line of configuration in JSON, and below it a message.
+/// Runs a transform chain. The input is a line of JSON configuration, followed by a message.
 fn transform(bytes: &[u8]) {
     let Some((config, payload)) = two_parts(bytes) else { return };
     let Some(Ok(chain)) = configuration(config).map(|config| Chain::compile(&config)) else { return };
     let (topic, payload) = (Arc::from("feed"), Bytes::copy_from_slice(payload));
     let message = Message { topic: &topic, partition: Some(0), timestamp_ms: 1, is_text: true, payload: &payload };
     let (one, other) = (chain.apply(&message), chain.apply(&message));
-    assert_eq!(format!("{one:?}"), format!("{other:?}"), "a takeover would write another record");
+    assert_eq!(format!("{one:?}"), format!("{other:?}"), "a takeover would write a different record");
 }
 
-/// All that a server sends: from the answer to the upgrade on if it begins like one, else behind a good one.
+/// Sends the input from a WebSocket server: as the upgrade response if it starts with `HTTP/`, otherwise after a valid one.
 fn websocket(bytes: &[u8]) {
     thread_local!(static RUNTIME: RefCell<(Runtime, TcpListener)> = {
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -148,7 +152,7 @@ fn websocket(bytes: &[u8]) {
         let url = format!("ws://{}/", listener.local_addr().expect("an address"));
         let subscription = subscription(&url, &ONE_ATTEMPT);
         let (out, mut events) = inbox(&subscription.spec);
-        // Dropping the handle would stop it.
+        // Dropping the handle would stop the session.
         let (session, _handle) = Session::new(subscription, out);
         let serve = async {
             let (mut tcp, _) = listener.accept().await.expect("a connection");
@@ -157,7 +161,7 @@ fn websocket(bytes: &[u8]) {
             } else {
                 answer_upgrade(&mut tcp, GOOD_ANSWER).await;
             }
-            // The session may leave before the end.
+            // The session may disconnect before it has read everything.
             let _ = tcp.write_all(bytes).await;
             let _ = tcp.shutdown().await;
             let _ = tcp.read_to_end(&mut Vec::new()).await;
@@ -173,7 +177,7 @@ fn websocket(bytes: &[u8]) {
     });
 }
 
-/// And all that looks into a message.
+/// Disables reconnects, and enables the options that inspect a message.
 const ONE_ATTEMPT: [(&str, &str); 3] = [
     ("websocket.reconnect.enabled", "false"),
     ("twinfeed.websocket.payload.compression", "gzip"),

@@ -1,20 +1,21 @@
-//! Java's .properties files, character by character as `java.util.Properties.load` reads them: whoever comes from Kafka Connect has
-//! secrets and connectors in them. Nodes and `wsctl` call it; it opens no file, and no error quotes what it has read.
+//! A parser for Java .properties files that matches `java.util.Properties.load` exactly, because Kafka Connect users keep
+//! secrets and connectors in them. Nodes and `wsctl` use it. It does no I/O, and its errors never quote the input.
 #![forbid(unsafe_code)]
 
 use std::collections::BTreeMap;
 
 const WHITE: [char; 3] = [' ', '\t', '\u{c}'];
 
-/// The pairs; of a key that is there several times, the last.
+/// Parses the key-value pairs. If a key occurs several times, the last value wins.
 ///
 /// # Errors
-/// Where Java throws: at an escape that is none.
+/// An escape sequence is malformed (Java throws there too), or is an unpaired surrogate.
 pub fn read(text: &str) -> Result<BTreeMap<String, String>, &'static str> {
     logical_lines(text).iter().map(|line| pair(line)).collect()
 }
 
-/// Lines without comments and blank ones. An odd number of backslashes at its end continues a line, whatever the next one looks like.
+/// Returns the logical lines, without comments and blank lines. An odd number of trailing backslashes continues a line,
+/// even if the next one looks like a comment.
 fn logical_lines(text: &str) -> Vec<String> {
     let (mut lines, mut line) = (Vec::new(), String::new());
     let text = text.replace("\r\n", "\n");
@@ -49,7 +50,7 @@ fn pair(line: &str) -> Result<(String, String), &'static str> {
 }
 
 fn unescaped(text: &str) -> Result<String, &'static str> {
-    // Java's escapes are of UTF-16: two of them may be one letter.
+    // Java's escapes are UTF-16 code units, so a surrogate pair of escapes is one character.
     let mut units = Vec::with_capacity(text.len());
     let mut letters = text.chars();
     while let Some(letter) = letters.next() {
@@ -75,7 +76,7 @@ fn unescaped(text: &str) -> Result<String, &'static str> {
         };
         units.extend_from_slice(meant.encode_utf16(&mut [0; 2]));
     }
-    String::from_utf16(&units).map_err(|_| "a \\u names half a letter")
+    String::from_utf16(&units).map_err(|_| "a \\u escape is an unpaired UTF-16 surrogate")
 }
 
 #[cfg(test)]
@@ -83,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_means_what_it_means_in_java() {
+    fn a_file_is_parsed_as_in_java() {
         let text = "# comment \\\n\n ! another\r\na=1\rb : 2 \n  c 3\nd\\ e\\=f\\:g==h\nempty\nlong = one, \\\n   two,\\\n\\\n  # three\n\
                     back=C:\\\\dir\\\\\nlast=\\u00fc\\ud83d\\ude00\\t\\q\na=4\nurl=wss://h:1/x?a=b#c\nend=x\\";
         let expected = [
@@ -103,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn an_escape_that_is_none_is_an_error_that_quotes_nothing() {
+    fn an_invalid_escape_is_an_error_that_does_not_quote_the_input() {
         for bad in ["a=\\users", "a=\\u12", "a=\\u+123", "a=\\ud83d"] {
             assert!(read(bad).is_err_and(|why| !why.contains("users")), "{bad}");
         }
