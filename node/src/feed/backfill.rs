@@ -1,5 +1,5 @@
-//! Asks an archive of the feed's provider for messages that no connection has brought, over HTTP. `pipeline` calls it; what the messages are
-//! worth the writer decides.
+//! Fetches messages that no connection delivered from the feed provider's HTTP archive. Called by `pipeline`; the
+//! writer decides which of the messages to use.
 
 use form_urlencoded::byte_serialize;
 use serde_json::value::RawValue;
@@ -23,26 +23,26 @@ use crate::{
     },
 };
 
-/// An answer, at most: some thousand messages.
+/// Maximum size of a response: a few thousand messages.
 const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The archive's messages for some numbers. There may be others among them.
+/// Fetches the archived messages for a range of sequence numbers. The result may include other messages.
 ///
 /// # Errors
-/// Why there are none, without a secret.
+/// The reason why the request failed, without any secret.
 pub async fn backfill(feed: &Subscription, numbers: &Numbers) -> Result<Vec<Frame>, String> {
-    let spec = feed.spec.backfill.as_ref().ok_or("nobody says where they could be")?;
+    let spec = feed.spec.backfill.as_ref().ok_or("no backfill URL is configured")?;
     let reason = |error: Error| error.reason();
     let (secrets, mut sent) = (&feed.dial.secrets, Sent::default());
     let url = secrets.resolve(&spec.url.text, &mut sent).await.map_err(reason)?;
     let in_url = |name: &str| byte_serialize(name.as_bytes()).collect::<String>();
     let endpoint = Endpoint::parse(&filled(&url, numbers, in_url))
-        .map_err(|_| format!("{} is no URL once its references are resolved", spec.url.public))?;
+        .map_err(|_| format!("{} is not a valid URL once its references are resolved", spec.url.public))?;
     let message = match &spec.message {
         Some(message) => {
             let mut texts = Vec::new();
             for text in message.texts() {
-                // Without the quotes around it: they are the template's.
+                // Strip the surrounding quotes: the template supplies them.
                 let in_json = |name: &str| {
                     let quoted = serde_json::Value::from(name).to_string();
                     quoted[1..quoted.len() - 1].to_owned()
@@ -55,7 +55,7 @@ pub async fn backfill(feed: &Subscription, numbers: &Numbers) -> Result<Vec<Fram
     };
     sent.note_query(&endpoint.path_and_query);
     let stream = reach((&endpoint, false), &feed.spec, &feed.dial, &mut sent).await.map_err(reason)?;
-    let request = question(&endpoint).map_err(|_| "its URL cannot be asked for")?;
+    let request = question(&endpoint).map_err(|_| "the backfill URL is not valid in an HTTP request")?;
     let asked = exchange(stream, request, ANSWER_BYTES_MAX);
     let (status, _, body) = within(Stage::Upgrade, feed.spec.upgrade_timeout_ms, asked).await.map_err(reason)??;
     if !status.is_success() {
@@ -66,10 +66,10 @@ pub async fn backfill(feed: &Subscription, numbers: &Numbers) -> Result<Vec<Fram
     messages(&body, spec, message.as_ref())
 }
 
-/// A text with the missing numbers in their places.
+/// Substitutes the missing range and its channel for the placeholders in `text`.
 fn filled(text: &str, numbers: &Numbers, name: impl Fn(&str) -> String) -> String {
     let Numbers { channel, from, to } = numbers;
-    // The name last: a feed could call a channel `{from}`.
+    // Substitute the channel last: a feed could name a channel `{from}`.
     text.replace("{from}", &from.to_string())
         .replace("{to}", &to.to_string())
         .replace("{count}", &(to - from).saturating_add(1).to_string())

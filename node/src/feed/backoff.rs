@@ -1,12 +1,12 @@
-//! When to connect again: full jitter below a doubling, capped limit, and at once after a connection that had worked.
+//! Reconnect delays: capped exponential backoff with full jitter, and a quick reconnect after a working connection.
 //! Pure: randomness and durations are arguments. Used by `session`.
 
 use std::time::Duration;
 
-/// A reconnect after a working connection waits less than this, in milliseconds: enough to spread many sessions of one
-/// server, short against any backoff.
+/// Upper bound of the delay after a working connection, in milliseconds: long enough to spread the sessions of one
+/// server, and short compared with any backoff.
 pub(super) const QUICK_MS_MAX: u64 = 250;
-/// A connection that lived so long had worked: the count of failures begins anew.
+/// A connection that lasted this long counts as stable and resets the backoff.
 pub(super) const STABLE: Duration = Duration::from_secs(10);
 
 /// Consecutive failures of one session.
@@ -15,37 +15,38 @@ pub(super) struct Backoff {
     interval_ms: u64,
     limit_ms: u64,
     attempts: u32,
-    /// Waits since the last stable connection.
+    /// Number of waits since the last stable connection.
     waits: u32,
-    /// A quick reconnect was granted and no stable connection came of it.
+    /// The quick reconnect has been used, and no stable connection has followed.
     quick_used: bool,
 }
 
-/// What became of a connection.
+/// Summary of a connection that has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Life {
     pub(super) lived: Duration,
-    /// A message came; keep-alives are none.
+    /// At least one message arrived. Keep-alives do not count.
     pub(super) brought: bool,
 }
 
 impl Backoff {
-    /// `interval_ms` is the limit of the first wait, `limit_ms` of every wait.
+    /// `interval_ms` bounds the first delay, `limit_ms` every delay.
     pub(super) fn new(interval_ms: u64, limit_ms: u64) -> Self {
         let (interval_ms, limit_ms) = (interval_ms.max(1), limit_ms.max(1));
         Self { interval_ms, limit_ms, attempts: 0, waits: 0, quick_used: false }
     }
 
-    /// Attempts in a row that were worth nothing: no connection, one that brought no message however long it lived, or
-    /// one that ended too soon after another.
+    /// Returns the number of consecutive failed attempts. An attempt fails if it does not connect, if it delivers no
+    /// message however long it lasts, or if it ends too soon after the previous one.
     pub(super) fn attempts(&self) -> u32 {
         self.attempts
     }
 
-    /// An established connection ended by itself. Returns the wait; `random` is uniform in 0..1.
+    /// Records the loss of an established connection and returns the delay; `random` is uniform in 0..1.
     ///
-    /// The first end is answered at once: most are restarts of a server that is back by then, and until the twin is
-    /// back a second fault loses data. A server that accepts and closes in a loop gets the backoff from the second on.
+    /// The first loss gets a quick reconnect: most are restarts of a server that is already back, and with one
+    /// subscription down a second fault loses data. A server that accepts and closes in a loop gets the backoff from
+    /// the second loss on.
     pub(super) fn ended(&mut self, life: Life, random: f64) -> Duration {
         self.closed(life);
         if !life.brought || (self.quick_used && life.lived < STABLE) {
@@ -58,8 +59,9 @@ impl Backoff {
         self.wait(random)
     }
 
-    /// A connection ended for whatever reason: a stable one forgives the waits, and the attempts if it brought something.
-    /// A feed may be quiet for hours, so its server's closes must not slow it down; but they are worth nothing.
+    /// Records the end of a connection, for any reason. A stable connection resets the delay, because a feed may be
+    /// quiet for hours and closes by its server must not slow reconnects. It resets the attempts only if it delivered a
+    /// message.
     pub(super) fn closed(&mut self, life: Life) {
         if life.lived >= STABLE {
             (self.waits, self.quick_used) = (0, false);
@@ -69,7 +71,7 @@ impl Backoff {
         }
     }
 
-    /// An attempt failed. Returns the wait; `random` is uniform in 0..1.
+    /// Records a failed attempt and returns the delay; `random` is uniform in 0..1.
     pub(super) fn failed(&mut self, random: f64) -> Duration {
         self.attempts = self.attempts.saturating_add(1);
         self.wait(random)
@@ -109,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_end_is_answered_at_once_and_a_closing_loop_backs_off() {
+    fn the_first_disconnect_reconnects_quickly_and_a_close_loop_backs_off() {
         let mut backoff = Backoff::new(5000, 60_000);
         assert!(backoff.ended(SHORT, 1.0).as_millis() <= u128::from(QUICK_MS_MAX));
         assert_eq!(backoff.ended(SHORT, 1.0).as_millis(), 5000);
@@ -118,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stable_connection_that_brought_something_forgives() {
+    fn a_stable_connection_with_messages_resets_the_backoff() {
         let mut backoff = Backoff::new(5000, 60_000);
         backoff.failed(1.0);
         backoff.ended(SHORT, 1.0);
@@ -130,17 +132,17 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_brought_nothing_is_an_attempt_however_long_it_lived() {
+    fn a_connection_without_messages_counts_as_a_failed_attempt() {
         let mut backoff = Backoff::new(5000, 60_000);
         for n in 1..=3 {
-            // A quiet feed is not kept waiting for it.
+            // A quiet feed still reconnects quickly.
             assert!(backoff.ended(LONG_AND_EMPTY, 1.0).as_millis() <= u128::from(QUICK_MS_MAX));
             assert_eq!(backoff.attempts(), n);
         }
         let mut backoff = Backoff::new(5000, 60_000);
         for n in 1..=3 {
             backoff.ended(Life { brought: false, ..SHORT }, 1.0);
-            assert_eq!(backoff.attempts(), n, "the quick one counts too");
+            assert_eq!(backoff.attempts(), n, "the quick reconnect counts too");
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Subscribes on one open connection, as `conversation` says, and reads it until it ends: frames go out in order and in batches
-//! of what is readable at once; own pings prove the peer alive; a close is answered at once. Called by `session`. While the
-//! writer's inbox is full the socket is not read: what to do about overflow is the pipeline's decision. It never waits for the
-//! peer to take bytes: a stop must not depend on it.
+//! Subscribes on one open connection, as `conversation` directs, and reads it until it ends. Called by `session`.
+//! Frames are forwarded in order, in batches of whatever is readable. Pings check that the peer is alive, and a close
+//! is answered immediately. The socket is not read while the writer's inbox is full: the pipeline decides how to handle
+//! overflow. Writes never block on the peer, because a stop must not depend on it.
 
 use std::{
     future::{pending, poll_fn},
@@ -40,35 +40,35 @@ use crate::model::{
     spec::FeedSpec,
 };
 
-/// Frames of one event, at most.
+/// Maximum number of frames in one event.
 const BATCH_FRAMES_MAX: usize = 256;
-/// Payload bytes of one event after which no further frame joins it.
+/// Payload size at which an event accepts no further frames.
 pub(super) const BATCH_BYTES_MAX: usize = 256 * 1024;
-/// A message is a part of the read buffer and keeps all of that alive, so a backlog would take more than it weighs: it is copied. A larger
-/// one is most of its buffer, and takes it along, or the connection would keep it for life.
+/// Messages up to this size are copied: a slice keeps the whole read buffer alive, so a backlog would use more memory
+/// than it accounts for. A larger message fills most of its buffer and takes it over, or the connection would keep it.
 const COPIED_BYTES_MAX: usize = 16 * 1024;
-/// How long a farewell may take; the peer gets it if it is listening, and nobody waits if it is not.
+/// Timeout for sending the close frame. It is short so that a peer that does not read delays nothing.
 const FAREWELL: Duration = Duration::from_millis(100);
-/// Frames that follow each other closer than this are read together, once in a while: each read wakes this task, the writer and the
-/// relay, and a busy feed would pay for that with every frame. The kernel has them meanwhile.
+/// Frames that arrive closer together than this are read in periodic batches, and the kernel buffers them meanwhile.
+/// Each read wakes this task, the writer and the relay, which is too expensive per frame on a busy feed.
 const BUSY: Duration = Duration::from_millis(2);
 const TOGETHER: Duration = Duration::from_millis(1);
-/// A batch of so many frames pays for itself.
+/// Batch size at which the next read is not delayed: the wake-ups are already amortised.
 const WORTHWHILE: usize = 32;
-/// Period after which bytes without a message are forgiven: a quiet feed with server pings lives for months.
+/// Interval at which the flood guard is reset: a quiet feed may send nothing but pings for months.
 const WATCH_PERIOD: Duration = Duration::from_secs(10);
 
 /// How a connection ended.
 #[derive(Debug)]
 pub(super) enum End {
-    /// Asked to stop, or nobody listens any more.
+    /// A stop was requested, or the receiver of the events is gone.
     Stopped,
-    /// Asked to connect anew, with this reason.
+    /// A reconnect was requested, for this reason.
     Asked(String),
     Lost(Error),
 }
 
-/// One connection, and the subscription that becomes of it.
+/// One connection and the subscription on it.
 pub(super) struct Connection<'a> {
     socket: Socket,
     sent: Sent,
@@ -78,33 +78,33 @@ pub(super) struct Connection<'a> {
     spec: &'a FeedSpec,
     subscription: u64,
     outlet: &'a Outlet,
-    /// Read and not yet handed on.
+    /// Frames read and not yet forwarded.
     frames: Vec<Frame>,
     /// When the dial began.
     dialed_at: Instant,
     opened_at: Instant,
-    /// The writer knows of the subscription.
+    /// The writer has been notified of the subscription.
     is_open: bool,
-    /// Every subscription message is sent, and answered where an answer is due.
+    /// Every subscription message has been sent, and acknowledged where that is required.
     is_subscribed: bool,
     /// When a pong, a message or a keep-alive last proved the peer alive.
     alive_at: Instant,
     message_at: Instant,
-    /// Since when the feed has been silent, hours apart in which it may be.
+    /// Start of the current silence, not counting quiet hours.
     idle_since: Instant,
-    /// The socket is not looked at before.
+    /// Earliest time of the next read from the socket.
     read_at: Instant,
-    /// Read since `inflow` was told.
+    /// Number of items read and not yet charged to `inflow`.
     polled: usize,
     pinged_at: Instant,
     watched_at: Instant,
-    /// Since when the peer has not taken what was last sent.
+    /// When the write that is still unflushed began.
     unflushed_since: Option<Instant>,
-    /// What is left to read may say why.
+    /// A write error, held back because the unread input may explain it.
     write_failed: Option<Error>,
     /// Wall clock of the last message on this connection, in milliseconds; 0 before the first.
     last_message_ms: u64,
-    /// On this connection, not in the status yet.
+    /// Keep-alives received on this connection and not yet added to the status.
     keep_alives: u64,
 }
 
@@ -140,13 +140,13 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Reads until the connection ends, the session is stopped, or `asked` has a reason to connect anew. Frames read
-    /// before the end are handed on before it. There is no life if no subscription came of it: the writer knows of none.
+    /// Reads until the connection ends, the session is stopped, or `asked` requests a reconnect. Frames already read
+    /// are forwarded first. Returns no `Life` if the writer was never notified of a subscription.
     pub(super) async fn run(mut self, asked: &mut watch::Receiver<String>) -> (End, Option<Life>) {
         let end = self.read(asked).await;
         match &end {
             End::Stopped | End::Asked(_) => self.farewell().await,
-            // Flushes the answer to a close frame, which tungstenite has queued.
+            // Flush the reply to a close frame, which tungstenite has queued.
             End::Lost(_) => {
                 let _ = timeout(FAREWELL, self.socket.flush()).await;
             }
@@ -164,7 +164,7 @@ impl<'a> Connection<'a> {
         loop {
             if !self.is_subscribed && self.conversation.is_subscribed() && self.unflushed_since.is_none() {
                 (self.is_subscribed, self.idle_since) = (true, Instant::now());
-                // What was asked of a former connection, or of a part of this one, is none of its business.
+                // Ignore reconnect requests made for an earlier connection, or before this one was fully subscribed.
                 asked.mark_unchanged();
             }
             if !(self.open().await && self.hand_on().await) {
@@ -182,14 +182,14 @@ impl<'a> Connection<'a> {
                 reason = next(asked), if self.is_subscribed => return End::Asked(reason),
                 _ = tick.tick() => self.check(),
                 end = self.next_batch() => end,
-                // The next batch begins with what is to be said.
+                // The next batch starts by sending what is due.
                 () = until(speaks_at) => None,
             };
         }
     }
 
-    /// Tells of the subscription once it stands, or brings something before: a thousand messages take minutes at some servers.
-    /// False if the session is to stop.
+    /// Notifies the writer once subscribing is complete, or earlier if data arrives: on some servers a thousand
+    /// subscription messages take minutes. Returns false if the session must stop.
     async fn open(&mut self) -> bool {
         if self.is_open || (!self.is_subscribed && self.frames.is_empty()) {
             return true;
@@ -198,7 +198,7 @@ impl<'a> Connection<'a> {
         self.outlet.opened(self.subscription, self.dialed_at.elapsed()).await
     }
 
-    /// Fine enough that a limit is overrun by a quarter at most, and cheap enough for a thousand idle streams.
+    /// Returns a period that overruns a timeout by at most a quarter and is cheap enough for a thousand idle streams.
     fn tick_period(&self) -> Duration {
         let FeedSpec { ping_interval_ms, pong_timeout_ms, idle_timeout_ms, upgrade_timeout_ms, .. } = *self.spec;
         let answer_timeout_ms = self.spec.conversation.answer_timeout_ms;
@@ -207,7 +207,7 @@ impl<'a> Connection<'a> {
         Duration::from_millis((least / 4).clamp(5, 1000))
     }
 
-    /// Cancel safe, as `poll_batch` is.
+    /// Reads the next batch. Cancel safe, like `poll_batch`.
     async fn next_batch(&mut self) -> Option<Error> {
         if self.read_at > Instant::now() {
             sleep_until(self.read_at).await;
@@ -215,10 +215,10 @@ impl<'a> Connection<'a> {
         poll_fn(|cx| self.poll_batch(cx)).await
     }
 
-    /// Collects what is readable now, without waiting for more once there is something. What is no frame also counts
-    /// towards the end of the collection, so that a flood of it cannot keep the task from its timers.
+    /// Collects the frames that are readable now, without waiting for more once it has any. Control frames and
+    /// keep-alives also count towards the batch limit, so that a flood of them cannot starve the timers.
     ///
-    /// Cancel safe: what was collected stays in `self.frames`.
+    /// Cancel safe: collected frames stay in `self.frames`.
     fn poll_batch(&mut self, cx: &mut Context<'_>) -> Poll<Option<Error>> {
         self.poll_speak(cx);
         let (mut bytes, mut received_at_ns, mut is_read) = (0, 0, false);
@@ -227,7 +227,7 @@ impl<'a> Connection<'a> {
             let next = self.socket.poll_next_unpin(cx);
             self.polled += usize::from(next.is_ready());
             let (kind, payload) = match next {
-                // What is no data may let the next message go.
+                // Return after non-data too: an acknowledgement may unblock the next subscription message.
                 Poll::Pending if is_read || !self.frames.is_empty() => return Poll::Ready(None),
                 Poll::Pending => match self.write_failed.take() {
                     Some(error) => return Poll::Ready(Some(error)),
@@ -266,7 +266,7 @@ impl<'a> Connection<'a> {
         Poll::Ready(None)
     }
 
-    /// Sorts a message: data waits to be handed on, anything else was for this connection alone. Returns its size.
+    /// Classifies a message and returns its size. Data is queued for forwarding; anything else is consumed here.
     fn take(&mut self, mut frame: Frame) -> Result<usize, Error> {
         let is_compressed = frame.kind == FrameKind::Binary && !frame.payload.is_empty();
         if let Some(how) = self.spec.payload_compression.filter(|_| is_compressed) {
@@ -289,7 +289,7 @@ impl<'a> Connection<'a> {
         Ok(size)
     }
 
-    /// Writes what is to be said, each message once the peer has taken the one before.
+    /// Sends the messages that are due, each after the previous one has been flushed.
     fn poll_speak(&mut self, cx: &mut Context<'_>) {
         loop {
             if self.unflushed_since.is_some() {
@@ -316,7 +316,7 @@ impl<'a> Connection<'a> {
         self.write_failed = Some(Error::from_websocket(error, self.spec.message_bytes_max));
     }
 
-    /// Hands the collected frames on, waiting for room. False if the session is to stop.
+    /// Forwards the collected frames, waiting for space in the inbox. Returns false if the session must stop.
     async fn hand_on(&mut self) -> bool {
         let Some(last) = self.frames.last() else { return true };
         let (is_first, received_at_ms) = (self.last_message_ms == 0, last.received_at_ns / 1_000_000);
@@ -330,7 +330,7 @@ impl<'a> Connection<'a> {
         if is_first {
             self.publish();
         }
-        // Read after the wait for room: while we did not read, we could not see a pong either.
+        // Take the time after the wait for space: no pong could be seen while the socket was not read.
         let now = Instant::now();
         self.conversation.was_not_heard(now.duration_since(full_since));
         if room < WORTHWHILE && now.duration_since(self.message_at) < BUSY {
@@ -340,11 +340,11 @@ impl<'a> Connection<'a> {
         true
     }
 
-    /// Tells the status what came. At the pace of the timers: a lock per batch would be felt.
+    /// Updates the status. Called from the timers, because taking the lock for every batch would be too slow.
     fn publish(&mut self) {
         let (last_message_ms, keep_alives) = (self.last_message_ms, mem::take(&mut self.keep_alives));
         self.outlet.status.send_if_modified(|status| {
-            // 0 before this connection's first, and earlier than the last one where the clock was set back.
+            // Not `max`: the value is 0 before this connection's first message, and decreases if the clock is set back.
             let last_message_ms = if last_message_ms > 0 { last_message_ms } else { status.last_message_ms };
             let is_news = keep_alives > 0 || last_message_ms != status.last_message_ms;
             status.keep_alives += keep_alives;
@@ -353,7 +353,7 @@ impl<'a> Connection<'a> {
         });
     }
 
-    /// The timers: own pings, dead peer, idle feed.
+    /// Runs the timers: pings, dead peer detection and the idle timeout.
     fn check(&mut self) -> Option<Error> {
         let dead = |why: String| Some(Error::ended(EndKind::Idle, why));
         let now = Instant::now();
@@ -382,18 +382,18 @@ impl<'a> Connection<'a> {
         if ping_ms == 0 {
             return None;
         }
-        // The last sign of life may be up to one interval older than the ping that asks for the next.
+        // The last sign of life may precede the unanswered ping by up to one ping interval.
         if now.duration_since(self.alive_at) >= Duration::from_millis(ping_ms + pong_ms) {
             return dead(format!(
                 "neither a message nor a pong within {pong_ms} ms of a ping (twinfeed.websocket.pong.timeout.ms)"
             ));
         }
         if is_stuck(pong_ms) {
-            return dead(format!("the server took no byte for {pong_ms} ms"));
+            return dead(format!("the server accepted no data for {pong_ms} ms"));
         }
         if self.unflushed_since.is_none() && now.duration_since(self.pinged_at) >= Duration::from_millis(ping_ms) {
             self.pinged_at = now;
-            // Written by `poll_batch`: waiting for the peer here would keep a stop waiting, too.
+            // `poll_batch` sends it: waiting for the peer here would also delay a stop.
             self.conversation.ping();
         }
         None
@@ -405,13 +405,13 @@ impl<'a> Connection<'a> {
     }
 
     fn rejected(&self, answer: &[u8]) -> Error {
-        // It may have been in a message.
+        // The token may have been sent in a subscription message.
         self.bearer.iter().for_each(Bearer::refused);
         let said = self.sent.quoted(answer);
         Error::ended(EndKind::Rejected, format!("the server rejected the subscription: {said}"))
     }
 
-    /// The server's close frame as it came: the library puts its own code in the place of one outside the registry.
+    /// Reports the server's close frame verbatim. Tungstenite would replace an unregistered code with its own.
     fn closed(&self) -> Error {
         let why = match self.socket.get_ref().closed() {
             None => "the server closed the connection without a code".into(),
@@ -426,7 +426,7 @@ impl<'a> Connection<'a> {
 
     fn broken(&self, error: tungstenite::Error) -> Error {
         use tungstenite::Error as E;
-        // A close frame with a reason that is not utf-8 is still one.
+        // A close frame whose reason is not valid UTF-8 still counts as a close.
         let may_be_close = matches!(error, E::Utf8(_) | E::Protocol(ProtocolError::InvalidCloseSequence));
         if may_be_close && self.socket.get_ref().closed().is_some() {
             return self.closed();
@@ -442,7 +442,7 @@ async fn until(at: Option<Instant>) {
     }
 }
 
-/// The next reason to connect anew; never, once nobody can ask.
+/// Waits for the next reconnect request and returns its reason. Never returns once the sender is dropped.
 async fn next(asked: &mut watch::Receiver<String>) -> String {
     if asked.changed().await.is_err() {
         return pending().await;

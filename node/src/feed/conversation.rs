@@ -1,6 +1,6 @@
-//! What both sides of a connection say besides data: the server's greeting, the subscription messages and their answers, pings of
-//! either side. Decides what is sent next and what a message of the server is. Pure: time is an argument. `connection` owns it, sends
-//! and reads; `dial` resolves what it says.
+//! The non-data messages of a connection: the server's greeting, subscription messages and their acknowledgements, and
+//! pings in both directions. Decides what to send next and classifies the server's messages. Pure: time is an argument.
+//! `connection` owns it and does the I/O; `dial` resolves the references in the outgoing messages.
 
 use std::time::Duration;
 
@@ -18,19 +18,19 @@ use crate::model::{
     spec::{ConversationSpec, FeedSpec, KeepAliveSpec},
 };
 
-/// What a message of the server is.
+/// Classification of a message from the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Heard {
     Data,
-    /// Said for this connection alone: no record.
+    /// A control message for this connection; it does not become a record.
     Aside,
-    /// No record either, but as good as one for the idle timeout.
+    /// Like `Aside`, but it resets the idle timeout.
     SignOfLife,
-    /// The server refuses the subscription.
+    /// The server rejects the subscription.
     Rejection,
 }
 
-/// What a connection says, its references resolved. Without `Debug` on purpose.
+/// The messages that a connection sends, with references resolved. No `Debug`: they may hold secrets.
 #[derive(Default)]
 pub(super) struct Words {
     pub(super) subscription: Vec<String>,
@@ -45,25 +45,25 @@ enum Awaited {
     Ack,
 }
 
-/// Where the conversation stands. Without `Debug` on purpose: messages may hold secrets.
+/// Protocol state of one connection. No `Debug`: its messages may hold secrets.
 pub(super) struct Conversation<'a> {
     spec: &'a ConversationSpec,
     keep_alive: &'a KeepAliveSpec,
     pong_timeout_ms: u64,
     /// Subscription messages that are still to be sent.
     messages: std::vec::IntoIter<String>,
-    /// Of those, so many are acknowledged.
+    /// Number of those messages that need an acknowledgement.
     acks_left: usize,
     awaited: Awaited,
     awaited_since: Instant,
     /// A WebSocket ping is due.
     pings: bool,
-    /// The text that is sent again and again, and when next.
+    /// The periodic text ping, and when it is next due.
     ping: Option<(String, Instant)>,
-    /// Since when its answer is missing.
+    /// When the oldest unanswered text ping was sent.
     pinged_since: Option<Instant>,
     reply: Option<Reply<String>>,
-    /// Of several, the last one counts, as with pongs.
+    /// The pending reply to a text ping from the server. As with pongs, only the latest is sent.
     answer: Option<String>,
     pace: Pace,
 }
@@ -88,22 +88,22 @@ impl<'a> Conversation<'a> {
         }
     }
 
-    /// Everything has been said, and answered where an answer is due.
+    /// Returns true once every subscription message has been sent, and acknowledged where that is required.
     pub(super) fn is_subscribed(&self) -> bool {
         self.awaited == Awaited::Nothing && self.messages.as_slice().is_empty()
     }
 
-    /// A WebSocket ping is to be sent as soon as the pace allows it.
+    /// Schedules a WebSocket ping for as soon as the rate limit allows.
     pub(super) fn ping(&mut self) {
         self.pings = true;
     }
 
-    /// The library has answered a ping of the server by itself.
+    /// Charges the rate limit for a pong that tungstenite has sent automatically.
     pub(super) fn ponged(&mut self, now: Instant) {
         self.pace.sent(now);
     }
 
-    /// When there is something to say; None while there is nothing.
+    /// Returns when the next message is due, or `None` if there is nothing to send.
     pub(super) fn speaks_at(&self) -> Option<Instant> {
         let has_message = self.awaited == Awaited::Nothing && !self.messages.as_slice().is_empty();
         if self.pings || self.answer.is_some() || has_message {
@@ -112,12 +112,12 @@ impl<'a> Conversation<'a> {
         self.ping_at().map(|at| at.max(self.pace.free_at()))
     }
 
-    /// When the next text ping is due. Who waits for a greeting does not listen yet.
+    /// Returns when the next text ping is due. None is sent before an expected greeting has arrived.
     fn ping_at(&self) -> Option<Instant> {
         self.ping.as_ref().filter(|_| self.awaited != Awaited::Greeting).map(|(_, at)| *at)
     }
 
-    /// What is to be sent now.
+    /// Returns the message to send now, if any.
     pub(super) fn next(&mut self, now: Instant) -> Option<Message> {
         if self.speaks_at()? > now {
             return None;
@@ -149,7 +149,7 @@ impl<'a> Conversation<'a> {
         Some(Message::text(text.as_str()))
     }
 
-    /// Judges a message of the server.
+    /// Classifies a message from the server and updates the state.
     pub(super) fn hear(&mut self, message: &[u8]) -> Heard {
         let ConversationSpec { greeting, ack, reject, .. } = self.spec;
         if reject.as_ref().is_some_and(|reject| reject.is(message)) {
@@ -190,13 +190,13 @@ impl<'a> Conversation<'a> {
         }
     }
 
-    /// Nothing was read for so long: answers may have come meanwhile.
+    /// Extends the deadlines by a time in which the socket was not read: replies may have arrived meanwhile.
     pub(super) fn was_not_heard(&mut self, wait: Duration) {
         self.awaited_since += wait;
         self.pinged_since = self.pinged_since.map(|since| since + wait);
     }
 
-    /// The answer that has not come in time.
+    /// Returns an error if an expected reply has timed out.
     pub(super) fn overdue(&self, now: Instant) -> Option<Error> {
         let pong_ms = self.pong_timeout_ms;
         if self.pinged_since.is_some_and(|since| now.duration_since(since) >= Duration::from_millis(pong_ms)) {
@@ -232,8 +232,8 @@ mod tests {
     }
 
     #[test]
-    fn pings_and_pongs_take_places_of_the_pace() {
-        // One message in 275 ms, and a place for a pong.
+    fn pings_and_pongs_count_against_the_send_rate() {
+        // One message every 275 ms, which leaves a slot for a pong.
         let feed = feed(&[("twinfeed.websocket.messages.per.second", "5")]);
         let began = Instant::now();
         let at = |ms| began + Duration::from_millis(ms);
@@ -250,12 +250,12 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_lets_one_message_go_however_many_come() {
+    fn repeated_acknowledgements_release_only_one_message() {
         let messages = ("twinfeed.websocket.subscription.messages", r#"["0","1"]"#);
         let feed = feed(&[messages, ("twinfeed.websocket.subscription.ack.match", "=ok")]);
         let began = Instant::now();
         let mut conversation = Conversation::new(&feed, words(&["0", "1"]), began);
-        assert_eq!(conversation.hear(b"ok"), Heard::Aside, "nobody asked");
+        assert_eq!(conversation.hear(b"ok"), Heard::Aside, "an unsolicited acknowledgement");
         assert_eq!(conversation.next(began), Some(Message::text("0")));
         assert_eq!((conversation.next(began), conversation.hear(b"data")), (None, Heard::Data));
         assert_eq!((conversation.hear(b"ok"), conversation.hear(b"ok")), (Heard::Aside, Heard::Aside));
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_ping_is_sent_again_and_again_and_misses_its_answer_from_the_first_on() {
+    fn a_text_ping_repeats_and_times_out_from_the_first_unanswered_one() {
         let feed = feed(&[
             ("twinfeed.websocket.ping.message", "ping"),
             ("twinfeed.websocket.pong.match", "=pong"),
@@ -276,7 +276,7 @@ mod tests {
         let began = Instant::now();
         let at = |seconds| began + Duration::from_secs(seconds);
         let mut conversation = Conversation::new(&feed, Words { ping: Some("ping".into()), ..Words::default() }, began);
-        assert_eq!((conversation.next(at(21)), conversation.speaks_at()), (None, None), "nobody listens yet");
+        assert_eq!((conversation.next(at(21)), conversation.speaks_at()), (None, None), "no greeting yet");
         assert_eq!((conversation.hear(b"hello"), conversation.speaks_at()), (Heard::Aside, Some(at(20))));
         assert_eq!(conversation.next(at(21)), Some(Message::text("ping")));
         assert_eq!((conversation.next(at(40)), conversation.speaks_at()), (None, Some(at(41))));

@@ -1,6 +1,6 @@
-//! Opens one WebSocket connection: resolve, connect, TLS, upgrade; each step under its own limit. `connection` subscribes on it.
-//! Called by `session` for every attempt. It follows redirects only as far as the connector allows, never
-//! retries, and never logs a header.
+//! Opens one WebSocket connection: resolve, connect, TLS and upgrade, each with its own timeout. `session` calls it for
+//! every attempt, and `connection` then subscribes. It follows redirects only as far as the connector allows, leaves
+//! retries to `session`, and never logs a header.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -38,13 +38,13 @@ use crate::model::{
     spec::FeedSpec,
 };
 
-/// What every connection has for life; one that brings more is read ahead.
+/// Size of the read buffer that every connection keeps. A busy connection also uses `ReadAhead`.
 const READ_BUFFER_BYTES: usize = 2 * 1024;
-/// We write pings, pongs and subscriptions only; a server that does not read them fills this and is dropped.
+/// Only pings, pongs and subscription messages are written. A server that does not read them fills this and is dropped.
 const WRITE_BUFFER_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// What the node, not the connector, decides about dialing. Clones share the gates of the hosts, the TLS sessions and
-/// the tokens: a node has one.
+/// Node-wide settings and state for dialing. Clones share the per-host rate limits, the TLS sessions and the tokens,
+/// so a node should create only one.
 #[derive(Debug, Clone, Default)]
 pub struct DialOptions {
     pub policy: Policy,
@@ -55,7 +55,7 @@ pub struct DialOptions {
 }
 
 impl DialOptions {
-    /// The same, with what `${oauth2:token}` stands for.
+    /// Returns a copy in which `${oauth2:token}` resolves to `token`.
     fn with_token(&self, token: Option<&str>) -> Self {
         Self { secrets: SecretSources { token: token.map(Secret::new), ..self.secrets.clone() }, ..self.clone() }
     }
@@ -68,26 +68,26 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Bytestream for T {}
 /// An open connection.
 pub(super) type Socket = WebSocketStream<Guarded<Box<dyn Bytestream>>>;
 
-/// What a dial has made.
+/// The result of a successful dial.
 pub(super) struct Dialed {
     pub(super) socket: Socket,
     pub(super) words: Words,
     pub(super) sent: Sent,
-    /// What it was made with, where a token server gave it.
+    /// The OAuth 2.0 token that the connection was opened with, if any.
     pub(super) bearer: Option<Bearer>,
-    /// After the wait for the host's turn.
+    /// When the dial began, after any wait for the host's rate limit.
     pub(super) began: Instant,
 }
 
-/// Waits for the host's turn, told to `waits`, and opens a connection to `url` as `spec` wants it. What a host asks one
-/// session for holds for all of the node.
+/// Waits for the host's rate limit, reporting each wait to `waits`, then connects to `url` as configured in `spec`. A
+/// `Retry-After` that one session receives applies to every session of the node for that host.
 pub(super) async fn dial(
     url: &FeedUrl,
     spec: &FeedSpec,
     options: &DialOptions,
     waits: impl Fn(&str, Duration),
 ) -> Result<Dialed, Error> {
-    // Which host it is does not depend on the token.
+    // The host does not depend on the token, so a dummy is enough.
     let endpoint = endpoint(url, &options.with_token(Some("x")), &mut Sent::default()).await?;
     let host = format!("{}:{}", endpoint.host.to_ascii_lowercase(), endpoint.port);
     options.hosts.turn(&host, |wait| waits(&host, wait)).await;
@@ -98,7 +98,7 @@ pub(super) async fn dial(
     opened
 }
 
-/// Opens a connection with the token that is kept, and once more with a new one if the server does not take it.
+/// Connects with the cached token, and retries once with a new one if the server rejects it.
 async fn let_in(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<Dialed, Error> {
     let mut is_again = false;
     loop {
@@ -117,7 +117,7 @@ async fn let_in(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result
     }
 }
 
-/// The token of a connector that has a token server. That server is no feed: it does not see the client's certificate.
+/// Returns the token of a connector that uses OAuth 2.0. The client certificate is not presented to the token server.
 async fn bearer(spec: &FeedSpec, options: &DialOptions) -> Result<Option<Bearer>, Error> {
     let Some(oauth2) = &spec.login.oauth2 else { return Ok(None) };
     let mut sent = Sent::default();
@@ -135,12 +135,12 @@ async fn bearer(spec: &FeedSpec, options: &DialOptions) -> Result<Option<Bearer>
 }
 
 async fn endpoint(url: &FeedUrl, options: &DialOptions, sent: &mut Sent) -> Result<Endpoint, Error> {
-    // Neither the URL nor what is wrong with it is shown once its references are resolved.
+    // The resolved URL may hold secrets, so neither it nor the parse error is shown.
     Endpoint::parse(&options.secrets.resolve(&url.text, sent).await?)
-        .map_err(|_| Error::Unusable(format!("{} is no URL once its references are resolved", url.public)))
+        .map_err(|_| Error::Unusable(format!("{} is not a valid URL once its references are resolved", url.public)))
 }
 
-/// Resolves everything again: the wait for the turn may have been long enough for a secret to be rotated.
+/// Connects and upgrades. References are resolved again, because a secret may have been rotated during the wait.
 async fn open(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<Dialed, Error> {
     let (began, mut sent) = (Instant::now(), Sent::default());
     let home = endpoint(url, options, &mut sent).await?;
@@ -172,7 +172,8 @@ async fn open(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<D
     }
 }
 
-/// A byte stream to `endpoint`, through the proxy and with TLS where they are wanted. The client's certificate is for home alone.
+/// Opens a byte stream to `endpoint`, with proxy and TLS as configured. Presents the client certificate only if
+/// `is_home`.
 pub(super) async fn reach(
     (endpoint, is_home): (&Endpoint, bool),
     spec: &FeedSpec,
@@ -214,7 +215,7 @@ pub(super) async fn within<T>(stage: Stage, limit_ms: u64, work: impl Future<Out
     timeout(Duration::from_millis(limit_ms), work).await.map_err(|_| Error::TimedOut { stage, limit_ms })
 }
 
-/// Connects to the first address that answers, each checked, each with an equal share of the time that is left.
+/// Connects to the first allowed address that accepts. Each address gets an equal share of the remaining time.
 pub(super) async fn connect(endpoint: &Endpoint, policy: &Policy, limit_ms: u64) -> Result<TcpStream, Error> {
     let host = &endpoint.host;
     let unreachable = |source| Error::Unreachable { host: host.clone(), source };
@@ -244,7 +245,7 @@ pub(super) async fn connect(endpoint: &Endpoint, policy: &Policy, limit_ms: u64)
     Err(last)
 }
 
-/// What the connection is to say, resolved.
+/// Resolves the references in the messages that the connection will send.
 async fn words(spec: &FeedSpec, secrets: &SecretSources, sent: &mut Sent) -> Result<Words, Error> {
     let mut words = Words::default();
     for message in &spec.subscription_messages {

@@ -1,5 +1,5 @@
-//! Why a subscription could not be opened or ended. Every text is shown in status, events and logs: none holds a header,
-//! a query, user info, or unescaped bytes of the remote side.
+//! Errors that prevent or end a subscription. They appear in status, events and logs, so none may contain a header, a
+//! query, user info, or unescaped bytes from the server.
 
 use std::{fmt, io, time::Duration};
 
@@ -10,11 +10,11 @@ use tokio_tungstenite::tungstenite::{
 
 use crate::model::frame::EndKind;
 
-/// A server that asks to wait longer is asked again after this all the same: a slip of the server, or a ban of a day,
-/// must not keep a subscription silent for so long after whoever runs it has mended it.
+/// Upper bound on `Retry-After`. A wrong value, or a day-long ban, must not keep a subscription down long after the
+/// server's operator has fixed the cause.
 pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 
-/// The part of a dial that ran into its limit.
+/// The stage of a dial that timed out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     Connect,
@@ -31,8 +31,8 @@ impl Stage {
     const fn name(self) -> &'static str {
         match self {
             Self::Connect => "the tcp connect",
-            Self::Proxy => "the answer of the proxy",
-            Self::Token => "the answer of the token server",
+            Self::Proxy => "the proxy's response",
+            Self::Token => "the token server's response",
             Self::Tls => "the tls handshake",
             Self::Upgrade => "the websocket upgrade",
             Self::Subscribe => "sending the subscription",
@@ -47,20 +47,20 @@ impl Stage {
             Self::Proxy | Self::Token | Self::Tls | Self::Upgrade | Self::Subscribe => {
                 "twinfeed.websocket.upgrade.timeout.ms"
             }
-            // The match is wrong more often than the limit is short.
+            // A wrong pattern is a more common cause than a short timeout.
             Self::Greeting => "twinfeed.websocket.subscribe.after.match",
             Self::Acknowledgement => "twinfeed.websocket.subscription.ack.match",
         }
     }
 }
 
-/// An answer to the upgrade that is none: what the server said instead.
+/// A response that refuses the WebSocket upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
     pub status: u16,
-    /// `Retry-After`, as long as it was.
+    /// `Retry-After` as received, without the cap.
     pub retry_after: Option<Duration>,
-    /// A piece of the body, fit for display, without what we had sent; may be empty.
+    /// An excerpt of the body, safe to display, with the values that we sent redacted. May be empty.
     pub body: String,
 }
 
@@ -71,20 +71,20 @@ impl fmt::Display for Refusal {
         match retry_after {
             None if *status == 429 => f.write_str("; raise websocket.reconnect.interval.ms")?,
             None => {}
-            Some(asked) if *asked <= RETRY_AFTER_MAX => write!(f, "; it asks to wait {} s", asked.as_secs())?,
+            Some(asked) if *asked <= RETRY_AFTER_MAX => write!(f, "; Retry-After is {} s", asked.as_secs())?,
             Some(asked) => {
                 let (asked, max) = (asked.as_secs(), RETRY_AFTER_MAX.as_secs());
-                write!(f, "; it asks to wait {asked} s, of which {max} s are waited")?;
+                write!(f, "; Retry-After is {asked} s, capped at {max} s")?;
             }
         }
-        if body.is_empty() { Ok(()) } else { write!(f, "; it says: {body}") }
+        if body.is_empty() { Ok(()) } else { write!(f, "; response body: {body}") }
     }
 }
 
-/// The end of a connection, or of an attempt at one.
+/// The reason why a connection ended or an attempt to connect failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The configuration, a reference in it, or a local file does not allow a dial.
+    /// The configuration, a reference in it, or a local file is unusable.
     #[error("cannot dial: {0}")]
     Unusable(String),
     /// The host resolves only to addresses that the node must not connect to.
@@ -98,17 +98,17 @@ pub enum Error {
     },
     #[error("{} took longer than {limit_ms} ms; see {}", stage.name(), stage.key())]
     TimedOut { stage: Stage, limit_ms: u64 },
-    /// The TLS handshake failed: usually an unknown authority or another host's certificate.
+    /// The TLS handshake failed, usually because of an unknown CA or a certificate for another host.
     #[error("tls with {host} failed")]
     Tls {
         host: String,
         #[source]
         source: io::Error,
     },
-    /// The server answered the upgrade with something else than 101.
+    /// The server answered the upgrade with a status other than 101.
     #[error("{0}")]
     NotUpgraded(Refusal),
-    /// The peer closed, politely or not, broke the protocol, or is not heard any more.
+    /// The peer closed the connection, cleanly or not, violated the protocol, or went silent.
     #[error("{why}")]
     Ended { kind: EndKind, why: String },
 }
@@ -118,7 +118,7 @@ impl Error {
         Self::Ended { kind, why: why.into() }
     }
 
-    /// What to count it as.
+    /// Returns the category under which the error is counted.
     pub fn kind(&self) -> EndKind {
         match self {
             Self::Unusable(_) | Self::Refused { .. } | Self::Unreachable { .. } | Self::Tls { .. } => EndKind::Connect,
@@ -129,7 +129,7 @@ impl Error {
         }
     }
 
-    /// For how long the server asks not to be dialed, up to the bound.
+    /// Returns the server's `Retry-After`, capped at `RETRY_AFTER_MAX`.
     pub(super) fn asked_to_wait(&self) -> Option<Duration> {
         match self {
             Self::NotUpgraded(refusal) => refusal.retry_after.map(|asked| asked.min(RETRY_AFTER_MAX)),
@@ -137,12 +137,12 @@ impl Error {
         }
     }
 
-    /// The server does not know who asks.
+    /// Returns true if the server answered 401.
     pub(super) fn is_unauthorized(&self) -> bool {
         matches!(self, Self::NotUpgraded(refusal) if refusal.status == 401)
     }
 
-    /// The error and its causes in one line, fit for display: no control characters, at most 300 characters.
+    /// Formats the error and its causes as one displayable line: no control characters, at most 300 characters.
     pub fn reason(&self) -> String {
         let mut reason = self.to_string();
         let mut source = std::error::Error::source(self);
@@ -154,7 +154,7 @@ impl Error {
         printable(&reason, 300)
     }
 
-    /// Reads tungstenite's error of an upgraded connection.
+    /// Converts a tungstenite error on an upgraded connection.
     pub(super) fn from_websocket(error: tungstenite::Error, message_bytes_max: usize) -> Self {
         use tungstenite::Error as E;
         let (kind, why) = match error {
@@ -174,13 +174,13 @@ impl Error {
             }
             E::Protocol(ProtocolError::NonZeroReservedBits) => (
                 EndKind::Protocol,
-                "the server sent a frame with a reserved bit set, as a compressed one (permessage-deflate) has, although \
-                 no extension was agreed; turn compression off there"
+                "the server sent a frame with a reserved bit set, which suggests compression (permessage-deflate) that was \
+                 not negotiated; turn compression off on the server"
                     .into(),
             ),
             E::Protocol(source) => (EndKind::Protocol, format!("the server broke the websocket protocol: {source}")),
             E::Utf8(_) => (EndKind::Protocol, "the server sent a text message that is not utf-8".into()),
-            E::WriteBufferFull(_) => (EndKind::Idle, "the server takes no bytes: our pongs fill the buffer".into()),
+            E::WriteBufferFull(_) => (EndKind::Idle, "the server stopped reading: the write buffer is full of pongs".into()),
             E::Capacity(_) | E::Http(_) | E::HttpFormat(_) | E::Url(_) | E::Tls(_) | E::AttackAttempt => {
                 (EndKind::Protocol, "the websocket connection could not be used".into())
             }
@@ -191,9 +191,7 @@ impl Error {
 
 const fn advice(status: u16) -> &'static str {
     match status {
-        300..=399 => {
-            " (a redirect that is not followed: configure the final URL, or see twinfeed.websocket.redirects.max)"
-        }
+        300..=399 => " (redirect not followed: configure the final URL, or see twinfeed.websocket.redirects.max)",
         401 | 403 => " (check websocket.auth.token and websocket.headers)",
         404 => " (check the path of websocket.url)",
         429 => " (too many connections or requests)",
@@ -201,7 +199,7 @@ const fn advice(status: u16) -> &'static str {
     }
 }
 
-/// Text of the remote side made safe for one line of log: control characters escaped, length capped.
+/// Makes remote text safe for one log line: escapes control characters and caps the length.
 pub(super) fn printable(text: &str, chars_max: usize) -> String {
     let escaped = text.chars().flat_map(|c| {
         let escape = if c.is_control() { Some(c.escape_default()) } else { None };
@@ -230,15 +228,15 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_that_is_asked_for_is_bounded_and_said() {
+    fn retry_after_is_capped_and_reported() {
         let refused = |seconds: Option<u64>, body: &str| {
             let retry_after = seconds.map(Duration::from_secs);
             Error::NotUpgraded(Refusal { status: 429, retry_after, body: body.into() })
         };
         let common = "the server answered 429 (too many connections or requests)";
         for (error, reason, wait) in [
-            (refused(Some(20), "slow down"), "; it asks to wait 20 s; it says: slow down", Some(20)),
-            (refused(Some(7200), ""), "; it asks to wait 7200 s, of which 600 s are waited", Some(600)),
+            (refused(Some(20), "slow down"), "; Retry-After is 20 s; response body: slow down", Some(20)),
+            (refused(Some(7200), ""), "; Retry-After is 7200 s, capped at 600 s", Some(600)),
             (refused(None, ""), "; raise websocket.reconnect.interval.ms", None),
         ] {
             assert_eq!(error.reason(), format!("{common}{reason}"));

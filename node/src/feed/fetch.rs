@@ -1,4 +1,5 @@
-//! One HTTP exchange on a stream of its own: with token servers, and for pages that the node itself needs. The HTTP is hyper's.
+//! One HTTP exchange (hyper) on a dedicated connection: for token servers, and for documents that the node itself
+//! needs.
 
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode, header};
@@ -14,14 +15,15 @@ use super::{
 };
 use crate::model::feed_url::Endpoint;
 
-/// The head of an answer, and its body, at most. A token with a hundred claims has some kilobytes, a set of keys a few dozen.
+/// Maximum size of a response head, and of its body. A token with a hundred claims takes a few KiB, a key set a few
+/// dozen.
 pub(super) const ANSWER_BYTES_MAX: usize = 64 * 1024;
-/// Of an error's description, so much is shown.
+/// Maximum number of characters shown of an error description.
 pub(super) const ERROR_SHOWN_CHARS: usize = 160;
-/// For connecting, for the handshake and for the answer, each.
+/// Timeout for each of connect, TLS handshake and response.
 const STEP_MS: u64 = 5_000;
 
-/// Asks for the JSON at this address.
+/// Builds a GET request for JSON.
 pub(super) fn question(endpoint: &Endpoint) -> http::Result<Request<Empty<Bytes>>> {
     Request::get(&endpoint.path_and_query)
         .header(header::HOST, &endpoint.authority)
@@ -30,7 +32,7 @@ pub(super) fn question(endpoint: &Endpoint) -> http::Result<Request<Empty<Bytes>
         .body(Empty::new())
 }
 
-/// Sends a request and returns the whole answer, whose body has at most so many bytes.
+/// Sends a request and returns the whole response. Fails if the body exceeds `bytes_max`.
 pub(super) async fn exchange<B>(
     stream: Box<dyn Bytestream>,
     request: Request<B>,
@@ -41,7 +43,7 @@ where
 {
     let lost = |error: hyper::Error| {
         let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}")).unwrap_or_default();
-        printable(&format!("no answer: {error}{cause}"), ERROR_SHOWN_CHARS)
+        printable(&format!("no response: {error}{cause}"), ERROR_SHOWN_CHARS)
     };
     let mut http = http1::Builder::new();
     let (mut sender, connection) =
@@ -49,25 +51,25 @@ where
     let mut answering = std::pin::pin!(async {
         let (head, body) = sender.send_request(request).await.map_err(lost)?.into_parts();
         let body = Limited::new(body, bytes_max).collect().await;
-        let body = body.map_err(|_| format!("an answer that is cut off or longer than {bytes_max} bytes"))?;
+        let body = body.map_err(|_| format!("the response is truncated or longer than {bytes_max} bytes"))?;
         Ok::<_, String>((head.status, head.headers, body.to_bytes()))
     });
     tokio::select! {
         biased;
         answered = &mut answering => answered,
-        // What it has read before its end is still to be taken.
+        // The connection has ended, but the response may already have been read.
         _ = connection => answering.await,
     }
 }
 
-/// A page of at most 64 KiB, over TLS, from where the policy lets a connection lead. The server's certificate may come from the
-/// authorities in a file, too. No redirect is followed.
+/// Fetches a document of at most 64 KiB over TLS, subject to the connection policy. The CAs in the file `authorities`
+/// are trusted in addition to the public ones. Redirects are not followed.
 ///
 /// # Errors
-/// Why there is none, as the end of a sentence that begins with the URL.
+/// The reason, worded as the rest of a sentence that begins with the URL.
 pub async fn fetch(url: &str, authorities: Option<&str>, options: &DialOptions) -> Result<Bytes, String> {
-    let rest = url.strip_prefix("https://").ok_or("is no https URL")?;
-    let endpoint = Endpoint::parse(&format!("wss://{rest}")).map_err(|_| "is no URL")?;
+    let rest = url.strip_prefix("https://").ok_or("is not an https URL")?;
+    let endpoint = Endpoint::parse(&format!("wss://{rest}")).map_err(|_| "is not a valid URL")?;
     let reason = |error: Error| format!("cannot be read: {}", error.reason());
     if let Some(why) = options.policy.refuses_endpoint(&endpoint) {
         return Err(reason(Error::Refused { host: endpoint.host.clone(), why }));
@@ -78,7 +80,7 @@ pub async fn fetch(url: &str, authorities: Option<&str>, options: &DialOptions) 
         within(Stage::Tls, STEP_MS, tls::handshake(&endpoint.host, config, tcp)).await?
     };
     let stream = reached.await.map_err(reason)?;
-    let request = question(&endpoint).map_err(|_| "cannot be asked for")?;
+    let request = question(&endpoint).map_err(|_| "is not valid in an HTTP request")?;
     let answered =
         within(Stage::Upgrade, STEP_MS, exchange(Box::new(stream), request, ANSWER_BYTES_MAX)).await.map_err(reason)?;
     match answered.map_err(|why| format!("cannot be read: {why}"))? {

@@ -1,5 +1,5 @@
-//! The client credentials grant of OAuth 2.0 (RFC 6749, section 4.4): one request to a token server, and what its answer says. `dial` opens
-//! the stream for it, `token` keeps what comes of it.
+//! The OAuth 2.0 client credentials grant (RFC 6749, section 4.4): one request to a token server, and the parsing of
+//! its response. `dial` opens the connection; `token` caches the result.
 
 use std::time::{Duration, SystemTime};
 
@@ -23,10 +23,10 @@ use super::{
 };
 use crate::model::{feed_url::Endpoint, spec::OAuth2Spec};
 
-/// A refusal counts for all who want the token so soon after it, be there a thousand.
+/// Minimum time for which a failure is cached, so that a thousand connections do not each repeat the request.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// A request for a token; what differs in it is another token. Without `Debug` on purpose.
+/// A token request, which is also the key of the token cache. No `Debug`: it holds secrets.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct Grant {
     authority: String,
@@ -35,10 +35,10 @@ pub(super) struct Grant {
     form: String,
 }
 
-/// No token has come.
+/// A failed token request.
 pub(super) struct Refused {
     pub(super) why: String,
-    /// Nobody asks again before.
+    /// Time before the request may be repeated.
     pub(super) wait: Duration,
 }
 
@@ -48,19 +48,19 @@ impl From<String> for Refused {
     }
 }
 
-/// What a server says in JSON, of a token or of an error.
+/// The JSON body of a token response or an error response.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Said {
     access_token: String,
-    /// A number, and at some servers a text.
+    /// A number, or a string on some servers.
     expires_in: Value,
     error: String,
     error_description: String,
 }
 
 impl Grant {
-    /// The request to `server`, with references resolved. What must not come back in a text is noted in `sent`.
+    /// Builds the request to `server`, with references resolved. Values to redact from errors are recorded in `sent`.
     pub(super) async fn new(
         oauth2: &OAuth2Spec,
         server: &Endpoint,
@@ -97,7 +97,7 @@ impl Grant {
         })
     }
 
-    /// Asks the server to which `stream` leads.
+    /// Requests a token over `stream`.
     pub(super) async fn ask(&self, stream: Box<dyn Bytestream>, sent: &Sent) -> Result<Token, Refused> {
         let (status, headers, body) = exchange(stream, self.request()?, ANSWER_BYTES_MAX).await?;
         granted(status, &headers, &body, sent)
@@ -112,18 +112,18 @@ impl Grant {
         if let Some(authorization) = &self.authorization {
             request = request.header(header::AUTHORIZATION, authorization);
         }
-        request.body(Full::from(self.form.clone())).map_err(|_| "its URL cannot be asked for".to_owned())
+        request.body(Full::from(self.form.clone())).map_err(|_| "the URL is not valid in an HTTP request".to_owned())
     }
 }
 
-/// The token of an answer, or what the server says instead. A good answer is never quoted: it may hold a token all the same.
+/// Extracts the token, or the server's error, from a response. A 2xx body is never quoted: it may still hold a token.
 fn granted(status: StatusCode, headers: &HeaderMap, body: &[u8], sent: &Sent) -> Result<Token, Refused> {
     let said: Said = serde_json::from_slice(body).unwrap_or_default();
     if status.is_success() {
-        // What a header and a text in JSON can carry.
+        // Accept only characters that are safe in both a header and a JSON string.
         let is_usable = said.access_token.bytes().all(|byte| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\'));
         if said.access_token.is_empty() || !is_usable {
-            return Err(format!("it answered {} without a usable access_token", status.as_u16()).into());
+            return Err(format!("the server answered {} without a usable access_token", status.as_u16()).into());
         }
         let seconds = said.expires_in.as_u64().or_else(|| said.expires_in.as_str()?.parse().ok());
         return Ok(Token::new(said.access_token, seconds.map(Duration::from_secs)));
@@ -133,12 +133,12 @@ fn granted(status: StatusCode, headers: &HeaderMap, body: &[u8], sent: &Sent) ->
         (error, "") => printable(&sent.without(error), ERROR_SHOWN_CHARS),
         (error, description) => printable(&sent.without(&format!("{error}: {description}")), ERROR_SHOWN_CHARS),
     };
-    let hint = if status.is_redirection() { " (a redirect is not followed: configure the final URL)" } else { "" };
+    let hint = if status.is_redirection() { " (redirect not followed: configure the final URL)" } else { "" };
     let colon = if words.is_empty() { "" } else { ": " };
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let wait = header(header::RETRY_AFTER)
         .and_then(|value| retry_after(value, header(header::DATE), SystemTime::now()))
         .unwrap_or_default();
-    let why = format!("it answered {}{hint}{colon}{words}", status.as_u16());
+    let why = format!("the server answered {}{hint}{colon}{words}", status.as_u16());
     Err(Refused { why, wait: wait.clamp(WAIT_MIN, RETRY_AFTER_MAX) })
 }

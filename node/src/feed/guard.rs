@@ -1,6 +1,6 @@
-//! A byte stream that gives up on a peer which makes work without delivering. Tungstenite loops inside one read until it
-//! has a whole message: endless empty fragments, or a flood of pings, would keep a core busy and return nothing. The
-//! guard counts the bytes since the last complete message, which `scan` finds, and fails the read beyond a limit.
+//! A byte stream that fails when the peer keeps sending without completing a message. Tungstenite loops inside one read
+//! until it has a whole message, so endless empty fragments or a flood of pings would keep a core busy. The guard
+//! counts the bytes since the last complete message, which `scan` finds, and fails the read above a limit.
 
 use std::{
     fmt, io,
@@ -15,10 +15,10 @@ use super::{read_ahead::ReadAhead, scan::Scan};
 /// Allowance for frame headers and control frames beside the message itself, in bytes.
 const OVERHEAD_BYTES: u64 = 64 * 1024;
 
-/// A frame counts for as many bytes at least, as it makes work however small it is: so a message has some hundred thousand fragments at most.
+/// Minimum charge per frame, since even a tiny frame costs work. Limits a message to a few hundred thousand fragments.
 const FRAME_BYTES_MIN: u64 = 64;
 
-/// The marker inside the `io::Error` of a read that the guard failed.
+/// The payload of the `io::Error` with which the guard fails a read.
 #[derive(Debug)]
 pub(super) struct Flooded {
     bytes: u64,
@@ -34,7 +34,7 @@ impl fmt::Display for Flooded {
 
 impl std::error::Error for Flooded {}
 
-/// A stream with an allowance of bytes until the next message.
+/// A stream that limits the bytes read between complete messages.
 #[derive(Debug)]
 pub(super) struct Guarded<S> {
     stream: ReadAhead<S>,
@@ -44,25 +44,25 @@ pub(super) struct Guarded<S> {
 }
 
 impl<S> Guarded<S> {
-    /// A message of `message_bytes_max` may arrive in small fragments: their headers can weigh as much as the content.
+    /// Allows twice `message_bytes_max`: a message may arrive in fragments whose headers are as large as their content.
     pub(super) fn new(stream: ReadAhead<S>, message_bytes_max: usize) -> Self {
         let bytes_max = 2 * message_bytes_max as u64 + OVERHEAD_BYTES;
         Self { stream, scan: Scan::default(), bytes: 0, bytes_max }
     }
 
-    /// A watch period has passed: the allowance begins anew.
+    /// Resets the counters at the end of a watch period.
     pub(super) fn forgive(&mut self) {
         self.bytes = 0;
         self.scan.forgive();
     }
 
-    /// What makes work and completes nothing.
+    /// Returns the error if the bytes or frames since the last complete message exceed the allowance.
     fn flooded(&self) -> Option<Flooded> {
         let (bytes, frames) = (self.bytes, self.scan.frames());
         (bytes.max(frames * FRAME_BYTES_MIN) > self.bytes_max).then_some(Flooded { bytes, frames })
     }
 
-    /// Code and reason of the server's close frame, as they came.
+    /// Returns the code and reason of the server's close frame, verbatim.
     pub(super) fn closed(&self) -> Option<(u16, String)> {
         self.scan.closed()
     }

@@ -1,5 +1,5 @@
-//! The request headers of an upgrade that a connector asks for, with their references resolved. `dial` calls it for each attempt. One
-//! request has one Authorization: of a token or a name with its password, else of the headers, else of the URL.
+//! Builds a connector's upgrade request headers, with references resolved. `dial` calls it for each attempt. A request
+//! has one Authorization header, by precedence: the token or user and password, the configured headers, the URL.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderName, HeaderValue};
@@ -14,13 +14,14 @@ use crate::model::{
 
 const AUTHORIZATION: &str = "Authorization";
 
-/// Names as they were given, and values.
+/// Header names, spelt as configured, and their values.
 pub(super) type Headers = Vec<(String, HeaderValue)>;
 
-/// Of those that a connector gives, what another server may see to which the feed's redirects.
+/// The configured headers that are still sent after a redirect to another server.
 const HARMLESS: [&str; 2] = ["origin", "user-agent"];
 
-/// The headers for `endpoint`; `is_home` unless it is another server than the connector names: that one gets no credentials.
+/// Builds the headers for `endpoint`. `is_home` is false for a server other than the configured one: it gets no
+/// credentials.
 pub(super) async fn headers(
     spec: &FeedSpec,
     (endpoint, is_home): (&Endpoint, bool),
@@ -92,6 +93,6 @@ pub(super) fn basic(user_info: &[u8], sent: &mut Sent) -> Result<HeaderValue, Er
 }
 
 fn value(text: &str, what: &str) -> Result<HeaderValue, Error> {
-    let bad = |_| Error::Unusable(format!("{what} contains characters a header cannot carry"));
+    let bad = |_| Error::Unusable(format!("{what} contains characters that are not allowed in a header"));
     HeaderValue::from_bytes(text.as_bytes()).map_err(bad)
 }

@@ -1,6 +1,6 @@
-//! When a host may be dialed: the sessions of this node share one gate per host and port. A server that restarts ends a
-//! thousand connections in the same moment, and its limits count whoever dials, not streams: the dials are spaced, and
-//! a wait that the host asked one session for (`Retry-After`) holds for all. A single session never notices.
+//! Rate limit for dials, shared by the node's sessions, with one gate per host and port. A server restart ends a
+//! thousand connections at once, and the server's limits apply per client, not per stream. So dials are spaced out, and
+//! a `Retry-After` that one session receives applies to all. A single session is never slowed by the spacing.
 
 use std::{
     collections::HashMap,
@@ -10,22 +10,22 @@ use std::{
 
 use tokio::time::{Instant, sleep_until};
 
-/// So many dials go at once after a rest: a node's handful of streams of one host is no storm.
+/// Number of dials allowed at once after an idle period, so that a handful of streams to one host do not wait.
 const BURST: u32 = 16;
-/// Between two further dials of a host. A hundred TLS handshakes a second are some tenth of a server's core, and a
-/// thousand streams are back after ten seconds.
+/// Interval between further dials to a host. A hundred TLS handshakes a second cost the server about a tenth of a core,
+/// and a thousand streams reconnect within ten seconds.
 const SPACING: Duration = Duration::from_millis(10);
-/// Beyond so many hosts, those that rest are forgotten.
+/// Number of hosts above which idle ones are forgotten.
 const HOSTS_MAX: usize = 256;
 
 /// The gates of all hosts.
 #[derive(Debug, Clone, Default)]
 pub struct Hosts(Arc<Mutex<HashMap<String, Gate>>>);
 
-/// Places in the line of one host.
+/// The queue of dials to one host.
 #[derive(Debug, Clone, Copy)]
 struct Gate {
-    /// When the line would be empty, plus the burst that is already used.
+    /// When the queue would be empty, plus the part of the burst already used.
     empty_at: Instant,
     held_until: Instant,
 }
@@ -35,7 +35,7 @@ impl Gate {
         Self { empty_at: now, held_until: now }
     }
 
-    /// Takes a place: when its turn comes.
+    /// Reserves a slot and returns its time.
     fn place(&mut self, now: Instant) -> Instant {
         let burst = SPACING * (BURST - 1);
         let empty_at = self.empty_at.max(now);
@@ -44,7 +44,7 @@ impl Gate {
         now + (empty_at - now).saturating_sub(burst)
     }
 
-    /// Nobody goes before `until`; from then on one after the other, without a burst.
+    /// Blocks all dials until `until`. They then resume one by one, without a burst.
     fn hold(&mut self, until: Instant) {
         self.held_until = self.held_until.max(until);
         self.empty_at = self.empty_at.max(until + SPACING * (BURST - 1));
@@ -52,7 +52,7 @@ impl Gate {
 }
 
 impl Hosts {
-    /// Waits until `host` may be dialed; `waits` is told how long, if at all. Cancelled, its place stays empty.
+    /// Waits until `host` may be dialed and reports each wait to `waits`. If cancelled, the reserved slot goes unused.
     pub(super) async fn turn(&self, host: &str, waits: impl Fn(Duration)) {
         loop {
             let now = Instant::now();
@@ -62,14 +62,14 @@ impl Hosts {
             }
             waits(at - now);
             sleep_until(at).await;
-            // Somebody may have been told to wait meanwhile.
+            // Another session may have received a `Retry-After` meanwhile.
             if self.with(host, |gate| gate.held_until) <= Instant::now() {
                 return;
             }
         }
     }
 
-    /// The host asked not to be dialed for so long.
+    /// Blocks dials to `host` for `wait`, as the host requested.
     pub(super) fn hold(&self, host: &str, wait: Duration) {
         let until = Instant::now() + wait;
         self.with(host, |gate| gate.hold(until));
@@ -77,7 +77,7 @@ impl Hosts {
 
     fn with<T>(&self, host: &str, change: impl FnOnce(&mut Gate) -> T) -> T {
         let now = Instant::now();
-        let mut gates = self.0.lock().expect("nothing panics while it holds the gates");
+        let mut gates = self.0.lock().expect("no panic while the gates are locked");
         if gates.len() >= HOSTS_MAX && !gates.contains_key(host) {
             gates.retain(|_, gate| gate.empty_at > now);
         }
@@ -89,7 +89,7 @@ impl Hosts {
 mod tests {
     use super::*;
 
-    /// When a thousand who come at the same moment get their turn, in milliseconds.
+    /// Returns the waits of a thousand simultaneous dials, in milliseconds.
     fn thousand(gate: &mut Gate, now: Instant) -> Vec<u128> {
         (0..1000).map(|_| (gate.place(now) - now).as_millis()).collect()
     }
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_that_one_was_told_holds_for_all_and_ends_without_a_burst() {
+    fn a_retry_after_applies_to_all_sessions_and_ends_without_a_burst() {
         let now = Instant::now();
         let mut gate = Gate::new(now);
         gate.hold(now + Duration::from_secs(20));
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_waits_already_hears_of_a_hold() {
+    async fn a_hold_also_delays_dials_that_are_already_waiting() {
         let (hosts, began) = (Hosts::default(), Instant::now());
         for _ in 0..BURST {
             hosts.turn("a:1", |_| panic!("the burst does not wait")).await;
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn hosts_that_rest_are_forgotten() {
+    async fn idle_hosts_are_forgotten() {
         let hosts = Hosts::default();
         for n in 0..10 * HOSTS_MAX {
             hosts.turn(&n.to_string(), |_| {}).await;

@@ -1,5 +1,6 @@
-//! Opens messages that a server has compressed itself, inside binary frames: WebSocket's own compression is another thing, and not
-//! offered. Bounded, as a few kilobytes can stand for gigabytes. Called by `connection` for every binary message, if the connector says so.
+//! Decompresses payloads that a server compresses inside binary frames. This is not permessage-deflate, which is never
+//! offered. Output is bounded, as a few kilobytes can expand to gigabytes. `connection` calls it for every binary
+//! message if the connector enables it.
 
 use std::io::{self, Read};
 
@@ -12,7 +13,7 @@ use crate::model::{
     spec::Compression,
 };
 
-/// The message that a compressed one stands for: text if it is UTF-8, as the same message uncompressed would be.
+/// Decompresses a frame. The result is a text frame if it is valid UTF-8, as the uncompressed message would have been.
 pub(super) fn inflated(frame: Frame, how: Compression, message_bytes_max: usize) -> Result<Frame, Error> {
     let compressed: &[u8] = &frame.payload;
     let opened = match how {
@@ -21,19 +22,18 @@ pub(super) fn inflated(frame: Frame, how: Compression, message_bytes_max: usize)
         Compression::Deflate => read(DeflateDecoder::new(compressed), message_bytes_max),
     };
     let opened = opened.map_err(|error| {
-        let why = format!("a binary message is no {how}: {error} (twinfeed.websocket.payload.compression)");
+        let why = format!("a binary message is not valid {how}: {error} (twinfeed.websocket.payload.compression)");
         Error::ended(EndKind::Protocol, why)
     })?;
     if opened.len() > message_bytes_max {
-        let why =
-            format!("a compressed message holds more than twinfeed.websocket.message.bytes.max ({message_bytes_max})");
+        let why = format!("a decompressed message exceeds twinfeed.websocket.message.bytes.max ({message_bytes_max})");
         return Err(Error::ended(EndKind::Oversize, why));
     }
     let kind = if std::str::from_utf8(&opened).is_ok() { FrameKind::Text } else { FrameKind::Binary };
     Ok(Frame { kind, payload: Bytes::from(opened), received_at_ns: frame.received_at_ns })
 }
 
-/// One byte more than may be, at most.
+/// Reads at most `bytes_max + 1` bytes, so that the caller can detect an oversized message.
 fn read(decoder: impl Read, bytes_max: usize) -> io::Result<Vec<u8>> {
     let mut opened = Vec::new();
     decoder.take(bytes_max as u64 + 1).read_to_end(&mut opened)?;
@@ -70,7 +70,7 @@ mod tests {
                 encoder.write_all(content).and_then(|()| encoder.finish())
             }
         }
-        .expect("memory takes all")
+        .expect("writing to memory cannot fail")
     }
 
     #[test]
@@ -83,13 +83,13 @@ mod tests {
             assert_eq!(open(&[b'x'; 1000]).map(|(_, content)| content.len()), Ok(1000));
             for size in [1001, 64 << 20] {
                 let refusal = open(&vec![0; size]).expect_err("too large");
-                assert!(refusal.contains("holds more than twinfeed.websocket.message.bytes.max (1000)"), "{refusal}");
+                assert!(refusal.contains("exceeds twinfeed.websocket.message.bytes.max (1000)"), "{refusal}");
             }
             let refusal = opened(how, b"\xff plain".to_vec()).expect_err("not compressed");
-            assert!(refusal.starts_with(&format!("a binary message is no {how}")), "{refusal}");
+            assert!(refusal.starts_with(&format!("a binary message is not valid {how}")), "{refusal}");
             let mut cut = compressed(how, b"a message that ends too early");
             cut.truncate(cut.len() / 2);
-            assert!(opened(how, cut).is_err(), "{how} that was cut off");
+            assert!(opened(how, cut).is_err(), "truncated {how}");
         }
     }
 }

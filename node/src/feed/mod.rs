@@ -1,11 +1,10 @@
-//! Sockets to frames: one `Session` keeps one WebSocket subscription alive and hands its frames on, in order. Workers
-//! start a session per subscription; the writer's inbox is the other end of its channel. The room looks inside a payload only
-//! where a key of the connector says what a server's own messages look like, never decides what is a duplicate, and knows neither
-//! Kafka nor Raft.
+//! WebSocket input: a `Session` keeps one subscription alive and forwards its frames, in order, to the writer's inbox.
+//! Workers start one session per subscription. This module inspects a payload only where the connector's configuration
+//! describes the server's control messages. It never decides what is a duplicate, and knows neither Kafka nor Raft.
 //!
-//! `dial` opens a connection where `policy` lets it, when `hosts` does (`tls`, then `upgrade`), with a token of `token` where one is wanted. `connection`
-//! subscribes as `conversation` says and reads until the end through `guard`, `session` reconnects with `backoff`. `backfill` asks an archive
-//! for what no connection has brought.
+//! `dial` opens a connection (`tls`, then `upgrade`), subject to `policy` and the rate limit in `hosts`, with a token
+//! from `token` if one is needed. `connection` subscribes as `conversation` directs and reads through `guard` until the
+//! end. `session` reconnects with `backoff`. `backfill` fetches missed messages from an archive.
 
 mod backfill;
 mod backoff;

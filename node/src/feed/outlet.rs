@@ -1,5 +1,5 @@
-//! Where a session tells what becomes of its subscription: events for the writer, the status, a line of log. `session` and
-//! `connection` speak through it; it decides nothing.
+//! The outputs of a session: events for the writer, the status, and log lines. `session` and `connection` report
+//! through it; it makes no decisions.
 
 use std::time::Duration;
 
@@ -16,23 +16,23 @@ use crate::{
     queue::{Sender, Weight},
 };
 
-/// A wait for the host's turn that is worth a word in the status.
+/// Shortest wait for the host's rate limit that is shown in the status.
 const WAIT_SHOWN: Duration = Duration::from_secs(1);
-/// How such a word begins. It stands where the last error stands, and is none once there is a connection.
-const WAITS: &str = "waits ";
+/// Prefix of a wait notice. The notice is stored in `last_error`, and cleared once there is a connection.
+const WAITS: &str = "waiting ";
 
-/// The ways out of a session.
+/// The output channels of a session.
 #[derive(Debug)]
 pub(super) struct Outlet {
     pub(super) events: Sender<FeedEvent>,
     pub(super) status: watch::Sender<SubscriptionReport>,
     pub(super) stop: CancellationToken,
-    /// The public form, for the log.
+    /// The redacted URL, for the log.
     pub(super) url: String,
 }
 
 impl Outlet {
-    /// Hands an event on, waiting for room. False if the session is to stop.
+    /// Sends an event, waiting for space in the inbox. Returns false if the session must stop.
     pub(super) async fn tell(&self, event: FeedEvent) -> bool {
         let weight = Weight { items: event.frames(), bytes: event.bytes() };
         tokio::select! {
@@ -66,27 +66,28 @@ impl Outlet {
     }
 
     pub(super) async fn gave_up(&self, reason: String) {
-        warn!(url = %self.url, reason, "gave the subscription up");
+        warn!(url = %self.url, reason, "gave up on the subscription");
         self.status.send_modify(|status| status.gave_up = Some(reason.clone()));
         self.tell(FeedEvent::GaveUp { reason }).await;
     }
 
-    /// Its twin has the only session that the server allows.
+    /// Reports a wait because the other subscription holds the only session that the server allows.
     pub(super) fn stays_away(&self, wait: Duration) {
         let reason = format!(
-            "{WAITS}{} s, as the server ends one line whenever the other connects: set twinfeed.redundancy=single, or give this one an account \
-             of its own in twinfeed.websocket.secondary.url",
+            "{WAITS}{} s because the server closes one subscription whenever the other connects; set \
+             twinfeed.redundancy=single, or use a separate account in twinfeed.websocket.secondary.url",
             wait.as_secs()
         );
-        info!(url = %self.url, reason, "not dialed again yet");
+        info!(url = %self.url, reason, "reconnect delayed");
         self.status.send_modify(|status| status.last_error = reason);
     }
 
-    /// The host's turn comes after `wait`: most are too short to tell.
+    /// Reports a wait for the host's rate limit. Most waits are too short to be shown.
     pub(super) fn waits(&self, host: &str, wait: Duration) {
         if wait >= WAIT_SHOWN {
-            let reason = format!("{WAITS}{} s to dial {host}: it asked to, or many dial it", wait.as_secs());
-            debug!(url = %self.url, reason, "not dialed yet");
+            let reason =
+                format!("{WAITS}{} s to dial {host}: it sent Retry-After, or many dials are queued", wait.as_secs());
+            debug!(url = %self.url, reason, "dial delayed");
             self.status.send_modify(|status| status.last_error = reason);
         }
     }

@@ -1,17 +1,17 @@
-//! How soon the next message may be sent to a server that takes so many in a second and ends the connection at one more. Pure:
+//! Send rate limit, for servers that close the connection when a client exceeds a number of messages per second. Pure:
 //! time is an argument. Used by `conversation`.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The second in which a server counts, and what the network may push together.
+/// The server's one-second window, plus a margin for messages that the network delivers bunched together.
 const COUNTED: Duration = Duration::from_millis(1100);
-/// What is sent unasked, such as pongs, keeps what waits back for no longer than this: a server that pings as often as it takes messages
-/// would never be subscribed to.
+/// Maximum extra delay that unscheduled sends, such as pongs, add to a waiting message. Without it, a server that pings
+/// at its own rate limit could never be subscribed to.
 const KEPT_BACK_MAX: Duration = Duration::from_secs(1);
 
-/// When the next message may be sent.
+/// The send rate limiter of one connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pace {
     gap: Duration,
@@ -19,7 +19,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// None: no limit. One place of each second is left for a pong, which cannot wait.
+    /// Creates a limiter; `None` means unlimited. One slot per second is left for a pong, which cannot wait.
     pub(super) fn new(messages_per_second: Option<u32>, now: Instant) -> Self {
         let gap = messages_per_second.map_or(Duration::ZERO, |many| COUNTED / many.saturating_sub(1).max(1));
         Self { gap, free_at: now }
@@ -29,7 +29,7 @@ impl Pace {
         self.free_at
     }
 
-    /// A message was sent, whether it was free or not.
+    /// Records a sent message, whether or not the limit allowed it.
     pub(super) fn sent(&mut self, now: Instant) {
         self.free_at = (self.free_at.max(now) + self.gap).min(now + self.gap + KEPT_BACK_MAX);
     }
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_second_holds_more_messages_than_are_taken_and_there_is_room_for_a_pong() {
+    fn no_second_exceeds_the_limit_and_a_slot_is_left_for_a_pong() {
         for many in [2, 3, 5, 10, 240] {
             let began = Instant::now();
             let (mut pace, mut sent) = (Pace::new(Some(many), began), Vec::new());
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn pongs_take_places_and_cannot_keep_a_message_back_for_good() {
+    fn pongs_use_slots_but_cannot_delay_a_message_indefinitely() {
         let began = Instant::now();
         let mut pace = Pace::new(Some(5), began);
         pace.sent(began);
@@ -72,6 +72,6 @@ mod tests {
         let mut pace = Pace::new(None, began);
         (0..1000).for_each(|_| pace.sent(began));
         assert_eq!(pace.free_at(), began);
-        assert_eq!(Pace::new(Some(1), began).gap, COUNTED, "no room to leave");
+        assert_eq!(Pace::new(Some(1), began).gap, COUNTED, "no slot to spare");
     }
 }

@@ -1,6 +1,6 @@
-//! What a node may connect to on behalf of a connector: feeds, what they redirect to, proxies and token servers. Whoever may create a
-//! connector chooses their URLs, so a node must not become a way to what only it can reach. Pure. `dial` resolves a name itself, asks
-//! here for every address, and connects to the very address that was checked: a second lookup could answer differently.
+//! Outbound connection policy for feeds, redirect targets, proxies and token servers. Anyone who may create a connector
+//! chooses these URLs, so the node must not expose hosts that only it can reach (SSRF). Pure. `dial` resolves a name
+//! itself, checks every address here, and connects to that exact address, because a second lookup could differ.
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
@@ -12,18 +12,18 @@ use crate::model::{
     network::{LINK_LOCAL, LOOPBACK, METADATA, NO_HOST, Network, PRIVATE, TUNNELS},
 };
 
-/// What is closed unless `allow` opens it.
+/// Networks that are blocked unless `allow` lists them.
 const CLOSED: [(&[Network], &str); 6] = [
-    (METADATA, "a metadata service of a cloud, at a link-local address or one like it"),
-    (LINK_LOCAL, "a link-local address (metadata services live there)"),
+    (METADATA, "a cloud metadata service at a link-local or similar address"),
+    (LINK_LOCAL, "a link-local address (used by metadata services)"),
     (LOOPBACK, "a loopback address"),
     (PRIVATE, "a private address"),
     (NO_HOST, "an unspecified, multicast or reserved address"),
-    (TUNNELS, "a tunnel to an address that cannot be told"),
+    (TUNNELS, "a tunnel address whose destination cannot be checked"),
 ];
 
-/// Which networks, ports and schemes. Of all networks that hold an address the narrowest decides, whoever named it; of two equally
-/// narrow ones `deny`, then `allow`, then what is closed by itself. An address that none holds is open.
+/// The allowed networks, ports and schemes. The narrowest network that contains an address decides. On a tie `deny`
+/// wins, then `allow`, then the built-in block list. An address that is in none of them is allowed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
     pub allow: Vec<Network>,
@@ -34,32 +34,32 @@ pub struct Policy {
 }
 
 impl Default for Policy {
-    /// That of a node whose admin API is on loopback.
+    /// Returns the policy of a node whose admin API listens on loopback.
     fn default() -> Self {
         Self { allow: [LOOPBACK, PRIVATE].concat(), deny: Vec::new(), ports: vec![1..=u16::MAX], plain: true }
     }
 }
 
 impl Policy {
-    /// None if a feed or a token server may be there, whatever its address, else what is wrong with it.
+    /// Checks the scheme and port of a feed or token server. Returns the reason for refusing it, if any.
     pub(super) fn refuses_endpoint(&self, endpoint: &Endpoint) -> Option<String> {
         if !endpoint.secure && !self.plain {
-            return Some("it is without TLS, which feeds.schemes does not allow".to_owned());
+            return Some("the URL does not use TLS, which feeds.schemes requires".to_owned());
         }
         self.refuses_port(endpoint.port)
     }
 
-    /// The same of a proxy: what goes through it has TLS of its own.
+    /// Checks only the port. This is enough for a proxy, because the tunnelled traffic has its own TLS.
     pub(super) fn refuses_port(&self, port: u16) -> Option<String> {
         let is_open = self.ports.iter().any(|range| range.contains(&port));
-        (!is_open).then(|| format!("port {port} is not among feeds.ports"))
+        (!is_open).then(|| format!("port {port} is not in feeds.ports"))
     }
 
-    /// None if `address` may be dialed, else what is wrong with it.
+    /// Returns the reason for refusing `address`, or `None` if it may be dialed.
     pub(super) fn refuses(&self, address: IpAddr) -> Option<String> {
         match address {
             IpAddr::V4(_) => self.refuses_plainly(address),
-            // A v4 address in v6 clothes reaches the same host.
+            // An IPv4 address embedded in an IPv6 address reaches the same host.
             IpAddr::V6(v6) => match v6.to_ipv4_mapped() {
                 Some(v4) => self.refuses_plainly(v4.into()),
                 None => self
@@ -74,18 +74,19 @@ impl Policy {
             networks.iter().filter(|network| network.contains(address)).map(Network::length).max()
         };
         let closed = CLOSED.iter().filter_map(|(networks, why)| Some((narrowest(networks)?, *why)));
-        // The first of equals: a metadata service is named as one.
+        // On a tie keep the first, so that a metadata service is reported as such.
         let closed = closed.reduce(|a, b| if b.0 > a.0 { b } else { a });
         let (allowed, denied) = (narrowest(&self.allow), narrowest(&self.deny));
         if denied.is_some() && denied >= allowed && denied >= closed.map(|(length, _)| length) {
-            return Some("feeds.deny names its network".to_owned());
+            return Some("its network is listed in feeds.deny".to_owned());
         }
         let (length, why) = closed?;
-        (allowed < Some(length)).then(|| format!("{why}, which feeds.allow does not name"))
+        (allowed < Some(length)).then(|| format!("{why}, which is not listed in feeds.allow"))
     }
 }
 
-/// The address that a host written in a URL is without any lookup: some proxies read `2852039166` or `0xa9.0xfe.43518` as `inet_aton` does.
+/// Returns the address that a URL's host denotes without a DNS lookup. Some proxies parse `2852039166` or
+/// `0xa9.0xfe.43518` as `inet_aton` does.
 pub(super) fn written_out(host: &str) -> Option<IpAddr> {
     let host = host.strip_suffix('.').unwrap_or(host);
     if host.eq_ignore_ascii_case("localhost") || host.to_ascii_lowercase().ends_with(".localhost") {
@@ -102,14 +103,14 @@ pub(super) fn written_out(host: &str) -> Option<IpAddr> {
     };
     let parts: Vec<u32> = host.split('.').map(number).collect::<Option<_>>()?;
     let (last, bytes) = parts.split_last().filter(|(_, bytes)| bytes.len() < 4)?;
-    // The last part fills what the others leave.
+    // The last part fills the remaining bytes.
     let room = 32 - 8 * bytes.len() as u32;
     let fits = bytes.iter().all(|byte| *byte < 256) && last.checked_shr(room).unwrap_or(0) == 0;
     let bytes = bytes.iter().zip([24, 16, 8]).fold(*last, |address, (byte, at)| address | (byte << at));
     fits.then(|| Ipv4Addr::from_bits(bytes).into())
 }
 
-/// The v4 address inside a NAT64 (`64:ff9b::/96`), 6to4 (`2002::/16`) or ISATAP (`…:0:5efe:a.b.c.d`) one.
+/// Extracts the IPv4 address from a NAT64 (`64:ff9b::/96`), 6to4 (`2002::/16`) or ISATAP (`…:0:5efe:a.b.c.d`) address.
 fn embedded_v4(address: Ipv6Addr) -> Option<Ipv4Addr> {
     let v4 = |high: u16, low: u16| Ipv4Addr::from((u32::from(high) << 16) | u32::from(low));
     match address.segments() {
@@ -136,7 +137,7 @@ mod tests {
         policy.refuses(address.parse().expect(address))
     }
 
-    /// Each is the own host, the own link or a metadata service in some disguise.
+    /// Spellings of the local host, the local link and metadata services.
     const NEVER: [&str; 27] = [
         "0.0.0.0",
         "0.1.2.3",
@@ -184,22 +185,22 @@ mod tests {
     ];
 
     #[test]
-    fn never_the_own_link_or_a_metadata_service_unless_it_is_named_as_such() {
+    fn link_local_and_metadata_addresses_are_refused_unless_allowed_explicitly() {
         let wide = policy(&["loopback", "private", "0.0.0.0/0", "::/0", "169.254.0.0/17"], &[]);
         for address in NEVER {
             assert!(refusal(&Policy::default(), address).is_some(), "{address}");
             assert!(address == "169.254.1.1" || refusal(&wide, address).is_some(), "{address}");
         }
-        assert_eq!(refusal(&wide, "169.254.1.1"), None, "it was asked for");
+        assert_eq!(refusal(&wide, "169.254.1.1"), None, "explicitly allowed");
         assert_eq!(refusal(&policy(&["169.254.169.254"], &[]), "169.254.169.254"), None);
     }
 
     #[test]
-    fn loopback_and_private_addresses_are_a_choice_in_every_spelling() {
+    fn loopback_and_private_addresses_are_configurable_in_every_spelling() {
         for address in LOCAL {
             assert_eq!(refusal(&Policy::default(), address), None, "{address}");
             let refusal = refusal(&policy(&[], &[]), address).expect(address);
-            assert!(refusal.ends_with("which feeds.allow does not name"), "{refusal}");
+            assert!(refusal.ends_with("which is not listed in feeds.allow"), "{refusal}");
         }
         for address in ["1.1.1.1", "100.128.0.1", "172.32.0.1", "2606:4700::1111", "2002:101:101::1"] {
             assert_eq!(refusal(&policy(&[], &[]), address), None, "{address}");
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_read_as_a_careless_proxy_reads_it() {
+    fn an_address_is_parsed_as_a_lenient_proxy_parses_it() {
         for (host, address) in [
             ("169.254.169.254", "169.254.169.254"),
             ("2852039166", "169.254.169.254"),
@@ -241,23 +242,23 @@ mod tests {
             ("8.8.8.8", false),
             ("127.0.0.1", false),
             ("2606:4700::1111", false),
-            // The way there is closed, whatever is behind it.
+            // The 6to4 address itself is denied, although the embedded address is allowed.
             ("2002:101:101::1", false),
         ] {
             assert_eq!(refusal(&only, address).is_none(), is_open, "{address}");
         }
         let both = policy(&["private"], &["10.0.0.0/8"]);
-        assert_eq!(refusal(&both, "10.0.0.1").as_deref(), Some("feeds.deny names its network"));
+        assert_eq!(refusal(&both, "10.0.0.1").as_deref(), Some("its network is listed in feeds.deny"));
         assert_eq!(refusal(&both, "192.168.0.1"), None);
     }
 
     #[test]
-    fn ports_and_schemes_are_as_good_as_addresses() {
+    fn ports_and_schemes_are_checked_too() {
         let policy = Policy { ports: vec![443..=443, 9000..=9999], plain: false, ..Policy::default() };
         let refusal = |url: &str| policy.refuses_endpoint(&Endpoint::parse(url).expect(url));
         assert_eq!(refusal("wss://h/"), None);
         assert_eq!(refusal("wss://h:9443/"), None);
-        assert_eq!(refusal("wss://h:22/").as_deref(), Some("port 22 is not among feeds.ports"));
+        assert_eq!(refusal("wss://h:22/").as_deref(), Some("port 22 is not in feeds.ports"));
         assert!(refusal("ws://h:9443/").expect("refused").contains("feeds.schemes"));
         assert_eq!(policy.refuses_port(9128), None, "a proxy may be plain");
     }

@@ -1,6 +1,5 @@
-//! The way through an HTTP proxy: asks it by CONNECT for a tunnel to the feed. `dial` connects to the proxy before, and speaks through the
-//! tunnel after. What the proxy can reach is the proxy's affair: only addresses that are written out, however that is done, are checked
-//! here.
+//! Opens a tunnel to the feed through an HTTP proxy with CONNECT. `dial` connects to the proxy first and then uses the
+//! tunnel. The proxy is responsible for what it can reach: only literal addresses, in any spelling, are checked here.
 
 use tokio::net::TcpStream;
 
@@ -13,7 +12,7 @@ use super::{
 };
 use crate::model::{feed_url::Endpoint, frame::EndKind};
 
-/// Makes `tcp`, a connection to `proxy`, one to the feed at `to`.
+/// Turns `tcp`, a connection to `proxy`, into a tunnel to the feed at `to`.
 pub(super) async fn tunnel(
     tcp: &mut TcpStream,
     (proxy, to): (&Endpoint, &Endpoint),
@@ -28,8 +27,8 @@ pub(super) async fn tunnel(
     let request = Request::tunnel(to, authorization.as_ref());
     let answered = upgrade::exchange(tcp, &request).await.map_err(|error| failed(error.reason()))?;
     match answered.status() {
-        // The feed does not speak before it is spoken to.
-        200..300 if answered.has_rest() => Err(failed("it sent more than the answer to CONNECT".into())),
+        // The client sends first in the tunnel, so extra bytes cannot be from the feed.
+        200..300 if answered.has_rest() => Err(failed("it sent unexpected data after the response to CONNECT".into())),
         200..300 => Ok(()),
         407 => Err(failed("it answered 407 (check the credentials in twinfeed.websocket.proxy.url)".into())),
         status => Err(failed(format!("it answered {status} to CONNECT"))),

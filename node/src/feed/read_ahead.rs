@@ -1,5 +1,5 @@
-//! A byte stream that is read in large pieces while much comes, and holds no buffer while little does. Tungstenite's buffer has one size
-//! for life and is zeroed before every read: a thousand slow feeds want it small, and a quick one wants few system calls.
+//! A byte stream that reads in large chunks under load and holds no buffer otherwise. Tungstenite's buffer has a fixed
+//! size and is zeroed before every read: a thousand slow feeds need it small, while a fast feed needs few system calls.
 
 use std::{
     io,
@@ -16,19 +16,19 @@ const PIECE_BYTES: usize = 64 * 1024;
 pub(super) struct ReadAhead<S> {
     stream: S,
     ahead: Bytes,
-    /// The last read filled all the room that it had.
+    /// The last read filled its whole buffer.
     has_more: bool,
 }
 
 impl<S> ReadAhead<S> {
-    /// `ahead` has been read from the stream already.
+    /// Wraps `stream`; `ahead` holds bytes already read from it.
     pub(super) fn new(stream: S, ahead: Bytes) -> Self {
-        // An empty part of a buffer keeps all of it.
+        // An empty slice would keep its whole buffer alive.
         let ahead = if ahead.is_empty() { Bytes::new() } else { ahead };
         Self { stream, ahead, has_more: false }
     }
 
-    /// To write to: a read from it would overtake what is ahead.
+    /// Returns the inner stream, for writing only: a read would skip the buffered bytes.
     pub(super) fn get_mut(&mut self) -> &mut S {
         &mut self.stream
     }
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_flood_is_read_in_few_pieces_and_comes_out_as_it_went_in() {
+    async fn a_flood_is_read_in_few_chunks_and_unchanged() {
         let sent: Vec<u8> = (0..200_000_u32).map(|n| (n % 251) as u8).collect();
         let mut stream = ReadAhead::new(&sent[150..], Bytes::copy_from_slice(&sent[..150]));
         let (mut read, mut room, mut left) = (Vec::new(), [0; 100], Vec::new());

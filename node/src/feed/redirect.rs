@@ -1,15 +1,15 @@
-//! Where a server sends a client that asks for an upgrade elsewhere. Pure. `dial` follows as often as the connector allows, and asks here whom
-//! it may show its credentials. It never leads from TLS to plain text.
+//! Redirects of an upgrade request. Pure. `dial` follows as many as the connector allows, and checks here which servers
+//! may receive its credentials. A redirect from TLS to plain text is never followed.
 
 use crate::model::feed_url::Endpoint;
 
-/// The endpoint that `location` names, for a server at `from`. Its query may hold a token: no error quotes it.
+/// Resolves `location` relative to `from`. Errors never quote it, because its query may hold a token.
 pub(super) fn redirected(from: &Endpoint, location: &str) -> Result<Endpoint, String> {
     let scheme = if from.secure { "wss" } else { "ws" };
     let path = from.path_and_query.split('?').next().unwrap_or_default();
     let directory = path.rfind('/').map_or("/", |end| &path[..=end]);
     let url = match location.split_once("://") {
-        // A server that speaks of itself in HTTP's words means the same place.
+        // A server may use the HTTP scheme for its own WebSocket endpoint.
         Some((named, rest)) if named.eq_ignore_ascii_case("https") => format!("wss://{rest}"),
         Some((named, rest)) if named.eq_ignore_ascii_case("http") => format!("ws://{rest}"),
         Some((named, _)) if named.chars().all(|c| c.is_ascii_alphanumeric()) => location.to_owned(),
@@ -18,14 +18,14 @@ pub(super) fn redirected(from: &Endpoint, location: &str) -> Result<Endpoint, St
         _ if location.starts_with('?') => format!("{scheme}://{}{path}{location}", from.authority),
         _ => format!("{scheme}://{}{directory}{location}", from.authority),
     };
-    let to = Endpoint::parse(&url).map_err(|_| "the server redirects to what is no URL of a websocket".to_owned())?;
+    let to = Endpoint::parse(&url).map_err(|_| "the redirect target is not a valid websocket URL".to_owned())?;
     if from.secure && !to.secure {
         return Err("the server redirects from wss:// to ws://, which is not followed".into());
     }
     Ok(Endpoint { user_info: None, ..to })
 }
 
-/// Whether credentials for `home` may be shown at `at`: the same host and port, or its TLS side.
+/// Returns whether the credentials for `home` may be sent to `at`: the same host and port, or port 80 upgraded to 443.
 pub(super) fn is_same_server(home: &Endpoint, at: &Endpoint) -> bool {
     let is_upgraded = !home.secure && at.secure && (home.port, at.port) == (80, 443);
     home.host.eq_ignore_ascii_case(&at.host) && at.secure >= home.secure && (home.port == at.port || is_upgraded)
@@ -57,8 +57,8 @@ mod tests {
         for (from, location, why) in [
             ("wss://h/a", "ws://h/a?canary", "from wss:// to ws://"),
             ("wss://h/a", "http://h/a", "from wss:// to ws://"),
-            ("ws://h/a", "ftp://h/canary", "no URL of a websocket"),
-            ("ws://h/a", "ws://h:0/canary", "no URL of a websocket"),
+            ("ws://h/a", "ftp://h/canary", "not a valid websocket URL"),
+            ("ws://h/a", "ws://h:0/canary", "not a valid websocket URL"),
         ] {
             let Err(refusal) = redirected(&endpoint(from), location) else { panic!("{location} was followed") };
             assert!(refusal.contains(why) && !refusal.contains("canary"), "{refusal}");
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn credentials_stay_with_their_server() {
+    fn credentials_are_sent_only_to_the_configured_server() {
         for (home, at, is_same) in [
             ("wss://h/a", "wss://H/b", true),
             ("ws://h/a", "wss://h/a", true),

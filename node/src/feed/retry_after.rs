@@ -1,13 +1,13 @@
-//! `Retry-After` of RFC 9110: seconds or a date. Pure. A date is measured by the server's own clock where it shows it:
-//! ours may be minutes off.
+//! Parses `Retry-After` (RFC 9110): seconds or a date. Pure. A date is compared with the server's `Date` header if
+//! there is one, because the local clock may be minutes off.
 
 use std::time::{Duration, SystemTime};
 
-/// The wait that `value` asks for. None: it says neither seconds nor a date. A date that has passed asks for no wait.
+/// Returns the requested wait, or `None` if `value` is neither seconds nor a date. A date in the past gives zero.
 pub(super) fn retry_after(value: &str, server_date: Option<&str>, now: SystemTime) -> Option<Duration> {
     let value = value.trim();
     if !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_digit()) {
-        // More digits than fit are a very long wait, not none.
+        // A number that overflows means a very long wait, not a missing one.
         return Some(Duration::from_secs(value.parse().unwrap_or(u64::MAX)));
     }
     let until = httpdate::parse_http_date(value).ok()?;

@@ -1,10 +1,10 @@
-//! Follows the frames of a server's byte stream, beside the library that decodes them, and remembers what the library
-//! does not tell: where the last message was complete, and the close frame as it came. Pure; `guard` feeds it. It checks
-//! nothing: a broken frame is the library's to refuse.
+//! Tracks frame boundaries in the server's byte stream, alongside tungstenite, to learn what tungstenite does not
+//! expose: where the last complete message ended, and the raw close frame. Pure; `guard` feeds it. It validates
+//! nothing: tungstenite rejects malformed frames.
 
-/// Payload of a control frame, at most (RFC 6455, section 5.5).
+/// Maximum payload of a control frame (RFC 6455, section 5.5).
 const CONTROL_BYTES_MAX: u64 = 125;
-/// Two bytes, eight of length, four of mask.
+/// Two fixed bytes, eight for the length, four for the mask.
 const HEADER_BYTES_MAX: usize = 14;
 
 const CONTINUATION: u8 = 0;
@@ -16,20 +16,20 @@ const CLOSE: u8 = 8;
 pub(super) struct Scan {
     header: [u8; HEADER_BYTES_MAX],
     header_bytes: usize,
-    /// Of the present frame; 0 between frames.
+    /// Payload bytes left in the current frame; 0 between frames.
     payload_left: u64,
-    /// The message that began, in fragments or not, has a byte of content.
+    /// The current message, fragmented or not, has at least one byte of content.
     has_content: bool,
-    /// Frames that began since the last complete message with content.
+    /// Number of frames started since the last complete non-empty message.
     frames: u64,
     close: Option<Vec<u8>>,
-    /// The present frame is the close frame to keep.
+    /// The current frame is the close frame to keep.
     is_kept: bool,
 }
 
 impl Scan {
-    /// Goes over the next bytes. Returns how many of them follow the end of the last complete message with content, if
-    /// there was one: an empty message is a keep-alive and no progress.
+    /// Scans the next bytes. If a non-empty message ends in them, returns the number of bytes after the last such
+    /// message. An empty message is a keep-alive and does not count as progress.
     pub(super) fn read(&mut self, bytes: &[u8]) -> Option<usize> {
         let (mut at, mut complete_at) = (0, None);
         while at < bytes.len() {
@@ -37,7 +37,7 @@ impl Scan {
                 at += self.header(&bytes[at..]);
             } else {
                 let taken = self.payload_left.min((bytes.len() - at) as u64);
-                // It is at most what is left of a slice.
+                // `taken` is at most the length of a slice, so the cast is lossless.
                 let end = at + taken as usize;
                 if let Some(close) = self.close.as_mut().filter(|_| self.is_kept) {
                     close.extend_from_slice(&bytes[at..end]);
@@ -56,17 +56,17 @@ impl Scan {
         complete_at.map(|end| bytes.len() - end)
     }
 
-    /// Frames that began since the end of the last complete message with content.
+    /// Returns the number of frames started since the last complete non-empty message.
     pub(super) fn frames(&self) -> u64 {
         self.frames
     }
 
-    /// Counts them anew.
+    /// Resets the frame count.
     pub(super) fn forgive(&mut self) {
         self.frames = 0;
     }
 
-    /// Code and reason of the close frame that came first, as they came. None: no close frame, or one without a code.
+    /// Returns the code and reason of the first close frame, verbatim. `None` if there is none, or it has no code.
     pub(super) fn closed(&self) -> Option<(u16, String)> {
         match self.close.as_deref() {
             Some([high, low, reason @ ..]) => {
@@ -76,7 +76,8 @@ impl Scan {
         }
     }
 
-    /// Takes what the header still lacks; when it is whole, the frame begins. Returns how much was taken.
+    /// Consumes the missing header bytes, and starts the frame once the header is complete. Returns the number
+    /// consumed.
     fn header(&mut self, bytes: &[u8]) -> usize {
         let mut taken = 0;
         while self.header_bytes < self.header_length() && taken < bytes.len() {
@@ -90,7 +91,7 @@ impl Scan {
         taken
     }
 
-    /// Of the present header, as far as it is known.
+    /// Returns the length of the current header, as far as it is known.
     fn header_length(&self) -> usize {
         if self.header_bytes < 2 {
             return 2;
@@ -126,7 +127,7 @@ impl Scan {
 mod tests {
     use super::*;
 
-    /// What `read` says when the bytes come in pieces of `size`: the bytes after the last complete message.
+    /// Scans `bytes` in chunks of `size`, and returns the number of bytes after the last complete message.
     fn in_pieces(bytes: &[u8], size: usize) -> (Scan, usize) {
         let (mut scan, mut since) = (Scan::default(), 0);
         for piece in bytes.chunks(size) {
@@ -153,7 +154,7 @@ mod tests {
         long.extend([7; 256]);
         long.extend([0x82, 127, 0, 0, 0, 0, 0, 0, 0, 2, 1, 1, 0x81]);
         same_in_all_pieces(&long, 1);
-        // A server that masks: the library refuses it, the position stays right.
+        // A masked frame: tungstenite rejects it, but the position stays correct.
         same_in_all_pieces(b"\x81\x81mask\x01\x81\x01y", 0);
     }
 
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_close_frame_is_kept_as_it_came() {
+    fn a_close_frame_is_kept_verbatim() {
         for (bytes, expected) in [
             (&b"\x81\x01x\x88\x0f\x13\x89token expired"[..], Some((5001, "token expired"))),
             (b"\x88\x02\x03\xe7", Some((999, ""))),

@@ -1,6 +1,6 @@
-//! Resolves references such as `${env:NAME}` at the node, at the moment of a dial, so that a rotated secret is used
-//! by the next connection and none is ever stored. Whoever may create a connector writes these references: only
-//! variables with a prefix and regular files below one directory can be read, and nothing resolved is resolved again.
+//! Resolves references such as `${env:NAME}` on the node at dial time, so that the next connection uses a rotated
+//! secret and no secret is ever stored. Anyone who may create a connector can write references, so only variables with
+//! a prefix and regular files below one directory are readable, and resolved values are not resolved again.
 
 use std::path::{Path, PathBuf};
 
@@ -16,14 +16,14 @@ use crate::model::{
 /// Largest file read, in bytes.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 
-/// What references may name on this node.
+/// The sources that references may read on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecretSources {
-    /// Only environment variables beginning with this. Default `TWINFEED_SECRET_`.
+    /// Required prefix of environment variables. Default `TWINFEED_SECRET_`.
     pub env_prefix: String,
-    /// Only files below this directory, after symbolic links. Default `/etc/twinfeed/secrets`.
+    /// Directory that files must be in, after resolving symbolic links. Default `/etc/twinfeed/secrets`.
     pub file_root: PathBuf,
-    /// What `${oauth2:token}` stands for while a connector with a token server is dialed.
+    /// The value of `${oauth2:token}` while a connector that uses OAuth 2.0 is dialed.
     pub token: Option<Secret>,
 }
 
@@ -34,7 +34,7 @@ impl Default for SecretSources {
 }
 
 impl SecretSources {
-    /// The text with every reference replaced by what it names, which is noted in `sent`.
+    /// Replaces every reference in `secret` with its value, and records the values in `sent`.
     pub(super) async fn resolve(&self, secret: &Secret, sent: &mut Sent) -> Result<String, Error> {
         let mut text = String::new();
         for part in secret.parts() {
@@ -45,7 +45,7 @@ impl SecretSources {
                 }
                 SecretPart::Token => match &self.token {
                     Some(token) => token.expose().to_owned(),
-                    None => return Err(unusable(format!("{TOKEN_REFERENCE} stands for no token here"))),
+                    None => return Err(unusable(format!("{TOKEN_REFERENCE} is not available here"))),
                 },
                 SecretPart::Env(name) => self.variable(name)?,
                 SecretPart::File { path, key: None } => self.file(&format!("${{file:{path}}}"), path).await?,
@@ -60,10 +60,10 @@ impl SecretSources {
         Ok(text)
     }
 
-    /// The values with every reference replaced by what it names; the error names the key, and no value.
+    /// Replaces every reference in `values` with its value. An error names the key, never a value.
     ///
     /// # Errors
-    /// When something that is named does not exist or may not be read.
+    /// When a referenced variable or file does not exist or may not be read.
     pub async fn resolve_all(&self, values: &Config) -> Result<Config, String> {
         let mut resolved = Config::new();
         for (key, value) in values {
@@ -85,18 +85,18 @@ impl SecretSources {
         std::env::var(name).map_err(|_| unusable(format!("${{env:{name}}} is not set on this node")))
     }
 
-    /// Connect trims the value of a key, and a file's last line end is nobody's secret.
+    /// Reads one key of a properties file. The value is trimmed, as in Kafka Connect.
     async fn property(&self, path: &str, key: &str) -> Result<String, Error> {
         let reference = format!("${{file:{path}:{key}}}");
         let text = self.file(&reference, path).await?;
         let properties = twinfeed_properties::read(&text);
-        let mut properties =
-            properties.map_err(|why| unusable(format!("{reference} is in no .properties file: {why}")))?;
+        let mut properties = properties
+            .map_err(|why| unusable(format!("{reference} does not refer to a valid .properties file: {why}")))?;
         let value = properties.remove(key).map(|value| value.trim().to_owned());
         value.ok_or_else(|| unusable(format!("{reference} names a key that the file does not have")))
     }
 
-    /// What a file holds; errors name the reference to it.
+    /// Reads a file, without its trailing line ends. Errors name `reference`.
     async fn file(&self, reference: &str, path: &str) -> Result<String, Error> {
         let refused = |why: &str| unusable(format!("{reference} {why}"));
         let root = tokio::fs::canonicalize(&self.file_root)
@@ -107,8 +107,9 @@ impl SecretSources {
         if !real.starts_with(&root) {
             return Err(refused(&format!("is not below {}", self.file_root.display())));
         }
-        // Looked at before it is opened, as a device may do something then, and again after, as it may be another by now: opening a FIFO
-        // would block, and no link leads out again.
+        // Check the file type before opening, since opening a device can have side effects, and again afterwards, since
+        // the file may have been replaced. The flags keep a FIFO from blocking and a new symbolic link from escaping
+        // the root.
         let kind = tokio::fs::metadata(&real).await.map_err(|_| refused("cannot be read"))?;
         if !kind.is_file() {
             return Err(refused("is not a regular file"));
@@ -152,9 +153,7 @@ mod tests {
         std::fs::write(root.join("no pairs"), "a=\\users canary").expect("written");
         std::fs::write(dir.path().join("outside"), "canary").expect("written");
         std::os::unix::fs::symlink(dir.path().join("outside"), root.join("link")).expect("linked");
-        std::fs::File::create(root.join("large"))
-            .and_then(|file| file.set_len(1 << 30))
-            .expect("a gibibyte without blocks");
+        std::fs::File::create(root.join("large")).and_then(|file| file.set_len(1 << 30)).expect("a sparse 1 GiB file");
         std::fs::write(root.join("longer"), vec![b'x'; 70_000]).expect("written");
         std::fs::write(dir.path().join("root-beside"), "canary").expect("written");
         std::os::unix::fs::symlink("/dev/zero", root.join("zero")).expect("linked");
@@ -166,10 +165,10 @@ mod tests {
         let shown = root.display();
 
         assert_eq!(resolved(&sources, &format!("Bearer ${{file:{shown}/token}}")).await.as_deref(), Ok("Bearer s3"));
-        // Nothing resolved is resolved again.
+        // Resolved values are not resolved again.
         let pairs = format!("${{file:{shown}/pairs:b}}");
         assert_eq!(resolved(&sources, &pairs).await.as_deref(), Ok("two ${file:/etc/hostname}"));
-        // As Kubernetes mounts a secret, and changes it.
+        // This is how Kubernetes mounts and updates a secret.
         for (version, secret) in [("..1", "old"), ("..2", "new")] {
             std::fs::create_dir(root.join(version)).expect("created");
             std::fs::write(root.join(version).join("key"), secret).expect("written");
@@ -208,7 +207,7 @@ mod tests {
             let refusal = resolved(&sources, &format!("${{file:{outside}}}")).await.expect_err(outside);
             assert!(refusal.contains("is not below"), "{refusal}");
         }
-        // Another place than this process is started in must not make another file of it.
+        // A relative path must not resolve to a secret that depends on the working directory.
         assert!(resolved(&sources, "${file:token}").await.expect_err("relative").contains("does not exist"));
         let nowhere = SecretSources { file_root: dir.path().join("nowhere"), ..sources };
         let refusal = resolved(&nowhere, &format!("${{file:{shown}/token}}")).await.expect_err("no root");

@@ -1,22 +1,22 @@
-//! What a dial sent that must not come back in a text: servers quote tokens in the body of a refusal or the reason of a
-//! close frame. `dial` notes it, whoever shows a server's words asks `without`. It knows nothing of what is secret in
-//! itself: header values, query values and resolved references all count.
+//! Redacts the values that a dial sent from the server's replies: servers quote tokens in error bodies and close
+//! reasons. `dial` records the values, and any code that shows text from a server calls `without`. It does not try to
+//! tell which values are secret: header values, query values and resolved references all count.
 
 use super::error::printable;
 use crate::model::{redaction::secrets_of_messages, secret::HIDDEN, sensitive::looks_like_token};
 
-/// Shorter values are not hidden: they are no secrets, and hiding each `1` would garble every text.
+/// Shorter values are not redacted: they are not secrets, and hiding every `1` would garble the text.
 const CHARS_MIN: usize = 4;
 
-/// Of a message of the server, so much is shown.
+/// Maximum number of characters shown of a message from the server.
 const QUOTE_CHARS_MAX: usize = 160;
 
-/// Values that were sent, without `Debug` on purpose.
+/// The values that were sent. No `Debug`: they may be secrets.
 #[derive(Clone, Default)]
 pub(super) struct Sent(Vec<String>);
 
 impl Sent {
-    /// Notes a value, and what follows a scheme like `Bearer` in it.
+    /// Records a value, and separately the part after a scheme such as `Bearer`.
     pub(super) fn note(&mut self, value: &str) {
         let (whole, rest) = (value.trim(), value.trim().split_once(' ').map_or("", |(_, rest)| rest.trim()));
         for value in [whole, rest] {
@@ -24,12 +24,12 @@ impl Sent {
                 self.0.push(value.to_owned());
             }
         }
-        // The longest first: it may contain a shorter one.
+        // Longest first, because a value may contain a shorter one.
         self.0.sort_by_key(|value| std::cmp::Reverse(value.len()));
         self.0.dedup();
     }
 
-    /// Notes the values of a query.
+    /// Records the values of a query string.
     pub(super) fn note_query(&mut self, path_and_query: &str) {
         if let Some((_, query)) = path_and_query.split_once('?') {
             self.note(query);
@@ -37,25 +37,25 @@ impl Sent {
         }
     }
 
-    /// Notes those of a list that look like tokens; the others are names, and of use to whoever reads an error.
+    /// Records the list elements that look like tokens. The others are names, which are useful in an error.
     pub(super) fn note_tokens(&mut self, list: &str) {
         list.split(',').map(str::trim).filter(|text| looks_like_token(text)).for_each(|text| self.note(text));
     }
 
-    /// Notes what subscription messages say that is hidden wherever they are shown.
+    /// Records the values in subscription messages that are redacted wherever the messages are shown.
     pub(super) fn note_messages(&mut self, messages: &[String]) {
         secrets_of_messages(messages).iter().for_each(|secret| self.note(secret));
     }
 
-    /// The beginning of a message of the server, fit for display.
+    /// Returns the start of a message from the server, redacted and safe to display.
     pub(super) fn quoted(&self, message: &[u8]) -> String {
         let text = String::from_utf8_lossy(message);
-        // Written anew: an escape, such as that of a slash, must not keep a secret from being found.
+        // Re-serialise JSON, so that an escape such as `\/` cannot hide a secret from the search.
         let plain = serde_json::from_str::<serde_json::Value>(&text).map(|json| json.to_string());
         printable(&self.without(plain.as_deref().unwrap_or(&text)), QUOTE_CHARS_MAX)
     }
 
-    /// A text of the server without them. A text may have been cut off in the middle of one.
+    /// Redacts the recorded values from a server's text, including a value that is truncated at the end of the text.
     pub(super) fn without(&self, text: &str) -> String {
         let mut shown = text.to_owned();
         for value in &self.0 {

@@ -1,6 +1,6 @@
-//! One subscription kept alive: dial, read until the end, wait, dial again. A worker starts a session per subscription
-//! (`Session::run` under its own spawner) and stops it by the handle. Every connection is a new subscription with a new
-//! random id: what one connection sent says nothing about the position of the next.
+//! Keeps one subscription alive: dial, read until the connection ends, wait, dial again. A worker spawns `Session::run`
+//! for each subscription and stops it through the handle. Every connection is a new subscription with a new random id,
+//! because what one connection delivered implies nothing about where the next one starts.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,26 +27,26 @@ use crate::model::{
 };
 use crate::queue::{self, Receiver, Sender};
 
-/// Bytes that may wait between socket and writer, unless one message may be larger. A second of a busy feed.
+/// Bytes that may queue between socket and writer, unless one message may be larger. About a second of a busy feed.
 const INBOX_BYTES: usize = 1024 * 1024;
 
-/// What to subscribe to.
+/// The URL and settings of a subscription.
 #[derive(Debug, Clone)]
 pub struct Subscription {
-    /// The primary's or the secondary's URL of `spec`.
+    /// The primary or the secondary URL of `spec`.
     pub url: FeedUrl,
     pub spec: Arc<FeedSpec>,
     pub dial: DialOptions,
 }
 
 impl Subscription {
-    /// The primary subscription of `spec`, or its secondary one.
+    /// Creates the primary subscription of `spec`, or the secondary one.
     pub fn new(spec: FeedSpec, secondary: bool, dial: DialOptions) -> Self {
         let url = spec.secondary_url.as_ref().filter(|_| secondary).unwrap_or(&spec.primary_url).clone();
         Self { url, spec: Arc::new(spec), dial }
     }
 
-    /// The same feed by the other URL, if it has two.
+    /// Returns the other subscription: the same feed at the other URL, if it has two.
     pub fn twin(&self) -> Self {
         let Self { url, spec, dial } = self;
         let other = spec.secondary_url.as_ref().filter(|secondary| *secondary != url).unwrap_or(&spec.primary_url);
@@ -54,23 +54,24 @@ impl Subscription {
     }
 }
 
-/// The way of a session's events to its writer: at most `websocket.message.queue.size` frames, and at most 1 MiB or one
-/// message. Beside it a session holds one batch that waits for room, of at most 256 frames and 256 KiB and one message.
+/// Creates the channel from a session to its writer. It holds at most `websocket.message.queue.size` frames, and at
+/// most 1 MiB or one message. A session also holds one batch that waits for space: up to 256 frames, and 256 KiB plus
+/// one message.
 pub fn inbox(spec: &FeedSpec) -> (Sender<FeedEvent>, Receiver<FeedEvent>) {
     queue::channel(spec.queue_frames_max, INBOX_BYTES.max(spec.message_bytes_max))
 }
 
-/// The running side of a subscription.
+/// The task that keeps a subscription alive.
 #[derive(Debug)]
 pub struct Session {
     subscription: Subscription,
     outlet: Outlet,
     asked: watch::Receiver<String>,
-    /// No dial begins before.
+    /// Earliest time of the next dial.
     away: watch::Receiver<Instant>,
 }
 
-/// The controlling side. Dropping it stops the session.
+/// The handle that controls a session. Dropping it stops the session.
 #[derive(Debug)]
 pub struct SessionHandle {
     stop: DropGuard,
@@ -80,18 +81,18 @@ pub struct SessionHandle {
 }
 
 impl SessionHandle {
-    /// Connection state, reconnect count, last message and last error, as they change.
+    /// Returns a watch of the connection state, reconnect count, last message and last error.
     pub fn status(&self) -> watch::Receiver<SubscriptionReport> {
         self.status.clone()
     }
 
-    /// Ends the live connection and dials anew at once; `Closed` carries the reason, no failure is counted. Does nothing
-    /// while there is no connection: one is being made.
+    /// Closes the current connection and reconnects immediately. `Closed` carries the reason, and no failure is
+    /// counted. Does nothing while there is no connection, since one is already being opened.
     pub fn reconnect(&self, reason: &str) {
         self.asks.send_replace(reason.to_owned());
     }
 
-    /// Lets no dial begin for so long from now on. A live connection goes on until it ends.
+    /// Blocks new dials for `wait` from now. An open connection is not affected.
     pub fn stay_away(&self, wait: Duration) {
         self.away.send_replace(Instant::now() + wait);
     }
@@ -105,10 +106,10 @@ impl SessionHandle {
     }
 }
 
-/// What becomes of a session after an attempt or a connection.
+/// The next step of a session after an attempt or a connection.
 enum Next {
     Stopped,
-    /// Dial after so long.
+    /// Dial again after this delay.
     Again(Duration),
     GivesUp(String),
 }
@@ -126,7 +127,7 @@ impl Session {
         (Self { subscription, outlet: Outlet { events: out, status, stop, url }, asked, away: until }, handle)
     }
 
-    /// Keeps the subscription alive until it is stopped or gives up, which its last event says.
+    /// Keeps the subscription alive until it is stopped or gives up. Giving up is reported in a final event.
     pub async fn run(mut self) {
         let spec = Arc::clone(&self.subscription.spec);
         let mut backoff = Backoff::new(spec.reconnect_interval_ms, spec.reconnect_backoff_max_ms);
@@ -149,10 +150,11 @@ impl Session {
         }
     }
 
-    /// One dial, and the connection that comes of it until its end.
+    /// Dials once and reads the resulting connection until it ends.
     async fn attempt(&mut self, spec: &FeedSpec, backoff: &mut Backoff) -> Next {
         let Subscription { url, dial: options, .. } = &self.subscription;
-        // On the heap, which has it back once there is a connection: it takes more room than that, and is over in a moment.
+        // Boxed, because the dial future is larger than the connection's and short-lived: its memory is freed on
+        // connect.
         let dialing = dial(url, spec, options, |host, wait| self.outlet.waits(host, wait)).boxed();
         let dialed = tokio::select! {
             biased;
@@ -181,19 +183,19 @@ impl Session {
         if self.outlet.closed(subscription, kind, reason).await { next } else { Next::Stopped }
     }
 
-    /// No subscription came of an attempt.
+    /// Handles an attempt that did not result in a subscription.
     async fn connect_failed(&self, error: &Error, backoff: &mut Backoff) -> Next {
         let wait = backoff.failed(rand::random()).max(error.asked_to_wait().unwrap_or_default());
         let (reason, attempt, retry_in_ms) = (error.reason(), backoff.attempts(), milliseconds(wait));
         if attempt <= 1 {
             warn!(url = %self.subscription.url.public, attempt, retry_in_ms, reason, "cannot subscribe");
         } else {
-            // Status, metrics and events carry the repetition; a warning per attempt would drown the log.
+            // Status, metrics and events report repeated failures; a warning per attempt would flood the log.
             debug!(url = %self.subscription.url.public, attempt, retry_in_ms, reason, "cannot subscribe");
         }
         self.outlet.status.send_modify(|status| status.last_error.clone_from(&reason));
         let next = self.next(error, backoff, wait);
-        // The last failure is told by what comes of it: there is no next attempt.
+        // The last failure is reported by `GaveUp` instead, since there is no next attempt.
         if matches!(next, Next::GivesUp(_))
             || self.outlet.tell(FeedEvent::ConnectFailed { kind: error.kind(), reason, attempt, retry_in_ms }).await
         {
@@ -215,7 +217,7 @@ impl Session {
     }
 }
 
-/// Returns when the wait is over, which may become another one meanwhile.
+/// Waits until the deadline in `until`, which may change meanwhile.
 async fn stay_away(until: &mut watch::Receiver<Instant>, waits: impl Fn(Duration)) {
     loop {
         let at = *until.borrow_and_update();

@@ -1,5 +1,5 @@
-//! TLS towards a feed: the public authorities and those of a connector's file. Configurations are kept, so that a
-//! reconnect resumes its session; the file is read for every dial, so that a rotated one counts from the next connection.
+//! TLS to a feed, trusting the public CAs and those in a connector's CA file. Configurations are cached so that a
+//! reconnect resumes its TLS session. The file is read on every dial, so a rotated file applies to the next connection.
 
 use std::{
     collections::HashMap,
@@ -21,18 +21,18 @@ use super::error::Error;
 
 /// Largest CA file read, in bytes.
 const CA_FILE_BYTES_MAX: u64 = 1024 * 1024;
-/// Configurations kept; each holds up to 256 sessions. A node has a handful of files.
+/// Maximum number of cached configurations; each holds up to 256 sessions. A node normally has a handful.
 const CONFIGS_MAX: usize = 64;
 
-/// A CA file, and the fingerprint of what the client shows.
+/// The path of a CA file, and the fingerprint of the client certificate and key.
 type Identity = (Option<String>, u128);
 
-/// The configurations of a node, by CA file and the client's certificate.
+/// A node's cache of TLS configurations, by CA file and client certificate.
 #[derive(Clone, Default)]
 pub struct TlsConfigs(Arc<Mutex<HashMap<Identity, Kept>>>);
 
 struct Kept {
-    /// Of the file's content. Who can make two files collide can write either of them.
+    /// Hash of the CA file. It need not be cryptographic: anyone who can craft a collision can already write the file.
     fingerprint: u128,
     config: Arc<ClientConfig>,
 }
@@ -44,24 +44,24 @@ impl fmt::Debug for TlsConfigs {
 }
 
 impl TlsConfigs {
-    /// The configuration that trusts the public authorities and those of `ca_file`, and shows the certificate of `client_pem`.
+    /// Returns a configuration that trusts the public CAs and those in `ca_file`, and presents the certificate in
+    /// `client_pem`.
     pub(super) async fn trusting(
         &self,
         ca_file: Option<&str>,
         client_pem: Option<&str>,
     ) -> Result<Arc<ClientConfig>, Error> {
-        let unusable = |path: &str, why: String| Error::Unusable(format!("authorities in {path}: {why}"));
+        let unusable = |path: &str, why: String| Error::Unusable(format!("CA file {path}: {why}"));
         let pem = match ca_file {
             None => Vec::new(),
             Some(path) => read(Path::new(path)).await.map_err(|why| unusable(path, why))?,
         };
         let client = client_pem.unwrap_or_default();
         let (key, fingerprint) = ((ca_file.map(str::to_owned), xxh3_128(client.as_bytes())), xxh3_128(&pem));
-        let kept =
-            self.0.lock().expect("nothing panics while it holds the configurations").get(&key).and_then(|kept| {
-                let is_same = kept.fingerprint == fingerprint;
-                is_same.then(|| Arc::clone(&kept.config))
-            });
+        let kept = self.0.lock().expect("no panic while the configurations are locked").get(&key).and_then(|kept| {
+            let is_same = kept.fingerprint == fingerprint;
+            is_same.then(|| Arc::clone(&kept.config))
+        });
         if let Some(config) = kept {
             return Ok(config);
         }
@@ -72,7 +72,7 @@ impl TlsConfigs {
         let roots = roots(further).map_err(|why| unusable(ca_file.unwrap_or_default(), why))?;
         let config =
             config(roots, client_pem).map_err(|why| Error::Unusable(format!("twinfeed.tls.client.pem: {why}")))?;
-        let mut configs = self.0.lock().expect("nothing panics while it holds the configurations");
+        let mut configs = self.0.lock().expect("no panic while the configurations are locked");
         if configs.len() >= CONFIGS_MAX && !configs.contains_key(&key) {
             configs.clear();
         }
@@ -81,7 +81,7 @@ impl TlsConfigs {
     }
 }
 
-/// The TLS handshake with `host`, a name or an address.
+/// Performs the TLS handshake with `host`, a name or an address.
 pub(super) async fn handshake(
     host: &str,
     config: Arc<ClientConfig>,
@@ -112,10 +112,10 @@ fn config(roots: RootCertStore, client_pem: Option<&str>) -> Result<Arc<ClientCo
     let builder = builder.with_root_certificates(roots);
     let Some(pem) = client_pem else { return Ok(Arc::new(builder.with_no_client_auth())) };
     let chain = certificates(pem.as_bytes())?;
-    // Like that of the certificates, the parser's error may quote the text.
+    // Drop the parser's error, as for certificates: it may quote the input.
     let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| "holds no PEM private key")?;
     let config = builder.with_client_auth_cert(chain, key);
-    config.map(Arc::new).map_err(|_| "the private key is not that of the certificate".into())
+    config.map(Arc::new).map_err(|_| "the private key does not match the certificate".into())
 }
 
 async fn read(path: &Path) -> Result<Vec<u8>, String> {
@@ -130,7 +130,7 @@ async fn read(path: &Path) -> Result<Vec<u8>, String> {
 }
 
 fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    // The parser's error quotes the file's content; a path to something else than certificates must not reveal it.
+    // The parser's error quotes the content, which must not leak if the path points to some other file.
     let parsed: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     match parsed {
         Ok(certificates) if !certificates.is_empty() => Ok(certificates),
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_configuration_is_kept_until_its_file_changes() {
+    async fn a_configuration_is_cached_until_its_file_changes() {
         let dir = tempfile::tempdir().expect("a directory");
         let file = dir.path().join("ca.pem");
         std::fs::write(&file, pem("one")).expect("written");
@@ -157,11 +157,11 @@ mod tests {
         assert!(Arc::ptr_eq(&first, &configs.trusting(path, None).await.expect("usable")), "sessions are resumed");
         assert!(
             !Arc::ptr_eq(&first, &configs.trusting(None, None).await.expect("usable")),
-            "not with other authorities"
+            "other CAs need another configuration"
         );
         std::fs::write(&file, pem("two")).expect("written");
         let second = configs.trusting(path, None).await.expect("usable");
-        assert!(!Arc::ptr_eq(&first, &second), "the rotated file counts");
+        assert!(!Arc::ptr_eq(&first, &second), "the rotated file is used");
         std::fs::write(&file, "nothing").expect("written");
         assert!(configs.trusting(path, None).await.expect_err("refused").reason().contains("holds no PEM certificate"));
     }

@@ -1,6 +1,6 @@
-//! The tokens of a node: each is kept for all connections with the same credentials, and asked for anew before it expires or once a feed
-//! has refused it. `dial` wants one for each attempt of a connector that has a token server; connections that stand are left alone.
-//! `grant` asks the server. Nothing here shows a token.
+//! The node's cache of OAuth 2.0 tokens. A token is shared by all connections with the same credentials, and is renewed
+//! before it expires or once a feed rejects it. `dial` gets one for each attempt; established connections are not
+//! affected. `grant` sends the request. Tokens are never logged or shown.
 
 use std::{
     collections::HashMap,
@@ -14,12 +14,12 @@ use tracing::warn;
 
 use super::grant::{Grant, Refused};
 
-/// Credentials whose tokens are kept. A node has a few.
+/// Maximum number of credentials whose tokens are cached. A node normally has a few.
 const KEPT_MAX: usize = 1024;
-/// A longer life is cut to this: a clock has an end.
+/// Upper bound on a token's lifetime, so that adding it to an `Instant` cannot overflow.
 const LIFE_MAX: Duration = Duration::from_secs(366 * 86_400);
 
-/// Clones share the tokens.
+/// The token cache. Clones share it.
 #[derive(Clone, Default)]
 pub struct Tokens(Arc<Mutex<HashMap<Grant, Arc<Place>>>>);
 
@@ -29,44 +29,44 @@ impl fmt::Debug for Tokens {
     }
 }
 
-/// Where the token of some credentials is kept.
+/// The cache entry for one set of credentials.
 #[derive(Default)]
 struct Place {
     token: Mutex<Option<Token>>,
-    /// Held by who asks the server: the others wait for the same answer. The last refusal, and until when it counts.
+    /// The last failure and when it expires. Locked during a request, so that other callers wait for the same response.
     asking: tokio::sync::Mutex<Option<(Instant, String)>>,
 }
 
-/// What a server has given. Without `Debug` on purpose.
+/// A token issued by a server. No `Debug`: it is a secret.
 #[derive(Clone)]
 pub(super) struct Token {
     text: String,
-    /// When it is due for renewal, and when it ends. None: the server did not say, so it is good until it is refused.
+    /// When renewal is due, and when the token expires. `None` if the server gave no lifetime: valid until rejected.
     life: Option<(Instant, Instant)>,
 }
 
 impl Token {
     pub(super) fn new(text: String, life: Option<Duration>) -> Self {
         let now = Instant::now();
-        // A fifth of it is left for a server that is away.
+        // Renew with a fifth of the lifetime left, in case the token server is unavailable.
         let life = life.map(|life| life.min(LIFE_MAX)).map(|life| (now + life * 4 / 5, now + life));
         Self { text, life }
     }
 }
 
-/// The token that one connection is made with.
+/// The token used for one connection.
 #[derive(Clone)]
 pub(super) struct Bearer {
     place: Arc<Place>,
     pub(super) text: String,
-    /// Asked for by this very attempt.
+    /// This attempt requested the token; it did not come from the cache.
     pub(super) is_new: bool,
 }
 
 impl Bearer {
-    /// The feed does not take it: whoever needs one next asks for another.
+    /// Removes the token from the cache because the feed rejected it. The next caller requests a new one.
     pub(super) fn refused(&self) {
-        let mut kept = self.place.token.lock().expect("nothing panics while it holds the token");
+        let mut kept = self.place.token.lock().expect("no panic while the token is locked");
         if kept.as_ref().is_some_and(|token| token.text == self.text) {
             *kept = None;
         }
@@ -74,8 +74,8 @@ impl Bearer {
 }
 
 impl Tokens {
-    /// The token for `grant`: the one that is kept, or a new one, which `asking` brings; or why there is none. Cancel safe: the next one
-    /// asks again.
+    /// Returns the cached token for `grant`, or a new one from `asking`, or the reason why there is none. Cancel safe:
+    /// the next caller repeats the request.
     pub(super) async fn bearer(
         &self,
         grant: &Grant,
@@ -94,7 +94,7 @@ impl Tokens {
                 Ok(token) => {
                     *refused = None;
                     let bearer = Bearer { place: Arc::clone(&place), text: token.text.clone(), is_new: true };
-                    *place.token.lock().expect("nothing panics while it holds the token") = Some(token);
+                    *place.token.lock().expect("no panic while the token is locked") = Some(token);
                     return Ok(bearer);
                 }
                 Err(Refused { why, wait }) => *refused = Some((Instant::now() + wait, why)),
@@ -102,12 +102,12 @@ impl Tokens {
         }
         let why = refused.as_ref().map_or("", |(_, why)| why.as_str());
         let still_good = place.kept(|(_, ends_at)| ends_at).ok_or_else(|| why.to_owned())?;
-        warn!(why, "a token cannot be renewed and is used until it ends");
+        warn!(why, "cannot renew a token; using it until it expires");
         Ok(still_good)
     }
 
     fn place(&self, grant: &Grant) -> Arc<Place> {
-        let mut places = self.0.lock().expect("nothing panics while it holds the places");
+        let mut places = self.0.lock().expect("no panic while the token cache is locked");
         if places.len() >= KEPT_MAX && !places.contains_key(grant) {
             places.clear();
         }
@@ -116,9 +116,9 @@ impl Tokens {
 }
 
 impl Place {
-    /// The token, if the end that counts has not come.
+    /// Returns the token, unless the deadline that `end` selects has passed.
     fn kept(self: &Arc<Self>, end: fn((Instant, Instant)) -> Instant) -> Option<Bearer> {
-        let kept = self.token.lock().expect("nothing panics while it holds the token");
+        let kept = self.token.lock().expect("no panic while the token is locked");
         let token = kept.as_ref().filter(|token| token.life.is_none_or(|life| Instant::now() < end(life)))?;
         Some(Bearer { place: Arc::clone(self), text: token.text.clone(), is_new: false })
     }
@@ -143,14 +143,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_token_is_renewed_before_it_ends_and_used_until_then_if_the_server_is_away() {
+    async fn a_token_is_renewed_early_and_used_until_expiry_if_the_server_is_down() {
         let (tokens, second) = (Tokens::default(), Duration::from_secs(1));
         assert_eq!(text(&tokens, token("1", 100)).await.as_deref(), Ok("1"));
         tokio::time::advance(79 * second).await;
         assert_eq!(text(&tokens, token("2", 100)).await.as_deref(), Ok("1"));
         tokio::time::advance(second).await;
         assert_eq!(text(&tokens, away()).await.as_deref(), Ok("1"));
-        assert_eq!(text(&tokens, token("2", 100)).await.as_deref(), Ok("1"), "nobody asks again so soon");
+        assert_eq!(text(&tokens, token("2", 100)).await.as_deref(), Ok("1"), "the failure is still cached");
         tokio::time::advance(second).await;
         assert_eq!(text(&tokens, token("2", 100)).await.as_deref(), Ok("2"));
         tokio::time::advance(100 * second).await;
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_thousand_who_want_a_token_at_once_ask_one_time() {
+    async fn a_thousand_concurrent_callers_share_one_token_request() {
         let (tokens, asked) = (Tokens::default(), std::sync::atomic::AtomicUsize::new(0));
         for answers in [away, || token("1", 100)] {
             let grant = Grant::default();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_token_that_was_refused_is_forgotten() {
+    fn only_the_rejected_token_is_removed() {
         let place = Arc::new(Place::default());
         let bearer = |text: &str| Bearer { place: Arc::clone(&place), text: text.to_owned(), is_new: false };
         *place.token.lock().expect("no panic") = Some(Token::new("2".to_owned(), None));

@@ -1,6 +1,6 @@
-//! The HTTP/1.1 upgrade of RFC 6455: writes the request, reads the answer within bounds, and checks it. Called by `dial`
-//! with an open stream. Ours beside the library's, which takes header lists for single values and forgets what a server
-//! says when it refuses. Lenient where an RFC lets servers choose, strict where bytes would be misread.
+//! The HTTP/1.1 upgrade of RFC 6455: writes the request, reads a size-limited response, and validates it. `dial` calls
+//! it with an open stream. It replaces tungstenite's handshake, which treats header lists as single values and discards
+//! the body of a refusal. Lenient where an RFC gives servers a choice, strict where bytes would be misread.
 
 use std::time::{Duration, SystemTime};
 
@@ -19,26 +19,26 @@ use super::{
 };
 use crate::model::{feed_url::Endpoint, frame::EndKind};
 
-/// Status line and headers of an answer, at most, interim answers included.
+/// Maximum size of a response's status line and headers, including interim responses.
 const ANSWER_BYTES_MAX: usize = 16 * 1024;
-/// Header lines of an answer, at most.
+/// Maximum number of header lines in a response.
 const ANSWER_HEADERS_MAX: usize = 128;
-/// Of a refusal's body, so much is read, for so long: it is for an operator's eyes.
+/// Maximum size and wait for the body of a refusal, which is read only to show it to the operator.
 const BODY_BYTES_MAX: usize = 2048;
 const BODY_WAIT: Duration = Duration::from_millis(500);
 const BODY_SHOWN_CHARS: usize = 120;
 
 pub(super) const USER_AGENT: &str = concat!("twinfeed/", env!("CARGO_PKG_VERSION"));
 
-/// A request that waits to be written, with what the answer is checked against.
+/// A serialised request, and the values that its response is checked against.
 pub(super) struct Request {
     head: Vec<u8>,
     accept: String,
-    /// Subprotocols that were asked for.
+    /// The requested subprotocols.
     protocols: Vec<String>,
 }
 
-/// Status line and headers of an answer. Names are in lower case.
+/// Status and headers of a response. Names are in lower case.
 #[derive(Debug, Default)]
 struct Answer {
     status: u16,
@@ -46,7 +46,7 @@ struct Answer {
 }
 
 impl Request {
-    /// The request for `endpoint`. A header that is given takes the place of ours.
+    /// Builds the upgrade request for `endpoint`. A header in `headers` replaces the default of the same name.
     pub(super) fn new(endpoint: &Endpoint, headers: &[(String, HeaderValue)]) -> Self {
         let key = generate_key();
         let own = [
@@ -68,7 +68,7 @@ impl Request {
                 line(name, value.as_bytes());
             }
         }
-        // Names as they were given: there are servers that mind the case.
+        // Keep the configured spelling of names: some servers are case-sensitive.
         headers.iter().for_each(|(name, value)| line(name, value.as_bytes()));
         head.extend_from_slice(b"\r\n");
         let asked = headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("sec-websocket-protocol"));
@@ -76,7 +76,7 @@ impl Request {
         Self { head, accept: derive_accept_key(key.as_bytes()), protocols }
     }
 
-    /// The request to a proxy for a tunnel to `endpoint`.
+    /// Builds the CONNECT request that asks a proxy for a tunnel to `endpoint`.
     pub(super) fn tunnel(endpoint: &Endpoint, authorization: Option<&HeaderValue>) -> Self {
         let host = if endpoint.host.contains(':') { format!("[{}]", endpoint.host) } else { endpoint.host.clone() };
         let to = format!("{host}:{}", endpoint.port);
@@ -90,7 +90,7 @@ impl Request {
         Self { head, accept: String::new(), protocols: Vec::new() }
     }
 
-    /// Whether `answer` upgrades the connection to what was asked for.
+    /// Checks that `answer` upgrades the connection to what was requested.
     fn check(&self, answer: &Answer) -> Result<(), String> {
         let missing = |what: &str| Err(format!("the server answered 101 without {what}"));
         // A protocol may carry a version after a slash.
@@ -108,23 +108,23 @@ impl Request {
         }
         if accepts.any(|accept| accept != self.accept) {
             return Err(
-                "the server's Sec-WebSocket-Accept is not the answer to this request: a cache or a proxy that \
-                        does not know websockets"
+                "the server's Sec-WebSocket-Accept does not match the request; check for a cache or proxy that does not \
+                 support websockets"
                     .into(),
             );
         }
         if let Some(extension) = answer.elements("sec-websocket-extensions").first() {
             let name = printable(extension.split(';').next().unwrap_or_default().trim(), 60);
             return Err(format!(
-                "the server insists on the extension {name}, which was not offered; turn it off there for clients that \
-                 do not offer it"
+                "the server selected the extension {name}, which was not offered; disable it on the server for clients \
+                 that do not offer it"
             ));
         }
         match answer.elements("sec-websocket-protocol").as_slice() {
             [] => Ok(()),
             [chosen] if self.protocols.contains(chosen) => Ok(()),
             chosen => Err(format!(
-                "the server chose the subprotocol {}, which was not asked for; ask for it with the header \
+                "the server chose the subprotocol {}, which was not requested; request it with the header \
                  Sec-WebSocket-Protocol in websocket.headers",
                 printable(&chosen.join(", "), 60)
             )),
@@ -137,7 +137,7 @@ impl Answer {
         self.headers.iter().filter(move |(given, _)| given == name).map(|(_, value)| value.as_str())
     }
 
-    /// The elements of a list header, of all its lines.
+    /// Returns the elements of a list header, across all its lines.
     fn elements(&self, name: &str) -> Vec<String> {
         self.values(name).flat_map(elements).collect()
     }
@@ -147,12 +147,12 @@ impl Answer {
     }
 }
 
-/// The elements of a list as RFC 9110 writes it.
+/// Splits a comma-separated list (RFC 9110) into its elements.
 fn elements(list: &str) -> Vec<String> {
     list.split(',').map(str::trim).filter(|element| !element.is_empty()).map(str::to_owned).collect()
 }
 
-/// The answer's beginning that was read, and the bytes after it.
+/// A response head, and the bytes that were read after it.
 pub(super) struct Answered {
     answer: Answer,
     rest: BytesMut,
@@ -163,19 +163,19 @@ impl Answered {
         self.answer.status
     }
 
-    /// Bytes came behind the answer.
+    /// Returns true if bytes followed the response head.
     pub(super) fn has_rest(&self) -> bool {
         !self.rest.is_empty()
     }
 
-    /// Where the server sends whoever asks, if it does.
+    /// Returns the target if the response is a redirect.
     pub(super) fn location(&self) -> Option<&str> {
         let is_redirect = matches!(self.answer.status, 301 | 302 | 303 | 307 | 308);
         self.answer.values("location").next().filter(|_| is_redirect)
     }
 }
 
-/// Writes the request and reads the head of the final answer.
+/// Writes the request and reads the head of the final response.
 pub(super) async fn exchange<S>(stream: &mut S, request: &Request) -> Result<Answered, Error>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -192,11 +192,11 @@ where
             let why = "the server closed the connection instead of answering the websocket upgrade";
             return Err(Error::ended(EndKind::Handshake, why));
         }
-        // Only a new line can complete the head; the first bytes are looked at to tell what is no HTTP at all.
+        // Only a newline can complete the head. The first bytes are parsed anyway, to detect non-HTTP early.
         if before == 0 || rest[before..].contains(&b'\n') {
             while let Some((answer, length)) = parse(&rest)? {
                 rest.advance(length);
-                // 100 Continue and 103 Early Hints come before the answer.
+                // 100 Continue and 103 Early Hints precede the final response.
                 if !(100..200).contains(&answer.status) || answer.status == 101 {
                     return Ok(Answered { answer, rest });
                 }
@@ -204,13 +204,14 @@ where
             }
         }
         if interim_bytes + rest.len() > ANSWER_BYTES_MAX {
-            let why = format!("the server's answer to the upgrade is longer than {ANSWER_BYTES_MAX} bytes");
+            let why = format!("the server's response to the upgrade is longer than {ANSWER_BYTES_MAX} bytes");
             return Err(Error::ended(EndKind::Handshake, why));
         }
     }
 }
 
-/// The bytes that follow a good answer; a refusal with what the server says, or what is wrong with the answer.
+/// Validates the response and returns the bytes that follow it. Fails with the server's refusal, or with the defect
+/// found.
 pub(super) async fn accepted<S>(
     stream: &mut S,
     request: &Request,
@@ -230,7 +231,7 @@ where
     Ok(rest.freeze())
 }
 
-/// The first answer in `bytes` and its length; None if it is not whole yet.
+/// Parses the first response head in `bytes` and returns it with its length, or `None` if it is incomplete.
 fn parse(bytes: &[u8]) -> Result<Option<(Answer, usize)>, Error> {
     let mut headers = [httparse::EMPTY_HEADER; ANSWER_HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
@@ -247,8 +248,8 @@ fn parse(bytes: &[u8]) -> Result<Option<(Answer, usize)>, Error> {
         Err(error) => {
             // The first byte of a TLS alert or handshake.
             let is_tls = matches!(bytes, [0x15 | 0x16, 0x03, ..]);
-            let hint = if is_tls { "; it speaks TLS: use wss://" } else { "" };
-            let why = format!("the server broke the websocket protocol: its answer is not HTTP/1.1 ({error}){hint}");
+            let hint = if is_tls { "; the server uses TLS, so use wss://" } else { "" };
+            let why = format!("the server broke the websocket protocol: its response is not HTTP/1.1 ({error}){hint}");
             return Err(Error::ended(EndKind::Handshake, why));
         }
     };
@@ -256,11 +257,11 @@ fn parse(bytes: &[u8]) -> Result<Option<(Answer, usize)>, Error> {
         let value = String::from_utf8_lossy(header.value);
         (header.name.to_ascii_lowercase(), value.split_whitespace().collect::<Vec<_>>().join(" "))
     });
-    // A complete answer has a status.
+    // A complete response always has a status.
     Ok(Some((Answer { status: response.code.unwrap_or_default(), headers: headers.collect() }, length)))
 }
 
-/// The beginning of a refusal's body. Nothing of it is needed, so whatever goes wrong leaves it short.
+/// Reads the start of a refusal's body. Best effort: any failure only shortens the result.
 async fn body<S: AsyncRead + Unpin>(stream: &mut S, answer: &Answer, mut read: BytesMut) -> Vec<u8> {
     let is_chunked = answer.elements("transfer-encoding").iter().any(|coding| coding.eq_ignore_ascii_case("chunked"));
     let length = answer.values("content-length").next().and_then(|length| length.parse::<usize>().ok());
@@ -272,7 +273,7 @@ async fn body<S: AsyncRead + Unpin>(stream: &mut S, answer: &Answer, mut read: B
             }
         }
     };
-    // A server that keeps the connection open after a body without an end is not waited for.
+    // Do not wait for a server that keeps the connection open after a body of unknown length.
     let _ = timeout(BODY_WAIT, reading).await;
     if answer.elements("content-encoding").iter().any(|coding| !coding.eq_ignore_ascii_case("identity")) {
         return Vec::new();
@@ -281,7 +282,7 @@ async fn body<S: AsyncRead + Unpin>(stream: &mut S, answer: &Answer, mut read: B
     body[..body.len().min(wanted)].to_vec()
 }
 
-/// The chunks of a body without their frames, as far as they came.
+/// Decodes a chunked body, as far as it has arrived.
 fn joined(mut chunks: &[u8]) -> Vec<u8> {
     let mut body = Vec::new();
     while let Some(end) = chunks.iter().position(|byte| *byte == b'\n') {
@@ -289,7 +290,7 @@ fn joined(mut chunks: &[u8]) -> Vec<u8> {
         let size = usize::from_str_radix(line.split(';').next().unwrap_or_default().trim(), 16).unwrap_or(0);
         let chunk = &chunks[end + 1..];
         body.extend_from_slice(&chunk[..size.min(chunk.len())]);
-        // Behind a chunk comes a line end.
+        // Each chunk is followed by CRLF.
         match chunk.get(size.saturating_add(2)..) {
             Some(next) if size > 0 => chunks = next,
             _ => break,
@@ -298,7 +299,7 @@ fn joined(mut chunks: &[u8]) -> Vec<u8> {
     body
 }
 
-/// One line of a body for display: the title of a page, or the beginning.
+/// Returns one displayable line of a body: the title of an HTML page, or the start of other text.
 pub(super) fn excerpt(body: &[u8], sent: &Sent) -> String {
     let text = String::from_utf8_lossy(body);
     let lower = text.to_ascii_lowercase();

@@ -1,4 +1,4 @@
-//! Tests of the upgrade: what is asked, which answers are one, what of a refusal is shown.
+//! Tests of the upgrade: the request, which responses are accepted, and how a refusal is shown.
 
 use super::*;
 
@@ -13,11 +13,11 @@ fn request(headers: &[(&str, &str)]) -> (Request, String) {
     (request, head)
 }
 
-/// What is said of an answer with these lines; `ACCEPT` stands for the right key.
+/// Validates a 101 response with these header lines. `ACCEPT` stands for the correct key.
 fn answered(asked: &[(&str, &str)], lines: &str) -> Result<(), String> {
     let (request, _) = request(asked);
     let text = format!("HTTP/1.1 101 Switching Protocols\r\n{}\r\n", lines.replace("ACCEPT", &request.accept));
-    let (answer, length) = parse(text.as_bytes()).map_err(|error| error.reason())?.expect("a whole answer");
+    let (answer, length) = parse(text.as_bytes()).map_err(|error| error.reason())?.expect("a complete response");
     assert_eq!(length, text.len());
     request.check(&answer)
 }
@@ -25,7 +25,7 @@ fn answered(asked: &[(&str, &str)], lines: &str) -> Result<(), String> {
 const GOOD: &str = "Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: ACCEPT\r\n";
 
 #[test]
-fn the_request_names_us_once_unless_it_is_told_otherwise() {
+fn the_request_has_one_user_agent_which_can_be_overridden() {
     let (_, head) = request(&[]);
     let agent = format!("\r\nUser-Agent: twinfeed/{}\r\n", env!("CARGO_PKG_VERSION"));
     assert!(head.starts_with("GET /p?q=1 HTTP/1.1\r\nHost: h:1\r\n") && head.ends_with("\r\n\r\n"), "{head}");
@@ -36,7 +36,7 @@ fn the_request_names_us_once_unless_it_is_told_otherwise() {
 }
 
 #[test]
-fn header_lists_are_lists() {
+fn list_headers_are_parsed_as_lists() {
     for lines in [
         GOOD,
         "Upgrade: websocket\r\nConnection: keep-alive, Upgrade\r\nSec-WebSocket-Accept: ACCEPT\r\n",
@@ -50,13 +50,16 @@ fn header_lists_are_lists() {
 }
 
 #[test]
-fn an_answer_that_upgrades_to_something_else_is_none() {
+fn a_response_that_is_not_a_websocket_upgrade_is_refused() {
     for (lines, why) in [
         ("Connection: Upgrade\r\nSec-WebSocket-Accept: ACCEPT\r\n", "without `Upgrade: websocket`"),
         ("Upgrade: websockets\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: ACCEPT\r\n", "without `Upgrade"),
         ("Upgrade: websocket\r\nConnection: no-upgrade\r\nSec-WebSocket-Accept: ACCEPT\r\n", "without `Connection"),
         ("Upgrade: websocket\r\nConnection: Upgrade\r\n", "without `Sec-WebSocket-Accept`"),
-        ("Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: xACCEPT\r\n", "is not the answer"),
+        (
+            "Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: xACCEPT\r\n",
+            "does not match the request",
+        ),
     ] {
         assert!(answered(&[], lines).expect_err(lines).contains(why), "{lines}");
     }
@@ -69,13 +72,13 @@ fn an_extension_that_was_not_offered_is_named() {
         ("x-webkit-deflate-frame", "x-webkit-deflate-frame"),
     ] {
         let refusal = answered(&[], &format!("{GOOD}Sec-WebSocket-Extensions: {value}\r\n")).expect_err("refused");
-        let expected = format!("the server insists on the extension {name}, which was not offered");
+        let expected = format!("the server selected the extension {name}, which was not offered");
         assert!(refusal.starts_with(&expected), "{refusal}");
     }
 }
 
 #[test]
-fn only_a_subprotocol_that_was_asked_for_is_taken() {
+fn only_a_requested_subprotocol_is_accepted() {
     let asked = [("sec-websocket-protocol", "v1.json, v2.json")];
     let chosen = |name: &str| format!("{GOOD}Sec-WebSocket-Protocol: {name}\r\n");
     assert_eq!(answered(&asked, &chosen("v2.json")), Ok(()));
@@ -87,7 +90,7 @@ fn only_a_subprotocol_that_was_asked_for_is_taken() {
 }
 
 #[test]
-fn what_is_not_http_is_said_to_be_none() {
+fn a_response_that_is_not_http_is_reported_as_such() {
     for (bytes, hint) in [(&b"\xff\xff\xff"[..], "not HTTP/1.1"), (b"\x15\x03\x01\0\x02\x02\x28", "use wss://")] {
         let reason = parse(bytes).expect_err("an error").reason();
         assert!(reason.starts_with("the server broke the websocket protocol") && reason.contains(hint), "{reason}");
@@ -96,7 +99,7 @@ fn what_is_not_http_is_said_to_be_none() {
 }
 
 #[test]
-fn of_a_body_the_words_are_shown_and_nothing_that_was_sent() {
+fn an_excerpt_shows_the_text_of_a_body_and_redacts_sent_values() {
     let mut sent = Sent::default();
     sent.note("t0ken");
     for (body, shown) in [
