@@ -1,7 +1,7 @@
-//! What a client that waits for a takeover has yet to look at. Pure.
+//! Schedule of the metadata lookups that keep a standby's client ready for a takeover. Pure.
 //!
-//! Streams come by the hundred, each with a topic of its own. A client that looked at all its partitions for each of them would ask
-//! Kafka for most of the cluster a thousand times; so it looks at those that are new, and lets a few come together first.
+//! Streams are added by the hundred, each with its own topic. Looking up all partitions for each new stream would
+//! request most of the cluster's metadata a thousand times, so only new partitions are looked up, in batches.
 
 use std::{
     collections::BTreeSet,
@@ -10,19 +10,19 @@ use std::{
 
 use super::options::{Partition, Target, partitions_of};
 
-/// Where one stream has come, others follow. A takeover before the look costs a few milliseconds more.
+/// Delay that batches new streams, which tend to arrive together. A takeover before the lookup costs a few ms more.
 const TOGETHER: Duration = Duration::from_secs(2);
-/// After a look that has failed.
+/// Delay after a failed lookup.
 const BACKOFF: Duration = Duration::from_secs(1);
 /// Brokers close connections that were idle for 10 minutes by default.
 const KEEP_WARM: Duration = Duration::from_secs(240);
 
-/// The partitions of a client, and when it looks at which.
+/// The partitions of a client, and when each is due for a lookup.
 pub(super) struct Aim {
     partitions: BTreeSet<Partition>,
     met: BTreeSet<Partition>,
     due: Instant,
-    /// By then all are looked at again.
+    /// When all partitions are looked up again.
     cold: Instant,
 }
 
@@ -36,7 +36,7 @@ impl Aim {
         }
     }
 
-    /// Streams have come or gone.
+    /// Updates the partitions after streams were added or removed.
     pub(super) fn turn(&mut self, targets: &[Target], now: Instant) {
         self.partitions = partitions_of(targets).into_iter().collect();
         self.met.retain(|partition| self.partitions.contains(partition));
@@ -45,12 +45,12 @@ impl Aim {
         }
     }
 
-    /// How long until the next look.
+    /// Returns the time until the next lookup.
     pub(super) fn wait(&self, now: Instant) -> Duration {
         self.due.saturating_duration_since(now)
     }
 
-    /// What to look at now: all if `true` comes with it, as they were not looked at for long.
+    /// Returns the partitions to look up now, and `true` if this is a full refresh.
     pub(super) fn next(&mut self, now: Instant) -> (Vec<Partition>, bool) {
         let all = self.met.is_empty() || now >= self.cold;
         if all {
@@ -59,12 +59,12 @@ impl Aim {
         (self.partitions.difference(&self.met).cloned().collect(), all)
     }
 
-    /// Nothing that was met counts any more.
+    /// Marks every partition as not yet looked up.
     pub(super) fn forget(&mut self) {
         self.met.clear();
     }
 
-    /// These have been looked at, with or without success.
+    /// Records a lookup of these partitions; `met` is true if it succeeded.
     pub(super) fn looked(&mut self, at: Vec<Partition>, met: bool, now: Instant) {
         if met {
             if self.met.is_empty() {
@@ -72,7 +72,7 @@ impl Aim {
             }
             self.met.extend(at.into_iter().filter(|partition| self.partitions.contains(partition)));
         }
-        // Others may have come during the look.
+        // Partitions may have been added during the lookup.
         let has_met_all = self.met.len() == self.partitions.len();
         self.due = match (met, has_met_all) {
             (true, true) => self.cold,
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn each_partition_is_looked_at_once_and_those_that_come_together_together() {
+    fn each_partition_is_looked_up_once_and_new_ones_are_batched() {
         let began = Instant::now();
         let mut aim = Aim::new(&targets(&["a", "b"]), began);
         assert_eq!(aim.wait(began), Duration::ZERO);
@@ -106,7 +106,7 @@ mod tests {
 
         aim.turn(&targets(&["a", "b", "c"]), began);
         aim.turn(&targets(&["a", "c", "d"]), began + TOGETHER / 2);
-        assert_eq!(aim.wait(began), TOGETHER, "the second does not put the first off");
+        assert_eq!(aim.wait(began), TOGETHER, "a second change does not postpone the lookup");
         let (new, all) = aim.next(began + TOGETHER);
         assert_eq!((topics(&new), all), (vec!["c", "d"], false));
         aim.looked(new, false, began);
@@ -114,12 +114,12 @@ mod tests {
         let (new, _) = aim.next(began + BACKOFF);
         aim.looked(new, true, began + BACKOFF);
         aim.turn(&targets(&["a"]), began + BACKOFF);
-        assert_eq!(aim.wait(began), KEEP_WARM, "who goes is no news");
-        assert_eq!(topics(&aim.next(began + KEEP_WARM).0), ["a"], "brokers forget who says nothing");
+        assert_eq!(aim.wait(began), KEEP_WARM, "a removal needs no lookup");
+        assert_eq!(topics(&aim.next(began + KEEP_WARM).0), ["a"], "brokers close idle connections");
 
         let (look, _) = aim.next(began + KEEP_WARM);
         aim.turn(&targets(&["a", "e"]), began + KEEP_WARM);
         aim.looked(look, true, began + KEEP_WARM);
-        assert_eq!(aim.wait(began + KEEP_WARM), TOGETHER, "one has come during the look");
+        assert_eq!(aim.wait(began + KEEP_WARM), TOGETHER, "a stream was added during the lookup");
     }
 }

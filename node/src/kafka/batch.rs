@@ -1,4 +1,4 @@
-//! What a write carries: the records of many streams, each with its own place to go. Pure.
+//! The content of a write: the records of many streams, each batch with its own destination. Pure.
 
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use super::{
     record::OutRecord,
 };
 
-/// Records of one stream in a write, and where they go.
+/// The records of one stream in a write, and their destination.
 #[derive(Debug, Clone)]
 pub struct Batch {
     pub target: Arc<Target>,
     pub records: Arc<Vec<OutRecord>>,
-    /// None: they are written as they came.
+    /// `None`: the records are written unchanged.
     pub conversion: Option<Conversion>,
 }
 
@@ -24,7 +24,7 @@ impl Batch {
     }
 }
 
-/// The record at this position of a write, counted through all batches, and the number of its batch.
+/// Returns the batch index and the record at `position`, which counts across all batches of a write.
 pub(super) fn record_at(batches: &[Batch], mut position: usize) -> Option<(usize, &OutRecord)> {
     for (number, batch) in batches.iter().enumerate() {
         match batch.records.get(position) {
@@ -35,14 +35,14 @@ pub(super) fn record_at(batches: &[Batch], mut position: usize) -> Option<(usize
     None
 }
 
-/// Names the streams that have a record which client or topic would not take, before a transaction is begun for it.
+/// Fails for each stream with a record too large for the client or the topic. Called before a transaction begins.
 pub(super) fn check_sizes(batches: &[Batch], options: &Options) -> Result<(), WriteError> {
     let oversize = |batch: &Batch| {
         let topic = batch.target.topic.as_str();
         let bytes_max = options.record_bytes_max(topic);
         let record = batch.records.iter().find(|record| record.bytes() > bytes_max)?;
         let limit = format!(
-            "at most {bytes_max} bytes fit; raise the topic's max.message.bytes, and message.max.bytes if it is set"
+            "the limit is {bytes_max} bytes; raise the topic's max.message.bytes, and message.max.bytes if it is set"
         );
         Some((batch.target.stream, refused_record(record, topic, limit)))
     };

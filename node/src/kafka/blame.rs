@@ -1,8 +1,8 @@
-//! Whose fault a write is that failed. A transaction of hundreds of streams fails as a whole: Kafka refuses all of its
-//! partitions for one that is gone or forbidden, and librdkafka drops all records for one that is refused. So the first error
-//! is asked what it means, and Kafka about whoever has not been written, that all who are to blame are named at once.
+//! Finds the streams that caused a write to fail. A transaction of hundreds of streams fails as a whole: Kafka rejects
+//! all partitions if one is missing or unauthorised, and librdkafka drops all records if one is rejected. So this
+//! module classifies the errors and queries Kafka about every unwritten stream, to report all streams at fault at once.
 //!
-//! `client` calls it between the failure and the abort; nothing here ends a transaction for good.
+//! `client` calls it between the failure and the abort. Nothing here commits a transaction.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,11 +26,11 @@ use super::{
     topics::Rules,
 };
 
-/// The streams at fault, by the number of their batch.
+/// The streams at fault, by batch index.
 type Faults = BTreeMap<usize, Error>;
 
 impl Client {
-    /// The streams that wait for a partition without a leader, or for one that is gone; empty if nobody says so.
+    /// Returns the streams whose partition is missing or has no leader. Empty if Kafka does not answer.
     pub(super) fn without_leader<'a>(&self, batches: impl IntoIterator<Item = &'a Batch>) -> Vec<(u64, Error)> {
         let batches: Vec<&Batch> = batches.into_iter().collect();
         let partitions = partitions_of(batches.iter().map(|batch| batch.target.as_ref()));
@@ -44,7 +44,7 @@ impl Client {
         batches.iter().filter_map(fault).collect()
     }
 
-    /// librdkafka itself has not taken a record.
+    /// Builds the error for a record that librdkafka refused to enqueue.
     pub(super) fn refused_at_once(&self, batches: &[Batch], position: usize, error: &KafkaError) -> WriteError {
         let code = error.rdkafka_error_code().unwrap_or(Code::Unknown);
         let mut reports = self.producer.context().wait_until(Instant::now());
@@ -52,7 +52,7 @@ impl Client {
         self.undelivered(batches, &reports)
     }
 
-    /// Names all who are to blame for records that were not delivered; fencing comes before anything else.
+    /// Builds the error for undelivered records, with every stream at fault. Fencing takes precedence over all else.
     pub(super) fn undelivered(&self, batches: &[Batch], reports: &Reports) -> WriteError {
         if let Some(error) = self.fatal(reports) {
             return error.into();
@@ -97,7 +97,7 @@ impl Client {
         WriteError::of_streams(at_fault).unwrap_or_else(|| Error::Aborted { why: summary(reports) }.into())
     }
 
-    /// What ends this producer for good.
+    /// Returns the error that ends this producer permanently, if there is one.
     fn fatal(&self, reports: &Reports) -> Option<Error> {
         let fenced = reports.failed.iter().find(|failed| class(failed.code) == Class::Fenced);
         let fenced = fenced.map(|failed| (failed.code, told(failed.code)));
@@ -119,9 +119,9 @@ impl Client {
         }
     }
 
-    /// Kafka refuses a batch for its size, not a record: only one that was alone in its batch is to blame, or one that is too
-    /// large for the limit that the topic has now. If Kafka does not tell that, the next producer makes smaller batches: in the
-    /// end each record is alone.
+    /// Kafka rejects an oversized batch, not a record. A record is at fault only if it was the only one in its batch,
+    /// or exceeds the topic's current limit. If that limit cannot be read, the next producer halves its batch size, so
+    /// that eventually each record has its own batch.
     fn too_large(&self, batches: &[Batch], reports: &Reports, number: usize) -> Option<Error> {
         let topic = batches[number].target.topic.as_str();
         let rules = self.rules([topic]);
@@ -133,7 +133,7 @@ impl Client {
             refused.filter(|(other, _)| *other == number).map(|(_, record)| record).collect();
         let largest = refused.iter().max_by_key(|record| record.payload.len())?;
         if refused.len() == 1 || largest.payload.len() > bytes_max {
-            let why = "it is larger than the topic's max.message.bytes; raise that".to_owned();
+            let why = "the record is larger than the topic's max.message.bytes; raise that limit".to_owned();
             return Some(refused_record(largest, topic, why));
         }
         if rules.is_empty() {
@@ -142,8 +142,8 @@ impl Client {
         None
     }
 
-    /// Kafka refuses records as they are: for their timestamps, which can be bounded, or for something that stays. Of several
-    /// bad records in a batch librdkafka does not tell which; of one alone it does.
+    /// Adds the streams whose records Kafka rejects as invalid: for their timestamps, which can be clamped, or for a
+    /// permanent reason. librdkafka reports the exact reason only for a record that is the only one in its batch.
     fn add_invalid(
         &self,
         batches: &[Batch],
@@ -171,7 +171,7 @@ impl Client {
             let why = told(code.unwrap_or(Code::InvalidRecord));
             let fault = match code {
                 Some(Code::InvalidRecord) => {
-                    forever(topic, format!("{why}, and not for their timestamps; if {NO_KEY}"))
+                    forever(topic, format!("{why}, and timestamps are not the cause; check whether {NO_KEY}"))
                 }
                 _ => Error::InvalidRecords { why },
             };
@@ -179,7 +179,7 @@ impl Client {
         }
     }
 
-    /// What these topics take now, as far as Kafka tells.
+    /// Returns the current limits of these topics, as far as Kafka reports them.
     fn rules<'a>(&self, topics: impl IntoIterator<Item = &'a str>) -> Vec<(String, Rules)> {
         let topics: Vec<&str> = topics.into_iter().collect::<BTreeSet<_>>().into_iter().collect();
         let deadline = Instant::now() + Duration::from_millis(LOOK_MS_MAX);
@@ -187,8 +187,8 @@ impl Client {
         lookup.map(|lookup| lookup.rules(&topics, deadline)).unwrap_or_default()
     }
 
-    /// Begins another transaction with this record alone, never to be committed, and returns what Kafka says of it; `None`:
-    /// it takes it, or does not answer.
+    /// Sends only this record in a new transaction, which is never committed, and returns Kafka's error for it. `None`
+    /// if Kafka accepts the record or does not answer.
     fn ask_alone(&self, batch: &Batch, record: &OutRecord) -> Option<Code> {
         self.abort(Duration::from_millis(LOOK_MS_MAX)).ok()?;
         self.producer.begin_transaction().ok()?;
@@ -203,16 +203,16 @@ fn told(code: Code) -> String {
     KafkaError::MessageProduction(code).to_string()
 }
 
-/// What librdkafka drops it drops for the failure of another record.
+/// Returns false for a record that librdkafka purged only because another record failed.
 fn is_cause(failed: &&Undelivered) -> bool {
     !matches!(failed.code, Code::PurgeQueue | Code::PurgeInflight)
 }
 
-/// What is said when nobody in particular is to blame.
+/// Describes a failure that no particular stream caused.
 fn summary(reports: &Reports) -> String {
     match reports.failed.iter().find(is_cause).or(reports.failed.first()) {
         Some(Undelivered { code: UNCONFIRMED, .. }) => {
-            format!("kafka has confirmed later records, and not {} before them", reports.failed.len())
+            format!("kafka acknowledged later records, but not {} earlier ones", reports.failed.len())
         }
         Some(failed) => format!("{} records failed: {}", reports.failed.len(), told(failed.code)),
         None => format!("{} records had no delivery report", reports.missing),

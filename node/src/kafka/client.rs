@@ -1,10 +1,10 @@
-//! One producer object of librdkafka, with the thread that collects its delivery reports. `producer` owns it, calls it
-//! from its own thread only, and decides when it is finished; a `Client` never re-opens itself. `blame` finds out whose
-//! fault a write is that failed.
+//! One librdkafka producer, and the thread that collects its delivery reports. `producer` owns it, calls it from its
+//! own thread only, and decides when it is finished; a `Client` never reopens itself. `blame` finds the streams that
+//! caused a failed write.
 //!
-//! rdkafka's `poll` returns at its deadline, however many events it saw; its `flush` and `commit_transaction` poll in 100 ms
-//! slices while a report is outstanding. Hence: a thread that polls in long slices, a caller that waits for the reports on a
-//! condition, and a commit only when none is missing.
+//! rdkafka's `poll` returns only at its deadline, however many events it served, and its `flush` and
+//! `commit_transaction` poll in 100 ms slices while a report is outstanding. So a thread polls in long slices, the
+//! caller waits for the reports on a condition variable, and the commit starts only when no report is missing.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -39,64 +39,64 @@ use super::{
 };
 use crate::faults::{self, Bug, Point};
 
-/// Bounds how long a finished client lingers. rdkafka waits in whole milliseconds and spins through the rest of its deadline:
-/// the odd part lets the last wait end behind it, so that a client with nothing to do costs nothing.
+/// Bounds how long a finished client lingers. rdkafka waits in whole milliseconds and spins for the remainder; the
+/// extra 100 µs make the last wait end after the deadline, so that an idle client uses no CPU.
 const POLL_SLICE: Duration = Duration::from_micros(250_100);
-/// Reports are due at message.timeout.ms; the rest is for the threads in between.
+/// Reports are due at message.timeout.ms; the margin allows for the threads in between.
 const REPORTS_MS_MAX: u64 = MESSAGE_TIMEOUT_MS + 2_000;
 const ABANDON_MS_MAX: u64 = 400;
-/// Reports take some milliseconds, and so does a commit. Where they take so long, and so many times as long as the last ones, it is asked
-/// who leads now, and again after a while. To ask with every transaction makes a busy broker a busier one.
+/// Reports and commits normally take a few milliseconds. Leaders are checked only once a wait exceeds both this and
+/// `SUSPICIOUS` times the previous duration, then periodically. A check per transaction would overload a busy broker.
 const SUSPICION: Duration = Duration::from_millis(50);
 const SUSPICIOUS: u32 = 4;
 const SUSPICION_MAX: Duration = Duration::from_secs(2);
-/// A broker that dies is replaced after seconds, and whoever waits for that asks so often at least.
+/// Limit to which the interval between leader checks grows. Replacing a dead broker takes seconds.
 const ASKED_AGAIN: Duration = Duration::from_millis(400);
-/// Measured after connecting; a few milliseconds in all on a network at ease.
+/// Number of round trips measured after connecting: a few milliseconds in total on a healthy network.
 const ROUND_TRIPS: u32 = 5;
 const EVENTS_PER_DRAIN_MAX: usize = 32;
-/// Transactions given up to close what a predecessor left open: one will do, unless its own marker is forgotten too.
+/// Maximum number of aborts to close what a predecessor left open. One is enough, unless its marker is skipped too.
 const CLEARS_MAX: usize = 3;
-/// One look at the last stable offsets, where Kafka is at ease.
+/// Timeout for one query of the last stable offsets, when Kafka is not overloaded.
 pub(super) const LOOK_MS_MAX: u64 = 2_000;
-/// Before each look whether markers are there; it doubles. Usually the first one finds them. With the millisecond that
-/// librdkafka waits before AddPartitionsToTxn it also keeps the next transaction from meeting a coordinator that still ends this one,
-/// which would cost a fixed 20 ms (rd_kafka_txn_handle_AddPartitionsToTxn).
+/// Pause before each check for markers; it doubles. The first check usually finds them. Together with the millisecond
+/// that librdkafka waits before AddPartitionsToTxn, it also keeps the next transaction from reaching the coordinator
+/// while this one is still ending, which would cost a fixed 20 ms (rd_kafka_txn_handle_AddPartitionsToTxn).
 const LOOK_PAUSE_MIN: Duration = Duration::from_millis(1);
 const LOOK_PAUSE_MAX: Duration = Duration::from_millis(20);
 const LOOK_PAUSE_FIRST_MAX: Duration = Duration::from_millis(100);
-/// How long what is open in a partition may take to end by itself: the transactions of other streams in the topic
-/// last some milliseconds, what a dead predecessor left open does not end.
+/// Time allowed for an open transaction in a partition to end by itself. Those of other streams last a few
+/// milliseconds; one that a dead predecessor left open does not end.
 const OTHERS_MS_MAX: u64 = 100;
-/// How long a topic is taken to have as many partitions as it was said.
+/// How long a topic's partition count is cached.
 const PARTITIONS_HOLD: Duration = Duration::from_secs(30);
-/// librdkafka forgets no topic, and acks name all that a producer has written to. Where topics follow the time, a producer is replaced
-/// once it has left so many behind for so long.
+/// librdkafka never forgets a topic, and acks list every topic that a producer has written to. With time-based topics,
+/// a producer is therefore replaced once more than this many have been unused for `TOPIC_LEFT_AFTER`.
 const TOPICS_LEFT_MAX: usize = 64;
 const TOPIC_LEFT_AFTER: Duration = Duration::from_secs(1_800);
 
-/// A producer object. Dropping it never blocks: the object is destroyed on another thread.
+/// A librdkafka producer. Dropping it never blocks: it is destroyed on another thread.
 pub(super) struct Client {
     pub(super) producer: Arc<BaseProducer<Events>>,
     pub(super) options: Options,
     cluster: u32,
-    /// librdkafka puts no more into a batch, unless a record alone is larger.
+    /// Maximum size of a librdkafka batch, unless a single record is larger.
     pub(super) batch_bytes: usize,
-    /// Partitions where nothing of a predecessor is open any more. In every other one that is looked at before the first
-    /// commit: streams may come while it writes.
+    /// Partitions known to have no open transaction of a predecessor. Any other partition is checked before the first
+    /// commit to it, because streams can be added while the producer runs.
     clean: HashSet<Partition>,
-    /// How many partitions topics have, and when that was said.
+    /// Partition count of each topic, and when it was fetched.
     partitions: HashMap<String, (i32, Instant)>,
     leadership: Leadership,
     pub(super) hearing: Hearing,
-    /// How long the last reports took, and the last markers: with many partitions or a busy broker, longer than anybody would guess.
+    /// Durations of the last transaction. With many partitions or a busy broker they exceed any fixed estimate.
     usual: Usual,
-    /// Set once, to end the poller. Relaxed is enough: it orders nothing but itself.
+    /// Set once, to stop the poller. Relaxed is enough: it guards no other data.
     stop: Arc<AtomicBool>,
     polled: bool,
 }
 
-/// What a client has learned to wait for.
+/// How long each phase of the last transaction took.
 #[derive(Debug, Clone, Copy, Default)]
 struct Usual {
     reports: Duration,
@@ -105,51 +105,51 @@ struct Usual {
 }
 
 impl Usual {
-    /// What takes longer than this, where it took so long the last time, makes suspicious.
+    /// Returns the wait after which leaders are checked, for a phase that last took `took`.
     fn suspicion(took: Duration) -> Duration {
         (took * SUSPICIOUS).clamp(SUSPICION, SUSPICION_MAX)
     }
 
-    /// How long to wait on, after a suspicion that was for nothing.
+    /// Returns the next wait, after a check that found no leader change.
     fn next(patience: Duration) -> Duration {
         patience.max((patience * 5 / 4).min(ASKED_AGAIN))
     }
 }
 
-/// The records of a transaction in a partition: their offsets.
+/// The offsets of a transaction's records in one partition.
 type Span = (Partition, Range<i64>);
 
-/// A transaction that is in the topics.
+/// A committed transaction that is visible in the topics.
 #[derive(Debug)]
 pub(super) struct Written {
-    /// Of each batch.
+    /// The offsets of each batch.
     pub(super) spans: Vec<Range<i64>>,
-    /// The commit may contain a hidden second attempt: this client must not begin again.
+    /// The commit may have included a hidden retry, so this client must not begin another transaction.
     pub(super) slow: bool,
-    /// From begin to the answered commit.
+    /// Time from begin to the commit response.
     pub(super) took: Duration,
-    /// From the answered commit to its markers.
+    /// Time from the commit response until the markers were visible.
     pub(super) settled: Duration,
 }
 
-/// A transaction whose records are delivered and which is to be ended.
+/// A transaction whose records are delivered, and which has yet to be committed or aborted.
 struct Delivered {
-    /// Of each batch.
+    /// The offsets of each batch.
     spans: Vec<Range<i64>>,
-    /// Of each partition.
+    /// The offsets in each partition.
     touched: Vec<Span>,
     began: Instant,
 }
 
 impl Client {
-    /// Creates the object, which starts to connect in the background.
+    /// Creates the producer, which starts to connect in the background.
     pub(super) fn create(options: &Options, transactional_id: &str, targets: &[Target]) -> Result<Self, Error> {
         let batch_bytes = options.batch_bytes(targets.iter().map(|target| target.topic.as_str()));
         let producer: BaseProducer<Events> = options
             .for_producer(transactional_id, batch_bytes)
             .create_with_context(Events::default())
-            // The text may repeat a value, and so a secret; `Options::check` has named bad properties before.
-            .map_err(|_| rejected("the producer's configuration", "see the properties passed through"))?;
+            // The error may quote a secret value, so drop it. `Options::check` has already reported bad properties.
+            .map_err(|_| rejected("the producer's configuration", "check the properties passed to librdkafka"))?;
         Ok(Self {
             producer: Arc::new(producer),
             cluster: cluster_tag(&options.cluster),
@@ -165,15 +165,15 @@ impl Client {
         })
     }
 
-    /// Connects to the leaders of these partitions. The connection to the transaction coordinator cannot be had before
-    /// `init`; what else there is to know of a topic librdkafka asks when it is written to, for all of them at once.
+    /// Connects to the leaders of these partitions. The transaction coordinator cannot be connected before `init`.
+    /// librdkafka fetches the remaining topic metadata on the first write, for all topics at once.
     pub(super) fn connect<'a>(
         &self,
         to: impl IntoIterator<Item = &'a Partition>,
         within: Duration,
     ) -> Result<(), Error> {
         let (waited, deadline) = (Waited::now(&self.options.bootstrap), Instant::now() + within);
-        // The answers do not matter; the connections that they leave behind do.
+        // The responses do not matter, only the connections that the requests open.
         let met = |error: KafkaError| {
             if !is_silence(&error) {
                 return Ok(());
@@ -182,8 +182,8 @@ impl Client {
             Err(waited.or_trouble(error.to_string(), self.producer.context().take_trouble()))
         };
         let (client, mut to) = (self.producer.client(), to.into_iter().peekable());
-        // Whoever asks for a leader before any broker is connected asks again half a second later
-        // (rd_kafka_topic_partition_list_query_leaders); this question waits for the connection.
+        // A leader query sent before any broker is connected is retried only after half a second
+        // (rd_kafka_topic_partition_list_query_leaders). This metadata request waits for the connection instead.
         if let Some(Partition { topic, .. }) = to.peek() {
             self.hearing.metadata(client, Some(topic), deadline).map(drop).or_else(met)?;
         }
@@ -193,7 +193,8 @@ impl Client {
         })
     }
 
-    /// A round trip's duration, the shortest of a few: a machine that is busy for a moment is no slow network.
+    /// Measures the round-trip time as the shortest of a few, so that a briefly busy machine is not taken for a slow
+    /// network.
     pub(super) fn round_trip(&self, topic: &str, within: Duration) -> Result<Duration, Error> {
         let waited = Waited::now(&self.options.bootstrap);
         let mut shortest = Duration::MAX;
@@ -207,7 +208,7 @@ impl Client {
     }
 
     /// Fences every earlier producer of the same transactional id and ends its open transaction. A call that timed out
-    /// goes on in the background and may be repeated. `topic` is one that exists.
+    /// continues in the background and may be repeated. `topic` must be an existing topic.
     pub(super) fn init(&self, topic: Option<&str>, within: Duration) -> Result<(), Error> {
         let waited = Waited::now(&self.options.bootstrap);
         let init = |within| self.producer.init_transactions(within);
@@ -217,7 +218,7 @@ impl Client {
         })
     }
 
-    /// Starts to collect delivery reports; needed before the first `write`.
+    /// Starts collecting delivery reports. Must be called before the first `write`.
     pub(super) fn poll_in_background(&mut self) {
         let (producer, stop) = (Arc::clone(&self.producer), Arc::clone(&self.stop));
         self.polled = spawn("kafka-poll", move || {
@@ -227,16 +228,16 @@ impl Client {
         });
     }
 
-    /// Asks who leads these partitions and the transactions, so that it shows when that changes.
+    /// Records the leaders of these partitions and the transaction coordinator, so that a change can be detected.
     pub(super) fn learn_leaders(&mut self, transactional_id: &str, partitions: &[Partition]) {
         self.leadership = Leadership::learn(&self.options, transactional_id, partitions);
     }
 
-    /// Writes all batches in one transaction, and returns when their records are there for every reader. On any error this
-    /// client is finished (docs/adr/0012).
+    /// Writes all batches in one transaction, and returns once their records are visible to every reader. After any
+    /// error this client is finished (docs/adr/0012).
     ///
-    /// Where it has not committed before, it looks first. If something is open before its own records, it aborts, which closes
-    /// that, and writes again. What is still open after the last time belongs to somebody else.
+    /// Partitions without an earlier commit are checked first. If records are open before its own, it aborts, which
+    /// closes them, and writes again. Anything still open after the last attempt belongs to another producer.
     pub(super) fn write(&mut self, batches: &[Batch], commit_within: Duration) -> Result<Written, WriteError> {
         for _ in 0..CLEARS_MAX {
             let delivered = self.deliver(batches)?;
@@ -251,12 +252,13 @@ impl Client {
         self.commit(delivered, commit_within)
     }
 
-    /// It cannot be seen what is open in a partition, so perhaps it has just lost its leader.
+    /// Builds the error for a failed check for open transactions: a partition may just have lost its leader.
     fn unseen(&self, batches: &[Batch], error: Error) -> WriteError {
         WriteError::of_streams(self.without_leader(batches)).unwrap_or_else(|| error.into())
     }
 
-    /// How many partitions a topic has, as it was said lately: other producers, too, find new ones after a while. Makes it if it may.
+    /// Returns a topic's partition count, creating the topic if allowed. Cached, as other producers also find new
+    /// partitions late.
     pub(super) fn partitions(&mut self, topic: &str, recipe: &Recipe) -> Result<i32, Error> {
         if let Some((count, _)) = self.partitions.get(topic).filter(|(_, at)| at.elapsed() < PARTITIONS_HOLD) {
             return Ok(*count);
@@ -269,21 +271,21 @@ impl Client {
         Ok(count)
     }
 
-    /// Whether it knows many topics that it writes to no more.
+    /// Returns true if the client holds many topics that it no longer writes to.
     pub(super) fn is_cluttered(&self) -> bool {
         let now = Instant::now();
         self.partitions.values().filter(|(_, at)| now - *at > TOPIC_LEFT_AFTER).count() > TOPICS_LEFT_MAX
     }
 
-    /// Begins a transaction and has its records delivered.
+    /// Begins a transaction and waits until its records are delivered.
     fn deliver(&mut self, batches: &[Batch]) -> Result<Delivered, WriteError> {
         faults::point(Point::OwnerBeforeBegin);
         let began = Instant::now();
         self.producer.begin_transaction().map_err(|e| error::before_commit(&e))?;
         let deadline = began + Duration::from_millis(REPORTS_MS_MAX);
         self.producer.context().expect(batches.iter().map(|batch| batch.records.len()));
-        // All are made before the first is handed over. librdkafka sends what it has a millisecond later, and spins for as long as
-        // the rest waits behind that request (rd_kafka_toppar_producer_serve counts records in flight where it means requests).
+        // Build all records before sending the first. librdkafka sends what it has after a millisecond, and spins while the
+        // rest waits behind that request (rd_kafka_toppar_producer_serve counts records in flight instead of requests).
         let records = batches.iter().flat_map(|batch| batch.records.iter().map(|record| (&batch.target, record)));
         let made: Vec<_> = records.enumerate().map(|(at, (target, record))| self.record(at, target, record)).collect();
         for record in made {
@@ -308,7 +310,7 @@ impl Client {
         Ok(Delivered { spans, touched: touched.into_iter().collect(), began })
     }
 
-    /// Waits for the reports, until the first failure, or until it shows that somebody's can never come.
+    /// Waits for all reports, the first failure, or a missing or changed leader, which means that some will not arrive.
     fn reports(&mut self, batches: &[Batch], deadline: Instant) -> Result<Reports, Error> {
         let mut patience = Usual::suspicion(self.usual.reports);
         loop {
@@ -326,18 +328,18 @@ impl Client {
         }
     }
 
-    /// Has the coordinator end the transaction, and waits for its answer.
+    /// Asks the coordinator to commit the transaction, and waits for the response.
     fn end(&mut self, within: Duration) -> Result<(), Error> {
         let deadline = Instant::now() + within;
         let mut patience = Usual::suspicion(self.usual.commit);
         let mut is_asked = false;
         loop {
-            // One that timed out goes on, and the next call waits for the same one.
+            // A commit that timed out continues in the background, and the next call waits for that same commit.
             let Err(error) = self.producer.commit_transaction(patience.min(left(deadline))) else { return Ok(()) };
             let is_under_way = matches!(&error, KafkaError::Transaction(error) if error.is_retriable());
             if !is_under_way || left(deadline).is_zero() {
                 return Err(match error::at_commit(&error) {
-                    // An earlier call has sent it, whatever this one failed at.
+                    // An earlier call has already sent the commit, whatever this call failed on.
                     Error::Aborted { why } if is_asked => Error::OutcomeUnknown { why },
                     error => error,
                 });
@@ -362,9 +364,9 @@ impl Client {
         definite(self.end(within))?;
         let answered = Instant::now();
         self.usual.commit = answered - committing;
-        // librdkafka re-sends an EndTxn that timed out or lost its connection, with the same epoch and without telling
+        // librdkafka silently re-sends an EndTxn that timed out or lost its connection, with the same epoch
         // (rd_kafka_txn_handle_EndTxn), but never sooner than this. A late first copy would end a *later* transaction
-        // of the same producer. So a slow commit, though it is one, is the last of its producer.
+        // of the same producer. So a slow commit succeeds, but must be the producer's last.
         let slow = answered - committing >= Duration::from_millis(HIDDEN_RETRY_MS);
         definite(self.wait_for_markers(&touched, answered))?;
         self.usual.markers = answered.elapsed();
@@ -375,26 +377,27 @@ impl Client {
         Ok(Written { spans, slow, took: answered - began, settled: answered.elapsed() })
     }
 
-    /// Aborts the open transaction, so that another can be begun.
+    /// Aborts the open transaction, so that another can begin.
     pub(super) fn abort(&self, within: Duration) -> Result<(), Error> {
         let aborting = Instant::now();
         self.producer.abort_transaction(within).map_err(|e| error::before_commit(&e))?;
         // As with a commit: the late copy of a slow abort would abort a later transaction.
         if aborting.elapsed() >= Duration::from_millis(HIDDEN_RETRY_MS) {
-            return Err(Error::Aborted { why: "an abort took so long that it may be repeated".to_owned() });
+            return Err(Error::Aborted { why: "an abort was so slow that it may have been sent twice".to_owned() });
         }
         Ok(())
     }
 
-    /// Asks the coordinator to end the open transaction, so that it does not hold readers back until it expires. Only a
-    /// courtesy: nobody waits for it or believes it, and the next `init` does the same with certainty.
+    /// Asks the coordinator to abort the open transaction, so that it does not block readers until it expires. Best
+    /// effort: nothing waits for it or relies on it, and the next `init` aborts the transaction for certain.
     pub(super) fn abandon(&self) {
         let _ = self.producer.abort_transaction(Duration::from_millis(ABANDON_MS_MAX));
     }
 
-    /// Ends what predecessors left open in these partitions and no transaction knows of any more (`markers`): nobody could
-    /// read the tail behind it. Called once, before the first write. Where something stays open it is another producer's. A
-    /// partition that Kafka does not answer for is left to the first write there; if it answers for none, that is an error.
+    /// Closes records that predecessors left open in these partitions and that belong to no transaction any more
+    /// (`markers`): they would block reading the tail. Called once, before the first write. Anything that stays open is
+    /// another producer's. A partition that Kafka does not answer for is left to the first write to it; if it answers
+    /// for none, this fails.
     pub(super) fn clear(&mut self, partitions: &[Partition]) -> Result<(), Error> {
         let topics = &self.options.topics;
         let lookup = topics.lookup(&self.options)?;
@@ -413,7 +416,7 @@ impl Client {
         self.producer.begin_transaction().map_err(|e| error::before_commit(&e))?;
         self.producer.context().expect(open.iter().map(|_| 1));
         for (position, (Partition { topic, number }, _)) in open.iter().enumerate() {
-            // Any record will do, for the marker behind it: it is never committed.
+            // Any record will do: it is never committed, and only serves to put a marker in the partition.
             let out: BaseRecord<'_, (), [u8], usize> =
                 BaseRecord::with_opaque_to(topic, position).partition(*number).payload(&[]);
             self.producer.send(out).map_err(|(e, _)| error::before_commit(&e))?;
@@ -424,7 +427,7 @@ impl Client {
         Ok(())
     }
 
-    /// Remembers the partitions that can be read to the end of their span, and returns the others.
+    /// Marks the partitions that are readable to the end of their span as clean, and returns the others.
     fn find_open(&mut self, ends: Vec<Span>) -> Vec<Span> {
         let until = Instant::now() + Duration::from_millis(OTHERS_MS_MAX);
         let stable = self.watch(&ends, Duration::ZERO, until, |span, stable| stable >= span.end);
@@ -436,7 +439,7 @@ impl Client {
         open.into_iter().map(|(end, _)| end).collect()
     }
 
-    /// The own transaction is open, so the last stable offset is at its first record, unless something else is open before.
+    /// Our transaction is open, so the last stable offset is at its first record unless something earlier is open too.
     fn is_something_open_before(&self, delivered: &Delivered) -> Result<bool, Error> {
         let unsure = delivered.touched.iter().filter(|(partition, _)| !self.clean.contains(partition));
         let unsure: Vec<Span> = unsure.cloned().collect();
@@ -451,16 +454,17 @@ impl Client {
         Ok(false)
     }
 
-    /// Waits until the records of a committed transaction are closed. A broker that does not answer may have died between
-    /// decision and marker, so the outcome is unknown until one does. A topic that is missing is not waited for: deleted or only
-    /// unknown for a moment, the next producer's look at it decides, and the other streams go on.
+    /// Waits until the markers of a committed transaction are written. A broker that does not answer may have died between
+    /// the decision and the marker, so the outcome is unknown until one answers. A missing topic is not waited for, so that
+    /// other streams can continue; the next producer finds out whether it was deleted or only briefly unknown.
     fn wait_for_markers(&self, touched: &[Span], answered: Instant) -> Result<(), Error> {
         let topics = &self.options.topics;
         let patience = || topics.pace().patience(PATIENCE_MIN..=Duration::from_millis(MARKERS_MS_MAX), Instant::now());
         let is_closed = |span: &Range<i64>, stable| Sight::of(span, stable) != Sight::Open;
         let is_open =
             |((_, span), stable): &(&Span, Result<i64, Error>)| !stable.as_ref().is_ok_and(|at| is_closed(span, *at));
-        // Each look costs the broker something. Half of the last time: that included the look itself, and would only grow.
+        // Each check loads the broker. Use half of the last duration, which included the check and would otherwise only
+        // grow.
         let pause = (self.usual.markers / 2).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_FIRST_MAX);
         loop {
             let stable = self.watch(touched, pause, answered + patience(), is_closed);
@@ -468,19 +472,19 @@ impl Client {
                 topics.pace().took(answered.elapsed(), Instant::now());
                 return Ok(());
             };
-            // Others may have learned meanwhile that it takes longer.
+            // Recompute the timeout: other writers may have seen slower markers meanwhile.
             if is_missing(&stable) || answered.elapsed() >= patience() {
-                let end = stable.map_or_else(|e| e.to_string(), |stable| format!("it ends at {stable}"));
-                let (from, why) = (span.start, "committed, but records of");
+                let end = stable.map_or_else(|e| e.to_string(), |stable| format!("the last stable offset is {stable}"));
+                let (from, why) = (span.start, "committed, but the records in");
                 return Err(Error::OutcomeUnknown {
-                    why: format!("{why} {partition} from {from} on do not appear: {end}"),
+                    why: format!("{why} {partition} from offset {from} are not visible: {end}"),
                 });
             }
         }
     }
 
-    /// Looks how far these partitions can be read, again and again until each `is_done` or missing, or the time is over: one
-    /// question to each of their leaders. Returns what was last seen of each.
+    /// Polls the last stable offsets of these partitions, with one request per leader, until each `is_done` or is
+    /// missing, or `until` has passed. Returns the last result for each.
     fn watch(
         &self,
         spans: &[Span],
@@ -493,10 +497,10 @@ impl Client {
         let mut waiting: Vec<usize> = (0..spans.len()).collect();
         while !waiting.is_empty() {
             thread::sleep(pause);
-            // A broker that takes its time has much to do: it is asked the less, the longer it takes.
+            // A slow broker is a busy one: the longer it takes, the less often it is polled.
             pause = (pause * 2).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_MAX.max(began.elapsed() / 4));
             let asked: Vec<Partition> = waiting.iter().map(|at| spans[*at].0.clone()).collect();
-            // Whoever took a busy broker for a dead one would open another producer, and make it busier.
+            // Mistaking a busy broker for a dead one would open another producer and add to its load.
             let (usual, most) = (Duration::from_millis(LOOK_MS_MAX), Duration::from_millis(MARKERS_MS_MAX));
             let deadline = Instant::now() + self.options.topics.pace().patience(usual..=most, Instant::now());
             let stable = match self.options.topics.lookup(&self.options) {
@@ -542,15 +546,15 @@ impl Client {
         out.headers(headers.insert(own))
     }
 
-    /// Waits for librdkafka to count the reported messages as gone: it does so just after the last report, and rdkafka
-    /// would meet the moment in between with a 100 ms poll inside the commit.
+    /// Waits until librdkafka no longer counts the reported messages as in flight, which happens just after the last
+    /// report. A commit that starts in between would hit rdkafka's 100 ms poll.
     fn settle(&self, deadline: Instant) {
         while self.producer.in_flight_count() > 0 && Instant::now() < deadline {
             thread::sleep(Duration::from_micros(20));
         }
     }
 
-    /// Lets librdkafka report trouble while nobody polls yet. Each `poll` of zero duration serves at most one event.
+    /// Serves librdkafka's error events while no poller runs yet. Each `poll` of zero duration serves at most one event.
     fn drain_events(&self) {
         for _ in 0..EVENTS_PER_DRAIN_MAX {
             self.producer.poll(Duration::ZERO);
@@ -561,7 +565,7 @@ impl Client {
 impl Drop for Client {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        // What is still queued must not be sent by an object that nobody watches.
+        // An abandoned producer must not send what is still queued.
         self.producer.purge(PurgeConfig::default().queue().inflight());
         if !self.polled {
             // Destroying joins librdkafka's threads. With a poller, the poller drops the last reference.
@@ -575,7 +579,7 @@ fn is_missing(seen: &Result<i64, Error>) -> bool {
     matches!(seen, Err(Error::TopicMissing { .. }))
 }
 
-/// Starts a detached thread; returns whether it runs.
+/// Starts a detached thread and returns whether it started.
 pub(super) fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> bool {
     thread::Builder::new().name(name.to_owned()).spawn(body).is_ok()
 }

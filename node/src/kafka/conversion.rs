@@ -1,8 +1,8 @@
-//! What a connector's transforms and converters make of its records. The producer's own thread calls it before it begins a
-//! transaction: a record that cannot be made costs its stream a write, and nobody else anything.
+//! Applies a connector's transforms and converters to its records. The producer's thread calls it before beginning a
+//! transaction, so a record that fails to convert costs its own stream one write and does not affect the others.
 //!
-//! It runs behind the merge: copies are recognised by what the feed has sent, and a message that a takeover writes again becomes the
-//! same record on another node, as a chain knows neither clock nor chance. Nothing here is IO.
+//! It runs after the merge, so duplicates are recognised by what the feed sent. A chain uses no clock and no
+//! randomness, so a message rewritten after a takeover becomes the same record on another node. There is no I/O here.
 
 use std::{
     collections::BTreeMap,
@@ -27,27 +27,27 @@ use crate::model::{
     spec::{TopicSpec, TopicsByValue},
 };
 
-/// How the records of a stream are made, as its configuration says.
+/// The configuration for turning a stream's messages into records.
 #[derive(Debug, Clone)]
 pub struct Recipe {
     pub chain: Chain,
     pub connector: Arc<str>,
-    /// What transforms take for the connector's topic, unless a message chooses another.
+    /// The topic that transforms see as their input, unless the message selects another.
     pub topic: Arc<str>,
     pub chosen: Option<TopicsByValue>,
-    /// Where a message says when it happened.
+    /// The field that holds a message's event time.
     pub timestamp: Option<Pointer>,
-    /// Where notices go, which are no messages of the feed.
+    /// The topic for gap notices, which are not messages of the feed.
     pub gap_topic: Option<Arc<str>>,
-    /// How topics are made to which nothing has gone yet.
+    /// Settings for creating topics on first use.
     pub topics: TopicSpec,
-    /// The largest message, which a topic that is made takes.
+    /// The largest message, which a newly created topic must accept.
     pub message_bytes_max: usize,
-    /// Where messages go that cannot be made a record, if they are tolerated.
+    /// The destination of messages that fail to convert, if failures are tolerated.
     pub dead_letters: Option<DeadLetters>,
-    /// Messages that cannot be made a record are left out (`errors.tolerance=all`), instead of keeping the stream from writing.
+    /// Messages that fail to convert are skipped (`errors.tolerance=all`) instead of blocking the stream.
     pub tolerates_failures: bool,
-    /// What is said of a failure may quote the message (`errors.log.include.messages`).
+    /// Error texts may quote the message (`errors.log.include.messages`).
     pub quotes_messages: bool,
 }
 
@@ -55,39 +55,39 @@ pub struct Recipe {
 #[derive(Debug, Clone)]
 pub struct DeadLetters {
     pub topic: Arc<str>,
-    /// Whether headers say what was wrong.
+    /// Add headers that describe the failure.
     pub has_context: bool,
 }
 
-/// A recipe in use. Clones are of the same stream.
+/// A recipe with the state of its stream. Clones share that state.
 #[derive(Debug, Clone)]
 pub struct Conversion {
     recipe: Arc<Recipe>,
     accounts: Accounts,
 }
 
-/// Up to which sequence the records of a stream account for its messages. It outlives recipes and producers: what was filtered at the
-/// end of one write is accounted for by the next.
+/// The last sequence number that a stream's records account for. It outlives recipes and producers, because messages
+/// filtered at the end of one write are accounted for by the next.
 #[derive(Debug, Clone, Default)]
 pub struct Accounts(Arc<Mutex<Accounted>>);
 
 #[derive(Debug, Clone, Default)]
 struct Accounted {
     epoch: u64,
-    /// First sequence of the write that was made last. It may have to be made again.
+    /// First sequence of the last converted write, which may have to be converted again.
     first: u64,
     before: Through,
     after: Through,
 }
 
-/// By partition, as acks call it, the last sequence that its records account for.
+/// The last sequence accounted for in each partition, keyed by the partition's number in acks.
 type Through = BTreeMap<i32, u64>;
 
-/// Of topics that follow the time, so many partitions are remembered, those written last.
+/// Maximum number of partitions of time-based topics to remember. The most recently written are kept.
 const DATED_PARTITIONS_MAX: usize = 4_096;
 
 impl Accounted {
-    /// Up to where the writes before this one account.
+    /// Returns the sequences accounted for by the writes before the one that starts with `first`.
     fn before(&self, first: &OutRecord) -> Through {
         if self.epoch != first.epoch {
             Through::new()
@@ -99,14 +99,14 @@ impl Accounted {
     }
 }
 
-/// A write as it goes to Kafka.
+/// A converted write, ready for Kafka.
 pub(super) struct Ready {
     pub(super) batches: Vec<Batch>,
     pub(super) unwritten: Vec<(u64, Unwritten)>,
 }
 
-/// Makes the records of all batches that have a recipe; the streams that fail are named, and nothing is written then. `partitions` says
-/// how many a topic has, and makes it if need be.
+/// Converts all batches that have a recipe. If any stream fails, returns those streams and nothing is written.
+/// `partitions` returns a topic's partition count, and creates the topic if necessary.
 pub(super) fn converted(
     batches: Vec<Batch>,
     mut partitions: impl FnMut(&str, &Recipe) -> Result<i32, Error>,
@@ -136,7 +136,7 @@ pub(super) fn converted(
     WriteError::of_streams(at_fault).map_or(Ok(ready), Err)
 }
 
-/// By partition, as acks call it.
+/// Converted records, keyed by the partition's number in acks.
 type Made = BTreeMap<i32, (Target, Vec<OutRecord>)>;
 
 impl Conversion {
@@ -161,7 +161,7 @@ impl Conversion {
                     unwritten.filtered += 1;
                     continue;
                 }
-                // Messages of an archive may lack what transforms want; the feed must not stand still for them.
+                // Backfilled messages may lack fields that transforms need, and must not block the feed.
                 Err(failure) if recipe.tolerates_failures || record.subscription == SubscriptionId::NONE.0 => {
                     recipe.note(record, &failure, &mut unwritten);
                     let Some(letters) = &recipe.dead_letters else { continue };
@@ -173,7 +173,7 @@ impl Conversion {
             let partition = match &converted.key {
                 Some(key) => partition_of(key, partitions(&topic, recipe)?),
                 None if is_own => own.partition,
-                // It may have to be made.
+                // Called only to create the topic if necessary.
                 None => partitions(&topic, recipe).map(|_| 0)?,
             };
             let number = own.number_of(&topic, partition);
@@ -194,7 +194,7 @@ impl Conversion {
 }
 
 impl Recipe {
-    /// Where it goes, the value, and what comes with it; `None`: it is filtered.
+    /// Returns the topic, the value, and the key and headers for a message, or `None` if it is filtered out.
     fn make(&self, record: &OutRecord) -> Result<Option<(Arc<str>, Bytes, Converted)>, Failure> {
         let as_it_is = |topic: &Arc<str>| (Arc::clone(topic), record.payload.clone(), Converted::default());
         if record.is_notice {
@@ -208,7 +208,8 @@ impl Recipe {
         let message = Message {
             topic,
             partition: None,
-            // Not the record's own, which Kafka's clock may have changed: a takeover must come to the same.
+            // Not the record's timestamp, which may have been adjusted to Kafka's clock: a takeover must get the same
+            // result.
             timestamp_ms: (record.received_at_ns / 1_000_000) as i64,
             is_text: record.is_text,
             payload: &record.payload,
@@ -219,10 +220,11 @@ impl Recipe {
         Ok(Some((made.topic, made.value.unwrap_or_default(), converted)))
     }
 
-    /// When the message says that it happened, or else when it was read; never later than that, as Kafka refuses what is ahead of its clock.
+    /// Returns the event time, or else the receive time. Capped at the receive time, as Kafka rejects future
+    /// timestamps.
     fn timestamp_ms(&self, record: &OutRecord) -> i64 {
         let read_ms = (record.received_at_ns / 1_000_000) as i64;
-        // Kafka has refused its own time, whichever that was.
+        // The timestamp was adjusted because Kafka rejected the earlier one, so keep it.
         if record.timestamp_ms != read_ms {
             return record.timestamp_ms;
         }
@@ -230,7 +232,8 @@ impl Recipe {
         said.map_or(read_ms, |said_ms| said_ms.min(read_ms))
     }
 
-    /// The headers that Connect gives a dead letter, as far as there is anything to say: a feed has no topic, partition and offset.
+    /// Builds the dead letter headers of Kafka Connect, except for topic, partition and offset, which a feed does not
+    /// have.
     fn context(&self, letters: &DeadLetters, failure: &Failure) -> Converted {
         let told = [
             ("connector.name", &*self.connector),
@@ -255,18 +258,19 @@ impl Recipe {
                 None => "were left out".to_owned(),
             };
             unwritten.read_ms = (at_ms, at_ms);
-            unwritten.why = format!("{fate}; the first: {}", self.told(failure));
+            unwritten.why = format!("{fate}; first error: {}", self.told(failure));
         }
         unwritten.set_aside |= self.dead_letters.is_some();
         unwritten.failed += 1;
         unwritten.read_ms = (unwritten.read_ms.0.min(at_ms), unwritten.read_ms.1.max(at_ms));
     }
 
-    /// No record is named as the one to leave out: without `errors.tolerance=all` nothing may be lost.
+    /// Builds the error for a failed conversion. It names no record to skip: without `errors.tolerance=all` none may be
+    /// lost.
     fn refused(&self, record: &OutRecord, failure: &Failure) -> Error {
         let (sequence, epoch) = (record.sequence, record.epoch);
-        let hint = "mend the configuration, or skip such messages with errors.tolerance=all";
-        let what = format!("no record can be made of message {sequence} of epoch {epoch}");
+        let hint = "fix the configuration, or skip such messages with errors.tolerance=all";
+        let what = format!("cannot convert message {sequence} of epoch {epoch} to a record");
         Error::Rejected { what, why: format!("{}; {hint}", self.told(failure)), record: None }
     }
 
@@ -275,7 +279,7 @@ impl Recipe {
             return failure.to_string();
         }
         let Failure { stage, class, exception, .. } = failure;
-        let hint = "errors.log.include.messages=true tells more, and may quote the message";
+        let hint = "errors.log.include.messages=true adds details, which may quote the message";
         format!("{exception} in stage {} in {class} ({hint})", stage.name())
     }
 }
@@ -284,7 +288,7 @@ impl Recipe {
 mod tests {
     use super::*;
 
-    /// All records, whichever partition has them, by sequence.
+    /// Converts the records and returns those of all partitions, sorted by sequence.
     fn convert(conversion: &Conversion, records: &[OutRecord]) -> Result<(Vec<(Target, OutRecord)>, Unwritten), Error> {
         let own = Target { by_key: true, others: ["dead".to_owned()].into(), ..Target::new("t", 7) };
         let (made, unwritten) = conversion.convert(records, &own, &mut |_, _| Ok(4))?;
@@ -349,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_says_where_it_goes_and_when_it_was_and_notices_have_a_topic_of_their_own() {
+    fn a_message_selects_its_topic_and_timestamp_and_notices_go_to_the_gap_topic() {
         let config = BTreeMap::from([("twinfeed.value.format".to_owned(), "text".to_owned())]);
         let pointer = |text| Some(Pointer::parse(text).expect("a pointer"));
         let topics = BTreeMap::from([("eth".to_owned(), "dead".into())]);
@@ -368,16 +372,16 @@ mod tests {
             (record.received_at_ns, record.timestamp_ms) = (1_700_000_000_000_000_000, 1_700_000_000_000);
         }
         records[4].is_notice = true;
-        // Kafka has refused the time at which it was read.
+        // A record whose receive time Kafka has rejected.
         let refused = OutRecord { timestamp_ms: -1, sequence: 6, ..records[1].clone() };
         records.push(refused);
-        let (made, _) = convert(&conversion, &records).expect("all can be made");
+        let (made, _) = convert(&conversion, &records).expect("all records convert");
         let made = made.iter().map(|(at, record)| (at.topic.as_str(), record.timestamp_ms, &record.payload[..]));
         let read_ms = 1_700_000_000_000;
         let expected = [
             ("t", read_ms),
             ("dead", 1_000),
-            // Nothing has happened after it was read.
+            // The event time is capped at the receive time.
             ("dead", read_ms),
             ("t", read_ms),
             ("t-gaps", read_ms),
@@ -398,24 +402,25 @@ mod tests {
     const GONE: &str = r#"{"p":null}"#;
 
     #[test]
-    fn what_is_filtered_is_accounted_for_by_the_next_record_whichever_write_has_it() {
+    fn filtered_messages_are_accounted_for_by_the_next_record_even_in_a_later_write() {
         let conversion = conversion(DROP_TOMBSTONES, false);
         let write = |epoch, first, payloads: &[&'static str]| {
-            let (made, unwritten) = convert(&conversion, &records(epoch, first, payloads)).expect("all can be made");
+            let (made, unwritten) =
+                convert(&conversion, &records(epoch, first, payloads)).expect("all records convert");
             let made = made.iter().map(accounts).map(|(_, sequence, from)| (sequence, from)).collect::<Vec<_>>();
             (made, unwritten.filtered)
         };
         let second = || write(3, 4, &[GONE, r#"{"p":2}"#]);
         assert_eq!(write(3, 1, &[GONE, r#"{"p":1}"#, GONE]), (vec![(2, 1)], 2));
         assert_eq!(second(), (vec![(5, 3)], 1));
-        assert_eq!(second(), (vec![(5, 3)], 1), "written again, it is the same");
+        assert_eq!(second(), (vec![(5, 3)], 1), "a repeated write gives the same result");
         assert_eq!(write(3, 6, &[GONE]), (vec![], 1));
         assert_eq!(write(3, 7, &[r#"{"p":3}"#]), (vec![(7, 6)], 0));
         assert_eq!(write(4, 1, &[r#"{"p":4}"#]), (vec![(1, 1)], 0));
     }
 
     #[test]
-    fn records_with_a_key_spread_over_partitions_and_each_of_these_has_accounts_of_its_own() {
+    fn keyed_records_spread_over_partitions_which_are_accounted_separately() {
         let key = [
             ("transforms", "key,plain"),
             ("transforms.key.type", "org.apache.kafka.connect.transforms.ValueToKey"),
@@ -425,17 +430,20 @@ mod tests {
         ];
         let conversion = conversion(&key, false);
         let payloads = [r#"{"s":"21"}"#, r#"{"s":"foobar"}"#, r#"{"s":"21"}"#, r#"{"s":null}"#];
-        let (made, _) = convert(&conversion, &records(1, 1, &payloads)).expect("all can be made");
+        let (made, _) = convert(&conversion, &records(1, 1, &payloads)).expect("all records convert");
         let expected = [(0, 1, 1), (2, 2, 1), (0, 3, 2), (0, 4, 4)];
         let made: Vec<_> = made.iter().map(accounts).collect();
-        assert_eq!(made, expected, "Kafka's hashes end in 0 and 2, and what has no key stays at home");
+        assert_eq!(
+            made, expected,
+            "the keys hash to 0 and 2, and a record without a key stays in the stream's partition"
+        );
     }
 
     #[test]
     fn a_message_that_cannot_be_converted_stops_its_stream_or_is_left_out_and_is_never_quoted() {
         let payloads = [r#"{"p":1}"#, "secret, no JSON", r#"{"p":2}"#, "no JSON either"];
         let records = records(1, 1, &payloads);
-        let refused = convert(&conversion(&[], false), &records).expect_err("it is no JSON");
+        let refused = convert(&conversion(&[], false), &records).expect_err("not JSON");
         assert!(matches!(refused, Error::Rejected { record: None, .. }), "it must not be left out: {refused}");
         assert!(refused.to_string().contains("message 2 of epoch 1") && !refused.to_string().contains("secret"));
         let same = [("transforms", "price")];

@@ -1,57 +1,62 @@
-//! What went wrong, by consequence: each variant is one thing the caller has to do. The single place that reads
-//! librdkafka's codes and flags; the other files of the room only say in which phase the error came.
+//! Kafka errors, classified by consequence: each variant needs a different action from the caller. This is the only
+//! place that interprets librdkafka's codes and flags; the rest of the module only supplies the phase of the error.
 
 use std::time::Instant;
 
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 
-/// Why a call failed, and so what may have happened to its records.
+/// The reason why a call failed, which also determines what may have happened to its records.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// This producer's epoch is over. Not proof of another owner: a transaction that the coordinator timed out ends the
-    /// same way. If it came from a write, its outcome is as open as with `OutcomeUnknown`.
-    #[error("fenced by a newer producer or by the coordinator ({why}); consult the assignment before opening again")]
+    /// This producer's epoch is over. This does not prove that there is another owner: a transaction that the
+    /// coordinator timed out ends the same way. After a write, the outcome is as uncertain as with `OutcomeUnknown`.
+    #[error(
+        "fenced by a newer producer or by the coordinator ({why}); the node rechecks its assignment before reopening"
+    )]
     Fenced { why: String },
-    /// The records are in the topic or not; only opening a new producer and reading the tail can tell.
-    #[error("outcome of the transaction unknown ({why}); open a new producer and read the tail")]
+    /// The records may or may not be in the topic. Only opening a new producer and reading the tail can determine
+    /// which.
+    #[error(
+        "outcome of the transaction unknown ({why}); the node reopens the producer and reads the topic to find out"
+    )]
     OutcomeUnknown { why: String },
-    /// A write hangs because a broker was restarted or lost its place, and librdkafka would find the new one late. Its outcome is as
-    /// open as with `OutcomeUnknown`.
+    /// A write hangs because a broker restarted or lost leadership, and librdkafka would be slow to find the new
+    /// leader. The outcome is as uncertain as with `OutcomeUnknown`.
     #[error("{why}")]
     Moved { why: String },
-    /// The records are not in the topic and never will be by this attempt.
-    #[error("transaction not written ({why}); write the records again")]
+    /// The records are not in the topic, and this attempt will never put them there.
+    #[error("transaction not written ({why}); the write will be retried")]
     Aborted { why: String },
-    /// Kafka takes none of the records as they are, since a timestamp is too far from its own clock. (Records that are
-    /// invalid for anything else are `Rejected`.) They are not in the topic.
+    /// Kafka rejected the records because a timestamp is too far from its own clock. (Records that are invalid for any
+    /// other reason are `Rejected`.) They are not in the topic.
     #[error("kafka refuses records as invalid ({why}); check the clocks of nodes and brokers")]
     InvalidRecords { why: String },
     #[error("kafka at {bootstrap} did not answer within {waited_ms} ms ({why}); check address, network and brokers")]
     Unreachable { bootstrap: String, waited_ms: u64, why: String },
     #[error("topic {topic} {why}; create it")]
     TopicMissing { topic: String, why: String },
-    /// Trying again changes nothing: configuration, authorization, or a record that Kafka does not take or that cannot be made.
+    /// A retry cannot help: bad configuration, a missing ACL, or a record that Kafka rejects or that fails to convert.
     #[error("{what}: {why}")]
     Rejected {
-        /// Who refuses what.
+        /// What was refused, and by which component.
         what: String,
         why: String,
         /// `stream` and `sequence` of the offending `OutRecord`, when there is one.
         record: Option<(u64, u64)>,
     },
     /// The handle was used after an error, a `recycle` or `close` had ended its producer. Nothing was written.
-    #[error("this producer is finished; open a new one")]
+    #[error("the producer is closed; a new one must be opened")]
     Closed,
 }
 
-/// A write that failed. Nothing of it is in any topic, unless `error` says that this is not known.
+/// A failed write. None of it is in any topic, unless `error` says that the outcome is unknown.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{error}")]
 pub struct WriteError {
-    /// What became of the write; where streams are at fault, what is wrong with the first of them.
+    /// The outcome of the write. If streams are at fault, the error of the first of them.
     pub error: Error,
-    /// Streams that cannot be written now, all that could be found, and what is wrong with each: the others can be written
-    /// without them. Empty: nobody in particular is to blame.
+    /// All streams found to be unwritable now, each with its error. The others can be written without them. Empty if no
+    /// particular stream is at fault.
     pub at_fault: Vec<(u64, Error)>,
 }
 
@@ -62,33 +67,33 @@ impl From<Error> for WriteError {
 }
 
 impl WriteError {
-    /// `None` if no stream is at fault.
+    /// Builds the error from the streams at fault, or returns `None` if there are none.
     pub(super) fn of_streams(at_fault: Vec<(u64, Error)>) -> Option<Self> {
         let error = at_fault.first().map(|(_, error)| error.clone())?;
         Some(Self { error, at_fault })
     }
 
-    /// The streams without which the others can be written.
+    /// Returns the streams to exclude so that the others can be written.
     pub fn streams_at_fault(&self) -> impl Iterator<Item = u64> + '_ {
         self.at_fault.iter().map(|(stream, _)| *stream)
     }
 }
 
-/// What a caller does about an error.
+/// How a caller retries after an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retry {
-    /// At once, with a new producer.
+    /// Immediately, with a new producer.
     Now,
     /// With a new producer, after a pause.
     Backoff,
-    /// Not without an operator.
+    /// Not until an operator has fixed the cause.
     Never,
     /// Only if the current assignment still names this node.
     Fenced,
 }
 
 impl Error {
-    /// Returns what a caller does about it.
+    /// Returns how to retry after this error.
     pub fn retry(&self) -> Retry {
         match self {
             Self::Fenced { .. } => Retry::Fenced,
@@ -99,7 +104,7 @@ impl Error {
     }
 }
 
-/// The consequence of one of librdkafka's codes, whatever the phase.
+/// The consequence of a librdkafka error code, independent of the phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Class {
     Fenced,
@@ -110,7 +115,7 @@ pub(super) enum Class {
     Other,
 }
 
-/// Classifies a code. Codes that are not listed are `Other`: neither retried blindly nor taken for a refusal.
+/// Classifies a code. Unlisted codes are `Other`: neither retried blindly nor treated as a rejection.
 pub(super) fn class(code: Code) -> Class {
     match code {
         Code::Fenced | Code::ProducerFenced | Code::InvalidProducerEpoch => Class::Fenced,
@@ -138,7 +143,7 @@ pub(super) fn class(code: Code) -> Class {
         | Code::BrokerTransportFailure
         | Code::AllBrokersDown
         | Code::Resolve
-        // A handshake with a broker that is just going down fails with it too, so it is no refusal.
+        // A handshake with a broker that is shutting down also fails with this, so it is not a rejection.
         | Code::SSL
         | Code::TimedOutQueue
         | Code::RequestTimedOut
@@ -153,26 +158,26 @@ pub(super) fn class(code: Code) -> Class {
     }
 }
 
-/// Whether the refusal is about a size: of a record, or of the batch that it was in. Any other is about no record in
-/// particular, and leaving one out would cost a record for each attempt.
+/// Returns whether the code rejects the size of a record or of its batch. Other rejections do not concern a particular
+/// record, and skipping one would lose a record on every attempt.
 pub(super) fn is_too_large(code: Code) -> bool {
     matches!(code, Code::MessageSizeTooLarge | Code::InvalidMessageSize)
 }
 
-/// Whether Kafka refuses this record as it is. librdkafka says `InvalidTimestamp` only when it is the only one of its batch,
-/// else `InvalidRecord` (rd_kafka_msgbatch_handle_Produce_result_record_errors).
+/// Returns whether Kafka rejected the record as invalid. librdkafka reports `InvalidTimestamp` only for the only record
+/// of a batch, and otherwise `InvalidRecord` (rd_kafka_msgbatch_handle_Produce_result_record_errors).
 pub(super) fn is_invalid_record(code: Code) -> bool {
     matches!(code, Code::InvalidTimestamp | Code::InvalidRecord)
 }
 
-/// Returns the code inside an error of rdkafka's, when it carries one.
+/// Returns the code inside an rdkafka error, if it has one.
 pub(super) fn code_of(error: &KafkaError) -> Option<Code> {
     error.rdkafka_error_code()
 }
 
-/// Maps the failure of a commit. `KafkaError::Flush` alone is definite: EndTxn comes after the flush, so it was not
-/// sent. Every other failure is open, even one that asks for an abort: librdkafka's own comment says of it that "the
-/// transaction will have failed locally but the EndTxn(commit) may have succeeded" (rd_kafka_txn_handle_EndTxn).
+/// Maps the failure of a commit. Only `KafkaError::Flush` is definite: EndTxn follows the flush, so it was not sent.
+/// Any other failure leaves the outcome unknown, even one that requires an abort. As librdkafka's own comment says,
+/// "the transaction will have failed locally but the EndTxn(commit) may have succeeded" (rd_kafka_txn_handle_EndTxn).
 pub(super) fn at_commit(error: &KafkaError) -> Error {
     let why = error.to_string();
     match error {
@@ -182,8 +187,8 @@ pub(super) fn at_commit(error: &KafkaError) -> Error {
     }
 }
 
-/// Maps the failure of `init_transactions`: nothing of ours is open yet. `trouble` is what librdkafka said meanwhile on
-/// its event queue, where failed logins and TLS handshakes end up; the call itself only times out on them.
+/// Maps the failure of `init_transactions`, when no transaction of ours is open yet. `trouble` is the last error from
+/// librdkafka's event queue, which is where authentication and TLS failures appear; the call itself only times out.
 pub(super) fn at_init(error: &KafkaError, waited: Waited<'_>, trouble: Option<(Code, String)>) -> Error {
     let fatal = matches!(error, KafkaError::Transaction(inner) if inner.is_fatal());
     let why = error.to_string();
@@ -197,7 +202,7 @@ pub(super) fn at_init(error: &KafkaError, waited: Waited<'_>, trouble: Option<(C
     }
 }
 
-/// How long a request has been waited for, and whose answer.
+/// The start time and bootstrap servers of a request, for its error message.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Waited<'a> {
     pub(super) bootstrap: &'a str,
@@ -205,12 +210,13 @@ pub(super) struct Waited<'a> {
 }
 
 impl<'a> Waited<'a> {
-    /// From now on.
+    /// Starts timing a request.
     pub(super) fn now(bootstrap: &'a str) -> Self {
         Self { bootstrap, since: Instant::now() }
     }
 
-    /// Turns an unanswered request into the refusal behind it, if librdkafka reported one, else into `Unreachable`.
+    /// Turns an unanswered request into the rejection that caused it, if librdkafka reported one, or else into
+    /// `Unreachable`.
     pub(super) fn or_trouble(self, why: String, trouble: Option<(Code, String)>) -> Error {
         match trouble {
             Some((code, said)) if class(code) == Class::Rejected => refusal("the connection", code, said, "DESCRIBE"),
@@ -225,7 +231,8 @@ impl<'a> Waited<'a> {
     }
 }
 
-/// Builds the refusal that a code stands for. Where a right is missing it says which: `of_topic` is the one that a topic would want.
+/// Builds the rejection for a code, naming the missing ACL if that is the cause. `of_topic` is the ACL needed on the
+/// topic.
 pub(super) fn refusal(what: impl Into<String>, code: Code, why: String, of_topic: &str) -> Error {
     let right = match code {
         Code::TopicAuthorizationFailed => format!("; grant {of_topic} on the topic"),
@@ -237,7 +244,7 @@ pub(super) fn refusal(what: impl Into<String>, code: Code, why: String, of_topic
     rejected(what, why + &right)
 }
 
-/// Builds a refusal that no record is to blame for.
+/// Builds a rejection that no particular record caused.
 pub(super) fn rejected(what: impl Into<String>, why: impl Into<String>) -> Error {
     Error::Rejected { what: format!("kafka refuses {}", what.into()), why: why.into(), record: None }
 }
@@ -256,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_commit_that_timed_out_is_not_an_outcome() {
+    fn a_commit_that_timed_out_has_an_unknown_outcome() {
         let timed_out = KafkaError::Global(Code::OperationTimedOut);
         assert!(matches!(at_commit(&timed_out), Error::OutcomeUnknown { .. }));
         let inconsistent = KafkaError::Global(Code::Inconsistent);
@@ -269,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn every_face_of_fencing_is_fenced() {
+    fn every_fencing_code_maps_to_fenced() {
         for code in [Code::Fenced, Code::ProducerFenced, Code::InvalidProducerEpoch] {
             assert!(matches!(at_commit(&KafkaError::Global(code)), Error::Fenced { .. }), "{code:?}");
             assert!(matches!(before_commit(&KafkaError::Global(code)), Error::Fenced { .. }), "{code:?}");

@@ -1,18 +1,18 @@
-//! When a message says that it happened: numbers and texts as feeds write them. Pure.
+//! Parses a message's event time from the numbers and date strings that feeds use. Pure.
 
 use std::time::UNIX_EPOCH;
 
-/// From here on a number counts milliseconds, and from a thousand times as much on microseconds, and so on. As seconds it would be the year
-/// 5138, as milliseconds it is 1973.
+/// Smallest number read as milliseconds instead of seconds; from 1,000 times this it is microseconds, and so on. As
+/// seconds it would be the year 5138; as milliseconds it is 1973.
 const MS_FROM: f64 = 1e11;
 
-/// Milliseconds since 1970. None: it says no time.
+/// Returns milliseconds since the Unix epoch, or `None` if `text` is not a time.
 pub(super) fn ms(text: &str) -> Option<i64> {
     let Ok(number) = text.parse::<f64>() else {
         let moment = humantime::parse_rfc3339_weak(text).ok()?;
         return i64::try_from(moment.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok();
     };
-    // Infinity stays what it is, however often it is divided.
+    // Infinity would make the loop below run forever.
     let mut ms = if number.is_finite() { number * 1e3 } else { 0.0 };
     while ms >= MS_FROM * 1e3 {
         ms /= 1e3;
@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_unit_is_told_by_its_size() {
+    fn each_unit_is_inferred_from_the_magnitude() {
         let moment = Some(1_700_000_000_123);
         for text in [
             "1700000000.123",

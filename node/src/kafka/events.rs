@@ -1,5 +1,5 @@
-//! What librdkafka tells from its own threads: delivery reports, trouble with brokers, log lines. `client`, `tail` and
-//! `topics` give one `Events` to each object of librdkafka and read it from theirs. It decides nothing.
+//! Callbacks from librdkafka: delivery reports, broker errors and log lines. `client`, `tail` and `topics` give each
+//! librdkafka client its own `Events` and read it from their own threads. It makes no decisions.
 
 use std::{
     ops::Range,
@@ -21,10 +21,10 @@ use rdkafka::{
     producer::ProducerContext,
 };
 
-/// Of a record that is reported as delivered though no broker has said so. It blames no stream.
+/// Code for a record reported as delivered that no broker has acknowledged. It puts no stream at fault.
 pub(super) const UNCONFIRMED: Code = Code::Inconsistent;
 
-/// The mailbox of one librdkafka object. Its methods are called from any thread.
+/// The callback context of one librdkafka client. Its methods may be called from any thread.
 #[derive(Debug, Default)]
 pub(super) struct Events {
     board: Mutex<Board>,
@@ -32,11 +32,11 @@ pub(super) struct Events {
     trouble: Mutex<Option<(Code, String)>>,
 }
 
-/// Delivery reports of the write in flight. One write at a time, and the next one begins when librdkafka has no record of it
-/// any more, so no report can be counted for the wrong one.
+/// Delivery reports of the write in flight. There is one write at a time, and the next begins only when librdkafka
+/// holds no record of the previous one, so a report is never counted for the wrong write.
 #[derive(Debug, Default)]
 struct Board {
-    /// Where each batch begins among the records of the write.
+    /// Position of each batch's first record in the write.
     starts: Vec<usize>,
     reports: Reports,
 }
@@ -52,17 +52,17 @@ pub(super) struct Undelivered {
 /// The delivery reports of a write so far.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Reports {
-    /// Of each batch the offsets of its records, and how many records are not reported as delivered.
+    /// For each batch, the offsets of its records and the number of records not reported as delivered.
     pub(super) batches: Vec<(Range<i64>, usize)>,
     pub(super) failed: Vec<Undelivered>,
-    /// Partitions that Kafka does not let this producer write to.
+    /// Partitions that this producer is not authorised to write to.
     pub(super) forbidden: Vec<Partition>,
-    /// Records without a report.
+    /// Number of records without a report.
     pub(super) missing: usize,
 }
 
 impl Events {
-    /// Expects the reports of batches of so many records from now on.
+    /// Resets the reports for a new write with batches of these sizes.
     pub(super) fn expect(&self, sizes: impl IntoIterator<Item = usize>) {
         let batches: Vec<_> = sizes.into_iter().map(|size| (0..0, size)).collect();
         let next = |at: &mut usize, (_, size): &(_, usize)| Some(std::mem::replace(at, *at + size));
@@ -71,7 +71,7 @@ impl Events {
         *lock(&self.board) = Board { starts, reports: Reports { batches, missing, ..Reports::default() } };
     }
 
-    /// Blocks until every expected report is there or `deadline` has passed; returns what there is.
+    /// Blocks until every expected report has arrived or `deadline` has passed, and returns the reports so far.
     pub(super) fn wait_until(&self, deadline: Instant) -> Reports {
         let mut board = lock(&self.board);
         while board.reports.missing > 0 {
@@ -84,19 +84,20 @@ impl Events {
         board.reports.clone()
     }
 
-    /// Returns the last trouble reported.
+    /// Returns the last reported error.
     pub(super) fn trouble(&self) -> Option<(Code, String)> {
         lock(&self.trouble).clone()
     }
 
-    /// Returns the last trouble reported, and forgets it. A refused login outlives later lesser trouble.
+    /// Returns and clears the last reported error. A rejection, such as failed authentication, outlives later lesser
+    /// errors.
     pub(super) fn take_trouble(&self) -> Option<(Code, String)> {
         lock(&self.trouble).take()
     }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing in here can panic half-way through a change.
+    // No code under these locks can panic half-way through a change.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -107,9 +108,10 @@ impl ProducerContext for Events {
         let mut board = lock(&self.board);
         let Board { starts, reports } = &mut *board;
         match result {
-            // librdkafka takes the success of a request for that of all before it (rd_kafka_dr_implicit_ack), and has no offset for
-            // these. But a partition that has never met the producer takes any sequence number first (KAFKA-14312): what its leader
-            // has refused a moment before, as it did not lead yet, would be committed without being there.
+            // librdkafka treats the success of a request as success of all earlier ones (rd_kafka_dr_implicit_ack), and
+            // has no offset for those. But a partition accepts any first sequence number from a new producer
+            // (KAFKA-14312). So records that a broker rejected just before it became leader would be committed without
+            // being in the log.
             Ok(message) if message.offset() < 0 => reports.failed.push(Undelivered { position, code: UNCONFIRMED }),
             Ok(message) => {
                 let batch = starts.partition_point(|start| *start <= position).saturating_sub(1);
@@ -154,7 +156,7 @@ impl ClientContext for Events {
         let code = error.rdkafka_error_code().unwrap_or(Code::Unknown);
         let mut trouble = lock(&self.trouble);
         let refused = |code| class(code) == Class::Rejected;
-        // That no broker is left says less than what became of each.
+        // "All brokers down" is less informative than the error of an individual broker.
         let is_news = trouble.as_ref().is_none_or(|(known, _)| !refused(*known) && code != Code::AllBrokersDown);
         if refused(code) || is_news {
             *trouble = Some((code, reason.to_owned()));
@@ -163,8 +165,8 @@ impl ClientContext for Events {
     }
 }
 
-/// The partition that a producer may not write to. Kafka refuses the transaction as a whole; which of hundreds is to blame
-/// librdkafka says in its log and nowhere else (rd_kafka_txn_handle_AddPartitionsToTxn).
+/// Extracts the partition that a producer is not authorised to write to. Kafka rejects the whole transaction, and
+/// librdkafka names the partition only in its log (rd_kafka_txn_handle_AddPartitionsToTxn).
 fn forbidden(facility: &str, message: &str) -> Option<Partition> {
     if facility != "ADDPARTS" || !message.ends_with("Topic authorization failed") {
         return None;
@@ -178,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_partition_that_is_forbidden_is_to_blame() {
+    fn only_an_unauthorised_partition_is_at_fault() {
         let line = |why| {
             let line =
                 format!("[thrd:main]: 127.0.0.1:9092/1: Failed to add partition \"a.b\" [3] to transaction: {why}");

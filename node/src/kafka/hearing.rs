@@ -1,9 +1,11 @@
-//! Whether an object of librdkafka can still find a broker. `questions` and `client` ask for metadata through it, and replace one that cannot.
+//! Detects a stale librdkafka client: one that can no longer find a broker. `questions` and `client` request metadata
+//! through it, and replace a stale client.
 //!
-//! A Kafka that has stood still for longer than its brokers' sessions lists no broker for a moment when it wakes. A client that asks about a
-//! topic just then forgets all brokers, the configured ones too, and waits for ever without a word (docs/adr/0033).
-//! Nothing tells such a deaf client from one whose Kafka is away, so both are given up. Their successor has met nobody and has nobody to
-//! forget: it is waited for, so an outage costs one object however long it lasts.
+//! A Kafka cluster that was paused for longer than its broker sessions briefly lists no brokers when it resumes. A
+//! client that requests a topic's metadata just then forgets all brokers, even the bootstrap ones, and silently waits
+//! forever (docs/adr/0033). This looks the same as a Kafka outage, so the client is replaced in both cases. A new
+//! client that has never reached a broker has none to forget and is not replaced, so an outage costs one client however
+//! long it lasts.
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},
@@ -18,14 +20,14 @@ use rdkafka::{
 
 use super::{error::code_of, events::Events, options::Options};
 
-/// A client that has lost its connection has another within this time, if there is a broker: `reconnect.backoff.max.ms`.
+/// Time within which a client reconnects if a broker is available: `reconnect.backoff.max.ms`.
 const DEAF_AFTER: Duration = Duration::from_secs(1);
-/// With TLS or a login, which a busy broker is slow with; and the successor's would make it busier.
+/// The same with TLS or authentication. A busy broker is slow at these, and a new client's handshake would add load.
 const PROTECTED_DEAF_AFTER: Duration = Duration::from_secs(3);
-/// A call may return so much before its time: librdkafka counts in whole milliseconds, from a deadline that was set a moment earlier.
+/// How early a call may return: librdkafka counts whole milliseconds, from a deadline that was set a moment earlier.
 const ROUNDING: Duration = Duration::from_millis(2);
 
-/// What is known of one object. Shared by the threads that ask it.
+/// The staleness state of one client, shared by the threads that use it.
 #[derive(Debug)]
 pub(super) struct Hearing {
     deaf_after: Duration,
@@ -35,19 +37,19 @@ pub(super) struct Hearing {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Hears,
-    /// No question has found a broker since.
+    /// No request has reached a broker since this time.
     Searches(Instant),
     Deaf,
 }
 
-/// What became of a question.
+/// The outcome of a metadata request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Heard {
-    /// An answer, or a broker that takes its time with one.
+    /// A broker answered, or is connected but slow to answer.
     Broker,
-    /// An answer that lists no broker; or no connection, of a client that has had an answer before.
+    /// The response lists no broker, or a client that has had a response before has no connection.
     Nobody,
-    /// No connection, of one that has not.
+    /// A client that has never had a response has no connection.
     NobodyYet,
 }
 
@@ -57,22 +59,22 @@ impl Hearing {
         Self { deaf_after, state: Mutex::new(State::Hears) }
     }
 
-    /// For the object's successor.
+    /// Returns a fresh state for the client's replacement.
     pub(super) fn anew(&self) -> Self {
         Self { deaf_after: self.deaf_after, state: Mutex::new(State::Hears) }
     }
 
-    /// Who waits for anything else of the object asks for metadata after so long, or would not find out.
+    /// Returns how long to wait for any other call before requesting metadata, the only way to detect a stale client.
     pub(super) fn patience(&self) -> Duration {
         self.deaf_after
     }
 
-    /// Whether the object is to be replaced. It stays so.
+    /// Returns whether the client is stale and must be replaced. Once true, it stays true.
     pub(super) fn is_deaf(&self) -> bool {
         *self.state() == State::Deaf
     }
 
-    /// What Kafka says of this topic, or of all. Returns before the deadline once the object is deaf. Blocks.
+    /// Fetches the metadata of one topic, or of all. Returns before the deadline if the client turns out stale. Blocks.
     pub(super) fn metadata(
         &self,
         of: &Client<Events>,
@@ -87,7 +89,7 @@ impl Hearing {
             let heard = match &answer {
                 Ok(told) if told.brokers().is_empty() => Heard::Nobody,
                 Err(error) if code_of(error) == Some(Code::BrokerTransportFailure) => {
-                    // The id comes with the first answer, also with one that librdkafka has asked for by itself.
+                    // The cluster id arrives with the first response, even to a request that librdkafka sent by itself.
                     if of.fetch_cluster_id(Duration::ZERO).is_some() { Heard::Nobody } else { Heard::NobodyYet }
                 }
                 _ => Heard::Broker,
@@ -97,14 +99,15 @@ impl Hearing {
             if answer.is_ok() || !has_timed_out(asked, within) || within < patience || *state == State::Deaf {
                 return answer;
             }
-            // The question was sent, and one more makes a slow broker slower.
+            // The request was sent, and repeating it soon would slow a slow broker further.
             if heard == Heard::Broker {
                 patience *= 2;
             }
         }
     }
 
-    /// Repeats a call that times out, for so long in all, unless the object is deaf. That shows only by a question about a topic. Blocks.
+    /// Repeats a call that times out, for `within` in total, unless the client is stale. Detecting that needs a
+    /// `topic`. Blocks.
     pub(super) fn wait_for(
         &self,
         of: &Client<Events>,
@@ -123,7 +126,7 @@ impl Hearing {
             if outcome.is_ok() || !has_timed_out(asked, patience) {
                 return outcome;
             }
-            // No longer than it takes to find out: the question may go to the one broker that hangs.
+            // Wait only as long as detection needs: the request may go to the one broker that hangs.
             drop(self.metadata(of, topic, deadline.min(Instant::now() + self.deaf_after)));
             if self.is_deaf() {
                 return outcome;
@@ -133,7 +136,7 @@ impl Hearing {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // It is whole at every moment.
+        // The state is valid at every moment, so a poisoned lock is harmless.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -150,7 +153,8 @@ impl State {
     }
 }
 
-/// Whether a call that has failed took all its time. Its code does not say: librdkafka gives that of the last trouble.
+/// Returns whether a failed call used its whole timeout. The code does not show this: librdkafka returns its last
+/// error.
 fn has_timed_out(asked: Instant, within: Duration) -> bool {
     asked.elapsed() + ROUNDING >= within
 }
@@ -159,7 +163,7 @@ fn has_timed_out(asked: Instant, within: Duration) -> bool {
 mod tests {
     use super::{Heard::*, *};
 
-    /// After questions that follow each other, each of 400 ms.
+    /// Returns whether the client is stale after consecutive requests of 400 ms with these outcomes.
     fn is_deaf(heard: &[Heard]) -> bool {
         let (began, took) = (Instant::now(), Duration::from_millis(400));
         let after = |state: State, (heard, n): (&Heard, u32)| state.after(*heard, began + took * n, took, DEAF_AFTER);
@@ -167,15 +171,15 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_given_up_when_it_has_found_nobody_for_long_enough() {
+    fn a_client_is_stale_once_it_has_found_no_broker_for_long_enough() {
         assert!(!is_deaf(&[Nobody, Nobody]));
-        assert!(is_deaf(&[Nobody, Nobody, Nobody]), "short questions add up");
+        assert!(is_deaf(&[Nobody, Nobody, Nobody]), "short requests add up");
         assert!(!is_deaf(&[Nobody, Nobody, Broker, Nobody, Nobody]));
-        assert!(is_deaf(&[Nobody, Nobody, Nobody, Broker]), "an answer that was under way says nothing");
+        assert!(is_deaf(&[Nobody, Nobody, Nobody, Broker]), "a response that was in flight does not revive it");
     }
 
     #[test]
-    fn a_client_that_has_met_nobody_is_waited_for() {
+    fn a_client_that_has_never_reached_a_broker_is_not_stale() {
         assert!(!is_deaf(&[NobodyYet; 100]));
     }
 }

@@ -1,8 +1,9 @@
-//! Who leads what a producer depends on: the partitions it writes to, and the one of Kafka's own in which its transactions are kept.
+//! Tracks the leaders that a producer depends on: of the partitions it writes to, and of its `__transaction_state`
+//! partition.
 //!
-//! When a broker is restarted they move. librdkafka meets the former leader, and tries again after a fixed half second, or after two
-//! (`retry.backoff.ms`, which `client` has reasons for; rd_kafka_txn_coord_set). A new producer meets the new leader at once. So a
-//! client whose write hangs asks here whether it was left behind.
+//! Leaders move when a broker restarts. librdkafka contacts the former leader and retries after a fixed half second, or
+//! two (`retry.backoff.ms`, see `client` for the reason; rd_kafka_txn_coord_set). A new producer finds the new leader
+//! at once. So a client whose write hangs checks here whether a leader has moved.
 
 use std::{
     collections::HashMap,
@@ -15,31 +16,31 @@ use super::{
     questions::LATELY,
 };
 
-/// Longer than a broker at ease takes, and short beside what the write has waited already.
+/// Timeout for a leader lookup: longer than a healthy broker needs, and short compared with the write's wait so far.
 pub(super) const WHO_LEADS_MS_MAX: u64 = 200;
-/// Where Kafka keeps its transactions. Whoever may not describe it learns nothing, and waits for librdkafka.
+/// Kafka's transaction log. Without DESCRIBE on it, a coordinator change goes undetected until librdkafka retries.
 const TRANSACTIONS: &str = "__transaction_state";
 
-/// What a client was told of leaders, as far as it has asked.
+/// The leaders that a client has looked up so far.
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
     transactions: Option<Partition>,
     leaders: HashMap<Partition, i32>,
 }
 
-/// What has become of the leaders of some partitions.
+/// The result of checking the leaders of some partitions.
 #[derive(Debug)]
 pub(super) enum Lead {
-    /// They lead on, or nobody says otherwise.
+    /// The leaders are unchanged, or Kafka did not answer.
     Same,
-    /// Somebody else leads one that this client depends on.
+    /// A partition that this client depends on has a new leader.
     Moved(Error),
-    /// One is gone or has no leader.
+    /// A partition is missing or has no leader.
     Missing,
 }
 
 impl Leadership {
-    /// As it is now, for a producer that has just been opened.
+    /// Looks up the current leaders for a producer that has just been opened.
     pub(super) fn learn(options: &Options, transactional_id: &str, partitions: &[Partition]) -> Self {
         let mut learned = Self::default();
         let deadline = Instant::now() + Duration::from_millis(WHO_LEADS_MS_MAX);
@@ -53,7 +54,7 @@ impl Leadership {
         learned
     }
 
-    /// Asks who leads these partitions and the producer's transactions.
+    /// Checks the leaders of these partitions and the transaction coordinator for changes.
     pub(super) fn look(&mut self, options: &Options, partitions: &[Partition]) -> Lead {
         let deadline = Instant::now() + Duration::from_millis(WHO_LEADS_MS_MAX);
         let asked: Vec<Partition> = partitions.iter().chain(&self.transactions).cloned().collect();
@@ -63,7 +64,7 @@ impl Leadership {
         };
         let is_missing = leaders[..partitions.len()].iter().any(Result::is_err);
         let moved = asked.into_iter().zip(leaders).filter_map(|(partition, leader)| self.met(partition, leader.ok()?));
-        // All are taken down, whatever comes of the first.
+        // Collect first, so that every new leader is recorded and not only the first.
         let moved: Vec<Error> = moved.collect();
         match moved.into_iter().next() {
             _ if is_missing => Lead::Missing,
@@ -75,11 +76,11 @@ impl Leadership {
     fn met(&mut self, partition: Partition, leader: i32) -> Option<Error> {
         let what = partition.to_string();
         let former = self.leaders.insert(partition, leader).filter(|former| *former != leader)?;
-        Some(Error::Moved { why: format!("broker {leader} leads {what} now, instead of broker {former}") })
+        Some(Error::Moved { why: format!("the leader of {what} moved from broker {former} to broker {leader}") })
     }
 }
 
-/// The partition that Kafka keeps the transactions of this id in (TransactionStateManager.partitionFor): by Java's hash of a string.
+/// Returns the transaction log partition of this id (TransactionStateManager.partitionFor), using Java's string hash.
 fn place(transactional_id: &str, partitions: usize) -> Option<i32> {
     let hash =
         transactional_id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
@@ -95,20 +96,20 @@ mod tests {
     }
 
     #[test]
-    fn transactions_are_kept_where_kafka_keeps_them() {
-        // "hello".hashCode() is 99162322, and that of "polygenelubricants" the one number without an absolute value.
+    fn the_transaction_log_partition_matches_kafkas() {
+        // "hello".hashCode() is 99162322. That of "polygenelubricants" is `i32::MIN`, which has no absolute value.
         assert_eq!(place("hello", 50), Some(22));
         assert_eq!(place("polygenelubricants", 50), Some(0));
-        assert_eq!(place("hello", 0), None, "not told");
+        assert_eq!(place("hello", 0), None, "the partition count is unknown");
     }
 
     #[test]
-    fn only_another_leader_than_before_is_news() {
+    fn only_a_change_of_leader_is_reported() {
         let mut known = Leadership::default();
-        assert!(known.met(partition(0), 1).is_none(), "the first word of it");
+        assert!(known.met(partition(0), 1).is_none(), "the first lookup is not a change");
         assert!(known.met(partition(0), 1).is_none());
-        let moved = known.met(partition(0), 2).expect("another one").to_string();
-        assert!(moved.contains("broker 2 leads partition 0 of trades now, instead of broker 1"), "{moved}");
-        assert!(known.met(partition(0), 2).is_none(), "told once");
+        let moved = known.met(partition(0), 2).expect("a new leader").to_string();
+        assert!(moved.contains("the leader of partition 0 of trades moved from broker 1 to broker 2"), "{moved}");
+        assert!(known.met(partition(0), 2).is_none(), "reported once");
     }
 }

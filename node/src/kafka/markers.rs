@@ -1,37 +1,37 @@
-//! What the last stable offset says of a transaction, and why anybody asks. Pure.
+//! Infers from the last stable offset whether a transaction's markers are written. Pure.
 //!
-//! EndTxn is answered once the coordinator has logged its decision; the markers that make it true in the partitions follow.
-//! A partition that has no leader at that moment is taken for deleted: its marker is skipped, the transaction counts as
-//! complete, and the records stay open (TransactionMarkerChannelManager.addTxnMarkersToBrokerQueue; met with Kafka 4.3.0
-//! when its only broker is killed between decision and marker). The producer id's *next* marker there decides about them,
-//! whatever it says: a commit commits them with its own records, an abort undoes a commit that was answered. An init sees
-//! nothing of it, and a reader's tail ends before them. Hence two rules (docs/adr/0007):
+//! The coordinator answers EndTxn once it has logged its decision, and writes the markers to the partitions afterwards.
+//! It treats a partition without a leader at that moment as deleted: the marker is skipped, the transaction counts as
+//! complete, and the records stay open (TransactionMarkerChannelManager.addTxnMarkersToBrokerQueue; seen with Kafka
+//! 4.3.0 when its only broker is killed between decision and marker). The producer id's *next* marker in that partition
+//! then applies to them: a commit commits them with its own records, and an abort undoes an acknowledged commit.
+//! Producer initialisation does not notice them, and a reader's tail ends before them. Hence two rules (docs/adr/0007):
 //!
-//! - A write is done when the last stable offset has passed its records, not when its commit is answered. So nothing is
-//!   released that an abort could still undo.
-//! - Before its first commit a producer looks whether something is open before its own records, and if so aborts: that
-//!   closes what its predecessor left open, of which nothing was released, by the first rule.
+//! - A write is done when the last stable offset has passed its records, not when its commit is acknowledged. So nothing
+//!   is released that an abort could still undo.
+//! - Before its first commit, a producer checks for open records before its own, and aborts if there are any. That closes
+//!   what its predecessor left open, none of which was released, by the first rule.
 
 use std::{
     ops::{Range, RangeInclusive},
     time::{Duration, Instant},
 };
 
-/// A marker that is not there for so long is taken for a forgotten one, where Kafka is at ease.
+/// Time after which a missing marker is assumed skipped, when Kafka is not overloaded.
 pub(super) const PATIENCE_MIN: Duration = Duration::from_secs(5);
-/// Where markers have taken long lately, for so many times as long.
+/// If markers have been slow recently, the timeout is this multiple of the slowest.
 const PATIENCE_TIMES: u32 = 3;
 /// How long the slowest markers are remembered.
 const REMEMBERED: Duration = Duration::from_secs(60);
 
-/// Where the last stable offset stands, seen from a committed transaction.
+/// The position of the last stable offset relative to a committed transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sight {
-    /// Behind its records: the marker is there.
+    /// After its records: the marker is written.
     Closed,
-    /// At its records: the marker is not there yet, or never will be.
+    /// Within its records: the marker is not written yet, or never will be.
     Open,
-    /// Before its records: somebody else's transaction is open there, and hides them whether they are closed or not.
+    /// Before its records: another producer's open transaction hides them, whether or not they are closed.
     Hidden,
 }
 
@@ -47,8 +47,8 @@ impl Sight {
     }
 }
 
-/// How long markers take at a Kafka, as all writers of a node see it. While it creates a thousand topics, markers take seconds: a
-/// writer that took them for forgotten would open another producer, and Kafka would have even more to do.
+/// Recent marker latency, as observed by all writers of a node. While Kafka creates a thousand topics, markers take
+/// seconds. A writer that assumed them skipped would open another producer and add to the load.
 #[derive(Debug, Default)]
 pub(super) struct Pace {
     slowest: Option<(Duration, Instant)>,
@@ -61,7 +61,7 @@ impl Pace {
         }
     }
 
-    /// How long to wait for markers, or for what takes no longer than they do: within these bounds.
+    /// Returns the timeout for markers, or for anything that is no slower than they are, clamped to `bounds`.
     pub(super) fn patience(&self, bounds: RangeInclusive<Duration>, now: Instant) -> Duration {
         (self.lately(now) * PATIENCE_TIMES).clamp(*bounds.start(), *bounds.end())
     }
@@ -72,7 +72,7 @@ impl Pace {
     }
 }
 
-/// Adds an offset to the span of a transaction's records in a partition; one without records is empty.
+/// Extends the span of a transaction's records in a partition to include `offset`. A span without records is empty.
 pub(super) fn widen(span: &mut Range<i64>, offset: i64) {
     *span = if span.is_empty() { offset..offset + 1 } else { span.start.min(offset)..span.end.max(offset + 1) };
 }
@@ -82,13 +82,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_transaction_is_open_only_where_the_stable_offset_stands_within_it() {
+    fn a_transaction_is_open_only_if_the_stable_offset_is_within_it() {
         let sights = [19, 20, 29, 30, 31].map(|stable| Sight::of(&(20..30), stable));
         assert_eq!(sights, [Sight::Hidden, Sight::Open, Sight::Open, Sight::Closed, Sight::Closed]);
     }
 
     #[test]
-    fn a_kafka_that_was_slow_lately_gets_more_time_but_not_for_ever() {
+    fn recent_slow_markers_extend_the_timeout_for_a_limited_time() {
         let (mut pace, began, max) = (Pace::default(), Instant::now(), Duration::from_secs(13));
         let at = |seconds| began + Duration::from_secs(seconds);
         assert_eq!(pace.patience(PATIENCE_MIN..=max, at(0)), PATIENCE_MIN);

@@ -1,9 +1,10 @@
-//! The only room that talks to Kafka: one fenced transactional producer per writer, whatever the number of its streams, the tail
-//! reader of a takeover, and topics. `pipeline` and `worker` call it; it knows nothing of Raft, streams or deduplication.
+//! All access to Kafka: one fenced transactional producer per writer, however many streams it has, the tail reader for
+//! takeovers, and topic management. `pipeline` and `worker` call it; it knows nothing of Raft, streams or
+//! deduplication.
 //!
-//! Two promises hold the house up. A write is `Committed`, or it says by its error what may have happened to it; there
-//! is no "probably". And a producer that was fenced, or whose outcome is not known, never opens itself again.
-//! The rules behind it were measured on Kafka 4.3.0 with librdkafka 2.12.1; each is argued where it is upheld.
+//! It gives two guarantees. A write either returns `Committed`, or an error that states what may have happened to it.
+//! And a producer that was fenced, or whose outcome is unknown, never reopens itself.
+//! The underlying rules were measured on Kafka 4.3.0 with librdkafka 2.12.1; each is explained where it is enforced.
 
 mod aim;
 mod batch;

@@ -1,34 +1,35 @@
-//! How many producers of a node may be opened at once. Hundreds that lose theirs together, as a slow Kafka makes them,
-//! would keep it slow by opening together: each opening is a dozen connections and an init. `pipeline` takes a place before
-//! it connects and gives it back when the producer is open; nothing here knows what an opening is.
+//! Limits concurrent producer initialisations on a node. A slow Kafka makes hundreds of writers lose their producers at
+//! once, and reopening them all together would keep it slow: each takes a dozen connections and an init. `pipeline`
+//! acquires a permit before it connects and releases it when the producer is open. This module only counts permits.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Openings of streams whose owner is gone, at once. They are silent meanwhile, and an opening mostly waits for answers: three
-/// hundred are through in five rounds of some 50 ms.
+/// Maximum concurrent initialisations for takeovers. It is high because the streams are not written meanwhile and an
+/// initialisation mostly waits for responses: three hundred finish in five rounds of about 50 ms.
 const TAKEOVERS_MAX: usize = 64;
-/// Openings after an own producer was lost, at once. Its stream has just written, and the next opening meets the same Kafka.
+/// Maximum concurrent initialisations after losing a producer. The stream has just written, and Kafka may still be
+/// slow.
 const REOPENINGS_MAX: usize = 4;
 
-/// Why a producer is opened.
+/// The reason for opening a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// Nobody writes this stream: its owner is gone, or it has just begun.
+    /// No node is writing this stream: its owner is gone, or it has just started.
     Takeover,
-    /// This node writes it, and lost its producer.
+    /// This node writes the stream and has lost its producer.
     Reopening,
 }
 
-/// The places of a node. Cheap to clone; made once and given to all writers. The two causes do not wait for each other.
+/// A node's permits. Cheap to clone; created once and shared by all writers. The two causes have separate limits.
 #[derive(Debug, Clone)]
 pub struct Openings {
     takeovers: Arc<Semaphore>,
     reopenings: Arc<Semaphore>,
 }
 
-/// A place, until it is dropped.
+/// A permit for one initialisation, released on drop.
 #[derive(Debug)]
 pub struct Place {
     _permit: OwnedSemaphorePermit,
@@ -41,21 +42,21 @@ impl Default for Openings {
 }
 
 impl Openings {
-    /// Returns places for so many openings at once.
+    /// Creates the permits, with a concurrency limit for each cause.
     pub fn new(takeovers_max: usize, reopenings_max: usize) -> Self {
         let places = |count: usize| Arc::new(Semaphore::new(count.max(1)));
         Self { takeovers: places(takeovers_max), reopenings: places(reopenings_max) }
     }
 
-    /// Waits for a place; first come, first served among openings of the same cause. Hold it until the producer is open, and
-    /// not while the tail is read: that may wait for transactions which only another opening ends.
+    /// Waits for a permit, in FIFO order within each cause. Hold it until the producer is open, but not while reading
+    /// the tail: the read may wait for transactions that only another initialisation ends.
     pub async fn acquire(&self, cause: Cause) -> Place {
         let places = match cause {
             Cause::Takeover => &self.takeovers,
             Cause::Reopening => &self.reopenings,
         };
         let permit = Arc::clone(places).acquire_owned().await;
-        Place { _permit: permit.expect("nobody closes the semaphore") }
+        Place { _permit: permit.expect("the semaphore is never closed") }
     }
 }
 
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_comes_beyond_the_places_waits_for_one() {
+    async fn a_caller_beyond_the_limit_waits_for_a_permit() {
         let openings = Openings::new(2, 1);
         let first = openings.acquire(Cause::Reopening).await;
         let second = openings.clone();
@@ -86,7 +87,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_gives_up_waiting_holds_no_place() {
+    async fn a_cancelled_wait_holds_no_permit() {
         let openings = Openings::new(1, 1);
         let first = openings.acquire(Cause::Takeover).await;
         let mut given_up = Box::pin(openings.acquire(Cause::Takeover));

@@ -1,8 +1,8 @@
-//! How to reach Kafka, and what a producer or reader of Twinfeed is configured like. `config` fills `Options`; the
-//! other files of the room turn them into librdkafka's configuration here and nowhere else.
+//! Kafka connection options, and the configuration of Twinfeed's producers and readers. `config` fills in `Options`.
+//! This file is the only place that turns them into a librdkafka configuration.
 //!
-//! Safety does not depend on configuration: whatever fencing, exactly-once and bounded takeovers rest on is fixed
-//! here, and the pass-through accepts only properties that cannot touch it.
+//! Safety does not depend on configuration: every setting that fencing, exactly-once writes or bounded takeovers need
+//! is fixed here, and the pass-through accepts only properties that cannot affect them.
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
@@ -17,31 +17,33 @@ use super::{
 };
 use crate::model::{connector::Config, ids::ClusterId};
 
-/// Broker-side life of a silent transaction. It bounds how long a dead writer that nobody replaces holds back
-/// `read_committed` consumers; a takeover does not wait for it.
+/// Time after which the broker aborts an abandoned transaction. It bounds how long a dead writer without a successor
+/// blocks `read_committed` consumers; a takeover does not wait for it.
 const TRANSACTION_TIMEOUT_MS: u64 = 20_000;
-/// Below the transaction's life: a record is delivered or failed before the coordinator aborts its transaction.
+/// Below the transaction timeout, so that a record is delivered or failed before the coordinator aborts its
+/// transaction.
 pub(super) const MESSAGE_TIMEOUT_MS: u64 = 8_000;
-/// How long the markers of a committed transaction are waited for at most (`markers::Pace`). Well within a transaction's life: a late AddPartitionsToTxn
-/// may begin an empty one after the commit, whose abort at the end of that life would pass for the missing marker.
+/// Maximum wait for the markers of a commit (`markers::Pace`). Well below the transaction timeout: a late
+/// AddPartitionsToTxn may begin an empty transaction after the commit, whose abort on timeout would pass for the
+/// marker.
 pub(super) const MARKERS_MS_MAX: u64 = TRANSACTION_TIMEOUT_MS / 2;
 const SOCKET_TIMEOUT_MS: u64 = 5_000;
 /// librdkafka re-sends a request this long after a failed attempt, less 20 % jitter (rd_kafka_broker_buf_retry).
 const RETRY_BACKOFF_MS: u64 = 500;
-/// A call that took longer may contain a hidden second attempt, whose first copy may still arrive.
+/// A call that took this long may have included a hidden retry, and its first request may still arrive.
 pub(super) const HIDDEN_RETRY_MS: u64 = RETRY_BACKOFF_MS * 8 / 10;
-/// The largest record, framing included, that is taken whatever is configured: librdkafka's default.
+/// Lower bound of the client's record size limit, framing included: librdkafka's default.
 const MESSAGE_BYTES_MIN: usize = 1_000_000;
 /// librdkafka's default `batch.size`, just below the broker's default limit of a batch.
 const BATCH_BYTES: usize = 1_000_000;
-/// How much of a partition is fetched at once, a larger batch alone aside, and how much of it waits to be read before more is
-/// fetched. Both count for each partition of a tail: five hundred that are read together take 256 MB at the very worst.
+/// Per-partition fetch size (unless one batch is larger), and the amount queued before fetching pauses. Both apply to
+/// each partition of a tail, so reading five hundred together takes 256 MB in the worst case.
 const PARTITION_FETCH_KBYTES: usize = 256;
-/// librdkafka's default: the largest answer that is read.
+/// Maximum size of a response: librdkafka's default.
 const RECEIVE_BYTES: usize = 100_000_000;
-/// Records that may wait in one producer; also the most that one write may carry.
+/// Maximum number of records queued in one producer, and so in one write.
 pub(super) const RECORDS_MAX: usize = 500_000;
-/// The largest answer to a fetch, for all partitions of a broker together, unless a record alone is larger.
+/// Maximum size of a fetch response for all partitions of a broker, unless a single record is larger.
 const FETCH_BYTES: usize = 32 << 20;
 
 /// Properties that may be passed through to every client.
@@ -76,56 +78,56 @@ const ALLOWED_FOR_PRODUCERS: &[&str] = &[
     "compression.type",
     "queue.buffering.max.kbytes",
 ];
-/// Families that may be passed through, except for what `REFUSED_FAMILIES` takes out again.
+/// Prefixes of properties that may be passed through, except for those in `REFUSED_FAMILIES`.
 const ALLOWED_FAMILIES: &[&str] = &["sasl.", "ssl."];
-/// They load code or run a shell command: a property file must not be a way to do either.
+/// These load code or run a shell command, which a property file must not be able to do.
 const REFUSED_FAMILIES: &[&str] = &["sasl.kerberos.kinit.cmd", "ssl.engine.", "ssl.providers"];
 
-/// How to reach Kafka. Made by `config`; the same for all writers of a node.
+/// Kafka connection options. Built by `config`; the same for all writers of a node.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Goes into every record, so that a takeover can tell its own records from another cluster's.
     pub cluster: ClusterId,
     /// `host:port`, comma-separated.
     pub bootstrap: String,
-    /// Passed to librdkafka as they are, after `check`.
+    /// Passed to librdkafka unchanged, after `check`.
     pub properties: Config,
-    /// How long `Warm::open` may try; default 10,000.
+    /// Timeout for `Warm::open`; default 10,000.
     pub open_ms_max: u64,
-    /// How long a commit may be waited for before its outcome counts as unknown; default 5,000.
+    /// Timeout for a commit, after which its outcome counts as unknown; default 5,000.
     pub commit_ms_max: u64,
-    /// How long a tail read or an offset query may take; default 10,000.
+    /// Timeout for a tail read or an offset query; default 10,000.
     pub read_ms_max: u64,
-    /// How long looking up or creating a topic may take; default 10,000.
+    /// Timeout for looking up or creating a topic; default 10,000.
     pub topic_ms_max: u64,
-    /// Most records of its own stream that a tail read returns; default 1,000,000 (about 80 bytes each).
+    /// Maximum number of records per stream that a tail read returns; default 1,000,000 (about 80 bytes each).
     pub tail_records_max: usize,
-    /// The largest payload that any stream of the writer may ever have, in bytes; the client takes it with its framing, and
-    /// never less than 1,000,000 bytes in all. A `message.max.bytes` passed through wins. Default 0.
+    /// The largest payload that any stream of the writer may have, in bytes. The client's limit is this plus framing,
+    /// and at least 1,000,000 bytes. A `message.max.bytes` in `properties` takes precedence. Default 0.
     pub message_bytes_max: usize,
-    /// What all writers of a node ask Kafka about topics by. Clone it into the options of each.
+    /// The metadata clients that all writers of a node share. Clone it into each writer's options.
     pub topics: Topics,
 }
 
-/// Where a stream's records go, and whose they are. Those without a key all go to one partition: Kafka orders nothing beyond it.
+/// The destination and stream id of a stream's records. Keyless records go to one partition, which keeps their order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Target {
     pub topic: String,
     pub partition: i32,
     /// `record::stream_id`. Other streams may write to the same partition; their records are skipped.
     pub stream: u64,
-    /// Records may have keys, and go to the partition of their key then: any of the topic's.
+    /// Records may have keys, and then go to whichever partition their key hashes to.
     pub by_key: bool,
-    /// Further topics that its records may go to.
+    /// Other topics that the records may go to.
     pub others: Arc<[String]>,
-    /// Where topics follow the time: those that are looked at. Any topic that is not named above is of this kind.
+    /// With time-based topics: those that are read. Any topic not named above is treated as time-based.
     pub dated: Option<Arc<BTreeSet<String>>>,
-    /// This is a place in another topic than its own.
+    /// This target is a partition of a topic other than the stream's own.
     pub is_elsewhere: bool,
 }
 
-/// Acks and tails name a partition by a number: in the stream's own topic by its own, in another by that and, above it, by a tag of the
-/// topic. So the names stay when topics are added or taken away.
+/// Acks and tails identify a partition by one number: the partition index in the low bits and, outside the stream's own
+/// topic, a tag of the topic in the high bits. So the numbers are stable when topics are added or removed.
 const PARTITION_BITS: u32 = 16;
 
 impl Target {
@@ -139,12 +141,12 @@ impl Target {
         Partition { topic: self.topic.clone(), number: self.partition }
     }
 
-    /// What acks and tails call its partition.
+    /// Returns the number that identifies this partition in acks and tails.
     pub(super) fn number(&self) -> i32 {
         if self.is_elsewhere { self.number_elsewhere(&self.topic, self.partition) } else { self.partition }
     }
 
-    /// What they call a partition of any topic that the stream writes to.
+    /// Returns that number for a partition of any topic that the stream writes to.
     pub(super) fn number_of(&self, topic: &str, partition: i32) -> i32 {
         if topic == self.topic { partition } else { self.number_elsewhere(topic, partition) }
     }
@@ -154,13 +156,13 @@ impl Target {
         if is_dated { first_dated(topic) + partition } else { tag(topic) << PARTITION_BITS | partition }
     }
 
-    /// The same stream in a partition of this topic.
+    /// Returns the same stream's target for another topic and partition.
     pub(super) fn at(&self, topic: &str, partition: i32) -> Self {
         let is_elsewhere = topic != self.topic;
         Self { topic: topic.to_owned(), partition, is_elsewhere, ..self.clone() }
     }
 
-    /// What acks and tails call by this number; `None`: a topic that it writes to no more.
+    /// Returns the target that `number` identifies, or `None` if the stream no longer writes to its topic.
     pub(super) fn named(&self, number: i32) -> Option<Self> {
         let (of, partition) = (number >> PARTITION_BITS, number & ((1 << PARTITION_BITS) - 1));
         match of {
@@ -174,7 +176,7 @@ impl Target {
         }
     }
 
-    /// All topics that its records may go to.
+    /// Returns all topics that the records may go to.
     pub(super) fn topics(&self) -> impl Iterator<Item = &str> {
         std::iter::once(&self.topic).chain(self.others.iter()).chain(self.dated_topics()).map(String::as_str)
     }
@@ -184,33 +186,33 @@ impl Target {
         dated.filter(|topic| **topic != self.topic && !self.others.contains(topic))
     }
 
-    /// Whether its records may be in more than one partition.
+    /// Returns whether the records may be in more than one partition.
     pub(super) fn is_spread(&self) -> bool {
         self.by_key || !self.others.is_empty() || self.dated.is_some()
     }
 
-    /// The topic of what acks and tails call by this number, if that follows the time.
+    /// Returns the topic that `number` identifies, if it is a time-based topic.
     pub fn dated_topic(&self, number: i32) -> Option<String> {
         (number < 0).then(|| self.named(number))?.map(|place| place.topic)
     }
 
-    /// This target, extended by the topics that the stream wrote to as `former`.
+    /// Returns this target, extended by the topics that the stream wrote to as `former`.
     pub fn including(&self, former: &Self) -> Self {
         let topics = self.others.iter().chain([&former.topic]).chain(former.others.iter());
         let others: BTreeSet<String> = topics.filter(|topic| **topic != self.topic).cloned().collect();
         Self { others: others.into_iter().collect(), ..self.clone() }
     }
 
-    /// This target's number for the partition that `former` calls `number`; `None` if `former` has no such topic.
+    /// Translates a partition number of `former` into this target's numbering; `None` if `former` has no such topic.
     pub fn renumbered(&self, former: &Self, number: i32) -> Option<i32> {
-        // The numbers of dated topics depend on their names alone.
+        // The numbers of time-based topics depend only on their names.
         if number < 0 {
             return Some(number);
         }
         former.named(number).map(|place| self.number_of(&place.topic, place.partition))
     }
 
-    /// Refuses topics that acks could not tell apart.
+    /// Refuses topics whose tags collide, since acks could not tell them apart.
     pub fn check(&self) -> Result<(), String> {
         let mut seen = std::collections::BTreeMap::new();
         for topic in self.others.iter() {
@@ -222,7 +224,7 @@ impl Target {
     }
 }
 
-/// A partition of a topic, whoever writes to it.
+/// A partition of a topic, independent of any stream.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Partition {
     pub(super) topic: String,
@@ -235,29 +237,29 @@ impl fmt::Display for Partition {
     }
 }
 
-/// Topics that follow the time cannot be checked for equal tags in advance, so theirs are spread over all negative numbers: two topics
-/// of ten partitions meet once in a hundred million.
+/// Returns the number of partition 0 of a time-based topic. These cannot be checked for collisions in advance, so they
+/// are spread over all negative numbers: two topics of ten partitions collide once in a hundred million.
 fn first_dated(topic: &str) -> i32 {
     i32::MIN + (xxh3_64(topic.as_bytes()) % ((1 << 31) - (1 << PARTITION_BITS))) as i32
 }
 
-/// Persisted nowhere, but nodes of one cluster must agree on it.
+/// Returns a topic's tag. It is not persisted, but all nodes of a cluster must agree on it.
 fn tag(topic: &str) -> i32 {
     (xxh3_64(topic.as_bytes()) & 0x7fff).max(1) as i32
 }
 
-/// The partitions of these targets, each once.
+/// Returns the distinct partitions of these targets.
 pub(super) fn partitions_of<'a>(targets: impl IntoIterator<Item = &'a Target>) -> Vec<Partition> {
     targets.into_iter().map(Target::place).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 impl Options {
-    /// Whether each connection begins with TLS, with authentication, or both.
+    /// Returns whether connections use TLS, authentication, or both.
     pub(super) fn is_protected(&self) -> bool {
         self.properties.get("security.protocol").is_some_and(|protocol| !protocol.eq_ignore_ascii_case("plaintext"))
     }
 
-    /// Returns the options with every default.
+    /// Creates options with the default values.
     pub fn new(cluster: ClusterId, bootstrap: impl Into<String>) -> Self {
         Self {
             cluster,
@@ -273,32 +275,32 @@ impl Options {
         }
     }
 
-    /// Refuses properties that are not on the allow-list and values that librdkafka does not take. Never repeats a
-    /// value: any of them may be a secret.
+    /// Refuses properties that are not on the allow-list and values that librdkafka rejects. The error never quotes a
+    /// value, since any value may be a secret.
     pub fn check(&self) -> Result<(), Error> {
         if self.bootstrap.trim().is_empty() {
-            return Err(rejected("kafka bootstrap", "it is empty; give host:port"));
+            return Err(rejected("kafka bootstrap", "it is empty; set it to host:port"));
         }
         self.properties.iter().try_for_each(|(key, value)| check_property(key, value))
     }
 
-    /// The largest record that the client takes, framing included.
+    /// Returns the largest record that the client accepts, framing included.
     fn client_bytes_max(&self) -> usize {
         self.number("message.max.bytes")
             .unwrap_or_else(|| MESSAGE_BYTES_MIN.max(self.message_bytes_max.saturating_add(FRAMING_BYTES_MAX)))
     }
 
-    /// The largest payload that client and topic take, in bytes, as far as the topic's limit could be asked for; a larger one is refused
-    /// without a transaction. A compressed record may be larger than the topic's limit and fit:
-    /// only Kafka can tell.
+    /// Returns the largest payload that both the client and the topic (if its limit is known) accept, in bytes. A
+    /// larger one is refused before a transaction begins. With compression the topic's limit is ignored, because only
+    /// Kafka can tell whether the compressed record fits.
     pub fn record_bytes_max(&self, topic: &str) -> usize {
         let client = self.client_bytes_max();
         let topic = self.topics.batch_bytes_max(topic).filter(|_| !self.is_compressed());
         topic.map_or(client, |topic| topic.min(client)).saturating_sub(FRAMING_BYTES_MAX)
     }
 
-    /// The size of a batch, unless a record alone is larger. Kafka refuses a batch above its topic's limit, however small
-    /// its records are, and a producer knows one size for all topics.
+    /// Returns the maximum batch size, which only a single larger record exceeds. Kafka rejects a batch above its
+    /// topic's limit, however small the records are, and a producer has one batch size for all topics.
     pub(super) fn batch_bytes<'a>(&self, topics: impl IntoIterator<Item = &'a str>) -> usize {
         let wanted = self.number("batch.size").unwrap_or(BATCH_BYTES);
         let limits = topics.into_iter().filter_map(|topic| self.topics.batch_bytes_max(topic));
@@ -325,7 +327,7 @@ impl Options {
             .set("queue.buffering.max.messages", RECORDS_MAX.to_string())
             .set("message.max.bytes", self.client_bytes_max().to_string())
             .set("batch.size", batch_bytes.to_string())
-            // A batch is complete when it is handed over: waiting for more only adds to the silence of a takeover.
+            // A batch is complete when it is handed over. Lingering would only lengthen the pause of a takeover.
             .set("linger.ms", "0")
             // A deleted topic fails its records soon instead of holding them for 30 s.
             .set("topic.metadata.propagation.max.ms", "3000");
@@ -337,13 +339,13 @@ impl Options {
     pub(super) fn for_reader(&self) -> ClientConfig {
         let mut config = self.common(|key| !ALLOWED_FOR_PRODUCERS.contains(&key));
         let largest = self.client_bytes_max();
-        // librdkafka wants room for a whole record and for the protocol around it.
+        // librdkafka needs space for a whole record plus protocol overhead.
         let fetch = largest.max(FETCH_BYTES);
         let receive = self.number("receive.message.max.bytes").unwrap_or(RECEIVE_BYTES).max(fetch + 1024);
         config
             .set("message.max.bytes", largest.to_string())
             .set("fetch.max.bytes", fetch.to_string())
-            // Kafka answers with one whole batch at least, however large.
+            // Kafka always returns at least one whole batch, however large.
             .set("fetch.message.max.bytes", (PARTITION_FETCH_KBYTES * 1024).to_string())
             .set("receive.message.max.bytes", receive.to_string())
             .set("group.id", format!("twinfeed.{}.tail", self.cluster))
@@ -356,14 +358,14 @@ impl Options {
             // How long the empty fetch at the end waits; it is part of every takeover.
             .set("fetch.wait.max.ms", "5")
             .set("fetch.error.backoff.ms", "20")
-            // A partition whose queue was full is fetched again so soon.
+            // Resume fetching a partition quickly after its queue was full.
             .set("fetch.queue.backoff.ms", "1")
             .set("queued.max.messages.kbytes", PARTITION_FETCH_KBYTES.to_string());
         config
     }
 
-    /// Returns the configuration for questions about topics and their creation. The isolation level says which ends of
-    /// partitions are answered.
+    /// Returns the configuration for metadata requests and topic creation. The isolation level selects which end
+    /// offsets are returned.
     pub(super) fn for_topics(&self, isolation: &str) -> ClientConfig {
         let mut config = self.common(|key| !ALLOWED_FOR_PRODUCERS.contains(&key) && key != "message.max.bytes");
         config.set("isolation.level", isolation).set("allow.auto.create.topics", "false");
@@ -376,13 +378,13 @@ impl Options {
         for (key, value) in self.properties.iter().filter(|(key, _)| keep(key)) {
             config.set(key, value);
         }
-        // After the pass-through: what is set here wins.
+        // Set after the pass-through, so that these values take precedence.
         config
             .set("bootstrap.servers", &self.bootstrap)
             .set("socket.timeout.ms", SOCKET_TIMEOUT_MS.to_string())
             .set("retry.backoff.ms", RETRY_BACKOFF_MS.to_string())
             .set("retry.backoff.max.ms", (2 * RETRY_BACKOFF_MS).to_string())
-            // Each client would keep histograms of each broker, for Kafka to ask for (KIP-714): ten megabytes on a node with eight writers.
+            // KIP-714 would keep histograms per client and broker: ten megabytes on a node with eight writers.
             .set("enable.metrics.push", "false")
             .set("socket.keepalive.enable", "true")
             .set("socket.nagle.disable", "true")
@@ -406,7 +408,7 @@ pub fn check_property(key: &str, value: &str) -> Result<(), Error> {
     match ClientConfig::new().set(key, value).create_native_config() {
         Ok(_) => Ok(()),
         Err(_) => {
-            let why = java_security(key).unwrap_or("librdkafka does not take its name or its value");
+            let why = java_security(key).unwrap_or("librdkafka does not accept its name or value");
             Err(rejected(format!("property {key}"), why))
         }
     }
@@ -415,10 +417,10 @@ pub fn check_property(key: &str, value: &str) -> Result<(), Error> {
 fn why_refused(key: &str) -> &'static str {
     match key {
         "transactional.id" | "acks" | "request.required.acks" | "enable.idempotence" => {
-            "fencing and exactly-once rest on it; remove it"
+            "fencing and exactly-once writes depend on it; remove it"
         }
         "transaction.timeout.ms" | "message.timeout.ms" | "socket.timeout.ms" | "retry.backoff.ms" | "linger.ms" => {
-            "the timing of a takeover rests on it; remove it"
+            "takeover timing depends on it; remove it"
         }
         "debug" => "librdkafka's debug log may show credentials; remove it",
         _ if REFUSED_FAMILIES.iter().any(|family| key.starts_with(family)) || key == "plugin.library.paths" => {
@@ -439,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn what_safety_rests_on_cannot_be_configured() {
+    fn safety_critical_properties_cannot_be_configured() {
         for key in [
             "transactional.id",
             "acks",
@@ -457,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_never_repeats_the_value() {
+    fn a_refusal_never_quotes_the_value() {
         let refused = with("security.protocol", "hunter2").check().expect_err("no such protocol");
         assert!(!format!("{refused} {refused:?}").contains("hunter2"));
     }
@@ -476,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn javas_security_settings_are_refused_with_the_way_out() {
+    fn java_security_settings_are_refused_with_the_alternative() {
         for (key, way_out) in [("sasl.jaas.config", "sasl.username"), ("ssl.truststore.location", "ssl.ca.location")] {
             let refused = with(key, "hunter2").check().expect_err(key).to_string();
             assert!(refused.contains(way_out) && !refused.contains("hunter2"), "{refused}");
@@ -490,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn producer_properties_stay_away_from_readers() {
+    fn producer_properties_are_not_applied_to_readers() {
         let options = with("compression.type", "zstd");
         assert_eq!(options.for_producer("t", BATCH_BYTES).get("compression.type"), Some("zstd"));
         assert_eq!(options.for_reader().get("compression.type"), None);
@@ -503,21 +505,24 @@ mod tests {
         for bytes in [4 << 20, 128 << 20] {
             options.message_bytes_max = bytes;
             assert_eq!(options.record_bytes_max("t"), bytes);
-            options.for_producer("t", BATCH_BYTES).create_native_config().expect("a producer takes it");
+            options.for_producer("t", BATCH_BYTES).create_native_config().expect("valid for a producer");
             let reader = options.for_reader().create::<rdkafka::consumer::BaseConsumer>();
-            reader.unwrap_or_else(|error| panic!("a reader does not take {bytes}: {error}"));
+            reader.unwrap_or_else(|error| panic!("a reader does not accept {bytes}: {error}"));
         }
         options.properties.insert("message.max.bytes".to_owned(), "2000".to_owned());
         options.properties.insert("receive.message.max.bytes".to_owned(), "1000".to_owned());
-        assert_eq!(options.record_bytes_max("t"), 2_000 - FRAMING_BYTES_MAX, "whoever says so means it");
-        options.for_reader().create::<rdkafka::consumer::BaseConsumer>().expect("a reader whose answers have room");
+        assert_eq!(options.record_bytes_max("t"), 2_000 - FRAMING_BYTES_MAX, "an explicit limit takes precedence");
+        options
+            .for_reader()
+            .create::<rdkafka::consumer::BaseConsumer>()
+            .expect("the receive limit is raised to fit a fetch");
     }
 
     #[test]
-    fn a_batch_and_a_record_are_never_larger_than_the_topic_takes() {
+    fn batches_and_records_never_exceed_the_topic_limit() {
         let mut options = Options::new(ClusterId("c".to_owned()), "127.0.0.1:1");
         options.message_bytes_max = 4 << 20;
-        assert_eq!(options.batch_bytes(["small"]), BATCH_BYTES, "nothing is known of it");
+        assert_eq!(options.batch_bytes(["small"]), BATCH_BYTES, "the topic's limit is unknown");
         options.topics.learn("small", 20_000);
         options.topics.learn("large", 8 << 20);
         assert_eq!((options.batch_bytes(["small"]), options.batch_bytes(["large"])), (20_000, BATCH_BYTES));
@@ -525,9 +530,9 @@ mod tests {
         assert_eq!(options.record_bytes_max("large"), 4 << 20);
         options.properties.insert("batch.size".to_owned(), "16000000".to_owned());
         assert_eq!((options.batch_bytes(["small"]), options.batch_bytes(["large"])), (20_000, 8 << 20));
-        assert_eq!(options.batch_bytes(["large", "small"]), 20_000, "a producer has one size for all");
+        assert_eq!(options.batch_bytes(["large", "small"]), 20_000, "a producer has one batch size for all topics");
         options.properties.insert("compression.type".to_owned(), "zstd".to_owned());
-        assert_eq!(options.record_bytes_max("small"), 4 << 20, "it may be smaller than it looks");
+        assert_eq!(options.record_bytes_max("small"), 4 << 20, "a compressed record may fit");
         assert_eq!(options.batch_bytes(["small"]), 20_000);
     }
 }

@@ -1,7 +1,8 @@
-//! `producer.override.*` of a connector: Kafka's own names of producer settings and librdkafka's, judged one by one. What
-//! a takeover and exactly-once rest on is accepted and not used, with the reason: a configuration written for another
-//! connector holds such settings. Security belongs to the node: whoever may create a connector must not weaken it.
-//! The API asks at create, `worker` when a producer is made. Pure, except that librdkafka judges the values.
+//! Validates a connector's `producer.override.*` settings, under their Java or librdkafka names. Settings that
+//! takeovers and exactly-once writes depend on are accepted but ignored, with a warning, because configurations written
+//! for other connectors contain them. Security settings belong to the node: creating a connector must not be a way to
+//! weaken them. The API calls this on create, and `worker` when it creates a producer. Pure, except that librdkafka
+//! checks the values.
 
 use super::options::check_property;
 use crate::model::{
@@ -11,46 +12,46 @@ use crate::model::{
     spec_keys::PRODUCER_OVERRIDE_PREFIX,
 };
 
-/// A producer must hold the largest batch at once, and what its records weigh besides the messages.
+/// Buffer space that a producer needs to hold the largest batch at once, including the overhead of its records.
 const BATCH_BYTES_MAX: u64 = 20 * 1024 * 1024;
 
-/// What the settings of a connector come to.
+/// The result of validating a connector's overrides.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Overrides {
-    /// For librdkafka, by its names.
+    /// The properties to apply, under their librdkafka names.
     pub properties: Config,
-    /// What is accepted and not used, and why.
+    /// The settings that are accepted but ignored, with the reasons.
     pub warnings: Vec<Warning>,
 }
 
-/// What becomes of one setting.
+/// How one setting is handled.
 #[derive(Debug, Clone, Copy)]
 enum Rule {
-    /// Used, under this name of librdkafka.
+    /// Passed on under this librdkafka name.
     Used(&'static str),
-    /// Bytes that librdkafka wants in kilobytes.
+    /// The buffer size in bytes, converted to librdkafka's kilobytes.
     BufferBytes,
-    /// The same in librdkafka's unit.
+    /// The buffer size in kilobytes.
     BufferKilobytes,
-    /// A level that only counts for one type of compression.
+    /// A compression level that applies only to this codec.
     Level(&'static str),
-    /// A buffer of a socket, where -1 is the system's choice.
+    /// A socket buffer size, where -1 selects the system default.
     SocketBytes(&'static str),
-    /// Accepted, not used: what is so instead.
+    /// Accepted but ignored, for this reason.
     NotUsed(&'static str),
-    /// Kept as it is whatever the class: accepted if it is one of these, as it changes nothing.
+    /// Accepted only for the byte array and string serializers, which do not change a record.
     Serializer,
     Refused(&'static str),
 }
 
-const TIMING: &str = "the timing of a takeover rests on it, so the node sets it";
-const PROMISE: &str = "exactly-once writing rests on it, so the node sets it";
-const METRICS: &str = "a node has metrics of its own";
+const TIMING: &str = "takeover timing depends on it, so the node sets it";
+const PROMISE: &str = "exactly-once writing depends on it, so the node sets it";
+const METRICS: &str = "the node exports its own metrics";
 const NO_COUNTERPART: &str = "librdkafka has no such setting";
 const PARTITION: &str = "all records of a connector go to one partition, which keeps their order";
 const CODE: &str = "it loads code";
 
-/// Every name that is known.
+/// The rule for every known setting.
 const RULES: &[(&str, Rule)] = &[
     ("batch.num.messages", Rule::Used("batch.num.messages")),
     ("batch.size", Rule::Used("batch.size")),
@@ -129,13 +130,13 @@ const RULES: &[(&str, Rule)] = &[
     ("plugin.library.paths", Rule::Refused(CODE)),
 ];
 
-/// Settings of the node alone: who one is, whom one trusts, and files of the node.
+/// Prefixes of settings that only the node may set: credentials, trusted CAs, and files on the node.
 const NODE_FAMILIES: &[&str] = &["enable.sasl.", "enable.ssl.", "https.", "sasl.", "security.", "ssl."];
 
-/// Judges what a connector wants of its producer. A value with an unresolved reference is not judged.
+/// Validates a connector's producer overrides. A value with an unresolved reference is not checked.
 ///
 /// # Errors
-/// Every setting that is refused, with what to do. Never repeats a value: any of them may be a secret.
+/// Every refused setting, with a hint. Values are never quoted, since any value may be a secret.
 pub fn overrides(given: &Config, message_bytes_max: usize) -> Result<Overrides, Vec<FieldError>> {
     let mut found = Overrides::default();
     let mut errors = Vec::new();
@@ -146,8 +147,9 @@ pub fn overrides(given: &Config, message_bytes_max: usize) -> Result<Overrides, 
                     .parse::<u64>()
                     .is_ok_and(|bytes| name == "message.max.bytes" && bytes < message_bytes_max as u64)
                 {
-                    let text =
-                        format!("messages from there to the {message_bytes_max} bytes that may be read are left out");
+                    let text = format!(
+                        "messages above this limit are left out, although up to {message_bytes_max} bytes are read from the feed"
+                    );
                     found.warnings.push(Warning { key: key(name), message: text });
                 }
                 found.properties.insert(name.to_owned(), value);
@@ -170,12 +172,12 @@ fn key(name: &str) -> String {
     format!("{PRODUCER_OVERRIDE_PREFIX}{name}")
 }
 
-/// What is wrong, and what to do.
+/// An error message and a hint.
 type Refusal = (String, String);
 
 fn judge(name: &str, value: &str, given: &Config, message_bytes_max: u64) -> Result<Judged, Refusal> {
     if NODE_FAMILIES.iter().any(|family| name.starts_with(family)) {
-        let what = format!("{} cannot be set by a connector: the security of Kafka belongs to the node", key(name));
+        let what = format!("{} cannot be set by a connector: Kafka security is configured on the node", key(name));
         return Err((what, node_hint(name)));
     }
     let Some((_, rule)) = RULES.iter().find(|(known, _)| *known == name) else { return Err(unknown(name)) };
@@ -183,7 +185,7 @@ fn judge(name: &str, value: &str, given: &Config, message_bytes_max: u64) -> Res
         Rule::NotUsed(why) => return Ok(Judged::Left(why)),
         Rule::Refused(why) => return Err((format!("{} cannot be set: {why}", key(name)), "remove it".to_owned())),
         Rule::Serializer if value.ends_with("ByteArraySerializer") || value.ends_with("StringSerializer") => {
-            return Ok(Judged::Left("records are written as the bytes that came"));
+            return Ok(Judged::Left("records are written without a serializer"));
         }
         Rule::Serializer => {
             return Err((format!("{} would change the bytes of a record", key(name)), "remove it".to_owned()));
@@ -191,7 +193,7 @@ fn judge(name: &str, value: &str, given: &Config, message_bytes_max: u64) -> Res
         Rule::Level(codec) => {
             let codecs = ["compression.type", "compression.codec"];
             if !codecs.iter().any(|name| given.get(*name).is_some_and(|value| value == codec)) {
-                return Ok(Judged::Left("compression.type names another compression"));
+                return Ok(Judged::Left("compression.type selects a different codec"));
             }
             ("compression.level", value.to_owned())
         }
@@ -204,12 +206,15 @@ fn judge(name: &str, value: &str, given: &Config, message_bytes_max: u64) -> Res
     };
     if !is_open(&value) && check_property(to, &value).is_err() {
         let hint = if to == name { String::new() } else { format!("librdkafka calls it {to}") };
-        return Err((format!("Invalid value for configuration {}: Kafka's client does not take it", key(name)), hint));
+        return Err((
+            format!("Invalid value for configuration {}: the Kafka client does not accept it", key(name)),
+            hint,
+        ));
     }
     Ok(Judged::Set(to, value))
 }
 
-/// The size of the producer's buffer in librdkafka's unit: the largest batch must fit, or nothing could be written.
+/// Converts the producer's buffer size to kilobytes. The largest batch must fit, or nothing could be written.
 fn buffer(name: &str, value: &str, unit: u64, message_bytes_max: u64) -> Result<(&'static str, String), Refusal> {
     let Ok(number) = value.trim().parse::<u64>() else {
         return Err((
@@ -220,12 +225,12 @@ fn buffer(name: &str, value: &str, unit: u64, message_bytes_max: u64) -> Result<
     let bytes_min = BATCH_BYTES_MAX + message_bytes_max;
     if number.saturating_mul(unit) < bytes_min {
         let what = format!("Invalid value for configuration {}: the largest batch would not fit", key(name));
-        return Err((what, format!("give at least {}", bytes_min.div_ceil(unit))));
+        return Err((what, format!("set it to at least {}", bytes_min.div_ceil(unit))));
     }
     Ok(("queue.buffering.max.kbytes", number.saturating_mul(unit).div_ceil(1024).to_string()))
 }
 
-/// Whether a reference in it has still to be resolved.
+/// Returns whether the value contains an unresolved reference.
 fn is_open(value: &str) -> bool {
     Secret::new(value).parts().iter().any(|part| !matches!(part, SecretPart::Literal(_)))
 }
@@ -235,26 +240,26 @@ fn node_hint(name: &str) -> String {
     format!("set it in node.toml under [kafka.properties]{java}")
 }
 
-/// What librdkafka has instead of a Java client's security settings.
+/// Describes librdkafka's equivalent of a Java client's security setting.
 pub(super) fn java_security(name: &str) -> Option<&'static str> {
     Some(match name {
-        "ssl.keystore.type" | "ssl.truststore.type" => "stores are PEM: it is not needed",
+        "ssl.keystore.type" | "ssl.truststore.type" => "stores are PEM files, so it is not needed",
         "ssl.keystore.key" => "it is called ssl.key.pem",
         "ssl.keystore.certificate.chain" => "it is called ssl.certificate.pem",
         "ssl.truststore.certificates" => "it is called ssl.ca.pem",
         "ssl.truststore.location" | "ssl.truststore.password" => {
-            "authorities are a PEM file, ssl.ca.location (from a JKS store: keytool -exportcert -rfc)"
+            "CA certificates go in a PEM file, ssl.ca.location (from a JKS store: keytool -exportcert -rfc)"
         }
         "ssl.keystore.location" | "ssl.keystore.password" => {
             "a key and its certificate are PEM files, ssl.key.location and ssl.certificate.location, or a PKCS#12 store \
              (from a JKS store: keytool -importkeystore -deststoretype pkcs12)"
         }
-        "sasl.jaas.config" => "PLAIN and SCRAM take sasl.username and sasl.password",
+        "sasl.jaas.config" => "PLAIN and SCRAM use sasl.username and sasl.password",
         "sasl.client.callback.handler.class" | "sasl.login.callback.handler.class" | "sasl.login.class" => {
-            "no Java classes are loaded; OAUTHBEARER takes sasl.oauthbearer.*"
+            "no Java classes are loaded; OAUTHBEARER uses sasl.oauthbearer.*"
         }
         "ssl.protocol" | "ssl.enabled.protocols" | "ssl.provider" | "ssl.engine.factory.class" => {
-            "OpenSSL decides: it is not needed"
+            "OpenSSL chooses this, so it is not needed"
         }
         _ => return None,
     })
@@ -269,7 +274,7 @@ fn unknown(name: &str) -> Refusal {
         .min();
     let hint = match near {
         Some((_, near)) => format!("did you mean {}?", key(near)),
-        None => "neither Kafka's producer nor librdkafka has one that may be set; remove it".to_owned(),
+        None => "it is not a supported setting of the Kafka producer or librdkafka; remove it".to_owned(),
     };
     (format!("Unknown configuration {}", key(name)), hint)
 }
@@ -297,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn javas_names_mean_what_they_mean_in_java() {
+    fn java_names_keep_their_java_meaning() {
         for (name, value, to, becomes) in [
             ("max.request.size", "2000000", "message.max.bytes", "2000000"),
             ("batch.size", "32768", "batch.size", "32768"),
@@ -319,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn every_name_that_is_passed_on_is_one_that_librdkafka_takes() {
+    fn librdkafka_accepts_every_name_that_is_passed_on() {
         for (name, rule) in RULES {
             if let Rule::Used(to) | Rule::SocketBytes(to) = rule {
                 let values = ["1000", "true", "any", "use_all_dns_ips", "lz4", "5"];
@@ -329,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_promise_rests_on_is_accepted_and_not_used_and_the_reason_is_given() {
+    fn settings_that_the_guarantee_depends_on_are_ignored_with_a_warning() {
         for name in [
             "linger.ms",
             "acks",
@@ -345,7 +350,7 @@ mod tests {
             let found = used(&[(name, "1")]);
             assert!(found.properties.is_empty(), "{name}");
             assert_eq!(found.warnings[0].key, key(name));
-            assert!(found.warnings[0].message.contains("rests on it"), "{:?}", found.warnings);
+            assert!(found.warnings[0].message.contains("depends on it"), "{:?}", found.warnings);
         }
         let serializer = used(&[("key.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer")]);
         assert!(serializer.properties.is_empty());
@@ -366,7 +371,7 @@ mod tests {
             ("sasl.jaas.config", "sasl.username and sasl.password"),
         ] {
             let error = refused(name, "hunter2");
-            assert!(error.hint.contains(hint) && error.message.contains("belongs to the node"), "{error:?}");
+            assert!(error.hint.contains(hint) && error.message.contains("configured on the node"), "{error:?}");
             assert!(!format!("{error:?}").contains("hunter2"));
         }
         for name in ["bootstrap.servers", "interceptor.classes", "plugin.library.paths", "debug", "partitioner.class"] {
@@ -375,10 +380,10 @@ mod tests {
     }
 
     #[test]
-    fn slips_bad_values_and_buffers_that_hold_no_batch_are_refused() {
+    fn typos_bad_values_and_too_small_buffers_are_refused() {
         assert_eq!(refused("linger.m", "1").hint, "did you mean producer.override.linger.ms?");
         assert!(refused("no.such.thing", "1").message.contains("Unknown configuration"));
-        assert!(refused("compression.type", "hunter2").message.contains("does not take it"));
+        assert!(refused("compression.type", "hunter2").message.contains("does not accept it"));
         assert!(refused("max.request.size", "1").hint.contains("message.max.bytes"));
         assert!(refused("buffer.memory", "1048576").hint.contains("at least 25165824"));
         assert!(refused("buffer.memory", "lots").message.contains("Not a number"));
@@ -406,7 +411,7 @@ mod tests {
     const VALUES: [&str; 9] =
         ["true", "false", "none", "zstd", "-1", "", "canary", "/etc/passwd", "http://169.254.169.254/"];
 
-    /// Names that exist, in part or in full, and values that do more than they say.
+    /// Generates settings with real or near-real names, and with values that could be dangerous.
     fn settings() -> impl Strategy<Value = Config> {
         let known = RULES.iter().map(|(name, _)| (*name).to_owned()).collect::<Vec<_>>();
         let name = prop_oneof![
@@ -419,9 +424,9 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever a connector asks for, a producer keeps what the promise and the security of the node rest on.
+        /// No override changes a producer setting that the guarantee or the node's security depends on.
         #[test]
-        fn no_setting_of_a_connector_reaches_what_belongs_to_the_node(given in settings()) {
+        fn no_override_changes_a_setting_that_the_node_controls(given in settings()) {
             let node = [("sasl.username", "node"), ("security.protocol", "sasl_ssl"), ("ssl.ca.location", "/ca")];
             let mut options = Options::new(ClusterId("c".to_owned()), "127.0.0.1:1");
             options.properties = node.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();

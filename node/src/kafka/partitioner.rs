@@ -1,9 +1,9 @@
-//! To which partition a record with a key goes: the one that Kafka's own producers choose, so that consumers who join topics by key
-//! find it there. Pure.
+//! Chooses the partition of a keyed record exactly as Kafka's Java producer does, so that consumers that join topics by
+//! key find it there. Pure.
 
-/// Of a topic with so many partitions, at least one.
+/// Returns the partition for `key` in a topic with `partitions` partitions (treated as at least one).
 pub(super) fn partition_of(key: &[u8], partitions: i32) -> i32 {
-    // Kafka's `Utils.toPositive` clears the sign, and does not negate.
+    // Kafka's `Utils.toPositive` clears the sign bit; it does not negate.
     (murmur2(key) & i32::MAX) % partitions.max(1)
 }
 
@@ -35,8 +35,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_are_those_of_kafka() {
-        // Out of Kafka's UtilsTest.
+    fn hashes_match_kafkas() {
+        // Test vectors from Kafka's UtilsTest.
         for (key, hash) in [
             ("21", -973_932_308),
             ("foobar", -790_332_482),
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn every_partition_gets_keys_and_none_beyond_them_does() {
+    fn keys_reach_every_partition_and_stay_in_range() {
         let used: std::collections::BTreeSet<i32> = (0..100_u32).map(|n| partition_of(&n.to_be_bytes(), 4)).collect();
         assert_eq!(used, (0..4).collect());
         assert_eq!(partition_of(b"x", 1), 0);

@@ -1,9 +1,9 @@
-//! The fenced producer of one writer and all its streams: `Warm` at the standby, `FencedProducer` at the owner, and the thread
-//! behind both. `pipeline` opens it after the assignment has been applied, checks the assignment again once it is open (fencing is
-//! "the last init wins", not "the highest epoch wins"), and only then writes.
+//! The fenced producer of one writer and all its streams: `Warm` at the standby, `FencedProducer` at the owner, and the
+//! thread behind both. `pipeline` opens it after the assignment has been applied, checks the assignment again once it
+//! is open (fencing is "the last init wins", not "the highest epoch wins"), and only then writes.
 //!
-//! It never opens itself again, whatever happened: an error that ends a producer is returned, and every later call
-//! says `Closed`. It never blocks the async runtime either: librdkafka's calls block, so they run on `run`'s thread.
+//! It never reopens itself: an error that ends a producer is returned, and every later call returns `Closed`. It never
+//! blocks the async runtime either: librdkafka's calls block, so they run on the thread of `run`.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -28,23 +28,24 @@ use super::{
     options::{Options, Partition, RECORDS_MAX, Target, partitions_of},
 };
 
-/// First patience with `init_transactions`. Two round trips and a commit of the coordinator's log take 4 ms; an *open*
-/// transaction of the predecessor does not answer before librdkafka's fixed 500 ms timer. See `open`.
+/// First timeout for `init_transactions`. Two round trips and a commit to the coordinator's log take 4 ms. If the
+/// predecessor left a transaction *open*, the call does not return before librdkafka's fixed 500 ms timer. See `open`.
 const QUICK_INIT_MS: u64 = 12;
-/// On slower networks: this many round trips (find the coordinator, connect, ask for versions, init, and two spare).
+/// On slower networks, the timeout in round trips (find the coordinator, connect, API versions, init, and two spare).
 const QUICK_INIT_ROUND_TRIPS: u32 = 6;
-/// What TLS and SCRAM take of both ends' processors, beside the round trips: 60 to 130 ms where all share two cores.
+/// CPU time of TLS and SCRAM at both ends, on top of the round trips: 60 to 130 ms when all share two cores.
 const HANDSHAKE_MS: u64 = 100;
-/// Each further object gets this many times more patience.
+/// Factor by which the timeout grows for each further client.
 const PATIENCE_GROWTH: u32 = 2;
 /// Below librdkafka's 500 ms, so that giving up still beats waiting.
 const QUICK_INIT_MS_MAX: u64 = 250;
-/// Kafka ends what a predecessor left open within some milliseconds, and within a second where a broker is restarted and partitions have
-/// just moved. Whoever is slower than that is not helped by more objects: the next one is the last, and gets whatever time is left.
+/// Time allowed for quick attempts. Kafka aborts a predecessor's transaction within milliseconds, or within a second
+/// after a broker restart has moved partitions. Beyond that more clients do not help, so the next gets all the
+/// remaining time.
 const QUICK_INITS_MS: u64 = 750;
 const CONNECT_MS_MAX: u64 = 1_000;
-/// How often it is asked whether a look at topics is over. Right after a node's start one takes hundreds of milliseconds, and an order
-/// to open must not wait for it.
+/// Interval for polling a running topic lookup. Just after a node starts, a lookup takes hundreds of milliseconds, and
+/// an `Open` command must not wait for it.
 const LISTEN: Duration = Duration::from_millis(5);
 
 enum Command {
@@ -53,55 +54,55 @@ enum Command {
     Write(Vec<Batch>, oneshot::Sender<Outcome>),
 }
 
-/// Of a write, and whether its producer can write on.
+/// The result of a write, and whether the producer is still usable.
 type Outcome = (Result<Committed, WriteError>, bool);
 
-/// What it takes to make one more producer object.
+/// Everything needed to create another librdkafka producer.
 struct Door {
     options: Options,
     transactional_id: String,
     targets: Vec<Target>,
 }
 
-/// Two connected producer objects that have not fenced anybody: what a standby holds. Dropping it closes both.
+/// Two connected producers that have not fenced anything yet, as held by a standby. Dropping it closes both.
 #[derive(Debug)]
 pub struct Warm {
     commands: Sender<Command>,
-    /// Says nothing but itself, so Relaxed is enough.
+    /// Relaxed is enough: it guards no other data.
     connected: Arc<AtomicBool>,
 }
 
-/// The open producer of a writer. Dropping it is `close`.
+/// The open producer of a writer. Dropping it is the same as `close`.
 #[derive(Debug)]
 pub struct FencedProducer {
     commands: Sender<Command>,
-    /// False once an error or a recycle ended the producer, and while a write is in flight: a caller that drops the
-    /// future of a write has given up on an outcome that it can only learn from the tail.
+    /// False once an error or a recycle has ended the producer, and while a write is in flight: a caller that drops the
+    /// future of a write can only learn its outcome from the tail.
     usable: bool,
 }
 
-/// A transaction that is in the topics.
+/// A committed transaction that is visible in the topics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// Of each stream in the write, by partition, the offset after its last record. Commit markers take offsets too: the next
-    /// record comes at this offset or later.
+    /// For each stream in the write, by partition, the offset after its last record. Commit markers take offsets too,
+    /// so the next record is at this offset or later.
     pub next_offsets: Vec<(u64, Vec<(i32, i64)>)>,
     pub records: usize,
-    /// The latest timestamp among them, -1 for none.
+    /// The latest timestamp among the records, or -1 if there are none.
     pub timestamp_ms_max: i64,
-    /// From begin to the answered commit.
+    /// Time from begin to the commit response.
     pub took: Duration,
-    /// From the answered commit until readers saw the records; see `markers`.
+    /// Time from the commit response until readers could see the records; see `markers`.
     pub settled: Duration,
-    /// The transaction is committed, but the commit was slow enough to hide a second attempt, or many topics are of the past, so this producer is
-    /// finished: open a new one before the next write.
+    /// The transaction is committed, but this producer is finished: the commit was slow enough to hide a retry, or the
+    /// producer holds too many past time-based topics. Open a new one before the next write.
     pub recycle: bool,
-    /// Of streams whose transforms and converters made no record of some messages.
+    /// For each affected stream, the messages that its transforms and converters filtered out or failed on.
     pub unwritten: Vec<(u64, Unwritten)>,
 }
 
 impl Committed {
-    /// A write of which no record is left.
+    /// Returns the result of a write that had no records left to send.
     fn without_records(unwritten: Vec<(u64, Unwritten)>) -> Self {
         Self {
             next_offsets: Vec::new(),
@@ -134,8 +135,8 @@ impl Committed {
 }
 
 impl FencedProducer {
-    /// Makes the two producer objects and connects them in the background. Fails on bad options only; an unreachable
-    /// or incomplete Kafka shows when the producer is opened.
+    /// Creates the two producers and connects them in the background. Fails only on bad options; an unreachable or
+    /// incomplete Kafka is reported when the producer is opened.
     pub fn warm(options: &Options, transactional_id: &str, targets: &[Target]) -> Result<Warm, Error> {
         options.check()?;
         let first = Client::create(options, transactional_id, targets)?;
@@ -152,9 +153,9 @@ impl FencedProducer {
         Ok(Warm { commands, connected })
     }
 
-    /// Writes all batches in one transaction and returns when it is committed and closed, so that nothing can undo it; at most
-    /// 500,000 records, and at most one write at a time. An error names the streams at fault; except where records
-    /// could not be made or are too large, the producer is finished then (docs/adr/0012).
+    /// Writes all batches in one transaction, and returns once it is committed and closed, so that nothing can undo it.
+    /// At most 500,000 records, and one write at a time. An error names the streams at fault. It also ends the
+    /// producer, unless the cause is a record that failed to convert or is too large (docs/adr/0012).
     pub async fn write(&mut self, mut batches: Vec<Batch>) -> Result<Committed, WriteError> {
         if !self.usable {
             return Err(Error::Closed.into());
@@ -165,7 +166,7 @@ impl FencedProducer {
         }
         let records: usize = batches.iter().map(|batch| batch.records.len()).sum();
         if records > RECORDS_MAX {
-            let why = format!("{records} records in one write; at most {RECORDS_MAX}");
+            let why = format!("{records} records in one write exceed the limit of {RECORDS_MAX}");
             return Err(rejected("a write", why).into());
         }
         self.usable = false;
@@ -179,32 +180,33 @@ impl FencedProducer {
         outcome.0
     }
 
-    /// Whether it can write. Not once it is finished: after any error of Kafka's, a `recycle`, or a write whose
-    /// future was dropped.
+    /// Returns whether the producer can write. It cannot after any Kafka error, a `recycle`, or a write whose future
+    /// was dropped.
     pub fn is_usable(&self) -> bool {
         self.usable
     }
 
-    /// Ends the producer at once, without draining: what was not committed is for the next owner to decide. An open
+    /// Ends the producer immediately, without draining: the next owner resolves whatever was not committed. An open
     /// transaction is left to the next `init` or to the coordinator's timeout.
     pub fn close(self) {}
 }
 
 impl Warm {
-    /// Streams have come or gone: connects to where these write from now on.
+    /// Updates the targets to stay connected to, after streams were added or removed.
     pub fn aim(&self, targets: Vec<Target>) {
-        // A thread that has ended shows when the producer is opened.
+        // If the thread has ended, `open` reports it.
         let _ = self.commands.send(Command::Aim(targets));
     }
 
-    /// Whether both objects were connected when that was last tried.
+    /// Returns whether the last attempt to connect both producers succeeded.
     pub fn is_connected(&self) -> bool {
         self.connected.load(Ordering::Relaxed)
     }
 
     /// Fences every earlier producer of the transactional id and ends its open transaction; bounded by `open_ms_max`.
-    /// When it returns, all that the predecessor committed is visible to `read_committed`. A topic that is missing or has no
-    /// leader fails it only if there is no other: its stream learns of it from the tail, or from the first write.
+    /// When it returns, everything the predecessor committed is visible to `read_committed`. A missing or leaderless
+    /// topic fails the call only if there is no other topic; otherwise its stream gets the error from the tail or the
+    /// first write.
     pub async fn open(self, targets: Vec<Target>) -> Result<FencedProducer, Error> {
         let (reply, opened) = oneshot::channel();
         self.commands.send(Command::Open(targets, reply)).map_err(|_| Error::Closed)?;
@@ -214,12 +216,12 @@ impl Warm {
 }
 
 impl Door {
-    /// Wherever a predecessor may have left something open.
+    /// Returns every partition in which a predecessor may have left records open.
     fn places(&self) -> Vec<Partition> {
         let deadline = Instant::now() + Duration::from_millis(self.options.read_ms_max);
         let lookup = self.options.topics.lookup(&self.options);
         let places = lookup.map(|lookup| lookup.places(&self.targets, deadline)).unwrap_or_default();
-        // A topic that cannot be looked at is left to the first write there.
+        // A topic whose lookup fails is left to the first write to it.
         partitions_of(places.iter().flatten().flatten())
     }
 
@@ -228,23 +230,23 @@ impl Door {
     }
 }
 
-/// What a standby keeps connected.
+/// The two clients that a standby keeps connected.
 struct Prepared {
     first: Client,
     second: Client,
-    /// Of the last time that all were connected.
+    /// The brokers, as of the last time that both clients were connected.
     network: Option<Network>,
 }
 
-/// The brokers as they are met from here.
+/// The brokers as seen from this node.
 #[derive(Debug, Clone, Default)]
 struct Network {
-    /// One partition for each broker that leads some: whoever is connected to these is connected to all.
+    /// One partition for each leading broker. Connecting to the leaders of these connects to all of them.
     landmarks: BTreeMap<i32, Partition>,
     round_trip: Duration,
 }
 
-/// A look at topics that is under way: who leads them, and how much they take.
+/// A running lookup of topic leaders and size limits.
 struct Looking {
     partitions: Vec<Partition>,
     answer: Receiver<Leaders>,
@@ -256,7 +258,7 @@ impl Looking {
     fn at(partitions: Vec<Partition>, options: &Options, within: Duration) -> Self {
         let (tell, answer) = mpsc::channel();
         let (options, asked) = (options.clone(), partitions.clone());
-        // One that cannot be started answers with its end.
+        // If the thread cannot start, the sender is dropped and `answer` returns `Closed`.
         spawn("kafka-look", move || {
             let _ = tell.send(options.topics.look(&options, &asked, Instant::now() + within));
         });
@@ -273,8 +275,9 @@ impl Looking {
 }
 
 impl Prepared {
-    /// Connects to the leaders of these partitions, beside those that are known, and replaces objects that are deaf or would make larger
-    /// batches than the topics take. That a topic can take nothing shows at the first write.
+    /// Connects to the leaders of these partitions, in addition to the known ones, and replaces clients that are stale
+    /// or whose batch size exceeds a topic's limit. A topic that accepts no records at all is detected at the first
+    /// write.
     fn connect(&mut self, door: &Door, to: &[Partition], leaders: Leaders, within: Duration) -> Result<(), Error> {
         let options = &door.options;
         let mut network = self.network.take().unwrap_or_default();
@@ -300,7 +303,7 @@ impl Prepared {
 }
 
 impl Network {
-    /// Fails if it knows nobody afterwards.
+    /// Records the leaders of these partitions. Returns the first error only if no broker is known afterwards.
     fn meet(&mut self, partitions: &[Partition], leaders: Vec<Result<i32, Error>>) -> Result<(), Error> {
         let mut missing = None;
         for (partition, leader) in partitions.iter().zip(leaders) {
@@ -313,7 +316,7 @@ impl Network {
     }
 
     fn measure(&mut self, client: &Client, within: Duration) -> Result<(), Error> {
-        // Without a stream there is no topic to ask for, and no hurry.
+        // Without a stream there is no topic to request, and no urgency.
         if let Some(partition) = self.landmarks.values().next() {
             self.round_trip = client.round_trip(&partition.topic, within)?;
         }
@@ -321,18 +324,18 @@ impl Network {
     }
 }
 
-/// The life of a producer: warm, opened, writing. It ends with its handle, or with the first outcome that finishes it.
+/// Runs the producer's thread: warm, open, write. Ends when the handle is dropped or an outcome finishes the producer.
 fn run(mut door: Door, (first, second): (Client, Client), inbox: &Receiver<Command>, connected: &AtomicBool) {
     let mut prepared = Prepared { first, second, network: None };
     let Some(reply) = stay_warm(&mut door, &mut prepared, inbox, connected) else { return };
     match open(&door, prepared) {
-        // A caller that no longer waits gets no producer: nobody would close it.
+        // If the caller has stopped waiting, drop the producer: nothing else would close it.
         Ok(mut client) if !reply.is_closed() => {
             client.poll_in_background();
             let cleared = client.clear(&door.places());
             let is_open = cleared.is_ok();
             if reply.send(cleared).is_ok() && is_open {
-                // Meanwhile the assignment is confirmed and the tails are read.
+                // This overlaps with the caller confirming the assignment and reading the tails.
                 client.learn_leaders(&door.transactional_id, &partitions_of(&door.targets));
                 serve(&door.options, client, inbox);
             }
@@ -342,7 +345,7 @@ fn run(mut door: Door, (first, second): (Client, Client), inbox: &Receiver<Comma
     }
 }
 
-/// Keeps all connected until the order to open comes; `None` when the handle is gone.
+/// Keeps both clients connected until an `Open` command arrives. Returns `None` if the handle is dropped.
 fn stay_warm(
     door: &mut Door,
     prepared: &mut Prepared,
@@ -382,7 +385,7 @@ fn stay_warm(
                 let connected = connected.inspect_err(|error| tracing::debug!(%error, "producer is not warm yet"));
                 told.store(connected.is_ok(), Ordering::Relaxed);
                 if connected.is_err() {
-                    // With the network goes what is known of the other partitions' leaders.
+                    // A failure discards `network`, and with it the known leaders of the other partitions.
                     aim.forget();
                 }
                 aim.looked(partitions, connected.is_ok(), Instant::now());
@@ -391,25 +394,25 @@ fn stay_warm(
     }
 }
 
-/// Opens the producer, by one object or another.
+/// Initialises the producer, trying further clients until one succeeds.
 ///
 /// A predecessor that died within a transaction leaves it open. The first InitProducerId then makes the coordinator
-/// abort it and answers CONCURRENT_TRANSACTIONS; the abort is done within a few ms, but librdkafka asks again only on
-/// a fixed 500 ms timer (rd_kafka_idemp_pid_timer_cb). So an object gets a little patience; after that it has done its
-/// duty as a trigger, and the next one, which has no timer running, asks at once. Two are connected in advance, which
-/// is enough for a broker at ease (15 ms in all); a slower one meets further ones, made on the spot. Not before: with TLS their
-/// handshakes would take the processor from the takeover.
+/// abort it and answer CONCURRENT_TRANSACTIONS. The abort takes a few ms, but librdkafka retries only on a fixed 500 ms
+/// timer (rd_kafka_idemp_pid_timer_cb). So each client gets a short timeout. By then it has triggered the abort, and
+/// the next client, which has no timer running, asks immediately. Two are connected in advance, which is enough for a
+/// healthy broker (15 ms in total). Further clients are created only on demand, because with TLS their handshakes would
+/// take CPU time from the takeover.
 ///
-/// An object that was given up must be gone before its timer fires: its next InitProducerId would fence our own
-/// producer. If it is late, or its first request is still on its way, that costs a `Fenced` and another round through
-/// the assignment, never a record.
+/// An abandoned client must be destroyed before its timer fires, or its next InitProducerId would fence our own
+/// producer. If that is too late, or its first request is still in flight, the cost is a `Fenced` error and another
+/// check of the assignment, never a record.
 fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Client, Error> {
     let deadline = Instant::now() + Duration::from_millis(door.options.open_ms_max);
     let left = || deadline.saturating_duration_since(Instant::now());
     let asked = Instant::now();
     let Network { landmarks, round_trip } = match network {
         Some(network) => network,
-        // Never connected so far: this names what is wrong better than an init that times out.
+        // Not connected yet: connecting first gives a more specific error than an init that times out.
         None => {
             let lookup = door.options.topics.lookup(&door.options)?;
             let partitions = partitions_of(&door.targets);
@@ -422,8 +425,9 @@ fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Cl
         }
     };
     let began = Instant::now();
-    // Each meets the coordinator on a connection of its own, which nobody can make before. Where the first had to be connected just now,
-    // that has shown how long a login takes: with less patience each object would be given up in the middle of one.
+    // Each client opens its own connection to the coordinator, which cannot be done in advance. If the first was
+    // connected just now, that measured the authentication time; a shorter timeout would abandon every client in
+    // mid-handshake.
     let login = (began - asked).max(Duration::from_millis(HANDSHAKE_MS));
     let handshake = if door.options.is_protected() { login } else { Duration::ZERO };
     let mut patience = handshake + (round_trip * QUICK_INIT_ROUND_TRIPS).max(Duration::from_millis(QUICK_INIT_MS));
@@ -442,7 +446,7 @@ fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Cl
                 client
             }
         };
-        // On a network that needs more than the quick ones get, the first is the last.
+        // If the network is too slow for quick attempts, the first attempt is also the last.
         let last = patience > Duration::from_millis(QUICK_INIT_MS_MAX)
             || began.elapsed() >= Duration::from_millis(QUICK_INITS_MS);
         match client.init(topic, if last { left() } else { patience.min(left()) }) {
@@ -456,21 +460,21 @@ fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Cl
             }
             Err(error) => return Err(error),
         }
-        // Here the loop drops `client`: a thread of its own destroys it while the next one asks.
+        // `client` is dropped here: a separate thread destroys it while the next one initialises.
     }
 }
 
-/// Writes until the handle is gone or an outcome finishes the producer.
+/// Serves writes until the handle is dropped or an outcome finishes the producer.
 fn serve(options: &Options, mut client: Client, inbox: &Receiver<Command>) {
     let commit_within = Duration::from_millis(options.commit_ms_max);
     while let Ok(command) = inbox.recv() {
-        // `Warm` is consumed by opening, so no other order can come.
+        // Opening consumes `Warm`, so no other command can arrive.
         let Command::Write(batches, reply) = command else { continue };
         let ready = converted(batches, |topic, recipe| client.partitions(topic, recipe))
             .and_then(|ready| check_sizes(&ready.batches, options).map(|()| ready));
         let ready = match ready {
             Ok(ready) if !ready.batches.is_empty() => ready,
-            // No transaction was begun: the producer is as it was.
+            // No transaction has begun, so the producer is still usable.
             nothing => {
                 drop(reply.send((nothing.map(|ready| Committed::without_records(ready.unwritten)), true)));
                 continue;
@@ -483,7 +487,7 @@ fn serve(options: &Options, mut client: Client, inbox: &Receiver<Command>) {
             matches!(failed.error, Error::Fenced { .. } | Error::OutcomeUnknown { .. } | Error::Moved { .. })
         };
         let left_open = result.as_ref().is_err_and(|failed| !unknown(failed));
-        // A caller that no longer waits learns the outcome from the tail, like the next owner.
+        // A caller that has stopped waiting learns the outcome from the tail, like the next owner.
         drop(reply.send((result, !finished)));
         if left_open {
             client.abandon();

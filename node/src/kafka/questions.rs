@@ -1,8 +1,9 @@
-//! What can be asked of Kafka about many partitions at once, by a client that is there: who leads them, and where they begin
-//! and end. `topics` asks for all writers of a node, `tail` with its own client, which also connects it to the leaders.
+//! Kafka metadata requests for many partitions at once, on an existing client: leaders, and start and end offsets.
+//! `topics` sends them for all writers of a node; `tail` uses its own client, which also connects that client to the
+//! leaders.
 //!
-//! Each partition has an answer of its own. One that is gone or has no leader costs the others a few more questions and
-//! nothing else. Everything here blocks.
+//! Each partition gets its own result. A missing or leaderless partition costs a few extra requests and does not fail
+//! the others. Everything here blocks.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -29,39 +30,40 @@ use super::{
     options::{Options, Partition},
 };
 
-/// More topics are looked up among all of the cluster, in one answer. librdkafka asks for one by name, or for all.
+/// With more topics than this, all of the cluster's are fetched at once. librdkafka can request only one topic, or all.
 const TOPICS_BY_NAME_MAX: usize = 8;
 const EVENTS_PER_DRAIN_MAX: usize = 32;
-/// Where nobody answers within this time, and within so many times as long as the last answer took, another broker may lead by now: it is
-/// asked who does, and that one is asked.
+/// First timeout of an offset request: at least this, and `PATIENCE_TIMES` the last response time. After that the
+/// leader may have changed, so the leaders are looked up and the request is repeated.
 const PATIENCE_MIN: Duration = Duration::from_millis(60);
 const PATIENCE_TIMES: u32 = 4;
-/// A partition whose leader says that it leads it not: so often it is asked again, after this pause from the second time on.
+/// Maximum retries for a partition whose broker answers that it is not the leader. `STALE_PAUSE` precedes all but the
+/// first.
 const STALE_ATTEMPTS_MAX: u32 = 5;
 const STALE_PAUSE: Duration = Duration::from_millis(20);
 
-/// An answer about all topics is large, and writers by the dozen ask in the same moment.
+/// How long metadata for all topics is reused: the response is large, and dozens of writers ask at the same moment.
 pub(super) const LATELY: Duration = Duration::from_millis(250);
-/// An answer about all topics is held for so many times as long as it took: a busy broker is not kept busy by being asked.
+/// Metadata for all topics is cached for this multiple of its response time, to spare a busy broker.
 const HELD_TIMES: u32 = 10;
-/// Who waits for topics that were created a moment ago must see them well within `topic_ms_max`.
+/// Upper bound of that cache time: newly created topics must become visible well within `topic_ms_max`.
 const HELD_MAX: Duration = Duration::from_secs(2);
 
-/// An answer about all topics.
+/// A cached metadata response for all topics.
 struct Heard {
     at: Instant,
     took: Duration,
     topics: Arc<Metadata>,
 }
 
-/// What Kafka said last of all topics, and whether somebody is asking.
+/// The last metadata for all topics, and whether a request is in flight.
 #[derive(Default)]
 struct All {
     heard: Option<Heard>,
     is_asked: bool,
 }
 
-/// The object that questions go to, until it is deaf.
+/// The consumer that requests are sent on, until it is stale.
 #[derive(Clone)]
 struct Asked {
     consumer: Arc<BaseConsumer<Events>>,
@@ -72,26 +74,26 @@ impl Asked {
     fn create(config: &ClientConfig, hearing: Hearing) -> Result<Self, Error> {
         let consumer = config
             .create_with_context(Events::default())
-            // The text may repeat a value, and so a secret.
-            .map_err(|_| rejected("the client's configuration", "see the properties passed through"))?;
+            // The error may quote a secret value, so drop it.
+            .map_err(|_| rejected("the client's configuration", "check the properties passed to librdkafka"))?;
         Ok(Self { consumer: Arc::new(consumer), hearing: Arc::new(hearing) })
     }
 }
 
-/// A client that is asked. The ends that it is told are those of its `isolation.level`: of the log, or of what can be read.
+/// A metadata client. Its `isolation.level` selects whether end offsets are log ends or last stable offsets.
 #[derive(Clone)]
 pub(super) struct Questions {
     asked: Arc<Mutex<Asked>>,
-    /// Makes the next one. It holds credentials.
+    /// Used to create a replacement consumer. It holds credentials.
     config: Arc<ClientConfig>,
     pub(super) bootstrap: String,
-    /// Writers by the dozen ask in the same moment: one does, and the others wait for its answer.
+    /// Dozens of writers ask at the same moment: one sends the request, and the others wait for its response.
     all: Arc<(Mutex<All>, Condvar)>,
-    /// How many microseconds the last answer about offsets took. It orders nothing, so Relaxed is enough.
+    /// Duration of the last offset request, in microseconds. Relaxed is enough: it guards no other data.
     took_us: Arc<AtomicU64>,
 }
 
-/// Answers about topics.
+/// Metadata responses for a set of topics.
 #[derive(Default)]
 pub(super) struct Told {
     all: Option<Arc<Metadata>>,
@@ -106,7 +108,7 @@ impl Told {
 }
 
 impl Questions {
-    /// Makes a consumer of this configuration, which is one of these options.
+    /// Creates a consumer from `config`, which must be derived from `options`.
     pub(super) fn create(options: &Options, config: ClientConfig) -> Result<Self, Error> {
         Ok(Self {
             asked: Arc::new(Mutex::new(Asked::create(&config, Hearing::new(options))?)),
@@ -117,12 +119,12 @@ impl Questions {
         })
     }
 
-    /// The present one: any question may replace it.
+    /// Returns the current consumer. Any metadata request may replace it.
     pub(super) fn consumer(&self) -> Arc<BaseConsumer<Events>> {
         self.asked().consumer
     }
 
-    /// How long to wait for anything else of the consumer before asking for metadata; see [`Hearing::patience`].
+    /// Returns how long to wait for any other call before requesting metadata; see [`Hearing::patience`].
     pub(super) fn patience(&self) -> Duration {
         self.asked().hearing.patience()
     }
@@ -131,25 +133,25 @@ impl Questions {
         self.asked.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Once, however many threads have found this one deaf.
+    /// Replaces a stale consumer once, however many threads have found it stale.
     fn replace(&self, deaf: Asked) -> Result<(), Error> {
         let mut present = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
         if Arc::ptr_eq(&present.consumer, &deaf.consumer) {
-            tracing::debug!(bootstrap = self.bootstrap, "a client that finds no broker is replaced");
+            tracing::debug!(bootstrap = self.bootstrap, "replacing a client that finds no broker");
             *present = Asked::create(&self.config, deaf.hearing.anew())?;
         }
-        // Destroying joins threads, and this may be within a takeover.
+        // Destroying a client joins threads, which must not delay a takeover.
         spawn("kafka-drop", move || drop(deaf));
         Ok(())
     }
 
-    /// The brokers that lead these partitions, as Kafka knows it now. Fails if nobody answers.
+    /// Returns the current leader of each partition. Fails if no broker answers.
     pub(super) fn leaders(&self, of: &[Partition], deadline: Instant) -> Result<Vec<Result<i32, Error>>, Error> {
-        // Asked anew each time: what the client learns by it is where it sends the next question.
+        // Never cached: the response also tells librdkafka where to send the next request.
         self.leaders_lately(of, Duration::ZERO, deadline)
     }
 
-    /// The same, or as Kafka has said lately where there are many; see [`held_for`].
+    /// Like `leaders`, but may use cached metadata if there are many topics; see [`held_for`].
     pub(super) fn leaders_lately(
         &self,
         of: &[Partition],
@@ -160,8 +162,9 @@ impl Questions {
         let mut leaders = Vec::with_capacity(of.len());
         for partition in of {
             let mut leader = self.leader(partition, told.topic(&partition.topic));
-            // What is not among all may be forbidden: only an answer to its name says so. Hundreds that are missing are mostly about to
-            // be created, by a broker that has better things to do than to say so of each.
+            // A topic absent from the full list may be unauthorised, which only a request by name reveals. Limit those
+            // requests: when hundreds are missing they are usually about to be created, and the broker is busy with
+            // that.
             if leader.is_err() && told.named.len() < TOPICS_BY_NAME_MAX && !told.named.contains_key(&partition.topic) {
                 told.named.insert(partition.topic.clone(), self.metadata(Some(&partition.topic), deadline)?);
                 leader = self.leader(partition, told.topic(&partition.topic));
@@ -179,12 +182,12 @@ impl Questions {
             if let Some(heard) = known.heard.as_ref().filter(is_held) {
                 return Ok(Arc::clone(&heard.topics));
             }
-            // Who takes no former answer takes none either that was asked for before.
+            // A caller that accepts no cached response cannot use a request that is already in flight either.
             if !known.is_asked || age_max.is_zero() {
                 break;
             }
             if left(deadline).is_zero() {
-                return Err(waited.unreachable("a question about all topics is not answered yet".to_owned()));
+                return Err(waited.unreachable("a metadata request for all topics is still pending".to_owned()));
             }
             let waited = answered.wait_timeout(known, left(deadline));
             known = waited.unwrap_or_else(PoisonError::into_inner).0;
@@ -201,7 +204,8 @@ impl Questions {
         Ok(topics)
     }
 
-    /// What Kafka says of these topics, or has said lately where there are many; see [`held_for`]. Fails if nobody answers.
+    /// Returns the metadata of these topics, possibly cached if there are many; see [`held_for`]. Fails if no broker
+    /// answers.
     pub(super) fn topics<'a>(
         &self,
         names: impl Iterator<Item = &'a str>,
@@ -224,10 +228,10 @@ impl Questions {
         let Partition { topic: name, number } = partition;
         let missing = |why: String| Err(Error::TopicMissing { topic: name.clone(), why });
         let leaderless = || Waited::now(&self.bootstrap).unreachable(format!("{partition} has no leader"));
-        let Some(topic) = topic else { return missing("does not exist, or may not be seen by this user".to_owned()) };
+        let Some(topic) = topic else { return missing("does not exist, or is not visible to this user".to_owned()) };
         match topic.error().map(Code::from) {
             Some(code) if class(code) == Class::Rejected => {
-                return Err(refusal(format!("to look at topic {name}"), code, code.to_string(), "READ and WRITE"));
+                return Err(refusal(format!("to describe topic {name}"), code, code.to_string(), "READ and WRITE"));
             }
             Some(Code::LeaderNotAvailable) => return Err(leaderless()),
             Some(_) => return missing("does not exist".to_owned()),
@@ -241,9 +245,9 @@ impl Questions {
         }
     }
 
-    /// The ends of these partitions, or their beginnings: one question to each broker that leads some.
+    /// Returns the end or start offsets of these partitions, with one request per leader.
     pub(super) fn offsets(&self, of: &[Partition], which: Offset, deadline: Instant) -> Vec<Result<i64, Error>> {
-        // Nobody's silence: a takeover asks about nothing, too, and must not wait for that.
+        // Below, an empty list would look like a timeout, and a takeover without partitions must not wait for that.
         if of.is_empty() {
             return Vec::new();
         }
@@ -253,7 +257,7 @@ impl Questions {
         let mut answers = self.attempt(of, which, deadline.min(Instant::now() + patience));
         while answers.iter().all(|answer| answer.as_ref().is_err_and(is_silence)) && !left(deadline).is_zero() {
             patience *= 2;
-            // A broker that is gone may refuse at once, and again until another leads.
+            // A dead broker may refuse immediately and repeatedly, until there is a new leader.
             thread::sleep(STALE_PAUSE);
             if !self.ask_leaders_apart(of, which, (patience, deadline), &mut answers) {
                 break;
@@ -270,7 +274,8 @@ impl Questions {
             let Ok(leaders) = self.leaders(&asked, deadline) else { break };
             let (led, without): (Vec<_>, Vec<_>) = refused.into_iter().zip(leaders).partition(|(_, led)| led.is_ok());
             reasons.extend(without.into_iter().filter_map(|(at, leader)| Some((at, leader.err()?))));
-            // Led all the same, but by another broker, as the client has just learned; or by one that has yet to hear of it.
+            // These have a leader: either another broker, which the client now knows, or one that is not aware of it
+            // yet.
             thread::sleep(STALE_PAUSE * u32::from(attempt > 0));
             let asked: Vec<Partition> = led.iter().map(|(at, _)| of[*at].clone()).collect();
             let told = self.attempt(&asked, which, deadline);
@@ -284,16 +289,17 @@ impl Questions {
         answers.into_iter().enumerate().map(answer).collect()
     }
 
-    /// librdkafka gives no answer at all where one partition has none. So whoever is to blame is found by halves.
+    /// Requests the offsets once. librdkafka fails the whole request if one partition fails, so bisect to find that
+    /// one.
     fn attempt(&self, of: &[Partition], which: Offset, deadline: Instant) -> Vec<Result<i64, KafkaError>> {
         if of.is_empty() {
             return Vec::new();
         }
         let mut asked = TopicPartitionList::with_capacity(of.len());
         for Partition { topic, number } in of {
-            // As a time, -1 asks for the end and -2 for the beginning, which is what these offsets are in numbers.
+            // As timestamps, -1 requests the end and -2 the beginning, which are also the values of these offsets.
             let added = asked.add_partition_offset(topic, *number, which);
-            debug_assert!(added.is_ok(), "every end has a number");
+            debug_assert!(added.is_ok(), "both ends have a numeric value");
         }
         let began = Instant::now();
         match self.consumer().offsets_for_times(asked, left(deadline)) {
@@ -316,7 +322,7 @@ impl Questions {
         }
     }
 
-    /// A broker that does not answer must leave time to ask the others without it. False if nobody is known who could be asked.
+    /// Queries each leader separately, so that a silent broker leaves time for the others. False if no leader is known.
     fn ask_leaders_apart(
         &self,
         of: &[Partition],
@@ -328,7 +334,7 @@ impl Questions {
         for (at, leader) in self.leaders(of, deadline).unwrap_or_default().into_iter().enumerate() {
             led.entry(leader.unwrap_or(-1)).or_default().push(at);
         }
-        // With others beside it a broker has one chance, and alone as many as there is time for.
+        // With several leaders each gets one share of the time. A single leader is retried until the deadline.
         let share = if led.len() > 1 { left(deadline) / led.len() as u32 } else { patience.min(left(deadline)) };
         for places in led.values() {
             let asked: Vec<Partition> = places.iter().map(|at| of[*at].clone()).collect();
@@ -338,7 +344,7 @@ impl Questions {
         !led.is_empty()
     }
 
-    /// What Kafka says of this topic, or of all.
+    /// Fetches the metadata of one topic, or of all, replacing the consumer if it is stale.
     pub(super) fn metadata(&self, topic: Option<&str>, deadline: Instant) -> Result<Metadata, Error> {
         let waited = Waited::now(&self.bootstrap);
         loop {
@@ -356,8 +362,9 @@ impl Questions {
         }
     }
 
-    /// Serves what waits for this client, as nobody else does: messages of an earlier read, which keep the next one from fetching, and events. After a failure
-    /// its reason, such as a refused login, is among them; a poll serves one at most, and gives nothing back whether it has or not.
+    /// Drains this client's queue, which nothing else polls: events, and messages of an earlier read that would block
+    /// the next fetch. After a failure the cause, such as failed authentication, is among the events. A poll serves at
+    /// most one event and does not show whether it did, so in that case it polls a fixed number of times.
     pub(super) fn serve_events(&self, has_failed: bool) {
         let consumer = self.consumer();
         for _ in 0..EVENTS_PER_DRAIN_MAX {
@@ -368,12 +375,12 @@ impl Questions {
     }
 }
 
-/// How old an answer about all topics may be that took so long, for somebody who takes one of `age_max`. Who takes none gets none.
+/// Returns the maximum age of cached metadata that took `took` to fetch. A caller with a zero `age_max` gets no cache.
 fn held_for(age_max: Duration, took: Duration) -> Duration {
     if age_max.is_zero() { age_max } else { age_max.max((took * HELD_TIMES).min(HELD_MAX)) }
 }
 
-/// Whether nobody answered, rather than answered that one partition is in trouble.
+/// Returns whether no broker answered, as opposed to a broker reporting an error for one partition.
 pub(super) fn is_silence(error: &KafkaError) -> bool {
     let code = code_of(error);
     code != Some(Code::LeaderNotAvailable) && code.map(class) == Some(Class::Unreachable)
@@ -388,9 +395,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_answer_is_held_for_longer_but_never_for_long() {
+    fn a_slow_response_is_cached_for_longer_up_to_a_limit() {
         let held = |took_ms| held_for(LATELY, Duration::from_millis(took_ms)).as_millis();
         assert_eq!([3, 100, 5_000].map(held), [250, 1_000, 2_000]);
-        assert_eq!(held_for(Duration::ZERO, HELD_MAX), Duration::ZERO, "asked anew");
+        assert_eq!(held_for(Duration::ZERO, HELD_MAX), Duration::ZERO, "never cached");
     }
 }

@@ -1,8 +1,8 @@
-//! Reads many partitions to their ends at once, each record once, and gives it to the stream that it belongs to. `tail` calls it
-//! on its own thread; everything here blocks.
+//! Reads many partitions to their ends concurrently, each record once, and assigns each record to its stream. `tail`
+//! calls it on its own thread; everything here blocks.
 //!
-//! librdkafka tells that a partition has ended by its number, without its topic. Hence a queue for each partition, which also
-//! says when there is something in it.
+//! librdkafka's end-of-partition event has the partition number but not the topic. So each partition gets its own
+//! queue, which also signals when it becomes non-empty.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -28,28 +28,28 @@ use super::{
 };
 use crate::faults::{self, Point};
 
-/// Between two looks whether the transactions of other streams in a partition have ended; it doubles.
+/// Pause between checks whether other streams' transactions in a partition have ended; it doubles.
 const SETTLE_PAUSE_MIN: Duration = Duration::from_millis(1);
 const SETTLE_PAUSE_MAX: Duration = Duration::from_millis(20);
-/// Streams that can be read wait so long for those that cannot: for a transaction to end, or for a broker to say anything more.
+/// Maximum time that readable streams wait for the others: for a transaction to end, or for more data from a broker.
 const STRAGGLERS_MAX: Duration = Duration::from_millis(1_000);
 
-/// The first step back when the last records are looked for, in offsets; each further one is larger by the factor.
+/// First step back when searching for the last records, in offsets. Each further step is `STEP_GROWTH` times larger.
 const STEP_BACK: i64 = 2_048;
 const STEP_GROWTH: i64 = 8;
-/// The furthest look back, in offsets: other streams may fill a topic for a year after the last record of this one.
+/// Maximum search distance, in offsets: other streams may fill a topic for a year after this stream's last record.
 const LOOK_BACK_MAX: i64 = 1_000_000;
-/// Another step back is begun only within this part of `read_ms_max`.
+/// Another step back begins only within this fraction (1/n) of `read_ms_max`.
 const LOOK_BACK_SHARE: u32 = 4;
 
-/// A consumer on the thread that reads with it.
+/// A consumer, owned by the thread that reads with it.
 pub(super) struct Reader {
     questions: Questions,
     options: Options,
     cluster: u32,
 }
 
-/// What is to be read of a partition, and for whom.
+/// The offset range to read in one partition, and the streams that need it.
 struct Section {
     partition: Partition,
     next: i64,
@@ -57,19 +57,19 @@ struct Section {
     streams: HashMap<u64, Place>,
     foreign: usize,
     other_cluster: usize,
-    /// Of this cluster, whatever the stream.
+    /// Number of records from this cluster, of any stream.
     own: usize,
     failed: Option<Error>,
 }
 
-/// A stream in a partition.
+/// The read state of one stream in one partition.
 struct Place {
-    /// Its place in the question.
+    /// Index of the stream in the request.
     number: usize,
-    /// What acks call the partition.
+    /// The partition's number in acks.
     named: i32,
     from: i64,
-    /// Records of it in the section.
+    /// Number of the stream's records in the section.
     seen: usize,
 }
 
@@ -88,12 +88,12 @@ impl Reader {
         Instant::now() + Duration::from_millis(self.options.read_ms_max)
     }
 
-    /// Connects to the leaders of these partitions. Returns a partition of each broker that answered: whoever reaches these reaches
-    /// all.
+    /// Connects to the leaders of these partitions. Returns one partition for each broker that answered, which is
+    /// enough to check later that all are reachable.
     pub(super) fn connect(&self, to: &[Partition], deadline: Instant) -> Result<Vec<Partition>, Error> {
         let lookup = self.options.topics.lookup(&self.options)?;
-        // Asked for all writers of the node together. By itself each would ask for all topics, again and again until the last of its own
-        // is created; and those are created the later, the more is asked.
+        // Use the node's shared lookup. Otherwise each writer would keep requesting all topics until its own are
+        // created, and those requests would delay the creation.
         let leaders = lookup.readable.leaders_lately(to, LATELY, deadline);
         let leaders = leaders.inspect_err(|_| self.options.topics.failed(&lookup))?;
         let led = to.iter().zip(leaders).filter_map(|(partition, leader)| Some((partition.clone(), leader.ok()?)));
@@ -109,7 +109,7 @@ impl Reader {
         Ok(landmarks.into_values().collect())
     }
 
-    /// Whether anybody answers for these partitions.
+    /// Returns whether a broker answers for at least one of these partitions.
     pub(super) fn reaches(&self, landmarks: &[Partition], deadline: Instant) -> bool {
         self.questions.offsets(landmarks, Offset::End, deadline).iter().any(Result::is_ok)
     }
@@ -147,7 +147,7 @@ impl Reader {
                     continue;
                 }
             };
-            // Beyond the end only if the topic was made anew: then everything in it is newer than what was asked for.
+            // The offset is beyond the end only if the topic was recreated, and then all its records are newer.
             let next = if offset > end { first } else { offset.max(first) };
             if let Ok(tail) = &mut tails[number] {
                 tail.truncated |= next != offset;
@@ -216,7 +216,7 @@ impl Reader {
         tails
     }
 
-    /// The first offset of each partition and its end, once that has reached what is in the log at this call.
+    /// Returns the start and end offset of each partition, once the last stable offset has reached the current log end.
     fn bounds(
         &self,
         of: impl Iterator<Item = Partition>,
@@ -234,7 +234,7 @@ impl Reader {
         if logs.iter().any(Result::is_err) {
             self.options.topics.failed(&lookup);
         }
-        // The last look must have time for its answer.
+        // Leave time for the response to the last check.
         let (began, patience) = (Instant::now(), left(deadline) / 4 * 3);
         let mut pause = SETTLE_PAUSE_MIN;
         loop {
@@ -249,7 +249,7 @@ impl Reader {
                 break;
             }
             thread::sleep(pause);
-            // The longer it lasts, the less often.
+            // The longer the wait, the less frequent the checks.
             pause = (pause * 2).min(SETTLE_PAUSE_MAX.max(began.elapsed() / 4));
             let asked: Vec<Partition> = hidden.iter().map(|at| of[*at].clone()).collect();
             let told = self.questions.offsets(&asked, Offset::End, deadline);
@@ -259,15 +259,15 @@ impl Reader {
         of.into_iter().zip(bounds).collect()
     }
 
-    /// Adds what lies in these sections to the tails.
+    /// Reads these sections and appends their records to the tails.
     fn read_sections(&self, mut sections: Vec<Section>, tails: &mut Tails, deadline: Instant) {
         if sections.is_empty() {
             return;
         }
-        // Before: it may be replaced meanwhile.
+        // Get the consumer first: it may be replaced during the read.
         let consumer = self.questions.consumer();
         let collected = self.collect(&mut sections, tails, deadline);
-        // Stops the fetchers; the next read assigns anew.
+        // Stops the fetchers; the next read makes a new assignment.
         drop(consumer.unassign());
         for section in sections {
             let failed = section.failed.as_ref().or(collected.as_ref().err());
@@ -293,15 +293,15 @@ impl Reader {
         let (filled, ready) = mpsc::channel();
         let (mut queues, mut assignment) = (Vec::with_capacity(sections.len()), TopicPartitionList::new());
         for (at, Section { partition, next, .. }) in sections.iter().enumerate() {
-            // Before they are assigned: what is fetched earlier would be in the queue of all.
+            // Split before assigning: anything fetched earlier would go to the shared queue.
             let queue = consumer.split_partition_queue(&partition.topic, partition.number);
             let mut queue = queue.ok_or_else(|| rejected(format!("to read {partition}"), "it has no queue"))?;
             let filled = filled.clone();
             queue.set_nonempty_callback(move || {
-                // Nobody listens any more when the read is over.
+                // The receiver is gone once the read is over.
                 let _ = filled.send(at);
             });
-            // It must be empty to be filled: something may be left of an earlier read.
+            // The callback fires only for an empty queue, and an earlier read may have left something in it.
             while queue.poll(Duration::ZERO).is_some() {}
             queues.push(queue);
             let added = assignment.add_partition_offset(&partition.topic, partition.number, Offset::Offset(*next));
@@ -329,7 +329,7 @@ impl Reader {
         Ok(())
     }
 
-    /// The next queue that has something in it. None: not in time, or the consumer has gone deaf and is replaced.
+    /// Waits for a queue to become non-empty. `None` on timeout, or if the consumer was stale and has been replaced.
     fn next_filled(&self, ready: &mpsc::Receiver<usize>, topic: &str, deadline: Instant) -> Option<usize> {
         let (consumer, patience) = (self.questions.consumer(), self.questions.patience());
         loop {
@@ -351,7 +351,7 @@ impl Reader {
             match event {
                 Ok(message) => {
                     section.next = message.offset() + 1;
-                    // A record after the end came after the call; it would not be wrong, but it is not asked for.
+                    // A record beyond the end was written after this call began: valid, but not requested.
                     if message.offset() < section.end {
                         section.take(&message, self.cluster, self.options.tail_records_max, tails);
                         faults::point(Point::OpeningInTail);
@@ -380,8 +380,8 @@ impl Reader {
 fn hides(partition: &Partition, end: &Result<i64, Error>) -> Error {
     let end = end.as_ref().map_or(-1, |end| *end);
     let why = format!(
-        "a transaction of another producer is open in {partition} at offset {end} and hides what is behind it; \
-         kafka-transactions.sh find-hanging names it"
+        "another producer has an open transaction in {partition} at offset {end}, which hides later records; \
+         identify it with kafka-transactions.sh find-hanging"
     );
     Error::OutcomeUnknown { why }
 }
@@ -417,7 +417,7 @@ impl Section {
         }
     }
 
-    /// Adds a record to the tail of its stream, if that is being read.
+    /// Adds a record to the tail of its stream, if that stream is being read.
     fn add(&mut self, stamp: &Stamp, offset: i64, records_max: usize, tails: &mut Tails) {
         let Some(place) = self.streams.get_mut(&stamp.stream) else { return };
         place.seen += 1;
@@ -445,7 +445,7 @@ impl Section {
 }
 
 impl Tail {
-    /// This and what comes after it.
+    /// Appends a later tail to this one.
     fn and(mut self, later: Self) -> Self {
         self.records.extend(later.records);
         Self {
@@ -461,7 +461,7 @@ impl Tail {
     }
 
     fn complete(&mut self, target: &Target) {
-        // Partitions are read side by side.
+        // Partitions are read concurrently, so their records are interleaved.
         if target.is_spread() {
             self.records.sort_by_key(|record| (record.epoch, record.sequence));
         }

@@ -1,7 +1,7 @@
-//! What Twinfeed adds to a record: one header, `tf`, with a fixed binary layout. Pure; `client` writes it, `tail` reads
-//! it, and consumers and audits read it too (`docs/records.md`).
+//! The `tf` header that Twinfeed adds to every record, with a fixed binary layout. Pure; `client` writes it, and
+//! `tail`, consumers and audits read it (`docs/records.md`).
 //!
-//! One header, not seven: librdkafka allocates per header, and 60,000 records/s pay for each allocation.
+//! It is one header instead of seven because librdkafka allocates per header, which matters at 60,000 records/s.
 
 pub use twinfeed_writer::record::OutRecord;
 use xxhash_rust::xxh3::xxh3_64;
@@ -12,11 +12,11 @@ use crate::model::ids::{ClusterId, Epoch};
 pub const HEADER_KEY: &str = "tf";
 /// First byte of the header. A later version only appends fields, so that older readers still find theirs.
 const VERSION: u8 = 2;
-/// The `stream` of a version 1 header, which names none.
+/// The `stream` of a version 1 header, which has no such field.
 pub(super) const NO_STREAM: u64 = 0;
 /// Length of a version 2 header in bytes.
 pub const STAMP_BYTES: usize = 82;
-/// librdkafka's own bound on a record's framing (rd_kafka_msg_max_wire_size), rounded up. The head of a batch fits in too.
+/// librdkafka's bound on a record's framing (rd_kafka_msg_max_wire_size), rounded up to cover the batch header too.
 pub(super) const FRAMING_BYTES_MAX: usize = 128 + HEADER_KEY.len() + STAMP_BYTES;
 
 /// The content of the header.
@@ -30,35 +30,37 @@ pub struct Stamp {
     pub received_at_ns: u64,
     /// `cluster_tag` of the cluster that wrote the record.
     pub cluster: u32,
-    /// `stream_id` of the stream: epochs, sequences and occurrences count within it, and only there.
+    /// `stream_id` of the stream. Epochs, sequences and occurrences are counted per stream.
     pub stream: u64,
-    /// Position among the records made of one message, from 0; they share a sequence.
+    /// Index among the records produced from one message, from 0; they share a sequence.
     pub sub_index: u32,
-    /// The first sequence that this record accounts for: what lies between it and `sequence` was filtered on purpose and is
-    /// no hole. Backwards, as a filtered message need not have a later one in its batch.
+    /// The first sequence that this record accounts for: messages from there up to `sequence` were filtered on purpose
+    /// and are not a gap. It points backwards because a filtered message need not have a later one in its batch.
     pub accounts_from: u64,
-    /// How `fingerprint` was made: `twinfeed_dedup::Identity::mode`.
+    /// How `fingerprint` was computed: `twinfeed_dedup::Identity::mode`.
     pub mode: u8,
 }
 
-/// Returns the identity of a connector's stream, by which its records are told from those of other streams in a topic.
-/// `created` is the epoch that began with the connector, so one that is deleted and made anew under the same name is another
-/// stream, which takes nothing of its predecessor's over.
+/// Returns the id of a connector's stream, which distinguishes its records from those of other streams in a topic.
+/// `created` is the epoch at which the connector was created, so a connector that is deleted and recreated under the
+/// same name is a different stream and inherits nothing.
 ///
-/// 64 bits suffice: they only tell apart streams of one cluster in one topic, and among a million of these the odds that
-/// any two are equal are 3 in 100,000,000. xxh3 resists no forger; who may create connectors may write the topic anyway.
+/// 64 bits suffice: they only distinguish streams of one cluster in one topic, and among a million of these the odds of
+/// any collision are 3 in 100,000,000. xxh3 can be forged, but anyone who may create connectors can write the topic
+/// anyway.
 pub fn stream_id(cluster: &ClusterId, connector: &str, created: Epoch) -> u64 {
-    // A cluster id holds no line break and the number comes last, so no two inputs read the same. Persisted in every record.
+    // A cluster id has no line break and the number comes last, so the input is unambiguous. Persisted in every record.
     let hash = xxh3_64(format!("{cluster}\n{connector}\n{created}").as_bytes());
     if created == Epoch(0) { hash >> 32 } else { hash }
 }
 
-/// Whether the stream may have written version 1 headers. Its connector is from before cluster versions then, and has `created` 0.
+/// Returns whether the stream may have version 1 headers. Its connector then predates cluster versions and has
+/// `created` 0.
 pub(super) fn has_version_1_records(stream: u64) -> bool {
     stream >> 32 == 0
 }
 
-/// Returns the 32 bits by which records tell clusters apart.
+/// Returns the 32-bit tag that identifies a cluster in its records.
 pub fn cluster_tag(cluster: &ClusterId) -> u32 {
     // The low half of xxh3-64; persisted in every record.
     xxh3_64(cluster.0.as_bytes()) as u32
@@ -99,7 +101,7 @@ impl Stamp {
         bytes
     }
 
-    /// Reads a header of any version; `None` when it is not one of ours. `stream` is 0 in version 1.
+    /// Decodes a header of any version, or returns `None` if it is not Twinfeed's. `stream` is 0 in version 1.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (&version, mut rest) = bytes.split_first().filter(|(version, _)| **version > 0)?;
         let (epoch, sequence) = (u64::from_be_bytes(take(&mut rest)?), u64::from_be_bytes(take(&mut rest)?));
@@ -177,13 +179,13 @@ mod tests {
         assert_eq!(Stamp::decode(&STAMP.encode()), Some(STAMP));
     }
 
-    /// Persisted: a change makes a cluster take its own records for another's.
+    /// Persisted: a change makes a cluster mistake its own records for another cluster's.
     #[test]
     fn golden_cluster_tag() {
         assert_eq!(cluster_tag(&ClusterId("6f1c2b9e-0000-4000-8000-000000000001".to_owned())), 0xc0f8a8e0);
     }
 
-    /// Persisted: a change makes a connector take its own records for another's.
+    /// Persisted: a change makes a connector mistake its own records for another connector's.
     #[test]
     fn golden_stream_id() {
         let cluster = ClusterId("6f1c2b9e-0000-4000-8000-000000000001".to_owned());
@@ -193,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connector_of_another_name_cluster_or_life_is_another_stream() {
+    fn a_different_name_cluster_or_creation_epoch_gives_a_different_stream() {
         let cluster = |name: &str| ClusterId(name.to_owned());
         let ids = [
             stream_id(&cluster("a"), "trades", Epoch(17)),
@@ -217,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_headers_are_not_ours() {
+    fn foreign_headers_are_not_decoded() {
         let bytes = STAMP.encode();
         assert_eq!(Stamp::decode(&[]), None);
         assert_eq!(Stamp::decode(&bytes[..STAMP_BYTES - 1]), None);

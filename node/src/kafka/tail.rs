@@ -1,6 +1,7 @@
-//! The tail of a topic: what a writer's predecessor committed after the last acknowledgement that the new owner knows, for all
-//! streams of the writer at once. `pipeline` keeps a `TailReader` warm and reads once per takeover, after its own producer is
-//! open. It interprets nothing: records come back as they were stamped. `reading` does the reading, on a thread of its own.
+//! Reads the tail of a topic for all streams of a writer at once: what the predecessor committed after the last ack
+//! that the new owner knows of. `pipeline` keeps a `TailReader` warm and reads once per takeover, after its own
+//! producer is open. Records are returned as stamped, without interpretation. `reading` does the work, on a dedicated
+//! thread.
 
 use std::{
     sync::mpsc::{self, Receiver, RecvTimeoutError, Sender},
@@ -19,7 +20,7 @@ use super::{
 
 const CONNECT_MS_MAX: u64 = 1_000;
 
-/// A committed record of a stream that was asked for.
+/// A committed record of a requested stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TailRecord {
     pub epoch: u64,
@@ -31,29 +32,29 @@ pub struct TailRecord {
     pub offset: i64,
 }
 
-/// What was read of a stream.
+/// The result of reading one stream.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tail {
-    /// In offset order, or where there are several partitions in that of epochs and sequences.
+    /// In offset order, or by epoch and sequence if there are several partitions.
     pub records: Vec<TailRecord>,
     /// Per partition, where the next read continues.
     pub next_offsets: Vec<(i32, i64)>,
-    /// Records without a header of Twinfeed, skipped.
+    /// Number of skipped records without a Twinfeed header.
     pub foreign: usize,
-    /// Records of another cluster, skipped: two clusters write to one topic, which no fencing can see.
+    /// Number of skipped records of another cluster. Two clusters then write to one topic, which fencing cannot detect.
     pub other_cluster: usize,
-    /// Records of other streams of this cluster, skipped: other connectors write to the topic too, which is as it should be.
+    /// Number of skipped records of other streams of this cluster. This is normal when connectors share a topic.
     pub other_stream: usize,
     /// Highest epoch among `records`.
     pub epoch_max: u64,
     /// When the newest of the stream's records was read off the wire, by its writer's clock; 0 without any.
     pub received_at_ns_max: u64,
-    /// The topic no longer holds all that was asked for (retention, or it was made anew): records may be missing here
-    /// that were written, so that writing them again would duplicate them.
+    /// The topic no longer holds everything requested (retention, or it was recreated). Records that were written may
+    /// be missing here, and writing them again would duplicate them.
     pub truncated: bool,
 }
 
-/// One answer for each stream, in the order of the question.
+/// One result per stream, in request order.
 type Reply<T> = oneshot::Sender<Vec<Result<T, Error>>>;
 
 enum Command {
@@ -66,15 +67,15 @@ enum Command {
 
 /// A connected consumer that belongs to no group. Dropping it closes the consumer on its own thread.
 ///
-/// Every stream has a result of its own: one whose topic is gone, or hidden by somebody's transaction, costs the others a
-/// moment and no more.
+/// Every stream gets its own result: one whose topic is missing, or hidden by another producer's transaction, delays
+/// the others only briefly.
 #[derive(Debug)]
 pub struct TailReader {
     commands: Sender<Command>,
 }
 
 impl TailReader {
-    /// Makes the consumer and connects it in the background. Fails on bad options only.
+    /// Creates the consumer and connects it in the background. Fails only on bad options.
     pub fn warm(options: &Options, targets: &[Target]) -> Result<Self, Error> {
         options.check()?;
         let reader = Reader::create(options)?;
@@ -87,45 +88,45 @@ impl TailReader {
         Ok(Self { commands })
     }
 
-    /// Streams have come or gone: connects to where these write from now on.
+    /// Updates the targets to stay connected to, after streams were added or removed.
     pub fn aim(&self, targets: Vec<Target>) {
-        // A thread that has ended shows with the next question.
+        // If the thread has ended, the next request reports it.
         let _ = self.commands.send(Command::Aim(targets));
     }
 
-    /// Reads everything of these streams that is committed, each from its own offsets (partition, offset) to the end that the
-    /// partitions have at this call; bounded by `read_ms_max` and, for each stream, by `tail_records_max`. What other streams
-    /// wrote is skipped. Each partition is read once, however many of the streams it holds.
+    /// Reads all committed records of these streams, each from its own (partition, offset) pairs to the current end of
+    /// the partitions; bounded by `read_ms_max` and, per stream, by `tail_records_max`. Records of other streams are
+    /// skipped. Each partition is read once, however many of the streams it holds.
     ///
-    /// Complete for a predecessor's records only once a producer of the same transactional id has been opened: Kafka
-    /// answers a commit before its markers are written, and until then the end lies before its records. What a forgotten
-    /// marker leaves open is never read, and undone by the new producer's first write (`markers`).
+    /// The result includes all of a predecessor's records only after a producer with the same transactional id has been
+    /// opened: Kafka acknowledges a commit before it writes the markers, and until then the end is before those
+    /// records. Records left open by a skipped marker are never read, and the new producer's first write undoes them
+    /// (`markers`).
     ///
-    /// Nothing can be read behind an open transaction, whoever's it is: the predecessor's records may be there, committed.
-    /// So it waits for those of other streams; one that does not end makes the streams behind it fail.
+    /// Nothing can be read past any open transaction, and committed records of the predecessor may lie beyond it. So
+    /// the read waits for the transactions of other streams; one that does not end fails the streams that it hides.
     pub async fn read(&self, from: Vec<(Target, Vec<(i32, i64)>)>) -> Vec<Result<Tail, Error>> {
         let streams = from.len();
         self.ask_for(streams, |reply| Command::Read(from, reply)).await
     }
 
-    /// Reads the last `records` records of each stream, or all there are: backwards from the end, as far as the records of
-    /// other streams in between make it necessary, but by no more than 1,000,000 offsets and a few seconds. Otherwise like
-    /// `read`.
+    /// Reads the last `records` records of each stream, or as many as exist. Searches backwards from the end, past the
+    /// records of other streams, for at most 1,000,000 offsets and a few seconds. Otherwise like `read`.
     pub async fn read_last(&self, of: Vec<Target>, records: usize) -> Vec<Result<Tail, Error>> {
         let streams = of.len();
         self.ask_for(streams, |reply| Command::ReadLast(of, records, reply)).await
     }
 
-    /// Returns the end of each stream's partition, the offset after the last record and its marker, once every transaction
-    /// open there now has ended, as for `read`.
+    /// Returns the end of each stream's partition: the offset after the last record and its marker. Like `read`, it
+    /// first waits for the transactions that are open there now.
     pub async fn end_offsets(&self, of: Vec<Target>) -> Vec<Result<Vec<(i32, i64)>, Error>> {
         let streams = of.len();
         self.ask_for(streams, |reply| Command::EndOffsets(of, reply)).await
     }
 
-    /// Asks whether Kafka answers for the targets that this reader is aimed at, for one of them at least: what is gone or has
-    /// no leader is nobody's connection. Does not wait for the answer, nor for open transactions; a reader that ends drops the
-    /// reply.
+    /// Checks whether Kafka answers for at least one of this reader's targets; a missing or leaderless partition says
+    /// nothing about connectivity. Returns without waiting for the result, which does not wait for open transactions. A
+    /// reader that ends drops the reply.
     pub fn ask(&self) -> Result<oneshot::Receiver<bool>, Error> {
         let (reply, answer) = oneshot::channel();
         self.commands.send(Command::Ask(reply)).map_err(|_| Error::Closed)?;
@@ -140,7 +141,7 @@ impl TailReader {
     }
 }
 
-/// The life of a reader: it answers, and stays connected in between.
+/// Runs the reader's thread: serves commands, and stays connected in between.
 fn run(reader: Reader, mut targets: Vec<Target>, inbox: &Receiver<Command>) {
     let mut aim = Aim::new(&targets, Instant::now());
     let mut landmarks = Vec::new();
@@ -154,7 +155,7 @@ fn run(reader: Reader, mut targets: Vec<Target>, inbox: &Receiver<Command>) {
             Ok(Command::ReadLast(of, records, reply)) => drop(reply.send(reader.read_last(&of, records))),
             Ok(Command::EndOffsets(of, reply)) => drop(reply.send(reader.end_offsets(&of))),
             Ok(Command::Ask(reply)) => {
-                // Asked while Kafka is slow: a question about each partition would make it slower.
+                // This is called when Kafka is slow, so query one partition per broker instead of all of them.
                 let deadline = Instant::now() + Duration::from_millis(CONNECT_MS_MAX);
                 if landmarks.is_empty() || !reader.reaches(&landmarks, deadline) {
                     landmarks = reader.connect(&partitions_of(&targets), deadline).unwrap_or_default();

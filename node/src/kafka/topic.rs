@@ -1,5 +1,5 @@
-//! Topics: whether a stream's topic is there, and its creation when the connector allows it. `worker` calls it before
-//! a producer is made; nothing here reads or writes records.
+//! Checks that a stream's topic exists, and creates it if the connector allows that. `worker` calls it before a
+//! producer is created; nothing here reads or writes records.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,16 +19,16 @@ use super::{
 use crate::model::spec::TopicSpec;
 
 const TOPIC_BYTES_MAX: usize = 249;
-/// Kafka creates some hundred topics a second at best, and answers when all that one has asked for are there.
+/// Extra timeout per topic. Kafka creates about a hundred a second at best, and responds only when all are created.
 const CREATION: Duration = Duration::from_millis(50);
-/// Created with one request, at most. Until the last of them is there the broker does little else, and the transactions of those that write
-/// already wait for their markers.
+/// Maximum number of topics created in one request. The broker does little else until they all exist, and meanwhile the
+/// transactions of running streams wait for their markers.
 const TOGETHER_MAX: usize = 64;
-/// Between two looks at whether a topic just created is known everywhere; a condition has no event here. It doubles.
+/// Pause between checks whether a new topic is known everywhere, since there is no event for that; it doubles.
 const LOOK_AGAIN_MIN: Duration = Duration::from_millis(20);
 const LOOK_AGAIN_MAX: Duration = Duration::from_millis(320);
 
-/// How a missing topic may be created.
+/// The settings for creating a missing topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicCreation {
     /// False: a missing topic is an error.
@@ -42,7 +42,7 @@ pub struct TopicCreation {
 }
 
 impl TopicCreation {
-    /// As the connector says it for this topic, and so that the largest message fits.
+    /// Builds the settings from the connector's configuration for this topic, sized so that the largest message fits.
     pub fn of(spec: &TopicSpec, topic: &str, message_bytes_max: usize) -> Self {
         let (_, settings) = spec.settings(topic);
         Self {
@@ -58,12 +58,13 @@ impl TopicCreation {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TopicInfo {
     pub partitions: usize,
-    /// The largest payload of a record that client and topic take, in bytes.
+    /// The largest payload that both the client and the topic accept, in bytes.
     pub record_bytes_max: usize,
 }
 
-/// Looks topics up and creates those that are missing and may be created; bounded by `topic_ms_max` for each step, and more for the creation of many. Existing topics are taken as they
-/// are, unless they can never take a record of ours. All are asked for together: a thousand streams come with a thousand topics.
+/// Looks topics up, and creates those that are missing and may be created. Each step is bounded by `topic_ms_max`, plus
+/// extra time for creating many. Existing topics are accepted unchanged, unless they can never accept our records. All
+/// are requested together, because a thousand streams bring a thousand topics.
 pub async fn ensure_topics(
     options: &Options,
     topics: BTreeMap<String, TopicCreation>,
@@ -86,7 +87,7 @@ pub async fn ensure_topics(
     names.into_iter().map(|name| (name, Err(failed.clone()))).collect()
 }
 
-/// Those of these topics that are there and may be seen.
+/// Returns those of `topics` that exist and are visible to this client.
 pub async fn existing_topics(options: &Options, topics: BTreeSet<String>) -> Result<BTreeSet<String>, Error> {
     let (options, (reply, answer)) = (options.clone(), oneshot::channel());
     let existing = move || {
@@ -106,7 +107,7 @@ pub async fn existing_topics(options: &Options, topics: BTreeSet<String>) -> Res
 
 type Found<T> = BTreeMap<String, Result<T, Error>>;
 
-/// The same for a thread that may block.
+/// Blocking version of `ensure_topics`.
 pub(super) fn ensure(options: &Options, topics: BTreeMap<String, TopicCreation>) -> Found<TopicInfo> {
     let deadline = Instant::now() + Duration::from_millis(options.topic_ms_max);
     let all = |error: Error| topics.keys().map(|name| (name.clone(), Err(error.clone()))).collect();
@@ -134,12 +135,12 @@ pub(super) fn ensure(options: &Options, topics: BTreeMap<String, TopicCreation>)
     found.into_iter().map(info).collect()
 }
 
-/// Topics that are not there yet, and how they may be created.
+/// Topics that do not exist yet, with their creation settings.
 type Absent<'a> = BTreeMap<&'a str, &'a TopicCreation>;
-/// The same, of all writers of a node.
+/// The topics that any writer of the node is waiting to have created.
 pub(super) type Wishes = BTreeMap<String, TopicCreation>;
 
-/// Returns the number of partitions of each topic, once it is there. Fails if nobody answers.
+/// Returns the partition count of each topic, creating it first if necessary. Fails if no broker answers.
 fn find(
     options: &Options,
     lookup: &Lookup,
@@ -158,7 +159,7 @@ fn find(
     }
     lookup.wishes().extend(absent.iter().map(|(topic, creation)| ((*topic).to_owned(), (*creation).clone())));
     let _turn = lookup.creates();
-    // Whoever had the turn before has created these with its own.
+    // The previous holder of the lock may have created these along with its own.
     let deadline = Instant::now() + Duration::from_millis(options.topic_ms_max);
     look(lookup, &mut absent, &mut found, (LATELY, deadline))?;
     if absent.is_empty() {
@@ -173,14 +174,14 @@ fn find(
     Ok(found)
 }
 
-/// Fills a request up with what other writers wait for.
+/// Fills up a creation request with topics that other writers are waiting for.
 fn with_others(own: &[(String, TopicCreation)], wishes: &mut Wishes) -> Wishes {
     own.iter().for_each(|(topic, _)| drop(wishes.remove(topic)));
     let others = std::iter::from_fn(|| wishes.pop_first());
     own.iter().cloned().chain(others.take(TOGETHER_MAX - own.len())).collect()
 }
 
-/// Creates these and waits until they are known; those of `absent` go to `found`.
+/// Creates the `wanted` topics and waits until brokers know them. Moves those that are in `absent` to `found`.
 fn create(
     options: &Options,
     lookup: &Lookup,
@@ -192,7 +193,7 @@ fn create(
     let deadline = Instant::now() + Duration::from_millis(options.topic_ms_max) + CREATION * wanted.len() as u32;
     for (topic, error) in lookup.create_topics(&wanted, deadline)? {
         wanted.remove(topic.as_str());
-        // Whoever else wants it meets the refusal in its own turn.
+        // Any other writer that needs this topic gets the error when it tries itself.
         if absent.remove(topic.as_str()).is_some() {
             found.insert(topic, Err(error));
         }
@@ -211,7 +212,7 @@ fn create(
     Ok(())
 }
 
-/// Moves those that are there now from `absent` to `found`.
+/// Moves the topics that now exist from `absent` to `found`.
 fn look(
     lookup: &Lookup,
     absent: &mut Absent<'_>,
@@ -233,7 +234,7 @@ fn missing(topics: Absent<'_>, why: &'static str) -> impl Iterator<Item = (Strin
     topics.into_keys().map(move |topic| (topic.to_owned(), Err(error(topic))))
 }
 
-/// Refuses a topic that takes no record without a key: trying again would change nothing.
+/// Refuses a topic that does not accept records without a key. A retry would not help.
 pub(super) fn check_rules(topic: &str, rules: Rules) -> Result<(), Error> {
     if rules.compacted {
         return Err(rejected(format!("topic {topic}"), NO_KEY));
@@ -241,11 +242,11 @@ pub(super) fn check_rules(topic: &str, rules: Rules) -> Result<(), Error> {
     Ok(())
 }
 
-/// Why a compacted topic is of no use, and what to do.
-pub(super) const NO_KEY: &str = "it is compacted (cleanup.policy), and takes no record without a key, which records of a \
-     feed do not have; name a topic with cleanup.policy=delete";
+/// The reason for refusing a compacted topic, and the fix.
+pub(super) const NO_KEY: &str = "the topic is compacted (cleanup.policy) and so requires a key, which feed records \
+     do not have; use a topic with cleanup.policy=delete";
 
-/// Kafka's own rule for names.
+/// Applies Kafka's rule for topic names.
 fn check_name(topic: &str) -> Result<(), Error> {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     if matches!(topic, "" | "." | "..") || topic.len() > TOPIC_BYTES_MAX || !topic.bytes().all(legal) {
@@ -261,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_has_the_own_topics_and_as_many_of_the_others_as_fit() {
+    fn a_request_has_the_writers_own_topics_and_as_many_others_as_fit() {
         let creation =
             TopicCreation { create: true, partitions: 1, replication_factor: 1, properties: BTreeMap::default() };
         let named = |names: std::ops::Range<usize>| names.map(|n| (format!("t{n:03}"), creation.clone()));

@@ -1,9 +1,9 @@
-//! What a node asks Kafka about its topics, by the same clients for all its writers: hundreds that reopen at once must not
-//! bring hundreds of connections to a broker that is slow already. `topic`, `tail`, `producer` and `client` ask through
+//! Topic metadata clients that all writers of a node share, so that hundreds of writers reopening at once do not open
+//! hundreds of connections to a broker that is already slow. `topic`, `tail`, `producer` and `client` use them through
 //! `Options::topics`.
 //!
-//! It also remembers how much a topic takes at once, as its configuration or a refusal said last. Everything here blocks:
-//! callers have threads of their own.
+//! It also caches each topic's batch size limit, as last learned from its configuration or from a rejection. Everything
+//! here blocks: callers have their own threads.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -33,21 +33,21 @@ use super::{
 };
 use crate::model::connector::Config;
 
-/// Clients of different properties that are shared: connectors may log in as somebody else. What comes beyond is not shared.
+/// Maximum number of shared clients, one per set of properties (connectors may differ). Further clients are not shared.
 const SHARED_MAX: usize = 16;
-/// A client that nobody asked for so long is closed with the next question to another. A standby asks every few minutes.
+/// A client unused for this long is closed when another one is created. A standby uses its client every few minutes.
 const UNUSED_MAX: Duration = Duration::from_secs(600);
-/// After a failure a client is replaced, but not a younger one: librdkafka tells the same trouble only once, so an old
-/// client would pass a refused login for one that is still refused.
+/// Minimum age at which a client is replaced after a failure. Replacement is needed because librdkafka reports the same
+/// error only once, so an old client would keep showing an authentication failure that may be over.
 const YOUNG: Duration = Duration::from_secs(10);
-/// Topics whose limit is remembered, at most; beyond, all are forgotten and asked for again.
+/// Maximum number of cached topic limits. Beyond it the cache is cleared and the limits are fetched again.
 const TOPICS_MAX: usize = 20_000;
-/// Asking for the configuration is worth this much of an opening; who may not ask learns nothing.
+/// Timeout for fetching topic configurations during producer initialisation. Without the ACL, the limits stay unknown.
 const RULES_MS_MAX: u64 = 2_000;
-/// What was told of a topic is not asked for again sooner: an opening asks, and so does its producer.
+/// How long a topic's limit is cached: both the initialisation and its producer ask for it.
 const RULES_HOLD: Duration = Duration::from_secs(10);
 
-/// The clients and the knowledge that all writers of a node share. Cheap to clone; made once per node.
+/// The clients and caches that all writers of a node share. Cheap to clone; created once per node.
 #[derive(Clone, Default)]
 pub struct Topics {
     shared: Arc<Mutex<Vec<Shared>>>,
@@ -55,13 +55,13 @@ pub struct Topics {
     pace: Arc<Mutex<Pace>>,
 }
 
-/// The largest batch that a topic takes, and when that was said.
+/// The largest batch that a topic accepts, and when that was learned.
 struct Learned {
     bytes: usize,
     at: Instant,
 }
 
-/// A client, and what it was made from.
+/// A shared client, and the options that it was created from.
 struct Shared {
     bootstrap: String,
     properties: Config,
@@ -69,7 +69,7 @@ struct Shared {
     used: Instant,
 }
 
-/// What a topic's configuration asks of its records.
+/// The constraints that a topic's configuration puts on records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Rules {
     /// The largest batch of records, framing included: `max.message.bytes`.
@@ -79,7 +79,7 @@ pub(super) struct Rules {
 }
 
 impl Topics {
-    /// The client for these options, shared with whoever has the same.
+    /// Returns the client for these options, shared by all callers with the same options.
     pub(super) fn lookup(&self, options: &Options) -> Result<Arc<Lookup>, Error> {
         let mut shared = lock(&self.shared);
         let now = Instant::now();
@@ -97,29 +97,29 @@ impl Topics {
         Ok(lookup)
     }
 
-    /// What Kafka calls its cluster. None: nobody has said so in time.
+    /// Returns Kafka's cluster id, or `None` if no broker reported it in time.
     pub fn cluster_id(&self, options: &Options, within: Duration) -> Option<String> {
         self.lookup(options).ok()?.readable.consumer().client().fetch_cluster_id(within)
     }
 
-    /// How long markers take, as the writers of this node have seen it.
+    /// Returns the marker latency that the writers of this node have observed.
     pub(super) fn pace(&self) -> MutexGuard<'_, Pace> {
         lock(&self.pace)
     }
 
-    /// A question to this client has failed: the next one goes to a new client.
+    /// Records a failed request, so that the next one uses a new client, unless this one is still young.
     pub(super) fn failed(&self, lookup: &Arc<Lookup>) {
         if lookup.born.elapsed() >= YOUNG {
             lock(&self.shared).retain(|known| !Arc::ptr_eq(&known.lookup, lookup));
         }
     }
 
-    /// The largest batch that the topic takes, as far as that is known.
+    /// Returns the largest batch that the topic accepts, if known.
     pub(super) fn batch_bytes_max(&self, topic: &str) -> Option<usize> {
         lock(&self.batch_bytes_max).get(topic).map(|learned| learned.bytes)
     }
 
-    /// The topic takes batches of so many bytes.
+    /// Records the largest batch that the topic accepts.
     pub(super) fn learn(&self, topic: &str, bytes: usize) {
         let mut known = lock(&self.batch_bytes_max);
         if known.len() >= TOPICS_MAX {
@@ -128,8 +128,8 @@ impl Topics {
         known.insert(topic.to_owned(), Learned { bytes, at: Instant::now() });
     }
 
-    /// Asks how much the topics of these partitions take, unless that was said a moment ago, and leaves the clients connected
-    /// to where a takeover asks. Returns who leads the partitions.
+    /// Returns the leaders of these partitions. Also refreshes the limits of their topics, unless recently fetched, and
+    /// connects the clients to the brokers that a takeover will query.
     pub(super) fn look(
         &self,
         options: &Options,
@@ -164,16 +164,16 @@ impl fmt::Debug for Topics {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing in here can panic half-way through a change.
+    // No code under these locks can panic half-way through a change.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The clients for questions. Consumers beside the admin client, since a producer's request for metadata may create the
-/// topic that it asks about.
+/// The metadata clients: two consumers and an admin client. Consumers are used because a producer's metadata request
+/// may create the topic that it asks about.
 pub(super) struct Lookup {
-    /// Sees partitions as their readers do: up to the first open transaction.
+    /// Sees partitions as `read_committed` consumers do: up to the first open transaction.
     pub(super) readable: Questions,
-    /// Sees all that is in the log.
+    /// Sees the whole log.
     pub(super) logs: Questions,
     admin: Arc<AdminClient<Events>>,
     born: Instant,
@@ -183,7 +183,7 @@ pub(super) struct Lookup {
 
 impl Drop for Lookup {
     fn drop(&mut self) {
-        // Destroying joins threads, one of which sleeps 100 ms at a time; and this may be within a takeover.
+        // Destroying a client joins threads, one of which sleeps 100 ms at a time. That must not delay a takeover.
         let clients = (self.readable.clone(), self.logs.clone(), Arc::clone(&self.admin));
         spawn("kafka-drop", move || drop(clients));
     }
@@ -191,7 +191,7 @@ impl Drop for Lookup {
 
 impl Lookup {
     fn create(options: &Options) -> Result<Self, Error> {
-        let bad = |_| rejected("the client's configuration", "see the properties passed through");
+        let bad = |_| rejected("the client's configuration", "check the properties passed to librdkafka");
         let questions = |isolation| Questions::create(options, options.for_topics(isolation));
         let admin = options.for_topics("read_committed").create_with_context(Events::default()).map_err(bad)?;
         Ok(Self {
@@ -204,19 +204,20 @@ impl Lookup {
         })
     }
 
-    /// Waits until no other writer of this node creates topics. A thousand streams come with a thousand topics: asked for by all writers
-    /// at once, none has its own for long, and Kafka has no time for the transactions of those that write already.
+    /// Waits until no other writer of this node is creating topics. If all writers requested a thousand topics at once,
+    /// each would wait long for its own, and Kafka would have no time for the transactions of running streams.
     pub(super) fn creates(&self) -> MutexGuard<'_, ()> {
         lock(&self.creating)
     }
 
-    /// Topics that writers wait for. Each creation takes its time however many they are, so whoever has the turn creates all.
+    /// Returns the topics that writers are waiting for. Each request has a fixed cost, so the lock holder creates them
+    /// for all.
     pub(super) fn wishes(&self) -> MutexGuard<'_, Wishes> {
         lock(&self.wishes)
     }
 
-    /// The number of each topic's partitions; `None`: it is missing, or was created a moment ago and has no leader yet. Fails if
-    /// nobody answers. `age_max` as in `Questions::leaders_lately`.
+    /// Returns each topic's partition count, or `None` if it is missing or was just created and has no leader yet.
+    /// Fails if no broker answers. `age_max` is as in `Questions::leaders_lately`.
     pub(super) fn partitions(
         &self,
         topics: &[&str],
@@ -229,7 +230,7 @@ impl Lookup {
             match found.error().map(Code::from) {
                 None => Ok(Some(found.partitions().len()).filter(|partitions| *partitions > 0)),
                 Some(code) if class(code) == Class::Rejected => {
-                    Err(refusal(format!("to look at topic {topic}"), code, code.to_string(), "READ and WRITE"))
+                    Err(refusal(format!("to describe topic {topic}"), code, code.to_string(), "READ and WRITE"))
                 }
                 Some(_) => Ok(None),
             }
@@ -237,7 +238,7 @@ impl Lookup {
         Ok(topics.iter().map(partitions).collect())
     }
 
-    /// Where records of these streams may be: for one with keys or several topics, in any partition that these have now.
+    /// Returns the partitions that may hold each stream's records: with keys or several topics, all current partitions.
     pub(super) fn places(&self, of: &[Target], deadline: Instant) -> Vec<Result<Vec<Target>, Error>> {
         let topics: BTreeSet<&str> = of.iter().filter(|target| target.is_spread()).flat_map(Target::topics).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
@@ -251,21 +252,23 @@ impl Lookup {
             let counts = counts.as_ref().map_err(Clone::clone)?;
             let mut places = Vec::new();
             for topic in target.topics() {
-                // One that is not there has no records.
+                // A missing topic has no records.
                 let count = counts.get(topic).cloned().transpose()?.flatten().unwrap_or(0);
                 places.extend((0..count as i32).map(|partition| target.at(topic, partition)));
             }
-            // Its own shows what is the matter when it is looked at.
+            // If no topic exists, return the stream's own partition, so that reading it reports the error.
             if places.is_empty() { Ok(vec![target.clone()]) } else { Ok(places) }
         };
         of.iter().map(places).collect()
     }
 
-    /// The rules of those topics of which Kafka tells them, as it needs a right (DescribeConfigs) that nothing else does.
+    /// Returns the rules of the topics that Kafka describes. This needs an ACL (DescribeConfigs) that nothing else
+    /// does.
     pub(super) fn rules(&self, topics: &[&str], deadline: Instant) -> Vec<(String, Rules)> {
         let deadline = deadline.min(Instant::now() + Duration::from_millis(RULES_MS_MAX));
         let Some(first) = topics.first() else { return Vec::new() };
-        // A broker that lives, since it answers: else the question would go to the controller, and wait for one.
+        // Use a broker that has just answered. Otherwise the request would go to the controller, and wait until there
+        // is one.
         let broker = self.readable.metadata(Some(first), deadline).map(|metadata| metadata.orig_broker_id());
         let Ok(broker @ 0..) = broker else { return Vec::new() };
         let told = self.wait_for(async {
@@ -275,7 +278,7 @@ impl Lookup {
         let told = match told {
             Ok(Ok(told)) => told,
             not_told => {
-                tracing::debug!(?topics, error = ?not_told.err(), "the configuration of topics is not told");
+                tracing::debug!(?topics, error = ?not_told.err(), "cannot read topic configurations");
                 return Vec::new();
             }
         };
@@ -286,7 +289,7 @@ impl Lookup {
         told.into_iter().filter_map(Result::ok).filter_map(of_topic).collect()
     }
 
-    /// Creates these topics; returns those that Kafka refuses to. Fails if nobody answers.
+    /// Creates these topics and returns those that Kafka refused. Fails if no broker answers.
     pub(super) fn create_topics(
         &self,
         topics: &BTreeMap<&str, &TopicCreation>,
@@ -306,7 +309,7 @@ impl Lookup {
         let mut refused = Vec::new();
         for result in results.map_err(|e| unanswered(e.to_string()))? {
             match result {
-                // Somebody else may have been faster; what is there now is looked up afterwards.
+                // Another client may have created it first; the result is looked up afterwards.
                 Ok(_) | Err((_, Code::TopicAlreadyExists)) => {}
                 Err((_, code)) if class(code) == Class::Unreachable => return Err(unanswered(code.to_string())),
                 Err((topic, code)) => {
@@ -318,7 +321,7 @@ impl Lookup {
         Ok(refused)
     }
 
-    /// Waits for an answer of the admin client, which comes from a thread of its own.
+    /// Blocks on a response of the admin client, which arrives from that client's own thread.
     fn wait_for<T>(&self, answer: impl Future<Output = T>) -> Result<T, Error> {
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         Ok(runtime.map_err(|e| rejected("to wait for Kafka's answer", e.to_string()))?.block_on(answer))
@@ -358,16 +361,16 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_is_compacted_whatever_else_it_is() {
+    fn a_topic_is_compacted_if_any_cleanup_policy_is_compact() {
         let policy = |policy| rules(&resource(&[("cleanup.policy", policy)])).compacted;
         assert_eq!(["delete", "compact", "compact,delete", "delete, compact"].map(policy), [false, true, true, true]);
         let silent = Rules { batch_bytes_max: usize::MAX, compacted: false };
-        assert_eq!(rules(&resource(&[])), silent, "a Kafka that does not name them has no such rules");
+        assert_eq!(rules(&resource(&[])), silent, "settings that Kafka does not list impose no rules");
         assert_eq!(rules(&resource(&[("max.message.bytes", "1048588")])).batch_bytes_max, 1_048_588);
     }
 
     #[test]
-    fn writers_of_the_same_properties_share_a_client_and_others_have_their_own() {
+    fn only_writers_with_the_same_properties_share_a_client() {
         let options = Options::new(ClusterId("c".to_owned()), "127.0.0.1:1");
         let lookup = options.topics.lookup(&options).expect("a client");
         let second = options.clone();
@@ -383,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_of_topics_is_bounded() {
+    fn the_cache_of_topic_limits_is_bounded() {
         let topics = Topics::default();
         (0..=TOPICS_MAX).for_each(|n| topics.learn(&n.to_string(), n));
         assert_eq!(lock(&topics.batch_bytes_max).len(), 1);
