@@ -1,14 +1,14 @@
-//! The wall clock, read in one place. Nothing decides by it but the quiet hours of a feed, which people give by theirs: it stamps events,
-//! records and log entries for people.
+//! The wall clock, read in one place. It only timestamps events, records and log entries. No decision depends on it,
+//! except a feed's quiet hours, which are configured in wall-clock time.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since 1970; 0 before it.
+/// Returns milliseconds since the Unix epoch, or 0 if the clock is set before it.
 pub fn wall_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis() as u64)
 }
 
-/// Nanoseconds since 1970; 0 before it.
+/// Returns nanoseconds since the Unix epoch, or 0 if the clock is set before it.
 pub fn wall_ns() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_nanos() as u64)
 }

@@ -1,7 +1,7 @@
-//! Faults on demand, for the feature `faults` alone: places where a test can kill, stop or pause this process, and
-//! mistakes that it can seed to see whether its checks notice them. Rooms name a place with [`point`] or [`pass`], and
-//! ask with [`bug`] whether to make a mistake; the binary `twinfeed-faulty` calls `arm`. Without the feature all of it
-//! is nothing at compile time. It never decides when a fault happens: whoever runs the process does, in `armed`.
+//! Fault injection, enabled by the `faults` feature: fault points at which a test can kill, stop or pause this process,
+//! and bugs that it can seed to verify that its checks detect them. Modules mark a fault point with [`point`] or
+//! [`pass`] and test for a seeded bug with [`bug`]; the `twinfeed-faulty` binary calls `arm`. Without the feature all
+//! of this compiles to nothing. The test that runs the process decides when a fault happens (see `armed`).
 
 #[cfg(feature = "faults")]
 mod armed;
@@ -9,90 +9,91 @@ mod armed;
 #[cfg(feature = "faults")]
 pub use armed::{Error, arm, bug, pass, point, seeded};
 
-/// A place between two steps that must hold whatever happens there. The table of all of them.
+/// A fault point: a position between two steps at which any fault must be survivable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(not(feature = "faults"), allow(dead_code, reason = "named where a fault may happen, read by `armed` alone"))]
+#[cfg_attr(not(feature = "faults"), allow(dead_code, reason = "named at each fault point, read only by `armed`"))]
 pub enum Point {
-    /// Raft asks for a vote to be stored; nothing is written.
+    /// Raft has asked to store a vote; nothing is written yet.
     BeforeSaveVote,
-    /// The vote is durable, Raft does not know yet.
+    /// The vote is durable; Raft has not been notified yet.
     AfterSaveVote,
-    /// Entries are to be stored; nothing is written.
+    /// Raft has asked to append entries; nothing is written yet.
     BeforeAppend,
-    /// Entries are durable, Raft does not know yet.
+    /// The entries are durable; Raft has not been notified yet.
     AfterAppend,
-    /// A snapshot or the node's identity is written and synced beside its place.
+    /// A snapshot or the node's identity is written and synced to a temporary file.
     BeforeRename,
-    /// It is in its place; the directory is not synced.
+    /// The temporary file is renamed; the directory is not synced yet.
     AfterRename,
-    /// The standby has read frames of its subscription and retains none of them.
+    /// The standby has read frames from its subscription but has not retained them yet.
     StandbyBeforeRetain,
-    /// It retains them; the owner has not been sent them.
+    /// The standby has retained the frames but has not sent them to the owner yet.
     StandbyBeforeSend,
-    /// The owner has said that frames are in the topic; they are still retained.
+    /// The owner has acknowledged that frames are in the topic; the standby still retains them.
     StandbyBeforeRelease,
     /// The producer has a batch; no transaction is open.
     OwnerBeforeBegin,
     /// Kafka has acknowledged every record of the open transaction; EndTxn has not been sent.
     OwnerAfterProduce,
-    /// The commit has returned; neither the merge nor the standby knows.
+    /// The commit has returned; neither the merge nor the standby has been notified.
     OwnerAfterCommit,
-    /// The assignment has been applied; nobody is fenced.
+    /// The assignment has been applied; no producer is fenced yet.
     OpeningBeforeInit,
     /// Every earlier producer is fenced; the assignment has not been confirmed since.
     OpeningAfterInit,
-    /// The assignment is confirmed; nothing of the topic is read.
+    /// The assignment is confirmed; the topic has not been read yet.
     OpeningAfterCheck,
-    /// The first record of the tail is read. Not met when there is nothing to read.
+    /// The first record of the tail has been read. Not reached when there is nothing to read.
     OpeningInTail,
-    /// The tail is read; nothing is replayed or written.
+    /// The tail has been read; nothing is replayed or written yet.
     OpeningAfterTail,
 }
 
-/// A mistake that somebody might make, in its smallest honest form.
+/// A plausible programming mistake, in its smallest realistic form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(not(feature = "faults"), allow(dead_code, reason = "the ones of the merge are chosen by `armed` alone"))]
+#[cfg_attr(not(feature = "faults"), allow(dead_code, reason = "only `armed` selects the bugs of the merge"))]
 pub enum Bug {
-    /// Each node has a `transactional.id` of its own, so that no init fences another node.
+    /// Each node has its own `transactional.id`, so producer initialisation never fences another node.
     NoFencing,
-    /// The assignment is confirmed before the init and not after it, and what the topics say of later epochs is not heeded.
+    /// The assignment is confirmed before producer initialisation instead of after it, and later epochs found in the
+    /// topics are ignored.
     CheckBeforeInit,
-    /// A joining subscription counts from its first frame on, wherever in the feed it stands.
+    /// A joining subscription counts from its first frame, whatever its position in the feed.
     NoAlignment,
-    /// The standby takes a resolved frame for the mark of all before it.
+    /// The standby treats the ack of one frame as an ack of all earlier frames.
     PrefixAcks,
-    /// The standby is told to release what the owner has merged, before Kafka has it.
+    /// The owner lets the standby release frames that are merged but not yet committed to Kafka.
     ReleaseBeforeCommit,
-    /// Every frame is fresh.
+    /// Every frame is treated as new.
     DedupOff,
     /// The Raft log relies on sled's flush.
     FlushWithoutFdatasync,
-    /// A commit without an answer counts as one.
+    /// A commit with an unknown outcome counts as successful.
     UnknownCommitIsSuccess,
-    /// A standby that loses its owner becomes the owner, at the epoch it knows, and asks nobody.
+    /// A standby that loses its owner promotes itself at its current epoch, without consulting the cluster.
     SelfPromotion,
 }
 
-/// A place in blocking code, or in a task that may block for a test's sake.
+/// Marks a fault point in blocking code, or in a task that may block during a test.
 #[cfg(not(feature = "faults"))]
 #[inline(always)]
 pub const fn point(_: Point) {}
 
-/// A place in a task that goes on serving others meanwhile.
+/// Marks a fault point in a task that must not block its thread.
 #[cfg(not(feature = "faults"))]
 #[inline(always)]
 pub fn pass(_: Point) -> std::future::Ready<()> {
     std::future::ready(())
 }
 
-/// Whether to make this mistake: never.
+/// Returns whether this bug is seeded: never without the feature.
 #[cfg(not(feature = "faults"))]
 #[inline(always)]
 pub const fn bug(_: Bug) -> bool {
     false
 }
 
-/// The options of a merge with the seeded mistake, if it is one of the merge's: unchanged.
+/// Applies the seeded bug to the merge options: without the feature, returns them unchanged.
 #[cfg(not(feature = "faults"))]
 #[inline(always)]
 pub const fn seeded(options: twinfeed_dedup::Options) -> twinfeed_dedup::Options {

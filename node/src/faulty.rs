@@ -1,5 +1,5 @@
-//! The `twinfeed-faulty` binary: `twinfeed` with failpoints and seeded bugs, for tests only. It reads what to do to
-//! itself from its environment (`faults/armed.rs`), then lives the same life. It is never part of a release.
+//! The `twinfeed-faulty` binary: `twinfeed` with fault points and seeded bugs, for tests only. It reads the faults to
+//! inject from its environment (`faults/armed.rs`), then runs like `twinfeed`. It is never part of a release.
 
 #[path = "main.rs"]
 mod ordinary;

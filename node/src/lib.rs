@@ -1,13 +1,14 @@
-//! The house of the Twinfeed daemon. An import points to a strictly lower level; `tests/layering.rs` enforces it.
+//! The modules of the Twinfeed daemon, in layers. Imports must point to a strictly lower level; `tests/layering.rs`
+//! enforces it.
 //!
-//! | level | rooms |
+//! | level | modules |
 //! |---|---|
-//! | 0 | `model` words · `telemetry` metrics and logs · `supervise` the only spawner · `clock` · `queue` bounded in bytes · `faults` for tests |
-//! | 1 | `control` decides · `feed` sockets to frames · `kafka` fenced producer · `events` what happened · `relay_session` channels · `access` who may do what · `taps` listeners · `spill` backlogs on disk |
-//! | 2 | `raft` remembers · `pipeline` one writer actor · `relay` standby to owner |
-//! | 3 | `worker` every node: roles · `coordinator` leader only: assignments · `api` admin and HTTP |
-//! | 4 | `config` one file, one environment |
-//! | 5 | `node` composition root · `tools` demo, feed, verify · `healthcheck` asks a probe |
+//! | 0 | `model` shared types · `telemetry` metrics and logs · `supervise` task spawning · `clock` · `queue` byte-bounded channel · `faults` for tests |
+//! | 1 | `control` state machine · `feed` WebSocket input · `kafka` fenced producer · `events` event log · `relay_session` channels · `access` permissions · `taps` live message listeners · `spill` backlogs on disk |
+//! | 2 | `raft` replicated log · `pipeline` one actor per writer · `relay` standby to owner |
+//! | 3 | `worker` runs this node's roles · `coordinator` assignments, on the leader · `api` admin and HTTP |
+//! | 4 | `config` configuration file and environment |
+//! | 5 | `node` composition root · `tools` demo, feed, verify · `healthcheck` queries a health probe |
 
 pub mod access;
 pub mod api;

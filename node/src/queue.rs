@@ -1,6 +1,6 @@
-//! A channel bounded in items and in bytes: what waits in it is the limit that was given, whatever the sizes. Rooms use
-//! it where somebody else's data wait for an actor. An item that alone is larger than a bound passes when nothing else
-//! waits: a queue that refused it would stand still for ever. It never drops anything.
+//! A channel bounded in both items and bytes, so that its memory use is limited whatever the item sizes. Modules use it
+//! where external data waits for an actor. An item larger than a bound is admitted when the queue is empty, since
+//! refusing it would block the sender forever. Nothing is ever dropped.
 
 use std::{
     pin::Pin,
@@ -14,21 +14,21 @@ use std::{
 use tokio::sync::{Semaphore, TryAcquireError, mpsc};
 use tokio_stream::Stream;
 
-/// The receiver is gone.
+/// The receiver has been dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("nobody receives any more")]
+#[error("the receiver is closed")]
 pub struct Closed;
 
-/// Why an item was not sent at once.
+/// The reason why an item could not be sent immediately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TrySendError<T> {
-    /// There is no room for it now; here it is again.
+    /// The queue is full; the item is returned.
     Full(T),
-    /// The receiver is gone.
+    /// The receiver has been dropped.
     Closed,
 }
 
-/// What an item takes of the bounds.
+/// The amount that an item counts against each bound.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Weight {
     pub items: usize,
@@ -48,7 +48,7 @@ struct Room {
 #[derive(Debug)]
 struct Entry<T> {
     value: T,
-    /// Taken of `Room::items` and `Room::bytes`.
+    /// The permits held from `Room::items` and `Room::bytes`.
     permits: (u32, u32),
     bytes: usize,
 }
@@ -60,25 +60,26 @@ pub struct Sender<T> {
     room: Arc<Room>,
 }
 
-/// The receiving side. Dropping it ends every wait for room.
+/// The receiving side. Dropping it fails every waiting send.
 #[derive(Debug)]
 pub struct Receiver<T> {
     entries: mpsc::UnboundedReceiver<Entry<T>>,
     room: Arc<Room>,
 }
 
-/// Tells how much waits, wherever the receiver is.
+/// Reports the queue length without access to the receiver.
 #[derive(Debug)]
 pub struct Gauge(Arc<Room>);
 
 impl Gauge {
-    /// What was sent and has not been received: never less than that, and more only while something is being sent.
+    /// Returns the number of entries sent and not yet received. It never undercounts, and overcounts only during a
+    /// send.
     pub fn waiting(&self) -> usize {
         self.0.entries_waiting.load(Ordering::Relaxed)
     }
 }
 
-/// A queue of at most so many items and bytes; each bound is at least 1 and at most 4 Gi.
+/// Creates a queue with these bounds, each clamped to between 1 and 4 Gi.
 pub fn channel<T>(items_max: usize, bytes_max: usize) -> (Sender<T>, Receiver<T>) {
     let (items_max, bytes_max) = (permits(items_max.max(1), u32::MAX), permits(bytes_max.max(1), u32::MAX));
     let room = Arc::new(Room {
@@ -89,7 +90,7 @@ pub fn channel<T>(items_max: usize, bytes_max: usize) -> (Sender<T>, Receiver<T>
         entries_waiting: AtomicUsize::new(0),
         bytes_waiting: AtomicUsize::new(0),
     });
-    // Unbounded by itself: whoever sends holds permits, which come back when the item is received.
+    // The channel itself is unbounded: a sender takes permits, which are returned when the item is received.
     let (sender, receiver) = mpsc::unbounded_channel();
     (Sender { entries: sender, room: Arc::clone(&room) }, Receiver { entries: receiver, room })
 }
@@ -99,14 +100,15 @@ fn permits(wanted: usize, max: u32) -> u32 {
 }
 
 impl<T> Sender<T> {
-    /// Waits for room, in the order of the calls, and sends. A call that is cancelled has sent nothing.
+    /// Waits for space, in call order, and sends. A cancelled call has sent nothing.
     ///
     /// # Errors
-    /// The receiver is gone.
+    /// The receiver has been dropped.
     pub async fn send(&self, value: T, weight: Weight) -> Result<(), Closed> {
         let room = &self.room;
         let (items, bytes) = room.permits(weight);
-        // Items first for everybody: whoever waits for bytes waits for items that are received without its help.
+        // Always take items before bytes. A sender waiting for bytes then depends only on the receiver, so it cannot
+        // deadlock.
         let held_items = room.items.acquire_many(items).await.map_err(|_| Closed)?;
         let held_bytes = room.bytes.acquire_many(bytes).await.map_err(|_| Closed)?;
         held_items.forget();
@@ -114,10 +116,10 @@ impl<T> Sender<T> {
         self.enter(value, weight)
     }
 
-    /// Sends if there is room now.
+    /// Sends if there is space now.
     ///
     /// # Errors
-    /// There is none, or the receiver is gone.
+    /// The queue is full, or the receiver has been dropped.
     pub fn try_send(&self, value: T, weight: Weight) -> Result<(), TrySendError<T>> {
         let room = &self.room;
         let (items, bytes) = room.permits(weight);
@@ -133,10 +135,10 @@ impl<T> Sender<T> {
         }
     }
 
-    /// Waits until there is room, for whoever is the only one to send.
+    /// Waits until there is space, without reserving it. Only useful with a single sender.
     ///
     /// # Errors
-    /// The receiver is gone.
+    /// The receiver has been dropped.
     pub async fn room(&self, weight: Weight) -> Result<(), Closed> {
         let (items, bytes) = self.room.permits(weight);
         let _items = self.room.items.acquire_many(items).await.map_err(|_| Closed)?;
@@ -147,12 +149,12 @@ impl<T> Sender<T> {
         self.entries.is_closed()
     }
 
-    /// Waits until the receiver is gone.
+    /// Waits until the receiver is dropped.
     pub async fn closed(&self) {
         self.entries.closed().await;
     }
 
-    /// Its permits are taken.
+    /// Enqueues an item whose permits are already taken.
     fn enter(&self, value: T, weight: Weight) -> Result<(), Closed> {
         self.room.entries_waiting.fetch_add(1, Ordering::Relaxed);
         self.room.bytes_waiting.fetch_add(weight.bytes, Ordering::Relaxed);
@@ -162,7 +164,7 @@ impl<T> Sender<T> {
 }
 
 impl Room {
-    /// What an item takes of `items` and `bytes`: all where it is larger.
+    /// Returns the item and byte permits that a weight needs, capped at the bounds.
     fn permits(&self, weight: Weight) -> (u32, u32) {
         (permits(weight.items, self.items_max), permits(weight.bytes, self.bytes_max))
     }
@@ -175,13 +177,13 @@ impl<T> Clone for Sender<T> {
 }
 
 impl<T> Receiver<T> {
-    /// The next item; None when every sender is gone and nothing waits. Cancel safe.
+    /// Receives the next item, or `None` once the queue is empty and every sender is dropped. Cancel safe.
     pub async fn recv(&mut self) -> Option<T> {
         let entry = self.entries.recv().await?;
         Some(self.taken(entry))
     }
 
-    /// The next item if one waits.
+    /// Receives the next item if one is queued.
     pub fn try_recv(&mut self) -> Option<T> {
         let entry = self.entries.try_recv().ok()?;
         Some(self.taken(entry))
@@ -191,12 +193,12 @@ impl<T> Receiver<T> {
         self.entries.is_empty()
     }
 
-    /// Outlives the receiver.
+    /// Returns a gauge of the queue length, which may outlive the receiver.
     pub fn gauge(&self) -> Gauge {
         Gauge(Arc::clone(&self.room))
     }
 
-    /// Bytes that wait now.
+    /// Returns the number of queued bytes.
     pub fn bytes(&self) -> usize {
         self.room.bytes_waiting.load(Ordering::Relaxed)
     }
@@ -237,11 +239,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bytes_bound_it_and_come_back_when_taken() {
+    async fn the_byte_bound_applies_and_is_released_on_receive() {
         let (sender, mut receiver) = channel(100, 10);
         assert_eq!(sender.send(1, weight(1, 6)).now_or_never(), Some(Ok(())));
         assert_eq!(sender.send(2, weight(1, 5)).now_or_never(), None, "eleven bytes do not fit");
-        assert_eq!(sender.send(2, weight(1, 4)).now_or_never(), Some(Ok(())), "the cancelled one holds nothing");
+        assert_eq!(sender.send(2, weight(1, 4)).now_or_never(), Some(Ok(())), "the cancelled send holds no permit");
         assert_eq!((receiver.bytes(), receiver.is_empty()), (10, false));
         assert_eq!(receiver.recv().await, Some(1));
         assert_eq!(sender.send(3, weight(1, 6)).now_or_never(), Some(Ok(())));
@@ -250,7 +252,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn items_bound_it_too() {
+    async fn the_item_bound_applies_too() {
         let (sender, mut receiver) = channel(3, 1000);
         assert_eq!(sender.send("a", weight(2, 1)).now_or_never(), Some(Ok(())));
         assert_eq!(sender.send("b", weight(2, 1)).now_or_never(), None);
@@ -259,29 +261,29 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_item_larger_than_the_bounds_passes_alone() {
+    async fn an_item_larger_than_the_bounds_is_admitted_to_an_empty_queue() {
         let (sender, mut receiver) = channel(2, 10);
         assert_eq!(sender.send(1, weight(1, 1)).now_or_never(), Some(Ok(())));
         assert_eq!(sender.send(2, weight(9, 99)).now_or_never(), None);
         assert_eq!(receiver.try_recv(), Some(1));
         assert_eq!(sender.send(2, weight(9, 99)).now_or_never(), Some(Ok(())));
         assert_eq!(receiver.bytes(), 99);
-        assert_eq!(sender.send(3, weight(1, 1)).now_or_never(), None, "nothing beside it");
+        assert_eq!(sender.send(3, weight(1, 1)).now_or_never(), None, "nothing else fits");
         assert_eq!(receiver.try_recv(), Some(2));
         assert_eq!(receiver.bytes(), 0);
     }
 
     #[tokio::test]
-    async fn whoever_may_not_wait_gets_back_what_has_no_room() {
+    async fn try_send_returns_an_item_that_does_not_fit() {
         let (sender, mut receiver) = channel(2, 10);
         assert_eq!(sender.try_send(1, weight(1, 6)), Ok(()));
         assert_eq!(sender.try_send(2, weight(1, 5)), Err(TrySendError::Full(2)));
         assert_eq!(sender.room(weight(1, 5)).now_or_never(), None);
         assert_eq!(sender.room(weight(1, 4)).now_or_never(), Some(Ok(())));
-        assert_eq!(sender.try_send(3, weight(1, 0)), Ok(()), "neither has kept any permit");
+        assert_eq!(sender.try_send(3, weight(1, 0)), Ok(()), "neither call kept a permit");
         assert_eq!(sender.try_send(4, weight(1, 0)), Err(TrySendError::Full(4)), "two items");
         assert_eq!((receiver.next().await, receiver.next().await, receiver.bytes()), (Some(1), Some(3), 0));
-        assert_eq!(sender.try_send(5, weight(1, 99)), Ok(()), "alone");
+        assert_eq!(sender.try_send(5, weight(1, 99)), Ok(()), "the queue is empty");
         assert_eq!(sender.closed().now_or_never(), None);
         drop(receiver);
         assert_eq!(sender.try_send(6, weight(1, 1)), Err(TrySendError::Closed));
@@ -290,7 +292,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn order_is_kept_among_those_who_wait() {
+    async fn waiting_senders_keep_their_order() {
         let (sender, mut receiver) = channel(1, 10);
         sender.send(0, weight(1, 1)).await.expect("received");
         let (one, two) = (sender.send(1, weight(1, 10)), sender.send(2, weight(1, 1)));
@@ -306,7 +308,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_dropped_receiver_ends_the_wait_and_a_dropped_sender_the_queue() {
+    async fn dropping_the_receiver_fails_sends_and_dropping_the_sender_ends_the_queue() {
         let (sender, receiver) = channel(1, 1);
         sender.send(0, weight(1, 1)).await.expect("received");
         let waiting = sender.send(1, weight(1, 1));

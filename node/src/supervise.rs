@@ -1,7 +1,7 @@
-//! The only file that may call `tokio::spawn`. Every task has a kind, and the kind says what happens when the task
-//! fails and when the node stops; a task that ends is logged and counted once, as an exit, an error or a panic.
-//! Rooms get a cheap `Spawner`; `node.rs` owns the `Supervisor`, waits for `fatal()` and calls `stop()`.
-//! It never restarts anything by itself: who started a task knows whether a new one is still wanted.
+//! Task supervision, and the only file that may call `tokio::spawn`. A task's kind determines what happens when it
+//! fails and when the node stops. Every task that ends is logged and counted once, as an exit, an error or a panic.
+//! Modules get a cheap `Spawner`; `node.rs` owns the `Supervisor`, waits for `fatal()` and calls `stop()`. It never
+//! restarts a task: only the code that started one knows whether it is still needed.
 
 use std::{
     any::Any,
@@ -25,68 +25,68 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// Why a task ended early: any error, so that `?` works inside tasks.
+/// The error of a task: any error type, so that `?` works inside tasks.
 pub type TaskError = Box<dyn Error + Send + Sync>;
 
-/// Told of every ended task; used to count them.
+/// A callback for every task that ends; used to count them.
 pub type Observer = Box<dyn Fn(&Ended) + Send + Sync>;
 
-/// What a task is for. Exhaustive on purpose: a new kind must decide how it fails and how it stops.
+/// The purpose of a task. Exhaustive on purpose: a new kind must define how it fails and how it stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TaskKind {
-    /// The listeners of the admin side: gRPC, and Connect's REST API.
+    /// The admin listeners: gRPC, and the Kafka Connect REST API.
     AdminServer,
-    /// Leader only: from the cluster's view to assignments.
+    /// Leader only: computes assignments from the state of the cluster.
     Coordinator,
-    /// From cluster state to running roles.
+    /// Starts and stops this node's roles to match the cluster state.
     Worker,
     /// One WebSocket subscription with its reconnects.
     FeedSession,
-    /// One writer: inbox to Kafka.
+    /// One writer, from its inbox to Kafka.
     Writer,
-    /// One writer's way to its producer.
+    /// The producer initialisation of one writer.
     Opening,
     /// One relay stream between a standby and an owner.
     Relay,
-    /// Reports of this node to the leader.
+    /// Sends this node's reports to the leader.
     Presence,
-    /// Shows presence that the runtime of the streams runs.
+    /// Watchdog that shows presence that the stream runtime is still running.
     Pulse,
     /// The leader's end of one node's reports.
     PresenceStream,
-    /// One question to a node whether it lives.
+    /// One liveness probe of a node.
     Probe,
-    /// Keeps readiness and the metrics of Raft true.
+    /// Keeps readiness and the Raft metrics up to date.
     Readiness,
-    /// Says in the log how the streams fare.
+    /// Logs a summary of the streams' health.
     Summary,
     /// Writes events that must outlive the process to disk.
     EventJournal,
     /// Rereads the node's certificates.
     Certificates,
-    /// Bootstrap, join, and changes of the own address.
+    /// Bootstrap, join, and changes of this node's address.
     Membership,
     /// Part of a tool such as `twinfeed feed`; never in a node.
     Tool,
     /// The gRPC listener for the other nodes.
     InternalServer,
-    /// Metrics and probes: the last to go, so that a stopping node can be watched.
+    /// Metrics and probes. Stopped last, so that a stopping node can be monitored.
     HttpServer,
 }
 
-/// What the node does when a task of a kind ends with an error, panics, or ends unasked.
+/// The node's reaction when a task fails, panics, or ends without being asked to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnError {
     /// The node cannot work without it: `Supervisor::fatal` fires.
     StopNode,
-    /// Its parent sees it through the handle.
+    /// The task's parent sees the outcome through the handle.
     Report,
 }
 
-/// What happens to a task of a kind once it was told to stop.
+/// The handling of a task after it is asked to stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnCancel {
-    /// It may finish what is in flight for this long, in milliseconds, and is dropped then.
+    /// It may finish in-flight work for this many milliseconds, and is then dropped.
     Drain { drain_ms_max: u64 },
     /// It is dropped at its next await point.
     Abort,
@@ -110,14 +110,14 @@ impl TaskKind {
         Self::Summary,
         Self::Certificates,
         Self::Membership,
-        // After all that has something to say.
+        // After every kind that may emit events.
         Self::EventJournal,
         Self::Tool,
         Self::InternalServer,
         Self::HttpServer,
     ];
 
-    /// What an error of this kind means for the node.
+    /// Returns the node's reaction to a failure of this kind of task.
     pub const fn on_error(self) -> OnError {
         match self {
             Self::AdminServer
@@ -142,7 +142,7 @@ impl TaskKind {
         }
     }
 
-    /// How a task of this kind ends when it is told to.
+    /// Returns how a task of this kind ends when asked to stop.
     pub const fn on_cancel(self) -> OnCancel {
         match self {
             // The worker drains its writers, and a writer its batch: one commit takes at most message.timeout.ms.
@@ -167,7 +167,7 @@ impl TaskKind {
         }
     }
 
-    /// The kind as a metric label.
+    /// Returns the kind as a metric label.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::AdminServer => "admin_server",
@@ -193,15 +193,16 @@ impl TaskKind {
     }
 }
 
-/// The runtimes of a node. A task waits for all that were woken before it on its own, which with a thousand busy feeds is a tenth of a
-/// second for each step.
+/// The Tokio runtimes of a node. A task waits for all tasks woken before it on the same runtime, which takes a tenth of
+/// a second per step with a thousand busy feeds.
 #[derive(Debug, Clone)]
 pub struct Lanes {
-    /// A late heartbeat would cost the cluster its leader.
+    /// Raft has its own runtime, because a late heartbeat would cost the cluster its leader.
     pub raft: Handle,
-    /// From a death to the new roles. Not beside Raft: with ten thousand streams a round of decisions takes a while.
+    /// Failure detection and role assignment. Separate from Raft: with ten thousand streams a round of decisions is
+    /// slow.
     pub control: Handle,
-    /// From a new role to its producer. Not beside control: to make a client of Kafka blocks for some milliseconds.
+    /// Producer initialisation. Separate from `control`: creating a Kafka client blocks for several milliseconds.
     pub opening: Handle,
     pub work: Handle,
 }
@@ -216,7 +217,7 @@ impl Lanes {
             | TaskKind::PresenceStream
             | TaskKind::Worker => &self.control,
             TaskKind::Opening => &self.opening,
-            // The pulse among them, which tells of this one.
+            // Includes the watchdog, which monitors this runtime.
             _ => &self.work,
         }
     }
@@ -231,12 +232,12 @@ pub enum Outcome {
     Error(String),
     /// It panicked; the text is the panic's message.
     Panic(String),
-    /// It was told to stop and dropped: at once, or because its drain time was over.
+    /// It was asked to stop and was dropped, immediately or after its drain time.
     Aborted,
 }
 
 impl Outcome {
-    /// The outcome as a metric label.
+    /// Returns the outcome as a metric label.
     pub const fn as_str(&self) -> &'static str {
         match self {
             Self::Exit => "exit",
@@ -267,28 +268,28 @@ impl fmt::Display for Ended {
     }
 }
 
-/// What `Supervisor::stop` saw, in order.
+/// The result of `Supervisor::stop`.
 #[derive(Debug, Default)]
 pub struct StopReport {
     /// Tasks that ended during the stop, oldest first.
     pub ended: Vec<Ended>,
-    /// Tasks that still ran when the grace time was over; the process must not wait for them.
+    /// Tasks still running at the end of the grace period; the process must not wait for them.
     pub left: Vec<(TaskKind, String)>,
 }
 
-/// Owns all tasks of a process. When it is dropped, every task is told to stop.
+/// The owner of all tasks of a process. Dropping it asks every task to stop.
 #[derive(Debug)]
 pub struct Supervisor {
     shared: Arc<Shared>,
 }
 
-/// Starts tasks for a room. Cheap to clone.
+/// A handle with which modules start tasks. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Spawner {
     shared: Arc<Shared>,
 }
 
-/// Stops a task, or waits for its end. Dropping the handle leaves the task running.
+/// A handle to stop a task or wait for its end. Dropping it leaves the task running.
 #[derive(Debug, Clone)]
 pub struct TaskHandle {
     stop: CancellationToken,
@@ -296,7 +297,7 @@ pub struct TaskHandle {
 }
 
 struct Shared {
-    /// One per kind, indexed by the kind's number: the children of a stop.
+    /// One token per kind, indexed by discriminant. Each task's token is a child of its kind's.
     stops: [CancellationToken; TaskKind::STOP_ORDER.len()],
     trackers: [TaskTracker; TaskKind::STOP_ORDER.len()],
     running: Mutex<BTreeMap<u64, (TaskKind, String)>>,
@@ -305,7 +306,7 @@ struct Shared {
     ended_while_stopping: Mutex<Vec<Ended>>,
     fatal: watch::Sender<Option<Ended>>,
     observer: Observer,
-    /// None: tasks run where they are started.
+    /// `None`: tasks run on the runtime that spawns them.
     lanes: Option<Lanes>,
 }
 
@@ -322,7 +323,7 @@ impl Default for Supervisor {
 }
 
 impl Supervisor {
-    /// A supervisor that tells `observer` of every ended task.
+    /// Creates a supervisor that calls `observer` for every task that ends.
     pub fn new(observer: Observer, lanes: Option<Lanes>) -> Self {
         Self {
             shared: Arc::new(Shared {
@@ -339,12 +340,12 @@ impl Supervisor {
         }
     }
 
-    /// A handle to start tasks with.
+    /// Returns a handle for starting tasks.
     pub fn spawner(&self) -> Spawner {
         Spawner { shared: self.shared.clone() }
     }
 
-    /// Waits for the first task that the node cannot work without to fail.
+    /// Waits for the first failure of a task that the node cannot work without.
     ///
     /// # Cancel safety
     /// Nothing is lost: a later call returns the same task.
@@ -354,7 +355,7 @@ impl Supervisor {
         first.clone().expect("waited for Some")
     }
 
-    /// Ends all tasks, kind after kind in `TaskKind::STOP_ORDER`; each kind has its drain time, all together `grace`.
+    /// Stops all tasks, kind by kind in `TaskKind::STOP_ORDER`. Each kind gets its drain time, within `grace` in total.
     pub async fn stop(self, grace: Duration) -> StopReport {
         let deadline = Instant::now() + grace;
         self.shared.stopping.store(true, Ordering::SeqCst);
@@ -366,7 +367,7 @@ impl Supervisor {
                 break;
             }
         }
-        // Out of time: the rest is told to stop as well, and what still runs is named.
+        // If time ran out, cancel the remaining kinds too, and report the tasks that still run.
         self.shared.stops.iter().for_each(CancellationToken::cancel);
         StopReport {
             ended: std::mem::take(&mut *lock(&self.shared.ended_while_stopping)),
@@ -383,8 +384,8 @@ impl Drop for Supervisor {
 }
 
 impl Spawner {
-    /// Starts a task. `work` gets the token that tells it to stop; a task started after the stop of its kind gets a
-    /// token that already fired.
+    /// Starts a task. `work` receives the token that asks it to stop. If its kind has already been stopped, the token
+    /// is already cancelled.
     pub fn spawn<W, F>(&self, kind: TaskKind, name: impl Into<String>, work: W) -> TaskHandle
     where
         W: FnOnce(CancellationToken) -> F,
@@ -396,14 +397,15 @@ impl Spawner {
         let name = name.into();
         lock(&self.shared.running).insert(id, (kind, name.clone()));
         let end = End { shared: self.shared.clone(), id, stop: stop.clone(), outcome };
-        // On the heap at once: every layer around a future has room for it twice, and a thousand connections are a thousand tasks.
+        // Box first: each wrapping future would hold the inner one twice, and a thousand connections are a thousand
+        // tasks.
         let work = supervised(kind, stop.clone(), work(stop.clone()).boxed());
         let tracker = &self.shared.trackers[kind as usize];
         let life = async move {
             let outcome = work.await;
             end.report(Ended { kind, name, outcome });
         };
-        #[expect(clippy::disallowed_methods, reason = "the one place where tasks are born")]
+        #[expect(clippy::disallowed_methods, reason = "the only place where tasks are spawned")]
         match &self.shared.lanes {
             Some(lanes) => drop(tracker.spawn_on(life, lanes.of(kind))),
             None => drop(tracker.spawn(life)),
@@ -412,7 +414,7 @@ impl Spawner {
     }
 }
 
-/// Runs `work` under the stop policy of its kind and says how it ended.
+/// Runs `work` under the stop policy of its kind and returns its outcome.
 async fn supervised<F>(kind: TaskKind, stop: CancellationToken, work: F) -> Outcome
 where
     F: Future<Output = Result<(), TaskError>>,
@@ -425,7 +427,7 @@ where
         }
     };
     tokio::select! {
-        // The work first: what is finished counts as finished, even when the stop came in the same instant.
+        // Poll the work first, so that a finished task counts as finished even if the stop arrives at the same instant.
         biased;
         result = AssertUnwindSafe(work).catch_unwind() => match result {
             Ok(Ok(())) => Outcome::Exit,
@@ -436,7 +438,7 @@ where
     }
 }
 
-/// The end of one task; reported by itself as aborted when the runtime drops the task.
+/// Guard that reports the end of a task, as aborted if the runtime drops the task.
 struct End {
     shared: Arc<Shared>,
     id: u64,
@@ -454,7 +456,7 @@ impl End {
         }
         let failed = match ended.outcome {
             Outcome::Error(_) | Outcome::Panic(_) => true,
-            // A server that just returns is as gone as one that failed.
+            // A server that returns without being asked to is as unavailable as one that failed.
             Outcome::Exit => !asked,
             Outcome::Aborted => false,
         };
@@ -481,12 +483,12 @@ impl Drop for End {
 }
 
 impl TaskHandle {
-    /// Tells the task to stop and returns at once.
+    /// Asks the task to stop and returns immediately.
     pub fn cancel(&self) {
         self.stop.cancel();
     }
 
-    /// Tells the task to stop and waits for its end, at most for the drain time of its kind.
+    /// Asks the task to stop and waits for its end, for at most the drain time of its kind.
     pub async fn stop(self) -> Outcome {
         self.stop.cancel();
         self.ended().await
@@ -504,7 +506,7 @@ impl TaskHandle {
         }
     }
 
-    /// Whether the task has ended.
+    /// Returns whether the task has ended.
     pub fn is_ended(&self) -> bool {
         self.outcome.borrow().is_some()
     }
@@ -522,7 +524,7 @@ fn log_end(ended: &Ended, asked: bool) {
     }
 }
 
-/// An error with all its sources on one line.
+/// Formats an error and all its sources on one line.
 fn chain(error: &(dyn Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
@@ -540,11 +542,11 @@ fn panic_text(panic: &(dyn Any + Send)) -> String {
     } else if let Some(text) = panic.downcast_ref::<String>() {
         text.clone()
     } else {
-        "panicked with a value that is no text".to_owned()
+        "panicked with a non-string payload".to_owned()
     }
 }
 
-/// Locks past a poisoned lock: the maps behind it are whole after every statement.
+/// Locks a mutex, ignoring poisoning: the guarded collections are consistent after every statement.
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! Tests of `supervise.rs`: policies, outcomes, order of the stop. Time is paused, so drain times cost nothing.
+//! Tests of `supervise.rs`: policies, outcomes and stop order. Time is paused, so drain times cost nothing.
 
 use std::{future::pending, sync::mpsc};
 
@@ -10,13 +10,13 @@ fn observed() -> (Supervisor, mpsc::Receiver<Ended>) {
     (Supervisor::new(observer, None), receiver)
 }
 
-/// With paused time the deadline passes at once when nothing else can happen: red instead of hanging.
+/// With paused time the deadline passes as soon as nothing else can happen, so the test fails instead of hanging.
 async fn fatal(supervisor: &Supervisor) -> Ended {
     timeout_at(Instant::now() + Duration::from_secs(60), supervisor.fatal()).await.expect("a fatal task is reported")
 }
 
 #[test]
-fn every_kind_has_a_slot_of_its_own() {
+fn every_kind_has_its_own_slot() {
     let mut slots: Vec<usize> = TaskKind::STOP_ORDER.iter().map(|kind| *kind as usize).collect();
     slots.sort_unstable();
     assert_eq!(slots, (0..TaskKind::STOP_ORDER.len()).collect::<Vec<_>>());
@@ -60,7 +60,7 @@ async fn a_failed_server_is_fatal_and_a_failed_writer_is_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_returns_unasked_is_fatal() {
+async fn a_server_that_returns_without_being_stopped_is_fatal() {
     let supervisor = Supervisor::default();
     supervisor.spawner().spawn(TaskKind::Worker, "worker", |_| async { Ok(()) });
     assert_eq!(fatal(&supervisor).await.outcome, Outcome::Exit);
@@ -101,7 +101,7 @@ async fn stop_ends_kinds_in_order_and_reports_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn stop_names_what_outlives_the_grace() {
+async fn stop_reports_tasks_that_outlive_the_grace_period() {
     let supervisor = Supervisor::default();
     let spawner = supervisor.spawner();
     spawner.spawn(TaskKind::Writer, "slow", |_| pending());
@@ -111,7 +111,7 @@ async fn stop_names_what_outlives_the_grace() {
     });
     let report = supervisor.stop(Duration::from_secs(1)).await;
     assert!(report.left.contains(&(TaskKind::Writer, "slow".to_owned())), "{report:?}");
-    assert_eq!(later.ended().await, Outcome::Exit, "the kinds behind it are told to stop, too");
+    assert_eq!(later.ended().await, Outcome::Exit, "later kinds are asked to stop too");
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,8 +125,8 @@ async fn a_dropped_supervisor_stops_its_tasks_and_refuses_new_ones() {
 }
 
 #[test]
-fn reports_and_takeovers_wait_for_no_stream_and_the_pulse_does() {
-    // Nothing runs on one of these but within its `block_on`.
+fn control_tasks_do_not_share_the_stream_runtime_but_the_watchdog_does() {
+    // A current-thread runtime runs its tasks only within its `block_on`.
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let runtimes = [runtime(), runtime(), runtime(), runtime()];
     let [raft, control, opening, work] = runtimes.each_ref().map(|runtime| runtime.handle().clone());

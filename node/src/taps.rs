@@ -1,5 +1,5 @@
-//! Who listens in on what this node reads. A tap sees the messages of one connector as they come; it never holds them up, and one that
-//! is too slow misses some. `pipeline` shows them, `api` opens taps.
+//! Taps: listeners that see one connector's messages as this node reads them. A tap never delays the messages; a slow
+//! tap misses some instead. `pipeline` publishes the messages, and `api` opens taps.
 
 use std::{
     collections::BTreeMap,
@@ -13,16 +13,16 @@ use tokio::sync::broadcast::{self, error::RecvError};
 
 use crate::model::frame::Frame;
 
-/// Reads that a tap may lag behind. Each holds at most what a connection delivers at once.
+/// Number of reads that a tap may lag behind. Each holds at most one batch from a connection.
 const READS_MAX: usize = 64;
 
-/// Messages that one connection has delivered at once.
+/// One batch of messages from a connection.
 #[derive(Debug)]
 pub struct Read {
-    /// How many messages had been shown before these.
+    /// Number of messages published before these.
     before: u64,
     pub frames: Vec<Frame>,
-    /// By the node's second connection to the feed.
+    /// The batch came from the local secondary, the node's second connection to the feed.
     pub is_stand_in: bool,
 }
 
@@ -32,12 +32,12 @@ pub struct Taps(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    /// Of all connectors.
+    /// Number of open taps, across all connectors.
     open: AtomicUsize,
     by_connector: Mutex<BTreeMap<String, Shown>>,
 }
 
-/// What the taps of one connector are shown.
+/// The broadcast channel to the taps of one connector.
 struct Shown {
     reads: broadcast::Sender<Arc<Read>>,
     messages: u64,
@@ -47,29 +47,29 @@ struct Shown {
 pub struct Tap {
     connector: String,
     reads: broadcast::Receiver<Arc<Read>>,
-    /// Messages that it has seen or missed.
+    /// Number of messages that this tap has seen or missed.
     passed: u64,
     taps: Taps,
 }
 
 impl Taps {
-    /// Whether anybody listens, to whatever connector. Asked for every read, so it costs next to nothing.
+    /// Returns whether any tap is open, on any connector. Called for every read, so it must be cheap.
     pub fn is_any_open(&self) -> bool {
-        // A tap that is opened this instant may miss this read: it sees what comes from now on.
+        // A tap opened at this instant may miss this read, which is fine: it only sees later messages.
         self.0.open.load(Ordering::Relaxed) > 0
     }
 
-    /// Shows a read to those who listen to this connector.
+    /// Publishes a read to the taps of this connector.
     pub fn show(&self, connector: &str, frames: &[Frame], is_stand_in: bool) {
         let mut taps = self.0.by_connector.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(Shown { reads, messages }) = taps.get_mut(connector) {
-            // Fails when the last listener is just leaving.
+            // Fails if the last tap is just being dropped.
             let _ = reads.send(Arc::new(Read { before: *messages, frames: frames.to_vec(), is_stand_in }));
             *messages += frames.len() as u64;
         }
     }
 
-    /// Listens to a connector, whether or not this node reads it.
+    /// Opens a tap on a connector, whether or not this node reads it.
     pub fn open(&self, connector: &str) -> Tap {
         let mut taps = self.0.by_connector.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || Shown { reads: broadcast::channel(READS_MAX).0, messages: 0 };
@@ -80,7 +80,7 @@ impl Taps {
 }
 
 impl Tap {
-    /// The next read, and how many messages were missed before it. Cancel safe.
+    /// Returns the next read, and the number of messages missed before it. Cancel safe.
     pub async fn next(&mut self) -> (Arc<Read>, u64) {
         loop {
             match self.reads.recv().await {
@@ -90,7 +90,7 @@ impl Tap {
                     return (read, missed);
                 }
                 Err(RecvError::Lagged(_)) => {}
-                // The sender goes with the last listener, which is this one.
+                // Cannot happen: the sender is dropped only with the last tap, and this one still exists.
                 Err(RecvError::Closed) => std::future::pending().await,
             }
         }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_tap_sees_its_own_connector_and_nobody_pays_for_taps_that_are_closed() {
+    async fn a_tap_sees_only_its_connector_and_closed_taps_cost_nothing() {
         let taps = Taps::default();
         assert!(!taps.is_any_open());
         let (mut one, mut other) = (taps.open("a"), taps.open("a"));
@@ -133,14 +133,14 @@ mod tests {
         }
         drop(one);
         taps.show("a", &[frame("3")], false);
-        assert_eq!(other.next().await.0.frames.len(), 1, "the other one goes on");
+        assert_eq!(other.next().await.0.frames.len(), 1, "the other tap still receives");
         drop(other);
         assert!(!taps.is_any_open());
         assert!(taps.0.by_connector.lock().expect("not poisoned").is_empty());
     }
 
     #[tokio::test]
-    async fn a_slow_tap_is_told_how_much_it_has_missed() {
+    async fn a_slow_tap_learns_how_many_messages_it_missed() {
         let taps = Taps::default();
         let mut tap = taps.open("a");
         for _ in 0..READS_MAX + 3 {

@@ -1,10 +1,10 @@
-//! What stands behind the places and mistakes of a `twinfeed-faulty` process: two variables of its environment.
+//! Fault points and seeded bugs of a `twinfeed-faulty` process, controlled by two environment variables.
 //!
-//! `TWINFEED_FAULTS_DIR` names a directory. A file there with the name of a point, holding `kill`, `stop` or `pause`,
-//! arms it. The first to come by takes the file, leaves `<point>.hit` with its pid as proof, and then dies by SIGKILL,
-//! stops itself by SIGSTOP, or waits. After a stop and a pause it goes on once the `.hit` file is gone, so a process
-//! that was continued stays where it was stopped until then. The file `points` lists every point this binary knows.
-//! `TWINFEED_SEEDED_BUG` names one mistake.
+//! `TWINFEED_FAULTS_DIR` names a directory. A file there that is named after a point and contains `kill`, `stop` or
+//! `pause` arms that point. The first thread to reach it takes the file, writes its pid to `<point>.hit` as proof, and
+//! then sends itself SIGKILL or SIGSTOP, or waits. After a stop or a pause it continues only once the `.hit` file is
+//! removed, so SIGCONT alone does not move it past the point. The file `points` lists every point of this binary.
+//! `TWINFEED_SEEDED_BUG` names one bug.
 
 use std::{
     fs, io,
@@ -21,7 +21,7 @@ use super::{Bug, Point};
 
 const DIRECTORY_VARIABLE: &str = "TWINFEED_FAULTS_DIR";
 const BUG_VARIABLE: &str = "TWINFEED_SEEDED_BUG";
-/// How often a waiting point looks whether its proof is gone.
+/// Interval at which a waiting point checks whether its `.hit` file has been removed.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
 const POINTS: [(Point, &str); 17] = [
@@ -59,12 +59,12 @@ const BUGS: [(Bug, &str); 9] = [
 /// Set once by `arm`; a process that never calls it has neither points nor a bug.
 static FAULTS: OnceLock<Faults> = OnceLock::new();
 
-/// Why the process must not start: it would look as if a fault had been survived that never was.
+/// A reason not to start. Running anyway would make a fault that was never injected look survived.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("no bug is called `{name}`; {BUG_VARIABLE} takes one of {}", names(&BUGS))]
+    #[error("unknown bug `{name}`; set {BUG_VARIABLE} to one of {}", names(&BUGS))]
     UnknownBug { name: String },
-    #[error("cannot use the directory {} of {DIRECTORY_VARIABLE}; make it and let it be written", path.display())]
+    #[error("cannot use the directory {} from {DIRECTORY_VARIABLE}; create it and make it writable", path.display())]
     Directory {
         path: PathBuf,
         #[source]
@@ -72,7 +72,7 @@ pub enum Error {
     },
 }
 
-/// Reads the environment and makes this process faulty accordingly. Called once, first of all.
+/// Reads the environment and enables the fault points and the bug that it names. Call once, first thing in `main`.
 ///
 /// # Errors
 /// [`Error::UnknownBug`] for a name that is not in the table, [`Error::Directory`] when points could not be armed.
@@ -84,7 +84,7 @@ pub fn arm() -> Result<(), Error> {
     Ok(())
 }
 
-/// A place in blocking code, or in a task that may block for a test's sake.
+/// Marks a fault point in blocking code, or in a task that may block during a test.
 pub fn point(point: Point) {
     let Some(hit) = FAULTS.get().and_then(|faults| faults.take(point)) else { return };
     hit.strike();
@@ -97,7 +97,7 @@ pub fn point(point: Point) {
     if multi { tokio::task::block_in_place(wait) } else { wait() }
 }
 
-/// A place in a task that goes on serving others meanwhile.
+/// Marks a fault point in a task that must not block its thread.
 pub async fn pass(point: Point) {
     let Some(hit) = FAULTS.get().and_then(|faults| faults.take(point)) else { return };
     hit.strike();
@@ -106,12 +106,12 @@ pub async fn pass(point: Point) {
     }
 }
 
-/// Whether to make this mistake.
+/// Returns whether this bug is seeded.
 pub fn bug(bug: Bug) -> bool {
     FAULTS.get().is_some_and(|faults| faults.bug == Some(bug))
 }
 
-/// The options of a merge with the seeded mistake, if it is one of the merge's.
+/// Applies the seeded bug to the merge options, if it is a bug of the merge.
 pub fn seeded(options: twinfeed_dedup::Options) -> twinfeed_dedup::Options {
     let bug = FAULTS.get().and_then(|faults| faults.bug).and_then(of_the_merge);
     twinfeed_dedup::Options { bug, ..options }
@@ -148,7 +148,7 @@ enum Action {
     Pause,
 }
 
-/// A point that was armed and has been met; its proof lies in `proof`.
+/// An armed point that has been reached. `proof` is the path of its `.hit` file.
 #[derive(Debug)]
 struct Hit {
     action: Action,
@@ -166,7 +166,7 @@ impl Faults {
         Ok(Self { directory, bug })
     }
 
-    /// Takes the order for a point, if there is one: of several that come by at once, one gets it.
+    /// Takes the file that arms a point, if there is one. Of several concurrent callers, only one gets it.
     fn take(&self, point: Point) -> Option<Hit> {
         let directory = self.directory.as_ref()?;
         let (_, name) = POINTS.iter().find(|(known, _)| *known == point)?;
@@ -177,7 +177,7 @@ impl Faults {
             "stop" => Action::Stop,
             "pause" => Action::Pause,
             other => {
-                tracing::error!(point = name, order = other, "no such fault: kill, stop or pause");
+                tracing::error!(point = name, order = other, "unknown fault; expected kill, stop or pause");
                 return None;
             }
         };
@@ -189,14 +189,15 @@ impl Hit {
     fn prove(directory: &Path, name: &str, order: &Path, action: Action) -> io::Result<Self> {
         let taken = directory.join(format!("{name}.taken"));
         fs::rename(order, &taken)?;
-        // Complete before it can be seen, and there before anything happens.
+        // The rename makes the file visible only when it is complete, and before the fault is injected.
         fs::write(&taken, format!("{}\n", getpid().as_raw_nonzero()))?;
         let proof = directory.join(format!("{name}.hit"));
         fs::rename(&taken, &proof)?;
         Ok(Self { action, proof })
     }
 
-    /// A signal to oneself may come a moment later, on another thread: the caller waits behind it in any case.
+    /// Sends the signal. It may be delivered a moment later, on another thread, so the caller must always wait
+    /// afterwards.
     fn strike(&self) {
         let signal = match self.action {
             Action::Kill => Signal::KILL,

@@ -1,4 +1,4 @@
-//! The tables and the orders of `armed`; what a signal does is seen from outside, in chaos-tests.
+//! Tests of the tables and the arming files of `armed`. chaos-tests checks the effect of the signals from outside.
 
 use super::*;
 
@@ -12,26 +12,26 @@ fn armed(orders: &[(&str, &str)]) -> (tempfile::TempDir, Faults) {
 }
 
 #[test]
-fn an_armed_point_is_met_once_and_leaves_its_proof() {
+fn an_armed_point_fires_once_and_leaves_a_hit_file() {
     let (directory, faults) = armed(&[("opening.after_init", "pause\n")]);
     assert!(faults.take(Point::OpeningBeforeInit).is_none(), "another point is not armed");
     let hit = faults.take(Point::OpeningAfterInit).unwrap();
     assert_eq!((hit.action, hit.stands()), (Action::Pause, true));
     let proof = fs::read_to_string(directory.path().join("opening.after_init.hit")).unwrap();
     assert_eq!(proof.trim(), std::process::id().to_string());
-    assert!(faults.take(Point::OpeningAfterInit).is_none(), "an order is for once");
+    assert!(faults.take(Point::OpeningAfterInit).is_none(), "a point fires only once");
     fs::remove_file(directory.path().join("opening.after_init.hit")).unwrap();
-    assert!(!hit.stands(), "removing the proof lets the point go on");
+    assert!(!hit.stands(), "removing the hit file releases the point");
 }
 
 #[test]
-fn an_order_nobody_understands_is_not_carried_out() {
+fn an_unknown_action_is_ignored() {
     let (_directory, faults) = armed(&[("owner.after_produce", "explode")]);
     assert!(faults.take(Point::OwnerAfterProduce).is_none());
 }
 
 #[test]
-fn every_point_and_every_bug_has_a_name_of_its_own() {
+fn every_point_and_every_bug_has_a_unique_name() {
     let unique = |mut names: Vec<&str>| {
         let all = names.len();
         names.sort_unstable();
@@ -40,14 +40,14 @@ fn every_point_and_every_bug_has_a_name_of_its_own() {
     };
     assert!(unique(POINTS.iter().map(|(_, name)| *name).collect()));
     assert!(unique(BUGS.iter().map(|(_, name)| *name).collect()));
-    // The last variants: a new one behind them that is not in its table shows here.
+    // Compares with the last variants, to catch a variant that is missing from its table.
     assert_eq!((POINTS.len(), BUGS.len()), (Point::OpeningAfterTail as usize + 1, Bug::SelfPromotion as usize + 1));
     assert!(POINTS.iter().zip(0..).all(|((point, _), n)| *point as usize == n));
     assert!(BUGS.iter().zip(0..).all(|((bug, _), n)| *bug as usize == n));
 }
 
 #[test]
-fn an_unknown_bug_is_refused_with_the_known_ones() {
+fn an_unknown_bug_is_refused_with_a_list_of_known_bugs() {
     let error = Faults::new(None, Some("no-fence")).unwrap_err().to_string();
     assert!(error.contains("`no-fence`") && error.contains("no-fencing, check-before-init"), "{error}");
     assert_eq!(Faults::new(None, Some("dedup-off")).unwrap().bug, Some(Bug::DedupOff));

@@ -1,5 +1,5 @@
-//! Connectors that are created in one go are started in one go. One by one, each would cost a comparison of all roles, a report and a
-//! round of questions to Kafka, and the creation of the rest would wait for the processor.
+//! Batches the start of connectors that are created together. Started one by one, each would cost a reconciliation of
+//! all roles, a report and a round of Kafka metadata requests, and take CPU time from creating the rest.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,11 +10,12 @@ use tokio::{
 
 use crate::control::State;
 
-/// The next one of a deployment comes within so long.
+/// Maximum interval between two connectors of the same deployment.
 const NEXT_WITHIN: Duration = Duration::from_millis(50);
 const GATHER_MAX: Duration = Duration::from_secs(2);
 
-/// Returns when no further connector comes; at once where anybody has another role than `before`, as a takeover waits for nothing.
+/// Waits until no more connectors are being created. Returns at once if an assignment changed: a takeover must not
+/// wait.
 pub(super) async fn creations(state: &mut watch::Receiver<Arc<State>>, mut before: Arc<State>) {
     let until = Instant::now() + GATHER_MAX;
     while Instant::now() < until {

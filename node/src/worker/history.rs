@@ -1,6 +1,6 @@
-//! What `worker` has seen happen to connectors, as far as the cluster state does not record it. A stream that has run before reports
-//! a gap when it starts, even if its topic is empty; an owner whose standby has newer subscription messages expects the two to differ.
-//! Pure.
+//! Connector history that `worker` observes and the cluster state does not record. A stream that has run before reports
+//! a gap when it starts, even if its topic is empty. An owner whose standby has newer subscription messages expects the
+//! two subscriptions to differ. Pure.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,30 +12,31 @@ use crate::{
     },
 };
 
-/// The first start of a stream, as far as this process has seen it.
+/// The first start of a stream, as far as this process has observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FirstStart {
     NotYet,
     At(Epoch),
-    /// It may have been before this process first saw the connector.
+    /// It may have started before this process first saw the connector.
     Unseen,
 }
 
 #[derive(Debug)]
 struct Known {
-    /// As it was seen last.
+    /// The connector as last seen.
     connector: Arc<Connector>,
     first_start: FirstStart,
     /// The revision at which its subscription messages were last seen to change; 0 for none.
     resubscribed: u64,
 }
 
-/// By connector.
+/// The history of each connector, by name.
 #[derive(Debug, Default)]
 pub(super) struct History(BTreeMap<String, Known>);
 
 impl History {
-    /// `epoch_at_start`: that of the last log entry from before this process started.
+    /// Updates the history from `state`. `epoch_at_start` is the epoch of the last log entry before this process
+    /// started.
     pub(super) fn note(&mut self, state: &State, epoch_at_start: Epoch) {
         self.0.retain(|name, known| {
             state.connectors().get(name).is_some_and(|now| now.created == known.connector.created)
@@ -60,7 +61,8 @@ impl History {
         }
     }
 
-    /// From when on the stream may have been read before `epoch`, in milliseconds since 1970; `None` at its first start.
+    /// Returns the earliest time (Unix ms) at which the stream may have been read before `epoch`; `None` at its first
+    /// start.
     pub(super) fn read_since_ms(&self, connector: &str, epoch: Epoch) -> Option<u64> {
         let known = self.0.get(connector)?;
         let has_run = match known.first_start {
@@ -71,7 +73,7 @@ impl History {
         has_run.then_some(known.connector.created_at_ms)
     }
 
-    /// Whether the connector's subscription messages have changed since this revision.
+    /// Returns whether the connector's subscription messages have changed since this revision.
     pub(super) fn has_resubscribed(&self, connector: &str, revision: u64) -> bool {
         self.0.get(connector).is_some_and(|known| known.resubscribed > revision)
     }
@@ -95,7 +97,8 @@ mod tests {
         ids::WriterId,
     };
 
-    /// After each command, whether the stream has run before. The process sees the states from entry `started_at` on.
+    /// Returns, after each command, whether the stream has run before. The process sees the states from `started_at`
+    /// on.
     fn has_run(target: TargetState, later: Vec<Command>, started_at: u64) -> Vec<bool> {
         let writer = WriterId("c".to_owned());
         let first = [
@@ -111,7 +114,7 @@ mod tests {
             }
             if let Some(now) = state.writers().values().find_map(|writer| writer.assignment.as_ref()) {
                 let since_ms = history.read_since_ms("c", state.connectors()["c"].epoch(now));
-                assert!(since_ms.is_none_or(|since_ms| since_ms == 20), "from its creation on");
+                assert!(since_ms.is_none_or(|since_ms| since_ms == 20), "since its creation");
                 answers.push(since_ms.is_some());
             }
         }

@@ -1,7 +1,7 @@
-//! Every node: makes what runs here equal to what the cluster state asks of this node.
+//! Runs on every node and reconciles the running writers with the roles that the cluster state assigns to the node.
 //!
 //! It watches the state, asks `control::reconcile` for the difference, and starts, changes and stops writers and their
-//! relay sessions. It owns the running writers and publishes their reports. It decides nothing about assignments.
+//! relay sessions. It owns the running writers and publishes their reports. It never decides assignments.
 
 mod gather;
 mod history;
@@ -33,7 +33,7 @@ use crate::{
     supervise::{Spawner, TaskError, TaskHandle},
 };
 
-/// How often is looked for writers whose task ended by itself, and for those that have rested since.
+/// Interval for checking for writers whose task ended unexpectedly, and for those whose restart delay is over.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// The worker of this node.
@@ -46,16 +46,17 @@ pub struct Worker {
     suspects: mpsc::Sender<NodeId>,
     reports: watch::Sender<StreamReports>,
     running: BTreeMap<WriterId, Running>,
-    /// Writers that drain. One of the same `transactional.id` is not started before its predecessor has ended, and
-    /// nobody else waits for that: a takeover of another stream must not be held up by a drain.
+    /// Writers that are draining. A writer with the same `transactional.id` waits until its predecessor has ended.
+    /// Nothing else waits, because a drain must not delay the takeover of another stream.
     stopping: BTreeMap<WriterId, TaskHandle>,
     rests: Rests,
     history: History,
-    /// Of the relay sessions that this node has opened.
+    /// Traffic of the relay sessions that this node has opened.
     relayed: Arc<Traffic>,
     links: relay::Links,
-    /// That of the last log entry which this node had stored when the process started: roles assigned up to it were another process's,
-    /// whose memory is gone. None until the log of that life has been replayed: the state shows roles of long ago one after the other.
+    /// Epoch of the last log entry stored when this process started. Roles assigned up to it belonged to an earlier
+    /// process, whose memory is lost. `None` until that log has been replayed, during which the state shows outdated
+    /// roles.
     epoch_at_start: Option<Epoch>,
     born: Instant,
 }
@@ -88,12 +89,12 @@ impl Worker {
         }
     }
 
-    /// The reports of the streams that run here.
+    /// Returns the reports of the streams that run on this node.
     pub fn reports(&self) -> watch::Receiver<StreamReports> {
         self.reports.subscribe()
     }
 
-    /// What the relay sessions carry that this node has opened, as the standby of others.
+    /// Returns the traffic of the relay sessions that this node has opened as a standby.
     pub fn relayed(&self) -> Arc<Traffic> {
         self.relayed.clone()
     }
@@ -101,7 +102,7 @@ impl Worker {
     /// Runs until `stop`, then drains every writer.
     ///
     /// # Errors
-    /// None today; a task returns a result.
+    /// When Raft's state or status channel closes.
     pub async fn run(mut self, stop: CancellationToken) -> Result<(), TaskError> {
         let mut state = self.raft.state();
         let mut status = self.raft.status();
@@ -119,7 +120,7 @@ impl Worker {
                 writer = drained(&self.stopping) => drop(self.stopping.remove(&writer)),
                 _ = check.tick() => {
                     self.look_after_ended().await;
-                    // While the log is replayed, the state lacks connectors that there are.
+                    // During log replay, the state lacks some connectors that exist.
                     if self.epoch_at_start.is_some() {
                         spills::sweep(&self.settings.spills, &state.borrow());
                     }
@@ -158,7 +159,7 @@ impl Worker {
         self.publish();
     }
 
-    /// Starts what the state asks for now. A writer whose predecessor still drains is started by a later comparison.
+    /// Starts a writer in its current role. If its predecessor is still draining, a later reconciliation starts it.
     async fn start(&mut self, writer: &WriterId) {
         if self.stopping.contains_key(writer) {
             return;
@@ -184,7 +185,7 @@ impl Worker {
         self.connect(writer);
     }
 
-    /// Whether it is an owner of another process's time.
+    /// Returns whether this is an owner role that was assigned to an earlier process of this node.
     fn has_forgotten(&self, spec: &RoleSpec) -> bool {
         spec.role == Role::Owner && self.epoch_at_start.is_none_or(|epoch| spec.epoch <= epoch)
     }
@@ -207,7 +208,7 @@ impl Worker {
             self.stop(writer);
             return self.start(writer).await;
         }
-        // Only a writer of its own has properties of its own, and they may have changed with its configuration.
+        // Only a dedicated writer has its own Kafka properties, and they may have changed with its configuration.
         match start::kafka(&self.settings, &state, writer).await {
             Ok(kafka) => running.reach(kafka).await,
             Err(why) => tracing::error!(%writer, %why, "worker.not_taken_up"),
@@ -217,7 +218,7 @@ impl Worker {
         }
     }
 
-    /// Wires the writer's relay: an owner is registered for its standby, a standby dials its owner.
+    /// Sets up the writer's relay: an owner registers to accept its standby, and a standby dials its owner.
     fn connect(&mut self, writer: &WriterId) {
         let state = self.raft.state().borrow().clone();
         let Some(running) = self.running.get_mut(writer) else { return };
@@ -247,7 +248,7 @@ impl Worker {
                     message_bytes_max: self.settings.message_bytes_max,
                 };
                 let suspects = self.suspects.clone();
-                // A full channel means that enough suspicions are on their way already.
+                // If the channel is full, enough suspicions are already queued.
                 let lost = move |node| {
                     let _ = suspects.try_send(node);
                 };
@@ -263,8 +264,8 @@ impl Worker {
         }
     }
 
-    /// Writers whose task ended unasked (a panic) are started again, after a pause that grows. An owner says at once that its
-    /// memory is gone, so that its standby can take over meanwhile; it begins again under a new epoch only.
+    /// Restarts writers whose task ended unexpectedly (a panic), after a growing delay. An owner reports at once that
+    /// it has lost its state, so that its standby can take over, and it restarts only under a new epoch.
     async fn look_after_ended(&mut self) {
         let (now_ms, state) = (self.now_ms(), self.raft.state().borrow().clone());
         let ended = self.running.iter().filter(|(_, running)| running.has_ended());
@@ -297,7 +298,7 @@ impl Worker {
     }
 }
 
-/// Waits for a drain to end; for ever when there is none.
+/// Waits for a drain to end. Never returns if there is none.
 async fn drained(stopping: &BTreeMap<WriterId, TaskHandle>) -> WriterId {
     match stopping.iter().find(|(_, task)| task.is_ended()).or_else(|| stopping.iter().next()) {
         Some((writer, task)) => {

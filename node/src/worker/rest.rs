@@ -1,14 +1,14 @@
-//! How long a writer whose task ended unasked rests before it is started again: the first time not at all, then longer and
-//! longer, so that one that cannot live costs a start a minute and not a start a second. Pure: time is an argument.
+//! Restart backoff for writers whose task ended unexpectedly. The first restart is immediate and later delays grow, so
+//! that a crashing writer is started once a minute instead of once a second. Pure: time is an argument.
 
 use std::collections::BTreeMap;
 
 use crate::model::ids::WriterId;
 
-/// The first pause, doubled by each further end.
+/// The first non-zero delay, doubled by each further failure.
 const PAUSE_MS_MIN: u64 = 1_000;
 const PAUSE_MS_MAX: u64 = 60_000;
-/// A writer that lived for this long after its last end begins with no pause again.
+/// Time since a writer's last failure after which its backoff is reset.
 const FORGIVEN_AFTER_MS: u64 = 10 * PAUSE_MS_MAX;
 
 #[derive(Debug, Clone, Copy)]
@@ -18,12 +18,12 @@ struct Ends {
     rests_until_ms: u64,
 }
 
-/// The writers that have ended unasked.
+/// The backoff state of the writers that have ended unexpectedly.
 #[derive(Debug, Default)]
 pub(super) struct Rests(BTreeMap<WriterId, Ends>);
 
 impl Rests {
-    /// A writer has ended unasked; for how long it rests.
+    /// Records an unexpected end and returns the restart delay in milliseconds.
     pub(super) fn ended(&mut self, writer: &WriterId, now_ms: u64) -> u64 {
         self.0.retain(|_, ends| now_ms.saturating_sub(ends.last_ms) < FORGIVEN_AFTER_MS);
         let count = self.0.get(writer).map_or(0, |ends| ends.count);
@@ -36,7 +36,7 @@ impl Rests {
         pause_ms
     }
 
-    /// Whether it may not be started yet.
+    /// Returns whether the writer's restart delay is still running.
     pub(super) fn rests(&self, writer: &WriterId, now_ms: u64) -> bool {
         self.0.get(writer).is_some_and(|ends| now_ms < ends.rests_until_ms)
     }
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_writer_that_cannot_live_is_started_once_a_minute_and_a_healthy_one_at_once() {
+    fn a_crashing_writer_restarts_once_a_minute_and_a_healthy_one_at_once() {
         let (mut rests, writer, other) = (Rests::default(), WriterId("a".to_owned()), WriterId("b".to_owned()));
         let mut now_ms = 5;
         let mut pauses = Vec::new();
@@ -59,8 +59,8 @@ mod tests {
             pauses.push(pause_ms);
         }
         assert_eq!(pauses, [0, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000]);
-        assert_eq!(rests.ended(&other, now_ms), 0, "each on its own");
+        assert_eq!(rests.ended(&other, now_ms), 0, "each writer has its own backoff");
         assert_eq!(rests.ended(&writer, now_ms + FORGIVEN_AFTER_MS), 0);
-        assert_eq!(rests.0.len(), 1, "what was forgiven is forgotten");
+        assert_eq!(rests.0.len(), 1, "expired entries are removed");
     }
 }

@@ -1,4 +1,4 @@
-//! One writer that runs here with its streams, or the reason why it does not.
+//! One writer on this node with its streams, or the reason why it is not running.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,7 +18,7 @@ use crate::{
     supervise::{Spawner, TaskHandle, TaskKind},
 };
 
-/// A role of this node and what carries it out.
+/// A role of this node, and the tasks that carry it out.
 pub(super) struct Running {
     pub(super) spec: RoleSpec,
     life: Life,
@@ -31,12 +31,12 @@ enum Life {
     Idle(Idle),
 }
 
-/// Why nothing runs.
+/// The reason why the writer is not running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Idle {
-    /// The owner's memory is gone: it may only begin under a new epoch, which the coordinator gives.
+    /// The owner has lost its state, and may start only under a new epoch from the coordinator.
     AwaitsEpoch,
-    /// It has ended by itself and is started again when it has rested.
+    /// Its task ended unexpectedly, and it restarts after the backoff.
     Rests,
     Failed,
 }
@@ -47,7 +47,7 @@ enum Stream {
         id: StreamId,
         report: watch::Receiver<Arc<WriterReport>>,
     },
-    /// It does not; the report says why.
+    /// The stream is not running; the report says why.
     Idle(watch::Sender<Arc<WriterReport>>),
 }
 
@@ -102,7 +102,7 @@ impl Running {
         })
     }
 
-    /// The writer cannot run here.
+    /// Records that the writer cannot run on this node.
     pub(super) fn failed(writer: &WriterId, spec: RoleSpec, why: &str) -> Self {
         tracing::error!(%writer, epoch = %spec.epoch, %why, "worker.failed");
         Self::idle(spec, Idle::Failed, |_, report| report.failed = Some(why.to_owned()))
@@ -111,7 +111,7 @@ impl Running {
     pub(super) fn resting(spec: RoleSpec) -> Self {
         Self::idle(spec, Idle::Rests, |_, report| {
             report.trouble =
-                Some("its task ended unexpectedly, see the log; it is started again within a minute".to_owned());
+                Some("the writer task ended unexpectedly and restarts within a minute; see the node's log".to_owned());
         })
     }
 
@@ -125,20 +125,21 @@ impl Running {
         Self { spec, life: Life::Idle(why), streams, relay: None }
     }
 
-    /// Nothing runs, and only a start changes that.
+    /// Returns whether the writer is waiting to be restarted.
     pub(super) fn is_resting(&self) -> bool {
         matches!(self.life, Life::Idle(Idle::Rests))
     }
 
-    /// Whether it would still be the owner whose memory is gone: sequences are dense per epoch, and it does not know how
-    /// far they went in this one.
+    /// Returns whether, under `spec`, this is still an owner that has lost its state. Sequences are dense within an
+    /// epoch, and it does not know how far they got in this one.
     pub(super) fn awaits_epoch(&self, spec: &RoleSpec) -> bool {
         matches!(self.life, Life::Idle(Idle::AwaitsEpoch)) && spec.role == Role::Owner && spec.epoch == self.spec.epoch
     }
 
     // --- changes ---------------------------------------------------------------------------------------------------
 
-    /// Takes on another role, epoch, peer or other streams; false when nothing runs that could, so it has to be started.
+    /// Applies a new role, epoch, peer or set of streams. Returns false if the writer is not running and must be
+    /// started.
     pub(super) async fn change(
         &mut self,
         to: RoleSpec,
@@ -149,7 +150,8 @@ impl Running {
         let handle = handle.clone();
         let from = std::mem::replace(&mut self.spec, to.clone());
         let keeps_line = |before: &StreamSpec, now: &StreamSpec| (before.since, before.lines) == (now.since, now.lines);
-        // A takeover must know the topic that the former owner may have switched to. It waits for nothing else.
+        // Apply these first: a takeover must know the topic that the former owner may have switched to. All else can
+        // follow.
         for (name, stream) in &to.streams {
             if from.streams.get(name).is_some_and(|before| before != stream && keeps_line(before, stream)) {
                 self.configure(name, stream, (make(name, stream), true)).await;
@@ -179,14 +181,14 @@ impl Running {
         true
     }
 
-    /// Tells the writer which of its streams have run before.
+    /// Notifies the writer which of its streams have run before.
     pub(super) async fn resume_all(&self, history: &History) {
         for name in self.streams.keys() {
             self.resume(name, history).await;
         }
     }
 
-    /// Tells an owner which of its streams still run older subscription messages than their standby. Repeating it changes nothing.
+    /// Notifies an owner which of its streams use older subscription messages than their standby. Idempotent.
     pub(super) async fn announce_resubscriptions(&self, history: &History) {
         let (Role::Owner, Life::Writer { handle, .. }) = (self.spec.role, &self.life) else { return };
         for (name, spec) in &self.spec.streams {
@@ -221,7 +223,8 @@ impl Running {
         }
     }
 
-    /// The stream goes on under another revision, with its connection if `keeps_line`. An owner that cannot take it up goes on as it is, and says so by its revision.
+    /// Moves a stream to another revision, keeping its connection if `keeps_line`. An owner that cannot apply the
+    /// revision continues unchanged, and keeps reporting the old one.
     async fn configure(&mut self, name: &str, spec: &StreamSpec, (made, keeps_line): (Made, bool)) {
         let Life::Writer { handle, .. } = &self.life else { return };
         match (self.streams.get(name), made) {
@@ -244,7 +247,7 @@ impl Running {
         }
     }
 
-    /// Reaches Kafka in another way from here on, if it is one.
+    /// Switches the writer to new Kafka options if their properties differ.
     pub(super) async fn reach(&mut self, next: kafka::Options) {
         let Life::Writer { handle, kafka, .. } = &mut self.life else { return };
         if kafka.properties != next.properties {
@@ -262,7 +265,7 @@ impl Running {
         }
     }
 
-    /// Keeps a relay session to the owner, instead of any former one.
+    /// Maintains a relay session to the owner, in place of any earlier one.
     pub(super) fn dial(
         &mut self,
         spawner: &Spawner,
@@ -286,9 +289,9 @@ impl Running {
         }
     }
 
-    // --- what it says ----------------------------------------------------------------------------------------------
+    // --- reports ---------------------------------------------------------------------------------------------------
 
-    /// By connector.
+    /// Returns the report of each stream, by connector name.
     pub(super) fn reports(&self) -> impl Iterator<Item = (String, watch::Receiver<Arc<WriterReport>>)> + '_ {
         self.streams.iter().map(|(name, stream)| {
             let report = match stream {
@@ -299,12 +302,13 @@ impl Running {
         })
     }
 
-    /// Whether its task has ended unasked.
+    /// Returns whether the writer's task has ended unexpectedly.
     pub(super) fn has_ended(&self) -> bool {
         matches!(&self.life, Life::Writer { task, .. } if task.is_ended())
     }
 
-    /// Tells the writer to drain; what has to be waited for before another of the same `transactional.id` may start.
+    /// Asks the writer to drain. Returns the task to wait for before another with the same `transactional.id` may
+    /// start.
     pub(super) fn stop(mut self) -> Option<TaskHandle> {
         self.disconnect();
         match self.life {
@@ -319,14 +323,14 @@ impl Running {
 
 #[cfg(test)]
 impl Running {
-    /// Puts another task in the place of the writer's.
+    /// Replaces the writer's task with another.
     pub(super) fn replace_task(&mut self, by: TaskHandle) {
         let Life::Writer { task, .. } = &mut self.life else { panic!("nothing runs") };
         std::mem::replace(task, by).cancel();
     }
 }
 
-/// The report of a stream that has not begun.
+/// Returns the report of a stream that has not started.
 pub(super) fn blank(role: &RoleSpec, stream: &StreamSpec) -> WriterReport {
     let epoch = role.epoch.max(stream.since);
     WriterReport { role: role.role, epoch, revision: stream.revision, ..WriterReport::default() }

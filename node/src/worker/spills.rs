@@ -1,19 +1,19 @@
-//! What the cluster's state means for the spills that no writer of this node has.
+//! Applies the cluster state to spills that no writer of this node holds.
 
 use std::{cell::LazyCell, collections::BTreeMap, time::Duration};
 
 use super::start::stream_id;
 use crate::{control::State, model::connector::TargetState, spill::Spills};
 
-/// A connector that has run for so long without this node has gone on without its spill.
+/// A spill is abandoned once its connector has run for this long without this node.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3_600);
 
-/// By the name of a connector.
+/// Returns a function that gives the size of a connector's spill, by connector name.
 pub(super) fn bytes(spills: &Spills, state: &State) -> impl Fn(&str) -> u64 {
     |name| state.connectors().get(name).map_or(0, |connector| spills.bytes(stream_id(state, connector)))
 }
 
-/// That of a deleted connector goes at once; that of one which is paused or stopped stays.
+/// Removes abandoned spills: immediately for a deleted connector, never for a paused or stopped one.
 pub(super) fn sweep(spills: &Spills, state: &State) {
     let targets = LazyCell::new(|| {
         let connectors = state.connectors().values();

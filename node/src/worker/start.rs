@@ -1,4 +1,4 @@
-//! From a connector's configuration and a role to the options of its writer.
+//! Builds the options of a writer from a connector's configuration and a role.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,7 +23,7 @@ use crate::{
     taps::Taps,
 };
 
-/// What all writers of this node have in common.
+/// Settings that all writers of this node share.
 #[derive(Clone)]
 pub struct Settings {
     pub node: String,
@@ -32,9 +32,9 @@ pub struct Settings {
     pub kafka_properties: Config,
     /// Largest message between nodes.
     pub message_bytes_max: usize,
-    /// What all writers ask Kafka about topics by.
+    /// The Kafka metadata clients that all writers share.
     pub topics: kafka::Topics,
-    /// The places of this node for openings.
+    /// This node's permits for producer initialisation.
     pub openings: kafka::Openings,
     pub dial: feed::DialOptions,
     pub emit: Emit,
@@ -42,10 +42,10 @@ pub struct Settings {
     pub spills: Spills,
 }
 
-/// Looking up what references name takes no longer: a file may lie on a network that does not answer.
+/// Timeout for resolving references: a file may be on an unresponsive network file system.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Makes the options of a writer; the error says why it cannot run here.
+/// Builds the options of a writer. The error says why it cannot run on this node.
 pub(super) async fn writer(
     settings: &Settings,
     raft: &RaftHandle,
@@ -68,7 +68,7 @@ pub(super) async fn writer(
     })
 }
 
-/// Makes the options of streams under this role.
+/// Returns a function that builds the options of a stream under this role.
 pub(super) fn streams(settings: &Settings, state: &State, role: &RoleSpec) -> impl Fn(&str, &StreamSpec) -> Made {
     let role = role.clone();
     move |name, spec| stream(settings, state, &role, (name, spec))
@@ -142,14 +142,14 @@ fn parsed(connector: &Connector) -> Result<ConnectorSpec, String> {
     parsed.map(|(spec, _)| spec)
 }
 
-/// The same on every node and for every epoch: that is what fences.
+/// Returns the `transactional.id`. It is the same on every node and in every epoch, which is what makes fencing work.
 fn transactional_id(settings: &Settings, state: &State, writer: &WriterId) -> String {
     let id = writer.transactional_id(state.cluster_id());
     if faults::bug(Bug::NoFencing) { format!("{id}.{}", settings.node) } else { id }
 }
 
-/// How a writer reaches Kafka: as the node does, and where a connector has it alone, by the connector's own properties, which win,
-/// with what references in them name on this node now.
+/// Builds a writer's Kafka options from the node's settings. For a dedicated writer, the connector's overrides take
+/// precedence, with their references resolved on this node now.
 pub(super) async fn kafka(settings: &Settings, state: &State, writer: &WriterId) -> Result<kafka::Options, String> {
     let mut options = kafka::Options::new(state.cluster_id().clone(), &settings.bootstrap);
     options.topics = settings.topics.clone();
@@ -161,7 +161,7 @@ pub(super) async fn kafka(settings: &Settings, state: &State, writer: &WriterId)
     let spec = parsed(connector)?;
     let resolved = settings.dial.secrets.resolve_all(&spec.producer_overrides);
     let resolved = tokio::time::timeout(RESOLVE_TIMEOUT, resolved).await;
-    let resolved = resolved.unwrap_or_else(|_| Err("what references name does not come in time".to_owned()));
+    let resolved = resolved.unwrap_or_else(|_| Err("timed out resolving references".to_owned()));
     let given = resolved.map_err(|why| format!("producer.override.*: {why}"))?;
     let judged = kafka::overrides(&given, spec.feed.message_bytes_max).map_err(|errors| {
         let list: Vec<String> = errors.iter().map(|e| format!("{} ({})", e.message, e.hint)).collect();
@@ -171,15 +171,15 @@ pub(super) async fn kafka(settings: &Settings, state: &State, writer: &WriterId)
     Ok(options)
 }
 
-/// A frame that the relay cannot carry would end the session again and again.
+/// Refuses a message limit that the relay cannot carry: such a frame would end the relay session repeatedly.
 fn check_relay(settings: &Settings, spec: &ConnectorSpec) -> Result<(), String> {
     let bytes_max = settings.message_bytes_max;
     if spec.redundancy == Redundancy::Single || spec.feed.message_bytes_max + relay::OVERHEAD_BYTES_MAX <= bytes_max {
         return Ok(());
     }
     Err(format!(
-        "twinfeed.websocket.message.bytes.max is {}: the nodes exchange at most {bytes_max} bytes, {} of them for framing; \
-         lower it, or raise limits.internal_message_bytes_max on every node",
+        "twinfeed.websocket.message.bytes.max is {}, but messages between nodes are limited to {bytes_max} bytes, including \
+         {} for framing; lower it, or raise limits.internal_message_bytes_max on every node",
         spec.feed.message_bytes_max,
         relay::OVERHEAD_BYTES_MAX,
     ))
@@ -259,7 +259,7 @@ mod tests {
         kafka(&settings(), &state(1, &pairs), &WriterId("c".to_owned())).await.map(|options| options.properties)
     }
 
-    /// A node alone, whose cluster runs the connector `c`.
+    /// Returns the state of a single-node cluster that runs the connector `c`.
     fn state(node: NodeId, pairs: &[(&str, &str)]) -> State {
         let mut state = State::default();
         let node = NodeRecord { id: node, name: "n".to_owned(), ..NodeRecord::default() };
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn overrides_are_resolved_and_win_and_what_is_not_used_stays_out() {
+    async fn overrides_are_resolved_and_take_precedence_and_ignored_ones_are_omitted() {
         let pairs = [
             ("producer.override.client.id", "x-${env:CARGO_PKG_NAME}"),
             ("producer.override.buffer.memory", "67108864"),
@@ -379,8 +379,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_stored_before_it_was_refused_fails_with_the_reason_and_without_the_value() {
-        let why = properties(&[("producer.override.ssl.key.pem", "hunter2")]).await.expect_err("the node's");
+    async fn a_stored_override_that_is_now_refused_fails_with_the_reason_but_not_the_value() {
+        let why =
+            properties(&[("producer.override.ssl.key.pem", "hunter2")]).await.expect_err("only the node may set it");
         assert!(why.contains("node.toml under [kafka.properties]") && !why.contains("hunter2"), "{why}");
     }
 

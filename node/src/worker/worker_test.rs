@@ -1,4 +1,4 @@
-//! Writers whose task ends by itself, under a real cluster state of one node.
+//! Tests of writers whose task ends unexpectedly, with the real cluster state of a single node.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -24,7 +24,7 @@ struct Scene {
     directory: TempDir,
 }
 
-/// A worker whose node has this role for one connector, which runs. Neither its feed nor its Kafka exists.
+/// Starts a worker whose node has this role for one running connector. Neither its feed nor its Kafka exists.
 async fn scene(role: Role) -> Scene {
     let directory = tempfile::tempdir().unwrap();
     let supervisor = Supervisor::default();
@@ -55,7 +55,7 @@ async fn scene(role: Role) -> Scene {
     Scene { worker, writer, supervisor, directory }
 }
 
-/// Raft of a node alone. No epoch is a log index.
+/// Starts Raft on a single node, with an epoch floor so that no epoch equals a log index.
 async fn start(directory: &TempDir, supervisor: &Supervisor) -> RaftHandle {
     let (data_dir, epoch_floor) = (directory.path().join("data"), Epoch(1_000));
     let options = raft::Options { data_dir, name: "n1".into(), epoch_floor, ..raft::Options::default() };
@@ -101,7 +101,7 @@ impl Scene {
 }
 
 #[tokio::test]
-async fn a_standby_whose_task_panics_is_started_again_and_rests_when_it_does_so_again() {
+async fn a_standby_whose_task_panics_restarts_at_once_and_then_with_backoff() {
     let mut scene = scene(Role::Standby).await;
     assert!(scene.runs());
     scene.panic().await;
@@ -109,8 +109,8 @@ async fn a_standby_whose_task_panics_is_started_again_and_rests_when_it_does_so_
     scene.panic().await;
     let report = scene.report();
     assert!(!scene.runs() && report.failed.is_none(), "{report:?}");
-    assert!(report.trouble.unwrap().contains("started again"));
-    // Neither a look nor a comparison starts it before it has rested.
+    assert!(report.trouble.unwrap().contains("restarts within a minute"));
+    // Neither the periodic check nor a reconciliation starts it before the backoff is over.
     scene.worker.look_after_ended().await;
     scene.worker.reconcile().await;
     assert!(!scene.runs());
@@ -120,7 +120,7 @@ async fn a_standby_whose_task_panics_is_started_again_and_rests_when_it_does_so_
 }
 
 #[tokio::test]
-async fn an_owner_whose_task_panics_says_at_once_that_its_memory_is_gone() {
+async fn an_owner_whose_task_panics_requests_a_new_epoch_at_once() {
     let mut scene = scene(Role::Owner).await;
     assert!(scene.runs());
     scene.panic().await;
@@ -129,7 +129,7 @@ async fn an_owner_whose_task_panics_says_at_once_that_its_memory_is_gone() {
 }
 
 #[tokio::test]
-async fn an_owner_of_another_process_begins_under_a_new_epoch_only() {
+async fn an_owner_from_an_earlier_process_starts_only_under_a_new_epoch() {
     let mut scene = scene(Role::Owner).await;
     scene.worker.raft.clone().shutdown().await;
     let raft = start(&scene.directory, &scene.supervisor).await;
