@@ -1,23 +1,23 @@
-//! Roles, the connectors that somebody may reach, and the tokens that a cluster knows people and programs by. Judged by `access`,
-//! kept by `control`. No secret is in here: of a token there is only the hash.
+//! Roles, connector patterns and the tokens that identify callers. Checked by `access`, stored by `control`. Nothing here
+//! holds a secret: only the hash of a token is kept.
 
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-/// What somebody may do; a later one includes those before it. Persisted: never rename a variant.
+/// A caller's permissions; each role includes those before it. Persisted: never rename a variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Role {
-    /// Look at everything that holds no secret.
+    /// Read everything except secrets.
     Read,
-    /// Make, change, move and delete connectors, and drain nodes.
+    /// Create, change, move and delete connectors, and drain nodes.
     Operate,
-    /// Remove nodes, upgrade the cluster, give and take tokens.
+    /// Remove nodes, upgrade the cluster, and create and revoke tokens.
     Admin,
 }
 
 impl Role {
-    /// The role as people write it.
+    /// Returns the role's name as users write it.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -38,39 +38,39 @@ impl FromStr for Role {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let known = [Self::Read, Self::Operate, Self::Admin].into_iter().find(|role| role.as_str() == text);
-        known.ok_or_else(|| format!("`{text}` is no role: read, operate or admin"))
+        known.ok_or_else(|| format!("unknown role `{text}`: use read, operate or admin"))
     }
 }
 
-/// Text in which `*` stands for any other; several joined by commas. Empty or `*` fits everything.
+/// Comma-separated glob patterns, in which `*` matches any text. Empty or `*` matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Pattern(String);
 
 impl Pattern {
-    /// Takes what somebody wrote; `*` alone is no limit.
+    /// Creates a pattern from user input. `*` alone means no restriction.
     pub fn new(text: &str) -> Self {
         let text = text.trim();
         Self(if text == "*" { String::new() } else { text.to_owned() })
     }
 
-    /// Whether it leaves nothing out.
+    /// Returns whether the pattern matches everything.
     pub fn is_everything(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether it fits this text.
+    /// Returns whether the pattern matches this text.
     pub fn fits(&self, text: &str) -> bool {
         self.is_everything() || self.0.split(',').any(|part| fits(part.trim(), text))
     }
 
-    /// As it was written; empty for everything.
+    /// Returns the pattern as written, or an empty string if it matches everything.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// Each part between two stars is taken where it first appears, so that no pattern takes longer than its text is long.
+/// Matches each part between two stars at its first occurrence, so that matching never backtracks.
 fn fits(pattern: &str, text: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else { return pattern == text };
     let Some(mut text) = text.strip_prefix(first) else { return false };
@@ -89,7 +89,7 @@ fn fits(pattern: &str, text: &str) -> bool {
 pub struct SecretHash(pub [u8; 32]);
 
 impl fmt::Debug for SecretHash {
-    /// A weak secret could be guessed from it.
+    /// Hides the hash, from which a weak secret could be guessed.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(super::secret::HIDDEN)
     }
@@ -107,33 +107,33 @@ impl TryFrom<String> for SecretHash {
     fn try_from(text: String) -> Result<Self, &'static str> {
         let mut hash = [0; 32];
         if text.len() != 64 || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return Err("a hash has 64 hexadecimal digits");
+            return Err("a hash must have 64 hexadecimal digits");
         }
         for (byte, at) in hash.iter_mut().zip((0..).step_by(2)) {
-            *byte = u8::from_str_radix(&text[at..at + 2], 16).map_err(|_| "a hash has 64 hexadecimal digits")?;
+            *byte = u8::from_str_radix(&text[at..at + 2], 16).map_err(|_| "a hash must have 64 hexadecimal digits")?;
         }
         Ok(Self(hash))
     }
 }
 
-/// A token as the cluster keeps it, under its name. Persisted: never rename a field.
+/// A token as stored in the cluster state, under its name. Persisted: never rename a field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
     pub hash: SecretHash,
     pub role: Role,
     pub connectors: Pattern,
-    /// Who made it.
+    /// The caller that created it.
     pub created_by: String,
-    /// Milliseconds since 1970, as are the others.
+    /// Milliseconds since 1970, like the other timestamps.
     pub created_at_ms: u64,
     /// 0: never.
     pub expires_at_ms: u64,
-    /// 0: it has not been revoked. It is kept for a while all the same, so that its holder can be told.
+    /// 0: not revoked. A revoked token is kept for a while, so that its holder gets a specific error.
     pub revoked_at_ms: u64,
 }
 
 impl Token {
-    /// Whether it opens anything at this time.
+    /// Returns whether the token is neither revoked nor expired at this time.
     pub fn is_valid(&self, now_ms: u64) -> bool {
         self.revoked_at_ms == 0 && (self.expires_at_ms == 0 || now_ms < self.expires_at_ms)
     }
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_fit_names_and_never_backtrack() {
+    fn patterns_match_names_and_never_backtrack() {
         for (pattern, fitting, others) in [
             ("", &["btc", ""][..], &[][..]),
             ("*", &["btc", "", "a,b"], &[]),

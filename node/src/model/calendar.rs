@@ -1,5 +1,5 @@
-//! The topics of a connector whose records go where their time says (`TimestampRouter`). There is no end of them, so whoever looks for
-//! records has to say of when (docs/adr/0032). Pure.
+//! The topics of a connector that routes records by timestamp (`TimestampRouter`). Their number is unbounded, so a search
+//! for records needs a time range (docs/adr/0032). Pure.
 
 use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
 
@@ -7,23 +7,24 @@ use twinfeed_transform::Chain;
 
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
-/// Periods of a backlog that are named, from its beginning, where the topic ends: a week of minutes, or a year of hours.
+/// Maximum number of periods listed for a backlog, from its start at the topic's end: a week of minutes or a year of hours.
 const PERIODS_MAX: usize = 10_000;
-/// So many names are tried for the last record: with one topic at a time, 83 days back, or 33 hours where it changes within an hour.
+/// Maximum number of topic names tried in search of the last record. With one input topic that reaches back 83 days, or
+/// 33 hours if the topic changes within an hour.
 const EARLIER_NAMES_MAX: usize = 2_000;
 
-/// Names the topics of a time.
+/// Maps times to topic names.
 #[derive(Debug, Clone)]
 pub struct Calendar {
     chain: Chain,
-    /// What transforms may take for the connector's topic.
+    /// The topics that the transforms may receive as input.
     inputs: BTreeSet<String>,
-    /// No topic changes within so long: dates are those of UTC.
+    /// The topic name is constant within a period of this length. Dates are in UTC.
     period_ms: u64,
 }
 
 impl Calendar {
-    /// `None` where topics change within a minute.
+    /// Returns `None` if the topic changes more than once a minute.
     pub fn new(chain: Chain, inputs: BTreeSet<String>) -> Option<Self> {
         let calendar = Self { chain, inputs, period_ms: HOUR_MS };
         let first = calendar.at(0);
@@ -33,19 +34,19 @@ impl Calendar {
         (!is_hasty).then_some(Self { period_ms, ..calendar })
     }
 
-    /// Of a moment, milliseconds since 1970.
+    /// Returns the topics at a time, in milliseconds since 1970.
     pub fn at(&self, ms: u64) -> BTreeSet<String> {
         let topics = self.inputs.iter().flat_map(|input| self.chain.topics(input, ms as i64));
         topics.map(|topic: Arc<str>| topic.to_string()).collect()
     }
 
-    /// Of all the time between two moments.
+    /// Returns all topics in a time range.
     pub fn between(&self, ms: RangeInclusive<u64>) -> BTreeSet<String> {
         let periods = ms.start() / self.period_ms..=ms.end() / self.period_ms;
         periods.take(PERIODS_MAX).flat_map(|period| self.at(period * self.period_ms)).collect()
     }
 
-    /// Of the times before a moment, latest first.
+    /// Returns the topics of the periods before a time, latest first.
     pub fn before(&self, ms: u64) -> Vec<BTreeSet<String>> {
         let periods = (0..ms / self.period_ms).rev().take(EARLIER_NAMES_MAX / self.inputs.len().max(1));
         let mut earlier: Vec<_> = periods.map(|period| self.at(period * self.period_ms)).collect();
@@ -68,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn every_topic_between_two_moments_is_named() {
+    fn every_topic_in_a_time_range_is_listed() {
         let around =
             |format| Vec::from_iter(calendar(format).unwrap().between(NEW_YEAR_MS - 1..=NEW_YEAR_MS + MINUTE_MS));
         assert_eq!(around("yyyyMMdd"), ["t-20251231", "t-20260101"]);

@@ -1,5 +1,5 @@
-//! The commands that change cluster state and their outcomes. Commands are Raft log entries: persisted, replayed, and read by other
-//! releases. Variants and fields are only ever added, under a new version of the cluster: see [`Command::needs`].
+//! The commands that change cluster state, and their outcomes. Commands are Raft log entries: persisted, replayed, and
+//! read by other releases. Variants and fields may only be added, under a new cluster version: see [`Command::needs`].
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -11,13 +11,13 @@ use super::{
     version::SPEAKS,
 };
 
-/// A command with what makes it repeatable and deterministic. Persisted: never rename a field.
+/// A command with the data that makes it idempotent and deterministic. Persisted: never rename a field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    /// The caller's UUID; a repeat within 24 h has one effect and gets the first outcome. Empty: no memory.
+    /// The caller's UUID. A repeat within 24 h has no effect and returns the first outcome. Empty: no deduplication.
     pub request_id: String,
-    /// Stands for what the caller asked, see [`asked`]: the same request id with another one is a mistake. Computed by the
-    /// proposer, once: replicas of other versions would compute others. 0 from whoever uses each request id once.
+    /// Digest of the request, see [`asked`]; reusing a request id with another digest is an error. Computed once, by the
+    /// proposer, since replicas of other versions might compute another. 0 if the proposer never repeats a request id.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub asked: u64,
     /// The proposer's wall clock, milliseconds since 1970: state machines read no clock.
@@ -29,8 +29,8 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// A number for what was asked, whatever its type, never 0: the command, or what the caller sent where the command is made
-/// of that and of what the proposer saw, as a repeat may make another command of it.
+/// Returns a non-zero digest of a request. Pass the command, or the caller's request if the command also depends on the
+/// state that the proposer saw, since a retry may then produce a different command.
 pub fn asked(what: &impl Serialize) -> u64 {
     let text = serde_json::to_vec(what).expect("strings, numbers and maps with string keys always encode as JSON");
     xxh3_64(&text).max(1)
@@ -39,18 +39,18 @@ pub fn asked(what: &impl Serialize) -> u64 {
 /// A change of cluster state. Persisted: never rename or remove a variant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// The first entry of every cluster. Again from a node that is configured with a higher floor, which is all that it changes then.
+    /// The first entry of every cluster. A node configured with a higher epoch floor repeats it, to raise only the floor.
     InitCluster {
         id: ClusterId,
         name: String,
-        /// What its members speak from the beginning; 0 in a log from before cluster versions.
+        /// The initial cluster version; 0 in a log that predates cluster versions.
         #[serde(default)]
         version: u32,
         /// Every epoch is above it.
         #[serde(default)]
         epoch_floor: Epoch,
     },
-    /// From here on commands, messages and state may be of this version. Refused unless every member speaks it.
+    /// Allows commands, messages and state of this version from here on. Refused unless every member supports it.
     RaiseVersion {
         to: u32,
     },
@@ -75,10 +75,10 @@ pub enum Command {
         name: String,
         config: Config,
         expected_revision: u64,
-        /// The revision from which a running pair can change over without an interruption, the standby first; 0 when the
-        /// change needs a reopening. The proposer judges it: replicas of other versions might judge otherwise.
+        /// The revision from which a running pair can do a rolling update, standby first; 0 if the change needs both to
+        /// restart. Decided by the proposer, since replicas of other versions might decide differently.
         rolls_from: u64,
-        /// The same of a change that concerns no line, but only how records are made: `rolls_from` is the revision before it.
+        /// The change from `rolls_from` affects only how records are built, so no subscription has to reconnect.
         #[serde(default)]
         keeps_lines: bool,
     },
@@ -90,31 +90,31 @@ pub enum Command {
         name: String,
         target: TargetState,
     },
-    /// Begins anew with the same configuration.
+    /// Restarts a connector with the same configuration.
     Restart {
         name: String,
-        /// A running pair does so one after the other, the standby first; else both at once, which interrupts the stream
-        /// and forgets what waits.
+        /// If set, a running pair restarts one after the other, standby first. Otherwise both restart at once, which
+        /// interrupts the stream and drops pending records.
         rolls: bool,
     },
-    /// The standby runs this revision and has been matched with the owner, which takes it up in place; or the two cannot be
-    /// matched, and begin `anew` at once.
+    /// Lets the owner apply this revision, which the standby already runs, aligned with the owner. With `anew` the two
+    /// could not be aligned, and both restart at once.
     TakeUp {
         name: String,
         revision: u64,
         anew: bool,
     },
-    /// `failover`: who the operator wants as owner; None clears it.
+    /// `failover`: sets the node that the operator wants as owner; None clears it.
     WantOwner {
         writer: WriterId,
         node: Option<NodeId>,
     },
-    /// Same owner, new epoch: its process restarted and has forgotten what it wrote.
+    /// Gives the same owner a new epoch, because its process restarted and no longer knows what it wrote.
     NewEpoch {
         writer: WriterId,
         expected_epoch: Epoch,
     },
-    /// Somebody may come in with the secret that it has the hash of.
+    /// Adds an access token, stored as the hash of its secret.
     CreateToken {
         name: String,
         token: Token,
@@ -122,8 +122,8 @@ pub enum Command {
     RevokeToken {
         name: String,
     },
-    /// The coordinator's decision. Refused unless the writer's epoch (0 when unassigned) and standby are still what the
-    /// decision was based on: a promotion must never meet a standby that has been replaced meanwhile.
+    /// The coordinator's placement decision. Refused unless the writer's epoch (0 when unassigned) and standby are still
+    /// those that it was based on: a standby that has since been replaced must never be promoted.
     Assign {
         writer: WriterId,
         expected_epoch: Epoch,
@@ -131,7 +131,7 @@ pub enum Command {
         owner: Option<NodeId>,
         standby: Option<NodeId>,
     },
-    /// The same for the third node, which is refused where the epoch has changed, or the node has another role by now.
+    /// Sets the second standby. Refused if the epoch has changed, or the node now has another role for the writer.
     Reserve {
         writer: WriterId,
         expected_epoch: Epoch,
@@ -140,13 +140,13 @@ pub enum Command {
 }
 
 impl Command {
-    /// Founds a cluster as this binary does: at the newest version that it speaks, as its first members are all of one release.
+    /// Initialises a cluster at the newest version that this binary supports, since the first members run one release.
     pub fn found(id: ClusterId, name: String, epoch_floor: Epoch) -> Self {
         Self::InitCluster { id, name, version: SPEAKS.max, epoch_floor }
     }
 
-    /// The version of the cluster from which on it may be proposed: an older member could not decode it, and would stop, or would miss a
-    /// field of it, and come to another state. A new field counts only where it is set, and is left out of the JSON elsewhere.
+    /// Returns the lowest cluster version in which this command may be proposed. An older member would fail to decode it
+    /// and stop, or ignore a field and diverge. A new field counts only when it is set, and must be omitted otherwise.
     pub fn needs(&self) -> u32 {
         match self {
             Self::InitCluster { .. }
@@ -169,7 +169,7 @@ impl Command {
         }
     }
 
-    /// The version that the entries after it may be of, where it says so.
+    /// Returns the cluster version that this command sets for later entries, if any.
     pub fn allows(&self) -> Option<u32> {
         match self {
             Self::InitCluster { version, .. } => Some(*version),
@@ -179,7 +179,7 @@ impl Command {
     }
 }
 
-/// What a command did. Refusals are outcomes by value, not errors: every replica computes the same one.
+/// The result of a command. A refusal is a value, not an error: every replica computes the same one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// Done; the log index of the entry that did it (an earlier one when there was nothing left to do).
@@ -197,11 +197,11 @@ pub enum Outcome {
         expected: u64,
         actual: u64,
     },
-    /// The request id stands for another command, whose outcome says nothing about this one.
+    /// The request id was already used for a different command.
     RequestReused {
         request_id: String,
     },
-    /// The command does not fit the present state; the text says why and what to do.
+    /// The command is invalid in the current state; the text gives the reason and what to do.
     Refused {
         why: String,
     },

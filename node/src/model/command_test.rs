@@ -1,4 +1,4 @@
-//! Every command and every outcome as it stands in logs and snapshots.
+//! Golden tests of the encoding of every command and outcome in logs and snapshots.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -12,7 +12,7 @@ use crate::model::{
     version::Speaks,
 };
 
-/// Each value is written like this and read from it, and there is one of every variant.
+/// Asserts that each value encodes to and decodes from its JSON, and that every variant is covered.
 fn hold<T: Serialize + DeserializeOwned + PartialEq + Debug>(golden: &[(T, &str)]) {
     for (value, json) in golden {
         assert_eq!(serde_json::to_string(value).unwrap(), *json);
@@ -23,10 +23,10 @@ fn hold<T: Serialize + DeserializeOwned + PartialEq + Debug>(golden: &[(T, &str)
     let variants: Vec<&str> = listed.split('`').skip(3).step_by(2).collect();
     let is_held = |name: &&str| golden.iter().any(|(_, json)| json.starts_with(&format!(r#"{{"{name}":"#)));
     assert!(variants.len() > 2, "{listed}");
-    assert!(variants.iter().all(is_held), "one of {variants:?} has no line here");
+    assert!(variants.iter().all(is_held), "one of {variants:?} has no golden value");
 }
 
-/// Persisted: an older member reads the same bytes. A change of one of these lines needs a new version of the cluster.
+/// Persisted, and read by older members. Changing any of these encodings needs a new cluster version.
 #[test]
 fn commands_are_golden() {
     let (c, w) = (|| "c".to_owned(), || WriterId("w".to_owned()));
@@ -116,7 +116,7 @@ fn commands_are_golden() {
     ]);
 }
 
-/// Remembered in snapshots, and answered from node to node.
+/// Stored in snapshots and sent between nodes.
 #[test]
 fn outcomes_are_golden() {
     let text = || "x".to_owned();

@@ -24,12 +24,12 @@ use super::{
 pub struct Config(BTreeMap<String, String>);
 
 impl Config {
-    /// Returns an empty one.
+    /// Returns an empty configuration.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// How many subscriptions it asks for.
+    /// Returns the configured redundancy.
     pub fn redundancy(&self) -> Redundancy {
         match self.get(REDUNDANCY).map(|value| value.trim()) {
             Some("single") => Redundancy::Single,
@@ -38,17 +38,17 @@ impl Config {
         }
     }
 
-    /// Where its records go, unless a transform sends them elsewhere.
+    /// Returns the target topic, before any routing by transforms.
     pub fn topic(&self) -> Option<&String> {
         self.get(KAFKA_TOPIC)
     }
 
-    /// Whether both send the same subscription messages.
+    /// Returns whether both configurations send the same subscription messages.
     pub fn subscribes_like(&self, other: &Self) -> bool {
         [SUBSCRIPTION_MESSAGE, SUBSCRIPTION_MESSAGES].into_iter().all(|key| self.get(key) == other.get(key))
     }
 
-    /// Whether the connector needs a producer that no other connector uses.
+    /// Returns whether the connector needs a producer that no other connector uses.
     pub fn wants_own_writer(&self) -> bool {
         self.get(WRITER).is_some_and(|value| value.trim() == "own")
             || self.keys().any(|key| key.starts_with(PRODUCER_OVERRIDE_PREFIX))
@@ -111,7 +111,7 @@ impl<'a> IntoIterator for &'a Config {
     }
 }
 
-/// What an operator asked for.
+/// The state that an operator has requested for a connector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TargetState {
     Running,
@@ -127,15 +127,15 @@ pub struct Connector {
     pub target: TargetState,
     /// Raft log index of the last change of this connector; the etag.
     pub revision: u64,
-    /// The revision of the last change for which its lines begin anew: what only changes how records are made is no such one.
+    /// The revision of the last change that needs a reconnect. A change only in how records are built does not.
     pub lines: u64,
-    /// The epoch of the last change for which both nodes begin anew at once: no record that follows has a smaller one.
+    /// The epoch of the last change that restarted both nodes at once. No later record has a lower epoch.
     pub reopened: Epoch,
-    /// The newest revision that the owner may run. The standby runs the stored one, and is ahead of it for a while.
+    /// The newest revision that the owner may run. The standby runs the stored revision, which may be newer for a while.
     pub taken_up: u64,
-    /// That of the last change of the configuration. Who runs this one or a later one only lacks a restart.
+    /// The revision of the last configuration change. A node that runs it or a later one can only lack a restart.
     pub configured: u64,
-    /// The epoch of its creation. A connector deleted and made anew under its old name is another one, and so is its stream.
+    /// The epoch of its creation. A connector recreated under its old name is a new connector with a new stream.
     pub created: Epoch,
     pub created_at_ms: u64,
     pub updated_at_ms: u64,
@@ -143,27 +143,27 @@ pub struct Connector {
 }
 
 impl Connector {
-    /// The epoch of its records under this assignment: that of its writer, unless it has begun anew since.
+    /// Returns the epoch of its records under this assignment: the writer's, unless the connector was reopened since.
     pub fn epoch(&self, now: &Assignment) -> Epoch {
         now.epoch.max(self.reopened)
     }
 }
 
-/// Who writes: owner and standby of one writer.
+/// The owner and standbys of one writer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
     pub owner: NodeId,
     pub standby: Option<NodeId>,
-    /// The third node, where streams have three subscriptions.
+    /// The second standby, for streams with three subscriptions.
     pub reserve: Option<NodeId>,
     pub epoch: Epoch,
     /// Which of the connector's two URLs the owner reads; the standby reads the other.
     pub owner_line: Line,
-    /// An operator has asked for this owner: balance leaves the writer alone for as long as it is the owner.
+    /// An operator chose this owner. Balancing does not move the writer while that node remains the owner.
     pub by_hand: bool,
 }
 
-/// One of a connector's two URLs. Without a second URL both lines read the first.
+/// One of a connector's two URLs. Without a secondary URL, both subscriptions use the primary one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Line {
     #[default]
@@ -172,7 +172,7 @@ pub enum Line {
 }
 
 impl Line {
-    /// The one that the twin reads.
+    /// Returns the URL that the other subscription uses.
     pub fn other(self) -> Self {
         match self {
             Self::Primary => Self::Secondary,
@@ -186,10 +186,10 @@ impl Line {
 pub struct Writer {
     /// Connectors whose streams move together with this writer.
     pub connectors: Vec<String>,
-    /// Others may come to it.
+    /// Other connectors may join this writer.
     pub shared: bool,
     pub assignment: Option<Assignment>,
-    /// The node an operator wants as owner (`failover --to-node`); cleared when it is.
+    /// The node an operator wants as owner (`failover --to-node`); cleared once it is the owner.
     pub wanted_owner: Option<NodeId>,
 }
 
@@ -205,12 +205,12 @@ pub struct NodeRecord {
     /// Failure domain; empty when unknown.
     pub zone: String,
     pub draining: bool,
-    /// What its binary said at its last start.
+    /// The cluster versions that its binary supported at its last start.
     #[serde(default = "Speaks::format_0")]
     pub speaks: Speaks,
 }
 
-/// How many subscriptions a stream has, each on a node of its own where there are so many.
+/// The number of subscriptions of a stream, each on its own node if there are enough nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Redundancy {
     Triple,
@@ -219,7 +219,7 @@ pub enum Redundancy {
 }
 
 impl Redundancy {
-    /// The number of them.
+    /// Returns the number of subscriptions.
     pub fn feeds(self) -> u8 {
         match self {
             Self::Triple => 3,

@@ -1,5 +1,5 @@
-//! The keys that say how a server wants to be spoken to, beside those of `spec_keys`, which lists them all. They mean the same to
-//! both subscriptions of a connector.
+//! The configuration keys for a feed server's protocol, listed with all others by `spec_keys`. They apply equally to both
+//! subscriptions of a connector.
 
 use super::spec_keys::{DAY_MS, KeyDefinition, Kind, key};
 
@@ -33,45 +33,45 @@ pub const PROXY_URL: &str = "twinfeed.websocket.proxy.url";
 pub const REDIRECTS_MAX: &str = "twinfeed.websocket.redirects.max";
 pub const CLIENT_PEM: &str = "twinfeed.tls.client.pem";
 
-/// Frames a subscription may send, at most.
+/// Maximum number of subscription messages.
 pub const SUBSCRIPTION_MESSAGES_MAX: usize = 1024;
 
-/// The table.
+/// The definitions of these keys.
 pub const FEED_KEYS: &[KeyDefinition] = &[
     key(
         SUBPROTOCOLS,
         Kind::Text,
         None,
-        "Subprotocols to ask for, the best first: v2.json, v1.json. The server may choose one of them, or none. May contain references.",
+        "WebSocket subprotocols to offer, in order of preference: v2.json, v1.json. The server may choose one of them, or none. May contain references.",
     ),
     key(
         AUTH_USER,
         Kind::Password,
         None,
-        "Name for basic authentication. It goes before user info in the URL, which is sent the same way. May contain references.",
+        "User name for basic authentication. Takes precedence over user info in the URL, which is sent the same way. May contain references.",
     ),
-    key(AUTH_PASSWORD, Kind::Password, None, "The password. Give ${env:…} or ${file:…}, not the password."),
+    key(AUTH_PASSWORD, Kind::Password, None, "Password for basic authentication. Use ${env:…} or ${file:…} instead of a literal value."),
     key(
         OAUTH2_TOKEN_URL,
         Kind::Text,
         None,
-        "Token endpoint of an OAuth 2.0 server, https://, that is asked for a token with the client's credentials. The token is the bearer \
-         token of the upgrade, or stands where ${oauth2:token} is written. May contain references.",
+        "Token endpoint (https://) of an OAuth 2.0 server, called with the client credentials. The token is sent as the bearer token of \
+         the upgrade request, or wherever ${oauth2:token} is written. May contain references.",
     ),
-    key(OAUTH2_CLIENT_ID, Kind::Text, None, "Id of the client. May contain references."),
-    key(OAUTH2_CLIENT_SECRET, Kind::Password, None, "Its secret. Give ${env:…} or ${file:…}, not the secret."),
+    key(OAUTH2_CLIENT_ID, Kind::Text, None, "OAuth 2.0 client id. May contain references."),
+    key(OAUTH2_CLIENT_SECRET, Kind::Password, None, "OAuth 2.0 client secret. Use ${env:…} or ${file:…} instead of a literal value."),
     key(
         OAUTH2_CLIENT_AUTH,
         Kind::Choice(&["client_secret_basic", "client_secret_post"]),
         Some("client_secret_basic"),
-        "How both are sent to the token endpoint: as basic authentication, or in the body of the request.",
+        "How the client id and secret are sent to the token endpoint: as basic authentication, or in the request body.",
     ),
-    key(OAUTH2_SCOPE, Kind::Text, None, "Scopes to ask for, with blanks between them."),
+    key(OAUTH2_SCOPE, Kind::Text, None, "OAuth 2.0 scopes to request, separated by spaces."),
     key(
         OAUTH2_PARAMETERS,
         Kind::Text,
         None,
-        "What else the token endpoint wants to be told, as a JSON object of texts: {\"audience\":\"https://api.example.org\"}. May contain \
+        "Additional parameters of the token request, as a JSON object of strings: {\"audience\":\"https://api.example.org\"}. May contain \
          references.",
     )
     .low(),
@@ -79,131 +79,131 @@ pub const FEED_KEYS: &[KeyDefinition] = &[
         MESSAGES_PER_SECOND,
         Kind::Int { min: 1, max: 1000 },
         None,
-        "What the server allows on one connection, in messages a second: subscription messages and pings are spread evenly below it, \
-         and a pong has room. Without it they are sent at once.",
+        "The server's rate limit per connection, in messages per second. Subscription messages and pings are spread evenly below it, \
+         with headroom for a pong. If unset, they are sent at once.",
     ),
     key(
         SUBSCRIBE_AFTER,
         Kind::Text,
         None,
-        "The message for which the server is waited for before the first subscription message is sent; * is any. It is no record. \
-         How a match is written: docs/feeds.md.",
+        "Match for a server greeting to wait for before the first subscription message is sent; * matches any message. The greeting is not \
+         written to Kafka. See docs/feeds.md for the match syntax.",
     ),
     key(
         ACK_MATCH,
         Kind::Text,
         None,
-        "The answer to a subscription message that was accepted. The next one is sent after it, and the subscription stands with the \
-         last. Such answers are no records, whenever they come.",
+        "Match for the acknowledgement of a subscription message. Each message is sent after the previous one is acknowledged, and the last \
+         acknowledgement completes the subscription. Matching messages are never written to Kafka.",
     ),
     key(
         ACK_COUNT,
         Kind::Int { min: 1, max: SUBSCRIPTION_MESSAGES_MAX as i64 },
         None,
-        "How many subscription messages are answered, from the first on, where the server does not answer all: 1 for a login whose \
-         subscriptions are not acknowledged. Without it all are.",
+        "Number of subscription messages, from the first, that the server acknowledges: 1 if only a login is acknowledged. If unset, all \
+         are.",
     ),
     key(
         REJECT_MATCH,
         Kind::Text,
         None,
-        "The answer of a server that refuses. It ends the connection, whenever it comes, is shown as the reason, and is no record.",
+        "Match for a rejection by the server. Whenever it arrives, it closes the connection and is shown as the reason. It is not written to Kafka.",
     ),
     key(
         ACK_TIMEOUT_MS,
         Kind::Long { min: 100, max: 600_000 },
         Some("10000"),
-        "Limit of the wait for the server's first message, and for each acknowledgement, in milliseconds. Then the connection is made \
-         anew.",
+        "Timeout for the server's greeting and for each acknowledgement, in milliseconds. When it expires, the subscription \
+         reconnects.",
     ),
     key(
         PING_MESSAGE,
         Kind::Text,
         None,
-        "Text that is sent again and again to servers that want to hear one besides WebSocket pings. May contain references.",
+        "Text message sent periodically, for servers that need a keep-alive in addition to WebSocket pings. May contain references.",
     ),
     key(
         PING_MESSAGE_INTERVAL_MS,
         Kind::Long { min: 100, max: 3_600_000 },
         Some("20000"),
-        "Interval of that text, in milliseconds.",
+        "Interval between ping messages, in milliseconds.",
     ),
     key(
         PONG_MATCH,
         Kind::Text,
         None,
-        "The answer to that text. It is no record; where it is missing for twinfeed.websocket.pong.timeout.ms, the connection is made anew.",
+        "Match for the reply to the ping message, which is not written to Kafka. If it does not arrive within twinfeed.websocket.pong.timeout.ms, the subscription reconnects.",
     ),
     key(
         REPLY_MATCH,
         Kind::Text,
         None,
-        "Messages that ask for twinfeed.websocket.reply.message, such as a ping in JSON. They are no records.",
+        "Match for messages to answer with twinfeed.websocket.reply.message, such as a JSON ping. They are not written to Kafka.",
     ),
     key(
         REPLY_MESSAGE,
         Kind::Text,
         None,
-        "The answer to them: {\"pong\":{{/ping}}} takes the member ping over from the message, as it is written there. May contain \
-         references.",
+        "Reply to messages that match twinfeed.websocket.reply.match. {\"pong\":{{/ping}}} copies the field ping verbatim from the message. \
+         May contain references.",
     ),
     key(
         IGNORE_MATCH,
         Kind::Text,
         None,
-        "Messages that are no records, such as heartbeats, and no message for twinfeed.websocket.idle.timeout.ms.",
+        "Match for messages to ignore, such as heartbeats. They are not written to Kafka and do not reset twinfeed.websocket.idle.timeout.ms.",
     ),
     key(
         IGNORE_RESETS_IDLE,
         Kind::Flag,
         Some("false"),
-        "Whether they are one for that timeout after all: where heartbeats stop with the feed.",
+        "Whether ignored messages reset the idle timeout. For servers whose heartbeats stop when the feed does.",
     ),
     key(
         IDLE_QUIET_HOURS,
         Kind::Text,
         None,
-        "When twinfeed.websocket.idle.timeout.ms rests, in UTC: Mon-Fri 21:00-13:30, Sat, Sun. Hours that end before they begin end on \
-         the next day.",
+        "Times at which twinfeed.websocket.idle.timeout.ms is suspended, in UTC: Mon-Fri 21:00-13:30, Sat, Sun. A range whose end is before \
+         its start ends on the next day.",
     ),
     key(
         PAYLOAD_COMPRESSION,
         Kind::Choice(&["none", "gzip", "zlib", "deflate"]),
         Some("none"),
-        "How the server compresses messages inside binary frames. They are written uncompressed, as text where they are UTF-8, and \
-         twinfeed.websocket.message.bytes.max bounds what they hold. deflate has no header, zlib has one.",
+        "Compression that the server applies to messages inside binary frames. They are written decompressed, as text if they are UTF-8, and \
+         twinfeed.websocket.message.bytes.max limits the decompressed size. zlib has a header, deflate has none.",
     ),
     key(
         RECEIVED_PER_SECOND_MAX,
         Kind::Int { min: 10, max: 10_000_000 },
         Some("250000"),
-        "How many messages of a connection are read in a second, pings included. What a server sends beyond that waits in its socket and slows it \
-         down. The default is about what a stream carries on two cores; less keeps a feed that is not trusted from taking the time of others.",
+        "Maximum number of messages read per second on one connection, including pings. Any excess waits in the socket, which slows the server \
+         down. The default is about what a stream can carry on two cores; lower it to keep an untrusted feed from starving others.",
     ),
     key(
         AGE_MAX_MS,
         Kind::Long { min: 0, max: 30 * DAY_MS },
         Some("0"),
-        "Age in milliseconds from which a connection is made anew, one of the two within the next minute and only while its twin carries \
-         the stream; 0 never. For servers that end connections of a day: 82800000, which is 23 hours.",
+        "Maximum connection age in milliseconds; 0 disables it. An older connection reconnects within the next minute, one at a time and only \
+         while the other subscription carries the stream. For servers that close connections after a day, use 82800000 (23 hours).",
     ),
     key(
         PROXY_URL,
         Kind::Text,
         None,
-        "HTTP proxy through which the feed is reached, by CONNECT: http://user:password@host:port. May contain references.",
+        "HTTP proxy for the feed, used with CONNECT: http://user:password@host:port. May contain references.",
     ),
     key(
         REDIRECTS_MAX,
         Kind::Int { min: 0, max: 10 },
         Some("0"),
-        "How many redirects are followed at the upgrade. None leads from wss to ws, and another host gets no credentials: no token, cookie, \
-         key or certificate, only the subscription messages.",
+        "Maximum number of redirects to follow during the upgrade. A redirect from wss to ws is refused. A different host gets the subscription \
+         messages but no credentials: no token, cookie, key or certificate.",
     ),
     key(
         CLIENT_PEM,
         Kind::Password,
         None,
-        "Certificate and private key that the client shows in TLS, in PEM: ${file:/path} of a file that holds both.",
+        "TLS client certificate and private key in PEM format. Use ${file:/path} with a file that contains both.",
     ),
 ];

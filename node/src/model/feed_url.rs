@@ -1,7 +1,7 @@
-//! A WebSocket URL: checked with the messages of the connector that Twinfeed replaces, split into what a dial needs,
-//! and shown only without what may carry tokens: user info, query, and segments of the path that look like one. Used by the
-//! specification and by `feed`. Written as people write it: a host may have any script, a path or query any printable character; what goes over the
-//! wire is Punycode and percent-encoded.
+//! WebSocket URLs, used by the specification and by `feed`. A URL is validated with the error messages of the connector
+//! that Twinfeed replaces, and split into the parts needed to connect. It is shown without anything that may hold a token:
+//! user info, query, and token-like path segments. A host may be internationalised, and a path or query may contain any
+//! printable character; they are sent as Punycode and percent-encoded.
 
 use std::fmt::Write;
 
@@ -16,24 +16,24 @@ pub struct FeedUrl {
     pub public: String,
 }
 
-/// Where to connect and what to ask for, from a URL whose references are resolved. Its path may hold a token.
+/// The address and request target of a URL whose references are resolved. The path may hold a token.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Endpoint {
-    /// TLS is wanted (`wss`).
+    /// Whether to use TLS (`wss`).
     pub secure: bool,
     /// Host name in ASCII, or an address, without the brackets of IPv6.
     pub host: String,
     pub port: u16,
     /// `host` or `host:port` as written, in ASCII, for the Host header; without user info.
     pub authority: String,
-    /// Begins with `/`; percent-encoded where RFC 3986 asks for it.
+    /// Begins with `/`; percent-encoded where RFC 3986 requires it.
     pub path_and_query: String,
     /// `user:password`, percent-decoded, for basic authentication.
     pub user_info: Option<Vec<u8>>,
 }
 
 impl FeedUrl {
-    /// Checks a configured URL; a reference counts as one unknown letter.
+    /// Validates a configured URL. Each reference is treated as a single letter.
     ///
     /// # Errors
     /// The message of the original connector's validator.
@@ -41,7 +41,7 @@ impl FeedUrl {
         let text = Secret::new(text.trim());
         let endpoint = Endpoint::parse(&text.with_references_as("x"))?;
         let public = if text.parts().len() > 1 || text.is_reference() {
-            // Where a reference stands may be the host itself: show it unresolved, with the rest cut at the query.
+            // The reference may be the host itself: show it unresolved, and drop the query.
             public_url(text.expose())
         } else {
             endpoint.public()
@@ -93,7 +93,7 @@ impl Endpoint {
         Ok(Self { secure, host, port, authority, path_and_query, user_info })
     }
 
-    /// The URL without user info, query and tokens in its path.
+    /// Returns the URL without user info, query and tokens in its path.
     pub fn public(&self) -> String {
         let scheme = if self.secure { "wss" } else { "ws" };
         let path = shown_path(self.path_and_query.split('?').next().unwrap_or_default());
@@ -101,7 +101,7 @@ impl Endpoint {
     }
 }
 
-/// Name and password of a URL's user info; it may have no password.
+/// Returns `user:password` from a URL's user info, in which the password is optional.
 fn basic_credentials(user_info: &str) -> Vec<u8> {
     let mut credentials = Vec::with_capacity(user_info.len() + 1);
     let mut rest = user_info.as_bytes();
@@ -117,8 +117,8 @@ fn basic_credentials(user_info: &str) -> Vec<u8> {
     credentials
 }
 
-/// `host` or `host:port` with a host of another script in Punycode; None if it is no name of a host. What is ASCII stays
-/// as it is.
+/// Converts an internationalised host in `host` or `host:port` to Punycode, and leaves ASCII unchanged. Returns None for
+/// an invalid host name.
 fn ascii_authority(authority: &str) -> Option<String> {
     if authority.is_ascii() {
         return Some(authority.to_owned());
@@ -127,13 +127,13 @@ fn ascii_authority(authority: &str) -> Option<String> {
         Some((host, port)) => (host, format!(":{port}")),
         None => (authority, String::new()),
     };
-    // The deny list refuses letters that would become a delimiter, and so another host.
+    // The deny list refuses characters that would map to a delimiter and so change the host.
     let host = idna::domain_to_ascii_cow(host.as_bytes(), idna::AsciiDenyList::URL).ok()?;
     (!host.is_empty()).then(|| format!("{host}{port}"))
 }
 
-/// Percent-encodes what RFC 3986 does not allow in a path or query; None if there is a control character, which nobody
-/// means. An escape that is there already stays as it is.
+/// Percent-encodes the characters that RFC 3986 does not allow in a path or query, keeping existing escapes. Returns None
+/// for a control character, which is never intended.
 fn percent_encoded(path: &str) -> Option<String> {
     let mut encoded = String::with_capacity(path.len());
     for (at, letter) in path.char_indices() {
@@ -157,7 +157,7 @@ const fn default_port(secure: bool) -> u16 {
     if secure { 443 } else { 80 }
 }
 
-/// Any URL-like text without user info, query, fragment and tokens in its path. Never fails: it is for messages about bad URLs.
+/// Strips user info, query, fragment and path tokens from any URL-like text. Never fails, as it also serves invalid URLs.
 pub fn public_url(url: &str) -> String {
     let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
     let rest = rest.split(['?', '#']).next().unwrap_or_default();
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn speaks_the_words_of_the_original_validator() {
+    fn errors_use_the_messages_of_the_original_validator() {
         assert_eq!(refused("  "), "WebSocket URL cannot be null or empty");
         assert_eq!(refused("example.org/x"), "WebSocket URL must have a scheme (ws:// or wss://)");
         assert_eq!(refused("http://x"), "WebSocket URL must use ws:// or wss:// scheme, got: http");
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn splits_what_a_dial_needs() {
+    fn splits_a_url_into_the_parts_needed_to_connect() {
         let e = Endpoint::parse("WSS://user:pw@Example.org:8443/a/b?t=1#f").expect("valid");
         assert_eq!((e.secure, e.host.as_str(), e.port), (true, "Example.org", 8443));
         assert_eq!(e.user_info.as_deref(), Some(&b"user:pw"[..]));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_of_any_script_is_dialed_by_its_ascii_name() {
+    fn an_internationalised_host_is_dialed_by_its_ascii_name() {
         for (url, host, authority) in [
             ("ws://exämple.com/", "xn--exmple-cua.com", "xn--exmple-cua.com"),
             ("ws://EXÄMPLE.com:81/", "xn--exmple-cua.com", "xn--exmple-cua.com:81"),
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_or_query_is_sent_as_rfc_3986_wants_it() {
+    fn a_path_or_query_is_encoded_as_rfc_3986_requires() {
         for (url, sent) in [
             ("ws://h/€?p=a|b", "/%E2%82%AC?p=a%7Cb"),
             (r#"ws://h/a b?q={"x":"y"}"#, "/a%20b?q=%7B%22x%22:%22y%22%7D"),

@@ -1,21 +1,21 @@
-//! Keys of the Kafka Connect framework that nothing here does. One that would change what is written is refused with the
-//! reason: a mask that masks nothing leaks. Only one that cannot change a record is accepted, with a warning.
+//! Kafka Connect framework keys that Twinfeed does not implement. A key that would change the output is refused with the
+//! reason, since ignoring it could leak data. Only a key that cannot change a record is accepted, with a warning.
 
-/// What becomes of a key that has no effect.
+/// How an unimplemented key is handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// Records, or where they go, would differ from what it asks for.
+    /// The records or their destination would differ from what the key requests.
     Refused,
-    /// Nothing that is written depends on it.
+    /// The output does not depend on the key.
     Ignored,
 }
 
-/// One key, or all with a prefix.
+/// The rule for one key, or for all keys with a prefix.
 #[derive(Debug, Clone, Copy)]
 pub struct ForeignKey {
     /// The key; a prefix when it ends in a dot.
     pub name: &'static str,
-    /// Values, or items of a list, that ask for what happens anyway.
+    /// Values, or list items, that request what Twinfeed does anyway.
     pub same: &'static [&'static str],
     pub fate: Fate,
     /// Completes "it …".
@@ -30,30 +30,34 @@ const fn ignored(name: &'static str, same: &'static [&'static str], why: &'stati
     ForeignKey { name, same, fate: Fate::Ignored, why }
 }
 
-const RETRIES: &str = "has no effect: what transforms and converters fail with once they fail with always, and Kafka is tried again for ever";
-const DEFAULT_GROUP: &str = "would leave topics out of the group that is for all that are in no other; only those that topic.creation.groups lists choose";
-const PROVIDERS: &str = "cannot change what references mean; a node has ${env:…}, ${file:…} and ${directory:…}, and its secrets.* say what they may name";
-const CLIENT: &str = "belongs to the node: set it in node.toml under [kafka.properties]";
+const RETRIES: &str = "has no effect: transform and converter errors are deterministic and not retried, and Kafka is retried indefinitely";
+const DEFAULT_GROUP: &str = "would exclude topics from the default group, which covers all remaining topics; only groups listed in topic.creation.groups can select topics";
+const PROVIDERS: &str = "cannot change how references are resolved; nodes support ${env:…}, ${file:…} and ${directory:…}, restricted by their secrets.* settings";
+const CLIENT: &str = "is a node setting: set it in node.toml under [kafka.properties]";
 
-/// All of them. The longest name that fits counts.
+/// All rules. The longest matching name wins.
 pub const FOREIGN_KEYS: &[ForeignKey] = &[
     ignored("errors.retry.timeout", &["0"], RETRIES),
     ignored("errors.retry.delay.max.ms", &["60000"], RETRIES),
     ignored(
         "errors.deadletterqueue.topic.replication.factor",
         &[],
-        "has no effect: topic.creation.* says how all topics of a connector are made",
+        "has no effect: topic.creation.* applies to all topics of a connector",
     ),
-    ignored("errors.log.enable", &["false"], "changes nothing: every error is logged and an event"),
-    refused("errors.", &[], "is no setting of Kafka Connect that is known here"),
+    ignored("errors.log.enable", &["false"], "has no effect: every error is logged and reported as an event"),
+    refused("errors.", &[], "is not a known Kafka Connect setting"),
     refused(
         "topic.creation.enable",
         &["true"],
-        "belongs to a worker of Kafka Connect; twinfeed.topic.create=false is the same here",
+        "is a Kafka Connect worker setting; the equivalent is twinfeed.topic.create=false",
     ),
     refused("topic.creation.default.include", &[".*"], DEFAULT_GROUP),
     refused("topic.creation.default.exclude", &[""], DEFAULT_GROUP),
-    ignored("exactly.once.support", &[], "is not needed: every message is written exactly once whatever it says"),
+    ignored(
+        "exactly.once.support",
+        &[],
+        "is not needed: every message is written exactly once regardless of its value",
+    ),
     ignored("transaction.boundary", &[], "has no effect: twinfeed.commit.interval.ms is the time between transactions"),
     ignored(
         "transaction.boundary.",
@@ -62,7 +66,7 @@ pub const FOREIGN_KEYS: &[ForeignKey] = &[
     ),
     ignored("offsets.storage.topic", &[], "has no effect: a feed has no offsets to store"),
     ignored("tasks.max.enforce", &[], "has no effect: a connector is one stream"),
-    ignored("config.action.reload", &[], "has no effect: references are resolved anew at each connection"),
+    ignored("config.action.reload", &[], "has no effect: references are resolved again for each connection"),
     ignored("connector.plugin.version", &[], "has no effect: the connector is part of the node"),
     refused("config.providers", &["", "env", "file", "directory"], PROVIDERS),
     refused("config.providers.env.class", &["org.apache.kafka.common.config.provider.EnvVarConfigProvider"], PROVIDERS),
@@ -77,7 +81,7 @@ pub const FOREIGN_KEYS: &[ForeignKey] = &[
     refused("consumer.override.", &[], CLIENT),
 ];
 
-/// The rule for `name`, if it is one of these keys.
+/// Returns the rule for `name`, if there is one.
 pub fn foreign_key(name: &str) -> Option<&'static ForeignKey> {
     let fits = |key: &&ForeignKey| if key.name.ends_with('.') { name.starts_with(key.name) } else { name == key.name };
     FOREIGN_KEYS.iter().filter(fits).max_by_key(|key| key.name.len())
@@ -88,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_name_counts_and_every_name_is_there_once() {
+    fn the_longest_name_wins_and_names_are_unique() {
         for (index, key) in FOREIGN_KEYS.iter().enumerate() {
             assert!(FOREIGN_KEYS[..index].iter().all(|other| other.name != key.name), "{}", key.name);
         }

@@ -1,3 +1,3 @@
-//! Frames and what a feed tells its writer: the writer's own words.
+//! Frames and feed events, re-exported from the writer crate.
 
 pub use twinfeed_writer::frame::{EndKind, FeedEvent, Frame, FrameKind};

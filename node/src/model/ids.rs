@@ -1,15 +1,15 @@
-//! Identities. A node id is random and dies with its disk; a name is what people type.
+//! Identifiers. A node id is random and lasts as long as the node's disk; users refer to nodes by name.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 pub use twinfeed_writer::{Epoch, NodeId, StreamId};
 
-/// The cluster's identity, a UUID made once at bootstrap; every message between nodes carries it.
+/// The cluster's id, a UUID generated once at bootstrap. Every message between nodes carries it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, Default)]
 pub struct ClusterId(pub String);
 
-/// A fencing domain: one `transactional.id`, one producer. It has the name of its first connector.
+/// The id of a fencing domain: one `transactional.id`, one producer. Named after its first connector.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct WriterId(pub String);
 

@@ -1,6 +1,6 @@
-//! What a message of a feed must be to count as a greeting, an acknowledgement or a refusal: the one match language of all
-//! connector keys that end in `.match`. The specification parses it, `feed` asks it about messages. It never fails on a
-//! message, however broken, and reads no deeper into one than a condition says.
+//! The match language of all connector keys that end in `.match`, which recognises a feed's greetings, acknowledgements
+//! and rejections. The specification parses a match and `feed` evaluates it. Evaluation never fails, however malformed
+//! the message, and parses no deeper than a condition requires.
 
 use std::{borrow::Cow, fmt};
 
@@ -9,10 +9,10 @@ use serde_json::value::RawValue;
 use twinfeed_dedup::{PointerError, pointer_names};
 
 /// The language in one sentence, for the documentation of keys and for errors.
-pub const LANGUAGE: &str = "/a/b=text (a member by its JSON pointer), /a/b (it is there), 'text' (the message contains it), =text (that is all it \
-     says), or * (any message), joined by && and ||";
+pub const LANGUAGE: &str = "/a/b=text (the field at a JSON pointer has this value), /a/b (the field exists), 'text' (the message contains it), \
+     =text (the whole message equals it), or * (any message), joined by && and ||";
 
-/// Conditions on a message: all of one of the lists must hold.
+/// Conditions on a message. It matches if all conditions of any one list hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MessageMatch {
     any_of: Vec<Vec<Condition>>,
@@ -32,10 +32,10 @@ enum Condition {
 pub struct Pointer(Vec<String>);
 
 impl MessageMatch {
-    /// Reads a match.
+    /// Parses a match.
     ///
     /// # Errors
-    /// Where it stops being one.
+    /// The syntax error and where it is.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut any_of = vec![Vec::new()];
         let mut rest = text.trim();
@@ -57,26 +57,26 @@ impl MessageMatch {
         }
     }
 
-    /// Whether every message is one.
+    /// Returns whether every message matches.
     pub fn is_any(&self) -> bool {
         self.any_of.iter().any(|all| all.iter().all(|condition| *condition == Condition::Anything))
     }
 
-    /// Whether `message` is such a message.
+    /// Returns whether `message` matches.
     pub fn is(&self, message: &[u8]) -> bool {
         self.any_of.iter().any(|all| all.iter().all(|condition| condition.holds(message)))
     }
 }
 
 impl Condition {
-    /// The condition at the beginning of `text`, and what follows it.
+    /// Parses the condition at the start of `text`, and returns it with the rest.
     fn parse(text: &str) -> Result<(Self, &str), String> {
         if let Some(rest) = text.strip_prefix('*') {
             return Ok((Self::Anything, rest.trim_start()));
         }
         if let Some((quoted, rest)) = quoted(text)? {
             if quoted.is_empty() {
-                return Err("every message contains an empty text; * is any message".into());
+                return Err("an empty string matches every message; use * for that".into());
             }
             return Ok((Self::Contains(quoted.to_owned()), rest));
         }
@@ -96,7 +96,7 @@ impl Condition {
             }
         };
         if value.is_empty() && !text[..text.len() - rest.len()].trim_end().ends_with(['\'', '"']) {
-            return Err(format!("{pointer}= says nothing; an empty text is ''"));
+            return Err(format!("{pointer}= has no value; write '' for an empty string"));
         }
         let value = value.to_owned();
         let condition = match pointer {
@@ -117,42 +117,42 @@ impl Condition {
     }
 }
 
-/// Where a condition ends that begins without a quote.
+/// Returns the end of an unquoted condition.
 fn end(text: &str) -> usize {
     ["&&", "||"].into_iter().filter_map(|operator| text.find(operator)).min().unwrap_or(text.len())
 }
 
-/// A text in quotes at the beginning of `text`, and what follows it. There are no escapes: the other quote may stand inside.
+/// Returns the quoted string at the start of `text`, and the rest. There are no escapes: use the other kind of quote.
 fn quoted(text: &str) -> Result<Option<(&str, &str)>, String> {
     let Some(quote) = text.chars().next().filter(|first| matches!(first, '\'' | '"')) else { return Ok(None) };
     match text[1..].split_once(quote) {
         Some((inside, rest)) => Ok(Some((inside, rest.trim_start()))),
-        None => Err(format!("no {quote} closes {text}")),
+        None => Err(format!("missing closing {quote} in {text}")),
     }
 }
 
 fn contains(message: &[u8], text: &[u8]) -> bool {
     match (std::str::from_utf8(message), std::str::from_utf8(text)) {
-        // The standard library searches texts in linear time, and bytes not at all.
+        // The standard library has a linear-time search for strings, but none for bytes.
         (Ok(message), Ok(text)) => message.contains(text),
         _ => message.windows(text.len()).any(|window| window == text),
     }
 }
 
 impl Pointer {
-    /// Reads a pointer to a member.
+    /// Parses a JSON pointer.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The reason why it is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
         pointer_names(text).map(Self).map_err(|why| match why {
-            PointerError::NoSlash => format!("{text} is no JSON pointer such as /a/b"),
-            _ => format!("in the JSON pointer {text}, ~ must be ~0 and / inside a name ~1"),
+            PointerError::NoSlash => format!("{text} is not a JSON pointer such as /a/b"),
+            _ => format!("in the JSON pointer {text}, ~ must be ~0 and / inside a name must be ~1"),
         })
     }
 
-    /// What it points to in `message`, as it is written there. None: nothing, or the message is no JSON up to its end. What
-    /// follows the JSON is not looked at: some protocols end a message with a separator.
+    /// Returns the raw JSON that the pointer selects in `message`, or None if it is absent or the JSON is invalid. Data
+    /// after the JSON is ignored, since some protocols end a message with a separator.
     pub fn find<'a>(&self, message: &'a [u8]) -> Option<&'a str> {
         let mut found = std::str::from_utf8(message).ok()?;
         for token in &self.0 {
@@ -167,7 +167,7 @@ impl Pointer {
         Some(found)
     }
 
-    /// The same as a text: what a text says, and anything else as it is written.
+    /// Like `find`, but returns a JSON string unquoted and unescaped.
     pub fn text<'a>(&self, message: &'a [u8]) -> Option<Cow<'a, str>> {
         let found = self.find(message)?;
         let text = if found.starts_with('"') { serde_json::from_str::<String>(found).ok() } else { None };
@@ -175,7 +175,7 @@ impl Pointer {
     }
 }
 
-/// Takes one member of an object or array and passes over the others, without a call per level: nesting costs no stack.
+/// Extracts one member of an object or array and skips the others without recursion, so nesting uses no stack.
 struct Member<'t>(&'t str);
 
 impl<'de> Visitor<'de> for Member<'_> {
@@ -189,7 +189,7 @@ impl<'de> Visitor<'de> for Member<'_> {
         let mut found = None;
         while let Some(is_it) = members.next_key_seed(Named(self.0))? {
             if is_it {
-                // The last of several counts, as in every browser.
+                // The last duplicate wins, as in browsers.
                 found = Some(members.next_value()?);
             } else {
                 members.next_value::<IgnoredAny>()?;
@@ -211,7 +211,7 @@ impl<'de> Visitor<'de> for Member<'_> {
     }
 }
 
-/// Whether a key is this name.
+/// Deserialises a key to whether it equals this name.
 struct Named<'t>(&'t str);
 
 impl<'de> DeserializeSeed<'de> for Named<'_> {

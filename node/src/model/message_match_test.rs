@@ -1,4 +1,4 @@
-//! Tests of the match language: what venues say, what is no match, and messages that are made to hurt.
+//! Tests of the match language: real feed messages, syntax errors, and hostile messages.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn is(text: &str, message: &str) -> bool {
 }
 
 #[test]
-fn what_venues_say_can_be_told_apart() {
+fn messages_of_real_feeds_can_be_distinguished() {
     let kraken = r#"{"channelID":992,"event":"subscriptionStatus","pair":"XMR/USD","status":"subscribed"}"#;
     let binance = r#"{"result":null,"id":1}"#;
     let polygon = r#"[{"ev":"status","status":"auth_success","message":"authenticated"}]"#;
@@ -44,7 +44,7 @@ fn what_venues_say_can_be_told_apart() {
 }
 
 #[test]
-fn a_text_is_compared_by_what_it_says_and_names_by_their_escapes() {
+fn strings_and_names_are_compared_after_unescaping() {
     assert!(is("/a=é", r#"{"a":"\u00e9"}"#) && is("/é=1", r#"{"\u00e9":1}"#));
     assert!(is("/a=1", r#"{"a":"1"}"#) && is("/a=1", r#"{"a":1}"#) && !is("/a=1", r#"{"a":1.0}"#));
     assert!(is("/a=''", r#"{"a":""}"#) && is("/a~1b~0c=x", r#"{"a/b~c":"x"}"#) && is("/", r#"{"":0}"#));
@@ -64,23 +64,23 @@ fn no_message_makes_it_fail() {
     }
     assert!(is("/a=1", r#"{"b":1e400,"c":[[[]]],"a":1}"#));
     let closed = format!(r#"{{"x":{}{},"a":1}}"#, "[".repeat(100_000), "]".repeat(100_000));
-    assert!(is("/a=1", &closed), "what is passed over may be as deep as it likes");
+    assert!(is("/a=1", &closed), "skipped values may be nested to any depth");
     let binary = MessageMatch::parse("'ab' || /a").expect("a match");
     assert!(binary.is(b"\xffab") && !binary.is(b"\xff{\"a\":1}") && !binary.is(b"\xff"));
 }
 
 #[test]
-fn what_is_no_match_is_refused_with_the_place() {
+fn an_invalid_match_is_refused_with_the_position() {
     for (text, why) in [
         ("", "found nothing"),
         ("subscribed", "found subscribed"),
-        ("/a=", "an empty text is ''"),
+        ("/a=", "write '' for an empty string"),
         ("/a=x &&", "found nothing"),
         ("/a=x || ", "found nothing"),
         ("'x' /a", "expected && or || before /a"),
-        ("'x", "no ' closes 'x"),
-        ("/a='x", "no ' closes 'x"),
-        ("''", "* is any message"),
+        ("'x", "missing closing ' in 'x"),
+        ("/a='x", "missing closing ' in 'x"),
+        ("''", "use * for that"),
         ("/a~b", "~ must be ~0"),
     ] {
         let refusal = MessageMatch::parse(text).expect_err(text);
@@ -88,9 +88,9 @@ fn what_is_no_match_is_refused_with_the_place() {
     }
 }
 
-/// What public feeds have sent to a new connection: greeting or acknowledgement, in the words of the documentation.
+/// Checks the documented matches against greetings and acknowledgements recorded from public feeds.
 #[test]
-fn the_examples_of_the_documentation_fit_what_feeds_send() {
+fn the_examples_of_the_documentation_match_what_feeds_send() {
     let page = include_str!("../../../docs/feeds.md");
     let rows = page.lines().skip_while(|line| !line.starts_with("| feed |")).skip(2);
     let rows: Vec<Vec<&str>> =

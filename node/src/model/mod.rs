@@ -1,5 +1,5 @@
-//! The words that all rooms share: ids, nodes, connectors, assignments, commands, reports, frames, events.
-//! Plain data with serde where it is stored or sent; no behaviour beyond checking itself. It imports no other room.
+//! Types shared by all modules: ids, nodes, connectors, assignments, commands, reports, frames and events.
+//! Plain data, with serde where it is stored or sent, and no behaviour beyond validation. Imports no other module.
 
 pub mod access;
 pub mod calendar;

@@ -1,5 +1,5 @@
-//! A network of IP addresses, and a range of ports, as an operator writes them down. Used by the node's configuration and by whoever
-//! decides what may be dialed. Pure.
+//! IP networks and port ranges as an operator writes them. Used by the node's configuration and by the checks of which
+//! addresses may be dialed. Pure.
 
 use std::{
     fmt,
@@ -7,11 +7,11 @@ use std::{
     ops::RangeInclusive,
 };
 
-/// Addresses that begin with the same bits.
+/// An IP network: the addresses with a common prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Network {
     first: IpAddr,
-    /// How many bits are the same.
+    /// The prefix length in bits.
     length: u8,
 }
 
@@ -24,9 +24,9 @@ const fn v6(first: [u16; 8], length: u8) -> Network {
     Network { first: IpAddr::V6(Ipv6Addr::new(a, b, c, d, e, f, g, h)), length }
 }
 
-/// The host itself.
+/// Loopback addresses.
 pub const LOOPBACK: &[Network] = &[v4(127, 0, 0, 0, 8), v6([0, 0, 0, 0, 0, 0, 0, 1], 128)];
-/// What nobody routes on the Internet: RFC 1918, carriers' NAT, benchmarks, unique local and the former site-local addresses.
+/// Addresses not routed on the Internet: RFC 1918, carrier-grade NAT, benchmarking, unique local and former site-local.
 pub const PRIVATE: &[Network] = &[
     v4(10, 0, 0, 0, 8),
     v4(172, 16, 0, 0, 12),
@@ -36,9 +36,10 @@ pub const PRIVATE: &[Network] = &[
     v6([0xfc00, 0, 0, 0, 0, 0, 0, 0], 7),
     v6([0xfec0, 0, 0, 0, 0, 0, 0, 0], 10),
 ];
-/// The own link, whose services trust whoever reaches them.
+/// Link-local addresses, whose services trust any client that reaches them.
 pub const LINK_LOCAL: &[Network] = &[v4(169, 254, 0, 0, 16), v6([0xfe80, 0, 0, 0, 0, 0, 0, 0], 10)];
-/// Where clouds hand out credentials to whoever asks from inside: of AWS (its containers, too), Azure, Google, Alibaba and Oracle.
+/// Cloud metadata services, which hand out credentials to any local client: AWS (also containers), Azure, Google,
+/// Alibaba and Oracle.
 pub const METADATA: &[Network] = &[
     v4(169, 254, 169, 254, 32),
     v4(169, 254, 170, 2, 32),
@@ -50,7 +51,7 @@ pub const METADATA: &[Network] = &[
     v6([0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x23], 128),
     v6([0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254], 128),
 ];
-/// No host at all: a connect to the unspecified address reaches the own one.
+/// Addresses that identify no host. A connection to the unspecified address reaches the local host.
 pub const NO_HOST: &[Network] = &[
     v4(0, 0, 0, 0, 8),
     v4(224, 0, 0, 0, 4),
@@ -58,26 +59,27 @@ pub const NO_HOST: &[Network] = &[
     v6([0, 0, 0, 0, 0, 0, 0, 0], 96),
     v6([0xff00, 0, 0, 0, 0, 0, 0, 0], 8),
 ];
-/// Ways to v4 addresses that cannot be read from them: Teredo, and translators of one's own (RFC 8215).
+/// Tunnels to IPv4 addresses that cannot be derived from the IPv6 address: Teredo and local translators (RFC 8215).
 pub const TUNNELS: &[Network] = &[v6([0x2001, 0, 0, 0, 0, 0, 0, 0], 32), v6([0x64, 0xff9b, 1, 0, 0, 0, 0, 0], 48)];
 
 impl Network {
-    /// Reads `10.0.0.0/8`, `fd00::/8`, a single address, or the name of several networks: `loopback`, `private`.
+    /// Parses `10.0.0.0/8`, `fd00::/8`, a single address, or the name of a set of networks: `loopback` or `private`.
     ///
     /// # Errors
-    /// What is wrong and how it is written.
+    /// A message with the problem and the correct syntax.
     pub fn parse(text: &str) -> Result<Vec<Self>, String> {
         match text {
             "loopback" => return Ok(LOOPBACK.to_vec()),
             "private" => return Ok(PRIVATE.to_vec()),
             _ => {}
         }
-        let no_network =
-            || format!("`{text}` is no network: write 10.0.0.0/8, fd00::/8, one address, `loopback` or `private`");
+        let no_network = || {
+            format!("`{text}` is not a network: write 10.0.0.0/8, fd00::/8, a single address, `loopback` or `private`")
+        };
         let (address, length) = text.split_once('/').map_or((text, None), |(address, length)| (address, Some(length)));
         let first: IpAddr = address.parse().map_err(|_| no_network())?;
         if matches!(first, IpAddr::V6(v6) if v6.to_ipv4_mapped().is_some()) {
-            return Err(format!("`{text}` is an IPv4 address in IPv6: write it as IPv4"));
+            return Err(format!("`{text}` is an IPv4-mapped IPv6 address: write it as IPv4"));
         }
         let bits = if first.is_ipv4() { 32 } else { 128 };
         let length = length.map_or(Ok(bits), str::parse).map_err(|_| no_network())?;
@@ -86,22 +88,22 @@ impl Network {
         }
         let network = Self { first: Self { first, length }.begin(first), length };
         if network.first != first {
-            return Err(format!("`{text}` names a host of a network: write {network}"));
+            return Err(format!("`{text}` has host bits set: write {network}"));
         }
         Ok(vec![network])
     }
 
-    /// Whether the address is one of them.
+    /// Returns whether the address is in this network.
     pub fn contains(&self, address: IpAddr) -> bool {
         self.first.is_ipv4() == address.is_ipv4() && self.begin(address) == self.first
     }
 
-    /// The more bits are the same, the narrower the network.
+    /// Returns the prefix length. A longer prefix is a narrower network.
     pub fn length(&self) -> u8 {
         self.length
     }
 
-    /// The first address of the network of this length that holds `address`.
+    /// Returns `address` masked to this network's prefix length.
     fn begin(&self, address: IpAddr) -> IpAddr {
         match address {
             IpAddr::V4(v4) => {
@@ -122,15 +124,15 @@ impl fmt::Display for Network {
     }
 }
 
-/// Reads `443` or `8000-8999`.
+/// Parses `443` or `8000-8999`.
 ///
 /// # Errors
-/// What is wrong and how it is written.
+/// A message with the problem and the correct syntax.
 pub fn ports(text: &str) -> Result<RangeInclusive<u16>, String> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     match (first.trim().parse(), last.trim().parse()) {
         (Ok(first), Ok(last)) if 0 < first && first <= last => Ok(first..=last),
-        _ => Err(format!("`{text}` is no port: write 443, or 8000-8999")),
+        _ => Err(format!("`{text}` is not a port or port range: write 443 or 8000-8999")),
     }
 }
 
@@ -143,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_holds_what_begins_like_it() {
+    fn a_network_contains_the_addresses_with_its_prefix() {
         for (network, inside, outside) in [
             ("10.0.0.0/8", "10.255.0.1", "11.0.0.0"),
             ("10.1.2.3", "10.1.2.3", "10.1.2.4"),
@@ -161,17 +163,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_network_is_refused_with_the_way_to_write_it() {
+    fn an_invalid_network_is_refused_with_the_correct_syntax() {
         for (wrong, hint) in [
             ("10.1.2.3/8", "write 10.0.0.0/8"),
             ("fd00::1/8", "write fd00::/8"),
             ("::ffff:10.0.0.1", "write it as IPv4"),
-            ("10.0.0.0/33", "is no network"),
-            ("10.0.0.0/", "is no network"),
-            ("10.0.0.0/-1", "is no network"),
-            ("010.0.0.1", "is no network"),
-            ("example.org", "is no network"),
-            ("", "is no network"),
+            ("10.0.0.0/33", "is not a network"),
+            ("10.0.0.0/", "is not a network"),
+            ("10.0.0.0/-1", "is not a network"),
+            ("010.0.0.1", "is not a network"),
+            ("example.org", "is not a network"),
+            ("", "is not a network"),
         ] {
             let refusal = Network::parse(wrong).expect_err(wrong);
             assert!(refusal.contains(hint), "{refusal}");

@@ -1,5 +1,5 @@
-//! Hours in which a feed is expected to be silent, such as nights and weekends of a market. Pure: the time is an argument. Read by the
-//! specification, asked by `feed` before it takes silence for a fault.
+//! Hours in which a feed is expected to be silent, such as a market's nights and weekends. Parsed by the specification,
+//! and checked by `feed` before it treats silence as a fault. Pure: time is an argument.
 
 const MINUTES_OF_DAY: u64 = 24 * 60;
 const MINUTES_OF_WEEK: u64 = 7 * MINUTES_OF_DAY;
@@ -13,14 +13,15 @@ pub struct QuietHours {
 }
 
 impl QuietHours {
-    /// Reads a list such as `Mon-Thu 21:00-13:30, Fri 21:00-24:00, Sat, Sun`. Hours that end before they begin end on the next day.
+    /// Parses a list such as `Mon-Thu 21:00-13:30, Fri 21:00-24:00, Sat, Sun`. A range whose end is before its start ends
+    /// on the next day.
     ///
     /// # Errors
-    /// The part that cannot be read.
+    /// A message that quotes the invalid part.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut spans = Vec::new();
         for part in text.split(',').map(str::trim) {
-            let unreadable = || format!("{part:?} is neither days, hours, nor days and hours");
+            let unreadable = || format!("{part:?} is not a day range, a time range, or both");
             let mut words = part.split_whitespace();
             let first = words.next().ok_or_else(unreadable)?;
             let (days, hours) = match days(first) {
@@ -38,7 +39,7 @@ impl QuietHours {
         Ok(Self { spans })
     }
 
-    /// Whether silence is expected at this time, in milliseconds since 1970.
+    /// Returns whether silence is expected at this time, in milliseconds since 1970.
     pub fn hold(&self, wall_ms: u64) -> bool {
         // 1970 began on a Thursday.
         let minute = (wall_ms / 60_000 + 3 * MINUTES_OF_DAY) % MINUTES_OF_WEEK;
@@ -46,7 +47,7 @@ impl QuietHours {
     }
 }
 
-/// `Mon` or `Mon-Fri`.
+/// Parses `Mon` or `Mon-Fri`.
 fn days(text: &str) -> Option<(u64, u64)> {
     let day = |name: &str| DAYS.iter().position(|day| day.eq_ignore_ascii_case(name)).map(|day| day as u64);
     match text.split_once('-') {
@@ -55,7 +56,7 @@ fn days(text: &str) -> Option<(u64, u64)> {
     }
 }
 
-/// `21:00-13:30` in minutes of a day.
+/// Parses `21:00-13:30` into minutes of the day.
 fn span(text: &str) -> Option<(u64, u64)> {
     let minute = |time: &str| {
         let (hour, minute) = time.split_once(':')?;
@@ -99,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn hours_pass_midnight_and_days_the_end_of_the_week() {
+    fn hours_wrap_at_midnight_and_days_at_the_end_of_the_week() {
         let every_day = QuietHours::parse("22:00-02:00").expect("valid");
         assert!(every_day.hold(at(6, 23, 0)) && every_day.hold(at(0, 1, 59)) && !every_day.hold(at(0, 2, 0)));
         let weekend = QuietHours::parse("Sat-Mon").expect("valid");
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_named() {
+    fn an_invalid_part_is_named() {
         for bad in [
             "",
             "Mon,",
@@ -122,7 +123,7 @@ mod tests {
             "Mon-",
         ] {
             let refusal = QuietHours::parse(bad).expect_err(bad);
-            assert!(refusal.ends_with("is neither days, hours, nor days and hours"), "{refusal}");
+            assert!(refusal.ends_with("is not a day range, a time range, or both"), "{refusal}");
         }
     }
 }

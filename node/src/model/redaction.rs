@@ -1,6 +1,6 @@
-//! What of a connector configuration may be shown: by the admin API, in logs and in events. Decides per key and, inside
-//! headers, subscription messages and URLs, per part; `sensitive` has the rule. It never resolves a reference, and
-//! references stay visible.
+//! Redaction of connector configurations for the admin API, logs and events. It works per key and, inside headers,
+//! subscription messages and URLs, per part; `sensitive` decides what is secret. References are never resolved and stay
+//! visible.
 
 use serde_json::Value;
 
@@ -16,7 +16,7 @@ use super::{
     spec_keys as keys,
 };
 
-/// Members that say what a message is for.
+/// Names of the fields that state a message's operation.
 const OPERATIONS: [&str; 27] = [
     "action",
     "call",
@@ -46,16 +46,16 @@ const OPERATIONS: [&str; 27] = [
     "target",
     "type",
 ];
-/// First words of a header's value that is a credential.
+/// Authentication schemes that mark a header value as a credential.
 const SCHEMES: [&str; 5] = ["basic ", "bearer ", "digest ", "hmac ", "token "];
 
-/// The configuration as it may be shown: secrets replaced by `[hidden]`, URLs without user info, query and tokens.
-/// References to secrets stay visible, they reveal nothing.
+/// Returns the configuration for display: secrets replaced by `[hidden]`, URLs without user info, query and tokens.
+/// References to secrets stay visible, since they reveal nothing.
 pub fn redacted_config(config: &Config) -> Config {
     config.iter().map(|(key, value)| (key.clone(), redacted_value(key, value))).collect()
 }
 
-/// The configuration for tools that compare it with what they sent: each value as it was given, unless there is a secret in it.
+/// Returns the configuration for tools that compare it with what they sent: values are unchanged unless they hold a secret.
 pub fn echoed_config(config: &Config) -> Config {
     let echoed = |(key, value): (&String, &String)| match key.as_str() {
         keys::WEBSOCKET_URL | keys::SECONDARY_URL if !is_secret_url(value) => value.clone(),
@@ -64,7 +64,7 @@ pub fn echoed_config(config: &Config) -> Config {
     config.iter().map(|pair| (pair.0.clone(), echoed(pair))).collect()
 }
 
-/// Whether user info, a part of the path or a parameter may be a secret.
+/// Returns whether the user info, a path segment or a query parameter may be a secret.
 fn is_secret_url(url: &str) -> bool {
     let (place, query) = url.trim().split_once(['?', '#']).unwrap_or((url.trim(), ""));
     public_url(place) != place || query.split('&').any(|parameter| !parameter.is_empty() && suspicious(parameter))
@@ -85,7 +85,7 @@ fn redacted_value(key: &str, value: &str) -> String {
         SUBPROTOCOLS if is_secret_header("Sec-WebSocket-Protocol", value) => HIDDEN.into(),
         _ if keys::definition(key).is_some() => value.into(),
         _ if sensitive(key) => unless_reference(value),
-        // Somebody else's key: whatever it is for, a URL's user info is a password.
+        // An unknown key: whatever it is for, the user info of a URL holds a password.
         _ if value.contains("://") && value.contains('@') => public_url(value.trim()),
         _ => value.into(),
     }
@@ -95,7 +95,7 @@ fn unless_reference(value: &str) -> String {
     if value.is_empty() || Secret::new(value.trim()).is_reference() { value.into() } else { HIDDEN.into() }
 }
 
-/// Headers as `name:value,name:value`. What stands behind a comma inside a value is as secret as what is before it.
+/// Redacts headers in the form `name:value,name:value`. Text after a comma inside a secret value is also secret.
 fn redacted_pairs(text: &str) -> String {
     let mut shown = Vec::new();
     let mut secret = false;
@@ -125,7 +125,7 @@ fn is_secret_header(name: &str, value: &str) -> bool {
     sensitive(name) || SCHEMES.iter().any(|scheme| lower.starts_with(scheme)) || parts.any(looks_like_token)
 }
 
-/// Headers as a JSON object; what is none is hidden whole.
+/// Redacts headers given as a JSON object. Anything else is hidden entirely.
 fn redacted_headers(text: &str) -> String {
     let Ok(Value::Object(mut headers)) = serde_json::from_str::<Value>(text) else { return HIDDEN.into() };
     let mut hidden = false;
@@ -144,10 +144,10 @@ fn redacted_headers(text: &str) -> String {
     if hidden { Value::Object(headers).to_string() } else { text.to_owned() }
 }
 
-/// A list of messages: texts are messages of their own.
+/// Redacts a JSON list of messages, in which each string is a message of its own.
 fn redacted_messages(text: &str) -> String {
     let Ok(Value::Array(mut messages)) = serde_json::from_str::<Value>(text) else { return redacted_message(text) };
-    // Words sent one by one may be a login, too: `["login", "name", "password"]`.
+    // Separate messages may also form a login: `["login", "name", "password"]`.
     let login = messages.iter().position(is_login_word);
     let mut hidden = false;
     for (index, message) in messages.iter_mut().enumerate() {
@@ -167,7 +167,7 @@ fn redacted_messages(text: &str) -> String {
     if hidden { Value::Array(messages).to_string() } else { text.to_owned() }
 }
 
-/// A subscription message with what is secret in it hidden; unchanged if nothing is.
+/// Redacts a subscription message. Returns it unchanged if it holds no secret.
 fn redacted_message(text: &str) -> String {
     if Secret::new(text.trim()).is_reference() {
         return text.to_owned();
@@ -180,13 +180,13 @@ fn redacted_message(text: &str) -> String {
                 text.to_owned()
             }
         }
-        // Not JSON: its parts cannot be told apart, so a suspicious one is hidden as a whole.
+        // Not JSON: it cannot be split into parts, so a suspicious message is hidden entirely.
         _ if suspicious(text) => HIDDEN.into(),
         _ => text.to_owned(),
     }
 }
 
-/// The texts in messages that are hidden when the configuration is shown: a server may quote them in its answer.
+/// Returns the strings that redaction hides in these messages, since a server may quote them in its reply.
 pub fn secrets_of_messages(messages: &[String]) -> Vec<String> {
     let mut secrets = Vec::new();
     let is_login = messages.iter().any(|text| is_login_word(&Value::String(text.clone())));
@@ -205,7 +205,7 @@ pub fn secrets_of_messages(messages: &[String]) -> Vec<String> {
     secrets
 }
 
-/// The texts of `value` that `shown`, which is of the same shape, does not show.
+/// Collects the strings of `value` that are hidden in `shown`, which has the same shape.
 fn differing_texts(value: &Value, shown: &Value, found: &mut Vec<String>) {
     match (value, shown) {
         (Value::Object(value), Value::Object(shown)) => {
@@ -215,7 +215,7 @@ fn differing_texts(value: &Value, shown: &Value, found: &mut Vec<String>) {
             value.iter().zip(shown).for_each(|(value, shown)| differing_texts(value, shown, found));
         }
         (Value::String(text), shown) if shown.as_str() != Some(text) => {
-            // A message inside a message: what is secret is a part of it.
+            // The string may be a nested message, of which only a part is secret.
             found.extend(secrets_of_messages(std::slice::from_ref(text)));
             found.push(text.clone());
         }
@@ -223,14 +223,14 @@ fn differing_texts(value: &Value, shown: &Value, found: &mut Vec<String>) {
     }
 }
 
-/// A word that does nothing but name a login, and so is no secret itself.
+/// Returns whether the value is just a login keyword, and so not a secret itself.
 fn is_login_word(value: &Value) -> bool {
     const WORDS: [&str; 9] =
         ["auth", "authenticate", "authentication", "authorize", "identify", "login", "logon", "signin", "sign_in"];
     value.as_str().is_some_and(|text| WORDS.contains(&text.to_ascii_lowercase().as_str()))
 }
 
-/// Hides secret values in place, or `all` of them, and says whether there were any.
+/// Hides the secret values in place, or every value if `all` is set. Returns whether it hid any.
 fn hide(value: &mut Value, all: bool) -> bool {
     match value {
         Value::Object(members) => {
@@ -267,7 +267,7 @@ fn hide(value: &mut Value, all: bool) -> bool {
     }
 }
 
-/// A text inside a message: it may be a message itself, or a JSON web token.
+/// Redacts a string inside a message, which may be a nested message or a JSON web token.
 fn redacted_text(text: &str) -> String {
     let is_message = text.trim_start().starts_with(['{', '[']);
     let is_token = text.starts_with("eyJ") && looks_like_token(text);
@@ -284,7 +284,7 @@ fn is_operation(name: &str) -> bool {
     OPERATIONS.contains(&name.to_ascii_lowercase().as_str())
 }
 
-/// Whether a member says that its message is a login, be it in a header beside the body.
+/// Returns whether a field marks its message as a login, also from a header object next to the body.
 fn is_login(name: &str, value: &Value) -> bool {
     match value {
         Value::String(text) => is_login_word(value) || (is_operation(name) && names_login(text)),
@@ -293,7 +293,7 @@ fn is_login(name: &str, value: &Value) -> bool {
     }
 }
 
-/// A URL's path without the segments that look like tokens, such as listen keys. References stay.
+/// Returns a URL's path with token-like segments, such as listen keys, hidden. References stay.
 pub(super) fn shown_path(path: &str) -> String {
     let secret = Secret::new(path);
     let mut shown = String::new();
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_hides_whatever_it_says() {
+    fn all_values_of_a_login_are_hidden() {
         for message in [
             r#"{"op":"authKeyExpires","args":["CANARY",1700000000,"CANARY"]}"#,
             r#"{"op":"login","args":["CANARY"]}"#,
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_subscription_asks_for_stays_visible() {
+    fn subscription_requests_stay_visible() {
         for message in [
             r#"{"method":"SUBSCRIBE","params":["btcusdt@trade"],"id":1}"#,
             r#"{"op":"login","args":["${env:KEY}","${file:/s/sig}"]}"#,
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn security_of_kafka_is_hidden_unless_it_is_known_to_be_harmless() {
+    fn kafka_security_settings_are_hidden_unless_known_to_be_harmless() {
         for (key, hidden) in [
             ("producer.override.ssl.key.pem", true),
             ("producer.override.ssl.anything", true),

@@ -1,28 +1,29 @@
-//! The text that answers a message of the server, with places for members of that message: `{"pong":{{/ping}}}`. Read by the
-//! specification; `feed` resolves the references of its texts and fills the places. A place takes JSON as it is written in the message,
-//! quotes included, so that nothing a server says can become more than a value.
+//! Templates for replies to a server message, with placeholders for its fields: `{"pong":{{/ping}}}`. Parsed by the
+//! specification; `feed` resolves the references and fills the placeholders. A placeholder takes the raw JSON from the
+//! message, including quotes, so a server cannot inject more than one value.
 
 use super::{message_match::Pointer, secret::Secret};
 
-/// What stands in a place whose member the message lacks.
+/// The value of a placeholder whose field is missing from the message.
 const MISSING: &str = "null";
 
-/// Texts, each with the place behind it.
+/// A reply template: literal texts, each followed by an optional placeholder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reply<T = Secret>(Vec<(T, Option<Pointer>)>);
 
 impl Reply {
-    /// Reads a reply.
+    /// Parses a reply template.
     ///
     /// # Errors
-    /// What is wrong with a place.
+    /// The reason why a placeholder is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (mut pieces, mut rest) = (Vec::new(), text);
-        // `{{` followed by a slash stands in no JSON.
+        // `{{/` is not valid JSON syntax, so it can mark a placeholder.
         while let Some((before, place)) = rest.split_once("{{/") {
-            // What is wrong is not quoted: a secret may stand beside it.
-            let bad = |_| "a place is a JSON pointer in double braces, such as {{/id}}".to_owned();
-            let (pointer, after) = place.split_once("}}").ok_or("a place that begins with {{/ is not closed by }}")?;
+            // The error does not quote the text, which may contain a secret.
+            let bad = |_| "a placeholder must be a JSON pointer in double braces, such as {{/id}}".to_owned();
+            let (pointer, after) =
+                place.split_once("}}").ok_or("a placeholder that begins with {{/ is not closed by }}")?;
             pieces.push((Secret::new(before), Some(Pointer::parse(&format!("/{pointer}")).map_err(bad)?)));
             rest = after;
         }
@@ -30,19 +31,19 @@ impl Reply {
         Ok(Self(pieces))
     }
 
-    /// Its texts, in order.
+    /// Returns the literal texts, in order.
     pub fn texts(&self) -> impl Iterator<Item = &Secret> {
         self.0.iter().map(|(text, _)| text)
     }
 
-    /// The same with other texts, which are as many.
+    /// Returns the template with its literal texts replaced. `texts` must have one for each.
     pub fn with_texts(&self, texts: Vec<String>) -> Reply<String> {
         Reply(texts.into_iter().zip(&self.0).map(|(text, (_, place))| (text, place.clone())).collect())
     }
 }
 
 impl Reply<String> {
-    /// The answer to `message`.
+    /// Returns the reply to `message`.
     pub fn to(&self, message: &[u8]) -> String {
         let mut answer = String::new();
         for (text, place) in &self.0 {
@@ -66,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn members_of_the_message_are_taken_over_as_they_are_written() {
+    fn fields_of_the_message_are_copied_verbatim() {
         for (reply, message, expected) in [
             (r#"{"pong":{{/ping}}}"#, r#"{"ping":1492420473027}"#, r#"{"pong":1492420473027}"#),
             (r#"{"id":{{/id}},"t":{{/p/0}}}"#, r#"{"id":"a\"b","p":[{"x":1}]}"#, r#"{"id":"a\"b","t":{"x":1}}"#),
@@ -79,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_that_is_none_is_refused() {
+    fn an_invalid_placeholder_is_refused() {
         for (bad, why) in [(r#"{"pong":{{/canary}"#, "not closed"), ("{{/canary~}}", "a JSON pointer in double braces")]
         {
             let refusal = Reply::parse(bad).expect_err(bad);

@@ -1,5 +1,5 @@
-//! What each node tells the leader about itself, several times a second: the coordinator decides on it, the admin
-//! API shows it. Never stored in Raft.
+//! The reports that each node sends to the leader several times a second. The coordinator bases its decisions on them,
+//! and the admin API shows them. Never stored in Raft.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,20 +20,20 @@ pub struct NodeReport {
     pub id: NodeId,
     pub name: String,
     pub version: String,
-    /// URL of its status page; empty where none is served.
+    /// URL of the node's status page; empty if it serves none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub page: String,
-    /// On its way out: as good as draining.
+    /// The node is shutting down, and is treated as draining.
     #[serde(default)]
     pub leaving: bool,
-    /// The node can change the topic or the subscription messages of a running stream, and read a dual stream as its reserve. An older
-    /// release omits the field, and also drops it from what it relays as the leader.
+    /// The node can change the topic or the subscription messages of a running stream, and can be second standby of a dual
+    /// stream. An older release omits the field, and also drops it from the reports that it forwards as leader.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub make_before_break: bool,
     pub term: u64,
     pub last_log_index: u64,
     pub applied_index: u64,
-    /// By connector. Shared: most of a thousand are the same in the next report.
+    /// By connector. Shared, since most are unchanged in the next report.
     pub streams: BTreeMap<String, Arc<WriterReport>>,
 }
 
@@ -42,11 +42,11 @@ pub struct NodeReport {
 pub struct NodeView {
     pub report: Arc<NodeReport>,
     pub up: bool,
-    /// Milliseconds since the leader heard from the node.
+    /// Milliseconds since the leader last received a report from the node.
     pub last_contact_ms: u64,
 }
 
-/// Everything the leader knows of the nodes, by id.
+/// The leader's view of all nodes, by id.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct ClusterView {
     pub leader: NodeId,

@@ -1,18 +1,18 @@
-//! Values that must not be seen: the `Secret` wrapper, and the references that stand for a value held outside the cluster,
-//! written as those of Kafka Connect's config providers. Used by the connector specification and resolved by `feed` when it dials.
-//! Nothing here reads an environment or a file: a reference stays a reference in every output.
+//! The `Secret` wrapper, and references to values held outside the cluster, in the syntax of Kafka Connect's config
+//! providers. Used by the connector specification and resolved by `feed` when it connects. Nothing here reads the
+//! environment or a file: references stay unresolved in every output.
 
 use std::fmt;
 
-/// What stands in the place of a hidden value.
+/// The text shown instead of a hidden value.
 pub const HIDDEN: &str = "[hidden]";
-/// The token that a connector asks a server for. No provider resolves it: only what a feed is sent can hold it.
+/// The reference to a connector's OAuth 2.0 token. No provider resolves it: it is valid only in values sent to the feed.
 pub const TOKEN_REFERENCE: &str = "${oauth2:token}";
 
-/// Whatever a reference may begin with.
+/// The supported config providers.
 const PROVIDERS: [&str; 3] = ["env", "file", "directory"];
-/// The same, for people.
-pub const PROVIDERS_HINT: &str = "the providers that exist are ${env:…}, ${file:…} and ${directory:…}";
+/// The list of providers for error messages.
+pub const PROVIDERS_HINT: &str = "the supported providers are ${env:…}, ${file:…} and ${directory:…}";
 
 /// Text that is never printed. `Debug` shows `[hidden]`; there is no `Display` and no serialisation on purpose.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -44,24 +44,24 @@ impl Secret {
         Self(text.into())
     }
 
-    /// The text as configured, with references unresolved. For dialing only: never log it.
+    /// Returns the text as configured, with references unresolved. Only for connecting: never log it.
     pub fn expose(&self) -> &str {
         &self.0
     }
 
-    /// Whether there is none.
+    /// Returns whether the text is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// True when nothing but references is in the text, so that showing it reveals nothing.
+    /// Returns whether the text consists only of references, so that showing it reveals nothing.
     pub fn is_reference(&self) -> bool {
         let parts = self.parts();
         !parts.is_empty() && parts.iter().all(|part| !matches!(part, SecretPart::Literal(_)))
     }
 
-    /// What is wrong with a reference in the text, if something is: `${name:…}` of a provider that does not exist would be
-    /// sent as it stands. A `${` that does not begin a reference is literal text.
+    /// Returns the problem with the first invalid reference, if any: `${name:…}` with an unknown provider would be sent
+    /// literally. A `${` that does not begin a reference is literal text.
     pub fn bad_reference(&self) -> Option<String> {
         let mut rest = self.0.as_str();
         while let Some(start) = rest.find("${") {
@@ -74,12 +74,14 @@ impl Secret {
             match inside.find('}') {
                 None if PROVIDERS.contains(&name) => return Some(format!("the reference ${{{name}:… is not closed")),
                 None => {}
-                Some(_) if !PROVIDERS.contains(&name) => return Some(format!("${{{name}:…}} names no provider")),
+                Some(_) if !PROVIDERS.contains(&name) => {
+                    return Some(format!("${{{name}:…}} uses an unknown provider"));
+                }
                 Some(end) if name == "directory" && parse_reference(&rest[..name.len() + 1 + end]).is_none() => {
-                    return Some("${directory:…} names no file: write ${directory:/path:filename}".to_owned());
+                    return Some("${directory:…} needs a file name: write ${directory:/path:filename}".to_owned());
                 }
                 Some(end) if parse_reference(&rest[..name.len() + 1 + end]).is_none() => {
-                    return Some(format!("${{{name}:}} names nothing"));
+                    return Some(format!("the reference ${{{name}:}} is empty"));
                 }
                 Some(_) => {}
             }
@@ -87,7 +89,7 @@ impl Secret {
         None
     }
 
-    /// Splits the text at its references. What is none stays literal text.
+    /// Splits the text into references and literal text.
     pub fn parts(&self) -> Vec<SecretPart<'_>> {
         let mut parts = Vec::new();
         let (mut literal_from, mut at) = (0, 0);
@@ -110,7 +112,7 @@ impl Secret {
         parts
     }
 
-    /// The text with every reference replaced by `with`: to check the shape of a value that is not known here.
+    /// Returns the text with every reference replaced by `with`, to validate the shape of an unresolved value.
     pub fn with_references_as(&self, with: &str) -> String {
         let shown = |part: &SecretPart<'_>| match part {
             SecretPart::Token => with.to_owned(),
@@ -173,15 +175,15 @@ mod tests {
     }
 
     #[test]
-    fn a_reference_that_nobody_resolves_is_told_from_literal_text() {
+    fn an_unresolvable_reference_is_distinguished_from_literal_text() {
         for (bad, why) in [
-            ("${secrets:prod:key}", "${secrets:…} names no provider"),
-            ("a ${ENV:X}", "${ENV:…} names no provider"),
-            ("${env:A}${dir:/d:f}", "${dir:…} names no provider"),
-            ("${directory:/d}", "${directory:…} names no file: write ${directory:/path:filename}"),
-            ("${directory:/d:a/b}", "${directory:…} names no file: write ${directory:/path:filename}"),
-            ("${ env:X}", "${ env:…} names no provider"),
-            ("${env:}", "${env:} names nothing"),
+            ("${secrets:prod:key}", "${secrets:…} uses an unknown provider"),
+            ("a ${ENV:X}", "${ENV:…} uses an unknown provider"),
+            ("${env:A}${dir:/d:f}", "${dir:…} uses an unknown provider"),
+            ("${directory:/d}", "${directory:…} needs a file name: write ${directory:/path:filename}"),
+            ("${directory:/d:a/b}", "${directory:…} needs a file name: write ${directory:/path:filename}"),
+            ("${ env:X}", "${ env:…} uses an unknown provider"),
+            ("${env:}", "the reference ${env:} is empty"),
             ("${file:/x", "the reference ${file:… is not closed"),
         ] {
             assert_eq!(Secret::new(bad).bad_reference().as_deref(), Some(why), "{bad}");

@@ -1,7 +1,7 @@
-//! What is secret: the one rule for names of keys, headers and members of messages, for words that name a login, and for
-//! texts that look like a token. `redaction` and the node's own configuration show by it. In doubt a name is secret.
+//! The rules for recognising secrets: names of keys, headers and message fields, login keywords, and token-like strings.
+//! Used by `redaction` and for the node's own configuration. In doubt, a name counts as secret.
 
-/// A name that holds one of these is secret.
+/// A name that contains one of these is secret.
 const MARKS: [&str; 27] = [
     ".pem",
     "api-key",
@@ -33,7 +33,7 @@ const MARKS: [&str; 27] = [
 ];
 /// A name with one of these among its words is secret.
 const WORDS: [&str; 9] = ["otp", "pass", "pin", "psk", "pw", "pwd", "sig", "sign", "totp"];
-/// Of the security settings of a Kafka client everything is secret but these.
+/// The only security settings of a Kafka client that are not secret.
 const HARMLESS: [&str; 24] = [
     "sasl.kerberos.service.name",
     "sasl.mechanism",
@@ -60,19 +60,19 @@ const HARMLESS: [&str; 24] = [
     "ssl.truststore.location",
     "ssl.truststore.type",
 ];
-/// What stands before the name of a Kafka client's setting in the configuration of a connector.
+/// Prefixes of Kafka client settings in a connector configuration.
 const CLIENT_PREFIXES: [&str; 6] =
     ["producer.override.", "consumer.override.", "admin.override.", "producer.", "consumer.", "admin."];
 const SECURITY_FAMILIES: [&str; 3] = ["sasl.", "security.", "ssl."];
-/// Once only letters and digits are left: what a message calls a login.
+/// Login keywords, matched after removing everything but letters and digits.
 const LOGINS: [&str; 11] =
     ["apikey", "auth", "credential", "identify", "logon", "login", "passwd", "password", "signin", "signon", "token"];
-/// Fewest characters of a token.
+/// Minimum length of a token.
 const TOKEN_LENGTH_MIN: usize = 20;
-/// A run of letters alone is a token from this length on: no word is as long.
+/// Minimum length at which a run of letters alone counts as a token: no word is this long.
 const LETTERS_LENGTH_MIN: usize = 32;
 
-/// Whether the value of what has this name must not be shown.
+/// Returns whether the value of a key, header or field with this name must be hidden.
 pub fn sensitive(name: &str) -> bool {
     let lower = name.trim().to_ascii_lowercase();
     let setting = CLIENT_PREFIXES.iter().find_map(|prefix| lower.strip_prefix(prefix)).unwrap_or(&lower);
@@ -87,19 +87,19 @@ pub fn sensitive(name: &str) -> bool {
     is_key || MARKS.iter().any(|mark| lower.contains(mark)) || words.iter().any(|word| WORDS.contains(&word.as_str()))
 }
 
-/// Whether a word such as the `op` of a message names a login: what else the message says is secret then.
+/// Returns whether a word, such as the `op` of a message, denotes a login. The rest of that message is then secret.
 pub(super) fn names_login(text: &str) -> bool {
     let bare: String = text.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect();
     LOGINS.iter().any(|login| bare.contains(login))
 }
 
-/// Whether a text that is no JSON, and whose parts nobody can tell apart, may carry a secret.
+/// Returns whether unstructured text, which is not JSON, may contain a secret.
 pub(super) fn suspicious(text: &str) -> bool {
     let key = |word: &String| word == "key" || word == "keys";
     sensitive(text) || names_login(text) || words(text).iter().any(key) || looks_like_token(text.trim())
 }
 
-/// Whether a text is long and mixed as only keys and tokens are: `pqia91ma19a5s61cv6a8`, a UUID, a JWT.
+/// Returns whether a text is long and mixed like a key or token: `pqia91ma19a5s61cv6a8`, a UUID, a JWT.
 pub fn looks_like_token(text: &str) -> bool {
     if text.len() < TOKEN_LENGTH_MIN || text.chars().any(|c| c.is_whitespace() || matches!(c, '/' | ':' | '@')) {
         return false;
@@ -110,7 +110,7 @@ pub fn looks_like_token(text: &str) -> bool {
     if runs().any(|run| run.len() >= LETTERS_LENGTH_MIN || (run.len() >= TOKEN_LENGTH_MIN && mixed(run))) {
         return true;
     }
-    // `market-data-level2-snapshot-v2` is as long, but hardly ever changes between letters and digits.
+    // `market-data-level2-snapshot-v2` is just as long, but rarely alternates between letters and digits.
     let kinds: Vec<u8> = text.bytes().filter(u8::is_ascii_alphanumeric).map(kind).collect();
     let changes = kinds.windows(2).filter(|pair| pair[0] != pair[1]).count();
     mixed(text) && changes * 5 >= text.len()
@@ -124,7 +124,7 @@ fn kind(letter: u8) -> u8 {
     }
 }
 
-/// The words of a name in lower case: `X-Api-Key`, `apiKey` and `api_key` all end in `key`.
+/// Splits a name into lower-case words: `X-Api-Key`, `apiKey` and `api_key` all end in `key`.
 fn words(name: &str) -> Vec<String> {
     let mut words = vec![String::new()];
     let mut before = ' ';
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_are_told_from_words() {
+    fn tokens_are_distinguished_from_words() {
         for token in [
             "abcdefghij1234567890",
             "550e8400-e29b-41d4-a716-446655440000",

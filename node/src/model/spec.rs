@@ -48,25 +48,25 @@ pub struct ConnectorSpec {
     pub feed: FeedSpec,
     pub topic: TopicSpec,
     pub records: RecordSpec,
-    /// Time between transactions; None: as short as Kafka keeps up with.
+    /// Time between transactions; None: as short as Kafka can keep up with.
     pub commit_interval_ms: Option<u64>,
-    /// Unwritten bytes kept while Kafka is away.
+    /// Maximum unwritten bytes kept while Kafka is unavailable.
     pub buffer_bytes_max: u64,
     pub when_full: WhenFull,
-    /// How long a message may be matched to its twin.
+    /// How long a message may be matched with its copy from the other subscription.
     pub dedup_span_ms: u64,
-    /// What makes two messages copies of one.
+    /// The rule by which two messages count as copies of each other.
     pub identity: Identity,
-    /// Which messages are not written twice, though the feed repeats them.
+    /// The messages that are written only once even if the feed itself repeats them.
     pub distinct: Distinct,
-    /// How long a message waits for smaller numbers, and how long these may be missing untold.
+    /// How long a message waits for lower sequence numbers, and how long those may be missing before a gap is reported.
     pub holdback_ms: u64,
     pub lost_wait_ms: u64,
-    /// `producer.override.*` without the prefix; the kafka room decides what it allows. References are not resolved.
+    /// `producer.override.*` without the prefix; the `kafka` module decides which are allowed. References are unresolved.
     pub producer_overrides: Config,
 }
 
-/// How to subscribe. The same for both subscriptions except the URL.
+/// The subscription settings, which are the same for both subscriptions except for the URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeedSpec {
     pub primary_url: FeedUrl,
@@ -86,37 +86,37 @@ pub struct FeedSpec {
     /// None: no limit.
     pub reconnect_attempts_max: Option<u32>,
     pub connect_timeout_ms: u64,
-    /// For the TLS handshake, the upgrade, and until a subscription message is taken, each.
+    /// Timeout for each of the TLS handshake, the upgrade, and sending a subscription message.
     pub upgrade_timeout_ms: u64,
     /// 0: never.
     pub idle_timeout_ms: u64,
-    /// How long the subscription may lack what its twin has delivered, before it is connected anew. 0: for ever.
+    /// How long the subscription may be behind the other one before it reconnects. 0: no limit.
     pub behind_timeout_ms: u64,
-    /// 0: no own pings.
+    /// 0: send no pings.
     pub ping_interval_ms: u64,
     pub pong_timeout_ms: u64,
     pub message_bytes_max: usize,
-    /// Where missing messages are asked for.
+    /// The source from which missing messages are fetched.
     pub backfill: Option<BackfillSpec>,
-    /// Of binary messages, by the server itself.
+    /// Compression that the server applies inside binary messages.
     pub payload_compression: Option<Compression>,
-    /// Frames between socket and writer.
+    /// Maximum frames queued between socket and writer.
     pub queue_frames_max: usize,
-    /// Read of each connection, keep-alives and pings included.
+    /// Maximum messages read per second on each connection, including keep-alives and pings.
     pub received_per_second_max: u32,
 }
 
-/// What is wrong with one key.
+/// A validation error for one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldError {
     pub key: String,
-    /// A full sentence in Kafka Connect's words, without secrets.
+    /// A full sentence in Kafka Connect's wording, without secrets.
     pub message: String,
     /// What to do; may be empty.
     pub hint: String,
 }
 
-/// Something accepted that does not do what one may think.
+/// A setting that is accepted but may not have the expected effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
     pub key: String,
@@ -178,8 +178,8 @@ impl ConnectorSpec {
         }
     }
 
-    /// Whether a pair can change over to `next` while it runs: two subscriptions, one under each configuration, still recognise each
-    /// other's copies of the messages that they have in common.
+    /// Returns whether a running pair can do a rolling update to `next`: two subscriptions, one under each configuration,
+    /// must still recognise each other's copies of their common messages.
     pub fn rolls_to(&self, next: &Self) -> bool {
         let is_pair = self.redundancy != Redundancy::Single && next.redundancy != Redundancy::Single;
         is_pair
@@ -188,15 +188,15 @@ impl ConnectorSpec {
             && self.feed.payload_compression == next.feed.payload_compression
     }
 
-    /// Whether `next` differs only in how records are made and where they go, or adds subscriptions to a single one, so that no
-    /// connection has to be reopened.
+    /// Returns whether `next` needs no reconnect: it differs only in how records are built and routed, or adds
+    /// subscriptions to a single one.
     pub fn keeps_lines_for(&self, next: &Self) -> bool {
         let redundancy = if self.redundancy == Redundancy::Single { next.redundancy } else { self.redundancy };
         Self { records: next.records.clone(), topic: next.topic.clone(), redundancy, ..self.clone() } == *next
     }
 }
 
-/// Reads keys one by one and remembers everything that is wrong.
+/// Reads keys one by one and collects all errors and warnings.
 struct Reader<'a> {
     config: &'a Config,
     errors: Vec<FieldError>,
@@ -208,7 +208,7 @@ impl Reader<'_> {
         self.errors.push(FieldError { key: key.into(), message: message.into(), hint: hint.into() });
     }
 
-    /// Kafka's sentence for a bad value. `value` must not be a secret.
+    /// Adds an error in Kafka's wording for an invalid value. `value` must not be a secret.
     fn invalid(&mut self, key: &str, value: &str, why: &str, hint: &str) {
         self.error(key, format!("Invalid value {value} for configuration {key}: {why}"), hint);
     }
@@ -247,7 +247,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The trimmed value or the default; checked against a list of choices.
+    /// Returns the trimmed value or the default, checked against the key's choices.
     fn text(&mut self, name: &str) -> Option<String> {
         let definition = keys::definition(name).expect("the caller names a key of the table");
         let value = match self.config.get(name) {
@@ -269,7 +269,7 @@ impl Reader<'_> {
         Some(value)
     }
 
-    /// A value that is present and not blank.
+    /// Returns the value if it is present and not blank.
     fn present(&mut self, name: &str) -> Option<String> {
         self.text(name).filter(|value| !value.is_empty())
     }
@@ -296,7 +296,7 @@ impl Reader<'_> {
         self.number_of(name, &value, definition)
     }
 
-    /// The value of `name`, with type and bounds of `definition`.
+    /// Parses the value of `name` with the type and bounds of `definition`.
     fn number_of(&mut self, name: &str, value: &str, definition: &keys::KeyDefinition) -> i64 {
         let (Kind::Int { min, max } | Kind::Long { min, max }) = definition.kind else {
             unreachable!("{} is a number in the table", definition.name)
@@ -395,7 +395,7 @@ impl Reader<'_> {
         };
         if values.len() > SUBSCRIPTION_MESSAGES_MAX {
             let message = format!("More than {SUBSCRIPTION_MESSAGES_MAX} subscription messages");
-            self.error(keys::SUBSCRIPTION_MESSAGES, message, "combine them");
+            self.error(keys::SUBSCRIPTION_MESSAGES, message, "combine them into fewer messages");
         }
         let frame = |value: &RawValue| match serde_json::from_str::<String>(value.get()) {
             Ok(text) => Secret::new(text),
@@ -412,23 +412,23 @@ impl Reader<'_> {
     }
 
     fn warn_if_raw(&mut self, key: &str, secret: &Secret) {
-        // `Bearer ${env:TOKEN}` is fine: what counts is that the secret part is not in the configuration.
+        // `Bearer ${env:TOKEN}` is fine: what matters is that the secret part is not in the configuration.
         if secret.parts().iter().all(|part| matches!(part, SecretPart::Literal(_))) {
             self.warn(key, "a raw secret is stored in the cluster state; use ${env:…} or ${file:…}");
         }
     }
 }
 
-/// Checks a connector name: 1..=255 characters, no `/`, no control characters, no blanks around it.
+/// Checks a connector name: 1..=255 characters, no `/`, no control characters, no leading or trailing whitespace.
 ///
 /// # Errors
-/// Why it is refused.
+/// The reason why the name is invalid.
 pub fn check_connector_name(name: &str) -> Result<(), String> {
     if name.trim().is_empty() {
         return Err("Connector name must not be empty".into());
     }
     if name.trim() != name {
-        return Err("Connector name must not begin or end with blanks".into());
+        return Err("Connector name must not begin or end with whitespace".into());
     }
     if name.chars().count() > 255 {
         return Err("Connector name must have at most 255 characters".into());

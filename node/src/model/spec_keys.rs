@@ -1,6 +1,6 @@
 //! The table of connector configuration keys: name, type, default, bounds, importance and one line of documentation.
-//! `spec` checks values against it, the API answers `config/validate` from it, and the reference documentation of the
-//! keys is generated from it. It decides nothing itself.
+//! `spec` validates values against it, the API answers `config/validate` from it, and the reference documentation of
+//! the keys is generated from it. It holds no logic.
 
 use super::feed_keys::FEED_KEYS;
 
@@ -38,7 +38,7 @@ impl Kind {
     }
 }
 
-/// How much an operator should care.
+/// The importance of a key, as in Kafka's `ConfigDef`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Importance {
     High,
@@ -46,12 +46,12 @@ pub enum Importance {
     Low,
 }
 
-/// What happens to a number outside of its bounds.
+/// The handling of a number that is out of bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outside {
     /// An error.
     Refused,
-    /// The nearest bound is taken, with a warning: the original connector accepts any number for this key.
+    /// The nearest bound is used, with a warning, because the original connector accepts any number for this key.
     Clamped,
 }
 
@@ -114,7 +114,7 @@ pub const TOPIC_CREATE: &str = "twinfeed.topic.create";
 pub const WRITER: &str = "twinfeed.writer";
 pub const CONNECTOR_CLASS: &str = "connector.class";
 pub const TASKS_MAX: &str = "tasks.max";
-/// Read by the crate of transforms, with `transforms.*`, `predicates.*` and `*.converter`.
+/// Read by the transform crate, along with `transforms.*`, `predicates.*` and `*.converter`.
 pub const VALUE_FORMAT: &str = "twinfeed.value.format";
 pub const TRANSFORMS: &str = "transforms";
 pub const ERRORS_TOLERANCE: &str = "errors.tolerance";
@@ -125,14 +125,14 @@ pub const TOPIC_GROUPS: &str = "topic.creation.groups";
 pub const TOPIC_PARTITIONS: &str = "topic.creation.default.partitions";
 pub const TOPIC_REPLICATION_FACTOR: &str = "topic.creation.default.replication.factor";
 
-/// The most that [`MESSAGE_BYTES_MAX`] can be: producers that many connectors share are made for it.
+/// The upper bound of [`MESSAGE_BYTES_MAX`]. Shared producers are sized for it.
 pub const MESSAGE_BYTES_LARGEST: usize = 64 * 1024 * 1024;
 
 /// Prefix of the keys that only Twinfeed knows; an unknown key under it is an error.
 pub const OWN_PREFIX: &str = "twinfeed.";
 /// Prefix of the settings handed to the Kafka producer.
 pub const PRODUCER_OVERRIDE_PREFIX: &str = "producer.override.";
-/// Prefix of what is said about topics that are created: the name of a group follows, and a setting.
+/// Prefix of the topic creation settings, followed by a group name and a setting.
 pub const TOPIC_CREATION_PREFIX: &str = "topic.creation.";
 
 pub(super) const DAY_MS: i64 = 86_400_000;
@@ -163,41 +163,41 @@ impl KeyDefinition {
 
 /// The eleven keys of the Conduktor connector, with its types and defaults.
 pub const CONNECTOR_KEYS: &[KeyDefinition] = &[
-    key(WEBSOCKET_URL, Kind::Text, None, "WebSocket endpoint, ws:// or wss://. May contain references, such as ${env:…}. User info is sent as basic authentication. A host may be in any script; what a URL \
-         may not hold is percent-encoded.")
+    key(WEBSOCKET_URL, Kind::Text, None, "WebSocket endpoint, ws:// or wss://. May contain references, such as ${env:…}. User info is sent as basic authentication. The host may be internationalised, and \
+         characters that a URL does not allow are percent-encoded.")
         .required(),
-    key(KAFKA_TOPIC, Kind::Text, None, "Topic to write to: 1 to 249 of a-z A-Z 0-9 . _ -, not starting with __.")
+    key(KAFKA_TOPIC, Kind::Text, None, "Topic to write to: 1 to 249 characters of a-z A-Z 0-9 . _ -, not starting with __.")
         .required(),
     key(SUBSCRIPTION_MESSAGE, Kind::Text, None, "Text frame sent first on every connection. May contain references."),
     key(
         RECONNECT_ENABLED,
         Kind::Flag,
         Some("true"),
-        "Connect again when a connection ends. If false, the end of one is a failure of the connector.",
+        "Reconnect when a connection ends. If false, a closed connection fails the connector.",
     ),
     key(
         RECONNECT_INTERVAL_MS,
         Kind::Long { min: 1, max: DAY_MS },
         Some("5000"),
-        "Base of the reconnect backoff in milliseconds; attempt n waits 0 to interval x 2^(n-1), or as long as the \
-         server's Retry-After says, 10 min at most.",
+        "Base of the reconnect backoff in milliseconds. Attempt n waits between 0 and interval x 2^(n-1), or for the server's \
+         Retry-After, up to 10 min.",
     )
     .clamped(),
     key(
         HEADERS,
         Kind::Text,
         None,
-        "Request headers of the upgrade: name:value,name:value. May contain references. A value cannot hold a comma here; \
-         it can in twinfeed.websocket.headers. One that is given takes the place of Twinfeed's own, such as User-Agent.",
+        "Headers of the upgrade request: name:value,name:value. May contain references. For a value with a comma, use \
+         twinfeed.websocket.headers. A header set here replaces Twinfeed's own, such as User-Agent.",
     )
     .low(),
-    key(AUTH_TOKEN, Kind::Password, None, "Sent as Authorization: Bearer. Give ${env:…} or ${file:…}, not the token."),
+    key(AUTH_TOKEN, Kind::Password, None, "Token sent as Authorization: Bearer. Use ${env:…} or ${file:…} instead of a literal value."),
     key(
         MESSAGE_QUEUE_SIZE,
         Kind::Int { min: 1, max: 10_000_000 },
         Some("10000"),
-        "Frames that may wait between the socket and the writer, and at most 1 MiB or one message of them. A full queue \
-         stops the reading.",
+        "Maximum number of frames queued between the socket and the writer; the queue is also limited to 1 MiB or one message. \
+         Reading pauses while it is full.",
     )
     .clamped()
     .low(),
@@ -205,7 +205,7 @@ pub const CONNECTOR_KEYS: &[KeyDefinition] = &[
         CONNECTION_TIMEOUT_MS,
         Kind::Long { min: 100, max: 600_000 },
         Some("30000"),
-        "Limit of the TCP connect in milliseconds, name lookup included.",
+        "Timeout for the TCP connect in milliseconds, including the DNS lookup.",
     )
     .low()
     .clamped(),
@@ -213,8 +213,8 @@ pub const CONNECTOR_KEYS: &[KeyDefinition] = &[
         RECONNECT_MAX_ATTEMPTS,
         Kind::Int { min: -1, max: i32::MAX as i64 },
         Some("-1"),
-        "Consecutive failed attempts after which the connector fails; -1 and 0 mean no limit. A connection that brought \
-         no message is one, however long it lived.",
+        "Number of consecutive failed attempts after which the connector fails; -1 and 0 mean no limit. A connection that \
+         delivered no message counts as failed, however long it lasted.",
     )
     .clamped(),
     key(
@@ -228,18 +228,18 @@ pub const CONNECTOR_KEYS: &[KeyDefinition] = &[
 
 /// The keys that Twinfeed adds.
 pub const TWINFEED_KEYS: &[KeyDefinition] = &[
-    key(SECONDARY_URL, Kind::Text, None, "Endpoint of the secondary subscription; by default the same as the first."),
+    key(SECONDARY_URL, Kind::Text, None, "Endpoint of the secondary subscription. Defaults to websocket.url."),
     key(
         SUBSCRIPTION_MESSAGES,
         Kind::Text,
         None,
-        "JSON array of further frames sent on every connection, in order; strings as they are, other values as JSON.",
+        "JSON array of additional frames sent in order on every connection. Strings are sent as they are, other values as JSON.",
     ),
     key(
         HEADERS_JSON,
         Kind::Text,
         None,
-        "Further request headers of the upgrade as a JSON object: {\"Cookie\":\"a=b; c=d,e\"}; an array of texts repeats a \
+        "Additional headers of the upgrade request, as a JSON object: {\"Cookie\":\"a=b; c=d,e\"}. An array of strings repeats a \
          header. May contain references.",
     )
     .low(),
@@ -247,215 +247,214 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
         REDUNDANCY,
         Kind::Choice(&["triple", "dual", "single"]),
         Some("dual"),
-        "Two subscriptions, on two nodes where there are two, or one; or three, on three nodes, of which any two may fail, one after the \
-         other or at once, without a loss.",
+        "Number of subscriptions. dual: two, on two nodes if there are two. single: one. triple: three, on three nodes, of which any two \
+         may fail without loss, in sequence or at once.",
     ),
     key(
         IDLE_TIMEOUT_MS,
         Kind::Long { min: 0, max: DAY_MS },
         Some("0"),
-        "Reconnect when no message came for so long, in milliseconds; 0 never. Pings find dead connections anyway. Empty \
-         messages, and text of white space alone, are keep-alives: never records, and no message here.",
+        "Reconnect after this many milliseconds without a message; 0 disables it. Pings detect dead connections regardless. Empty and \
+         whitespace-only messages are keep-alives: they are not written to Kafka and do not reset this timeout.",
     ),
     key(
         BEHIND_TIMEOUT_MS,
         Kind::Long { min: 0, max: 3_600_000 },
         Some("5000"),
-        "Reconnect when a subscription has lacked for so long what its twin has delivered, in milliseconds; 0 never.",
+        "Reconnect a subscription that has been behind the other one for this many milliseconds; 0 disables it.",
     ),
     key(
         PING_INTERVAL_MS,
         Kind::Long { min: 0, max: 3_600_000 },
         Some("10000"),
-        "Interval of own pings in milliseconds; 0 sends none.",
+        "Interval between WebSocket pings in milliseconds; 0 disables them.",
     ),
     key(
         PONG_TIMEOUT_MS,
         Kind::Long { min: 100, max: 3_600_000 },
         Some("15000"),
-        "Reconnect when a ping brought neither pong nor message for so long, in milliseconds.",
+        "Reconnect if neither a pong nor a message arrives within this many milliseconds after a ping.",
     ),
     key(
         MESSAGE_BYTES_MAX,
         Kind::Long { min: 1024, max: MESSAGE_BYTES_LARGEST as i64 },
         Some("4194304"),
-        "Largest message in bytes; a larger one ends the connection.",
+        "Maximum message size in bytes. A larger message closes the connection.",
     ),
     key(
         UPGRADE_TIMEOUT_MS,
         Kind::Long { min: 100, max: 600_000 },
         Some("10000"),
-        "Limit of the TLS handshake, of the HTTP upgrade, of a token server's answer, and until the server takes a subscription message, each, in \
-         milliseconds.",
+        "Timeout in milliseconds for each of: the TLS handshake, the HTTP upgrade, the token endpoint's response, and sending a subscription \
+         message.",
     ),
-    key(TLS_CA_FILE, Kind::Text, None, "PEM file on the nodes with authorities to trust besides the public ones."),
+    key(TLS_CA_FILE, Kind::Text, None, "Path of a PEM file on the nodes with CA certificates to trust in addition to the public CAs."),
     key(
         COMMIT_INTERVAL_MS,
         Kind::Long { min: 2, max: 1000 },
         None,
-        "Time between Kafka transactions in milliseconds: smaller is faster for readers, larger cheaper for brokers. Connectors that share \
-         a producer go by the shortest that one of them asks for. Without it: 2 ms, more where many share one, and up to 1 s while \
-         brokers are busy. A transaction that is full (10,000 records or 16 MiB) is followed by the next at once.",
+        "Time between Kafka transactions in milliseconds. Lower values reduce consumer latency, higher values reduce broker load. Connectors \
+         that share a producer use the lowest of their values. If unset: 2 ms, more when many share a producer, and up to 1 s while brokers \
+         are busy. After a full transaction (10,000 records or 16 MiB) the next starts at once.",
     ),
     key(
         BUFFER_BYTES_MAX,
         Kind::Long { min: 1_048_576, max: 68_719_476_736 },
         Some("268435456"),
-        "Bytes of unwritten messages a node keeps in memory for this connector while Kafka is away; each counts 256 more than it has.",
+        "Maximum bytes of unwritten messages that a node keeps in memory for this connector while Kafka is unavailable. Each message counts as its size plus 256 bytes.",
     ),
     key(
         BUFFER_FULL,
         Kind::Choice(&["drop_oldest", "drop_newest", "block", "spill"]),
         Some("drop_oldest"),
-        "What happens once that limit is reached. Messages that are dropped are reported as a gap. With block the feed is not read until there \
-         is room again: its server may end the connection, and what it sends meanwhile is missing then. With spill, what \
-         waits for more than a second or two is kept in the data directory, where it outlives a restart.",
+        "Policy when the buffer is full. Dropped messages are reported as a gap. With block, the feed is not read until there is space again; \
+         the server may then close the connection, and what it sends meanwhile is lost. With spill, messages that wait for more than a \
+         second or two are stored in the data directory, where they survive a restart.",
     ),
     key(
         SPILL_BYTES_MAX,
         Kind::Long { min: 16_777_216, max: 68_719_476_736 },
         Some("4294967296"),
-        "With spill: bytes a node keeps on disk for this connector; a message takes 45 more than it has. Beyond it the disk keeps the oldest \
-         messages and memory the newest; those in between are dropped and reported as a gap.",
+        "With spill: maximum bytes that a node keeps on disk for this connector. Each message takes its size plus 45 bytes. Beyond the limit, \
+         the disk keeps the oldest messages and memory the newest; those in between are dropped and reported as a gap.",
     ),
     key(
         DEDUP_SPAN_MS,
         Kind::Long { min: 100, max: 3_600_000 },
         Some("10000"),
-        "How far the two subscriptions may lag behind each other, in milliseconds. A stream remembers 262,144 messages at \
-         most, so at a rate of n messages a second no further than 262,144 / n seconds: 3.7 s at 70,000.",
+        "Maximum lag between the two subscriptions, in milliseconds. A stream remembers at most 262,144 messages, so at n messages per \
+         second the lag is also limited to 262,144 / n seconds: 3.7 s at 70,000.",
     ),
     key(
         VALUE_FORMAT,
         Kind::Choice(&["text", "json"]),
         Some("text"),
-        "What transforms see of a message: its text, which has no fields, or what its JSON holds.",
+        "Form in which transforms see a message: text, which has no fields, or parsed JSON.",
     ),
     key(
         DEDUP_MODE,
         Kind::Choice(&["content", "fields", "distinct", "sequence"]),
         Some("content"),
-        "What makes two messages copies of one: all their bytes, or the values of JSON fields, for feeds that put something of the \
-         connection into each message. The first copy to arrive is written, as it came. With distinct, what comes again within \
-         twinfeed.dedup.span.ms is not written again, though the feed itself repeats it: for feeds with an id in each message. With sequence \
-         the number of a message counts, what is missing between two numbers is a gap, and order can be restored. A change begins the stream \
-         anew.",
+        "How two messages are recognised as copies; the first to arrive is written unchanged. content: by all their bytes. fields: by the \
+         values of JSON fields, for feeds that put connection-specific data into each message. distinct: also drops messages that the feed \
+         itself repeats within twinfeed.dedup.span.ms, for feeds with an id in each message. sequence: by sequence number; missing numbers \
+         are reported as a gap, and order can be restored. Changing the mode restarts the stream.",
     ),
     key(
         DEDUP_FIELDS_EXCLUDE,
         Kind::Text,
         None,
-        "With twinfeed.dedup.mode=fields or distinct: JSON pointers (RFC 6901), comma-separated, to what may differ between two copies, such as \
-         /connection,/data/sent. All else has to be equal by value, in whatever order and notation. What is no JSON is compared \
-         byte for byte.",
+        "With twinfeed.dedup.mode=fields or distinct: comma-separated JSON pointers (RFC 6901) to the fields that may differ between two copies, \
+         such as /connection,/data/sent. All other fields must have equal values, regardless of order and notation. A message that is not \
+         JSON is compared byte for byte.",
     ),
     key(
         DEDUP_FIELDS_INCLUDE,
         Kind::Text,
         None,
-        "The same the other way round: pointers to the only fields that are compared. A message that has none of them is compared \
-         byte for byte.",
+        "The inverse of twinfeed.dedup.fields.exclude: JSON pointers to the only fields that are compared. A message that has none of them is \
+         compared byte for byte.",
     )
     .low(),
     key(
         DEDUP_SEQUENCE_FIELD,
         Kind::Text,
         None,
-        "With twinfeed.dedup.mode=sequence: JSON pointer to the number of a message, such as /sequence or /data/u. Numbers have to be the feed's, \
-         not a connection's: it identifies a message across connections. A message without one is compared byte for byte.",
+        "With twinfeed.dedup.mode=sequence: JSON pointer to a message's sequence number, such as /sequence or /data/u. It identifies a message \
+         across connections, so it must be per feed and not per connection. A message without one is compared byte for byte.",
     ),
     key(
         DEDUP_SEQUENCE_BY,
         Kind::Text,
         None,
-        "JSON pointers, comma-separated, to what is counted by itself, such as /product_id or /stream: a channel, a symbol, \
-         or both. 65,536 of them are watched at most.",
+        "Comma-separated JSON pointers to the fields whose values each have their own sequence, such as /product_id or /stream: a channel, a \
+         symbol, or both. At most 65,536 sequences are tracked.",
     ),
     key(
         DEDUP_SEQUENCE_PREVIOUS,
         Kind::Text,
         None,
-        "JSON pointer to the number of the message before, for feeds that name it, such as /data/pu. Without it each number is one more than the \
-         one before.",
+        "JSON pointer to the previous message's sequence number, for feeds that include it, such as /data/pu. If unset, numbers must increase \
+         by one.",
     )
     .low(),
     key(
         DEDUP_SEQUENCE_FIRST,
         Kind::Text,
         None,
-        "JSON pointer to the first of the numbers that a message stands for, where it stands for several, such as /U.",
+        "JSON pointer to the first sequence number of a message that covers a range of numbers, such as /U.",
     )
     .low(),
     key(
         DEDUP_HOLDBACK_MS,
         Kind::Long { min: 0, max: 10_000 },
         Some("0"),
-        "How long a message may wait for those with smaller numbers, in milliseconds, so that they are written in order; give or take 50. 0: it \
-         does not wait.",
+        "Maximum time in milliseconds, accurate to about 50, that a message waits for lower sequence numbers so that they are written in \
+         order. 0 disables waiting.",
     )
     .low(),
     key(
         DEDUP_LOST_WAIT_MS,
         Kind::Long { min: 100, max: 600_000 },
         Some("5000"),
-        "After how long a number that neither subscription has brought is reported as a gap, in milliseconds.",
+        "Time in milliseconds after which a sequence number that neither subscription has delivered is reported as a gap.",
     )
     .low(),
     key(
         BACKFILL_URL,
         Kind::Text,
         None,
-        "With twinfeed.dedup.mode=sequence: where to ask for messages that neither subscription has brought, once they are reported as a gap: \
-         https://api.example.org/trades?symbol={channel}&fromId={from}&limit={count}. {from}, {to} and {count} stand for the missing numbers, \
-         {channel} for the value at twinfeed.dedup.sequence.by. What is found is written behind later messages, as of subscription 0. May \
-         contain references.",
+        "With twinfeed.dedup.mode=sequence: URL from which to fetch missing messages once they are reported as a gap: \
+         https://api.example.org/trades?symbol={channel}&fromId={from}&limit={count}. {from}, {to} and {count} describe the missing numbers, \
+         and {channel} is the value at twinfeed.dedup.sequence.by. Fetched messages are written after later ones, with subscription number 0. \
+         May contain references.",
     )
     .low(),
     key(
         BACKFILL_LIST,
         Kind::Text,
         None,
-        "JSON pointer to the list of messages in the answer, such as /data/trades. Without it the answer is the list.",
+        "JSON pointer to the list of messages in the backfill response, such as /data/trades. If unset, the response is the list.",
     )
     .low(),
     key(
         BACKFILL_MESSAGE,
         Kind::Text,
         None,
-        "What becomes of each of the list, so that it is a message of the feed: {\"s\":\"{channel}\",\"t\":{{/id}},\"p\":{{/price}}}. A JSON \
-         pointer in double braces takes a member over, as it is written there. Without it each is taken as it is.",
+        "Template that converts each item of the backfill list into a feed message: {\"s\":\"{channel}\",\"t\":{{/id}},\"p\":{{/price}}}. A JSON \
+         pointer in double braces copies that field verbatim. If unset, items are used unchanged.",
     )
     .low(),
     key(
         GAP_TOPIC,
         Kind::Text,
         None,
-        "Topic that is told what is missing: each event that says that messages are, may be, or were missing, as a JSON object, in a \
-         transaction with the records around it.",
+        "Topic for gap reports. Each event about messages that are, may be, or were missing is written there as a JSON object, in the same \
+         transaction as the records around it.",
     )
     .low(),
     key(
         TOPIC_FIELD,
         Kind::Text,
         None,
-        "JSON pointer to the value that says which topic of twinfeed.topic.values a message goes to, such as /s.",
+        "JSON pointer to the field whose value selects a message's topic from twinfeed.topic.values, such as /s.",
     )
     .low(),
     key(
         TOPIC_VALUES,
         Kind::Text,
         None,
-        "Topics by that value, as a JSON object: {\"BTCUSDT\":\"trades-btc\",\"ETHUSDT\":\"trades-eth\"}. What has no value of these goes to \
-         kafka.topic. Transforms see the topic that is chosen here.",
+        "JSON object that maps values of twinfeed.topic.field to topics: {\"BTCUSDT\":\"trades-btc\",\"ETHUSDT\":\"trades-eth\"}. Other messages \
+         go to kafka.topic. Transforms see the topic chosen here.",
     )
     .low(),
     key(
         TIMESTAMP_FIELD,
         Kind::Text,
         None,
-        "JSON pointer to the time of a message, such as /E, for the timestamp of its record: seconds, milliseconds, microseconds or nanoseconds \
-         since 1970, told apart by their size, or a text as in RFC 3339. Without it, and where there is none, a record has the time at which its \
-         message was read; it never has a later one.",
+        "JSON pointer to the field used as the record timestamp, such as /E: an RFC 3339 string, or seconds, milliseconds, microseconds or \
+         nanoseconds since 1970, detected by magnitude. If unset, or if a message has no such time, the receive time is used. A timestamp \
+         is never later than the receive time.",
     )
     .low(),
     key(TOPIC_CREATE, Kind::Flag, Some("true"), "Create the topic if it does not exist."),
@@ -463,67 +462,68 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
         WRITER,
         Kind::Choice(&["shared", "own"]),
         Some("shared"),
-        "Whether the connector may share its Kafka producer with others: they move to another node together, and their \
-         records go into common transactions. One with producer.override.* always has its own.",
+        "Whether the connector may share its Kafka producer with others. Connectors that share one move between nodes together and \
+         share transactions. A connector with producer.override.* always has its own.",
     ),
 ];
 
 /// Framework keys that have an effect here.
 pub const FRAMEWORK_KEYS: &[KeyDefinition] = &[
     key("name", Kind::Text, None, "Name of the connector.").required(),
-    key(CONNECTOR_CLASS, Kind::Text, None, "Class of the connector; all aliases mean this one.").required(),
-    key(TASKS_MAX, Kind::Int { min: 1, max: i32::MAX as i64 }, Some("1"), "Accepted; a connector is one stream."),
+    key(CONNECTOR_CLASS, Kind::Text, None, "Class of the connector. All aliases refer to the same class.").required(),
+    key(TASKS_MAX, Kind::Int { min: 1, max: i32::MAX as i64 }, Some("1"), "Accepted for compatibility; a connector is always one stream."),
     key(
         TOPIC_GROUPS,
         Kind::Text,
         None,
-        "Names of groups of topics, comma-separated. topic.creation.GROUP.include and .exclude list regular expressions for whole names of \
-         topics; the first group that a topic is in says how it is made, and default does for all others. .partitions and \
-         .replication.factor are those of default where a group gives none; further settings, such as .retention.ms, are each group's own.",
+        "Comma-separated names of topic groups. topic.creation.GROUP.include and .exclude list regular expressions that match whole topic \
+         names. A topic is created with the settings of its first matching group, or of default if none matches. .partitions and \
+         .replication.factor fall back to those of default; other settings, such as .retention.ms, do not.",
     )
     .low(),
     key(
         TOPIC_PARTITIONS,
         Kind::Int { min: -1, max: 10_000 },
         Some("-1"),
-        "Partitions of a created topic; -1 takes the broker's default. Records go to partition 0, to keep their order.",
+        "Number of partitions of a created topic; -1 uses the broker's default. Records go to partition 0, to keep their order.",
     ),
     key(
         TOPIC_REPLICATION_FACTOR,
         Kind::Int { min: -1, max: 32_767 },
         Some("-1"),
-        "Replicas of a created topic; -1 takes the broker's default.",
+        "Replication factor of a created topic; -1 uses the broker's default.",
     ),
     key(
         ERRORS_TOLERANCE,
         Kind::Choice(&["none", "all"]),
         Some("none"),
-        "What becomes of a message that transforms or converters fail with. none: the connector fails, and keeps what comes until its \
-         configuration is mended or its buffer is full. all: it goes to the dead letter queue, or is left out without one; counted, and an event.",
+        "Handling of a message on which a transform or converter fails. none: the connector fails, and buffers messages until its configuration \
+         is fixed or its buffer is full. all: the message goes to the dead letter queue, or is skipped if there is none; it is counted and \
+         reported as an event.",
     ),
-    key(ERRORS_LOG_MESSAGES, Kind::Flag, Some("false"), "Whether what is said of such a message may quote it.").low(),
+    key(ERRORS_LOG_MESSAGES, Kind::Flag, Some("false"), "Whether errors about a failed message may quote the message.").low(),
     key(
         DEAD_LETTER_TOPIC,
         Kind::Text,
         None,
-        "Topic for such messages, as they came, in the transaction of the others. Needs errors.tolerance=all. It is made like the connector's \
-         own.",
+        "Dead letter topic for failed messages, which are written unchanged in the same transaction as the other records. Needs \
+         errors.tolerance=all. It is created like the connector's own topic.",
     ),
     key(
         DEAD_LETTER_HEADERS,
         Kind::Flag,
         Some("false"),
-        "Whether headers of a dead letter say what was wrong: __connect.errors.stage, .class.name, .exception.class.name, .exception.message, \
-         .connector.name and .task.id.",
+        "Whether dead letters get headers that describe the error: __connect.errors.stage, .class.name, .exception.class.name, \
+         .exception.message, .connector.name and .task.id.",
     ),
 ];
 
-/// All keys with an effect.
+/// Returns all keys that have an effect.
 pub fn all() -> impl Iterator<Item = &'static KeyDefinition> {
     CONNECTOR_KEYS.iter().chain(TWINFEED_KEYS).chain(FEED_KEYS).chain(FRAMEWORK_KEYS)
 }
 
-/// The definition of `name`, if it is a key with an effect.
+/// Returns the definition of `name`, if that key has an effect.
 pub fn definition(name: &str) -> Option<&'static KeyDefinition> {
     all().find(|key| key.name == name)
 }

@@ -1,4 +1,4 @@
-//! Tests of the connector specification: parity with the connector that is replaced, all errors at once, no secret out.
+//! Tests of the connector specification: parity with the original connector, all errors at once, and no leaked secrets.
 
 use super::*;
 
@@ -16,7 +16,7 @@ fn errors(pairs: &[(&str, &str)]) -> Vec<FieldError> {
 }
 
 #[test]
-fn the_least_configuration_takes_every_default() {
+fn a_minimal_configuration_gets_every_default() {
     let (spec, warnings) = parsed(&[]);
     assert_eq!(warnings, []);
     assert_eq!((spec.redundancy, spec.topic.name.as_str(), spec.topic.create), (Redundancy::Dual, "t", true));
@@ -31,7 +31,7 @@ fn the_least_configuration_takes_every_default() {
 }
 
 #[test]
-fn a_configuration_of_the_original_connector_is_taken_as_it_is() {
+fn a_configuration_of_the_original_connector_is_accepted_unchanged() {
     let (spec, warnings) = parsed(&[
         ("name", "c1"),
         ("connector.class", "io.conduktor.connect.websocket.WebSocketSourceConnector"),
@@ -94,14 +94,14 @@ fn reports_every_error_at_once_in_kafkas_words() {
 }
 
 #[test]
-fn a_slip_near_a_known_key_is_an_error_and_a_foreign_key_is_not() {
+fn a_typo_of_a_known_key_is_an_error_and_a_foreign_key_is_not() {
     assert_eq!(errors(&[("websocket.header", "a:b")])[0].hint, "did you mean websocket.headers?");
     assert_eq!(errors(&[("twinfeed.nonsense", "1")])[0].key, "twinfeed.nonsense");
     assert_eq!(parsed(&[("confluent.license", "")]).1.len(), 1);
 }
 
 #[test]
-fn slips_are_found_whatever_their_case_and_separators() {
+fn typos_are_found_regardless_of_case_and_separators() {
     for (key, meant) in [
         ("Websocket.URL", "websocket.url"),
         ("websocket_auth_token", "websocket.auth.token"),
@@ -252,7 +252,7 @@ fn groups_of_topics_are_checked_in_kafkas_words_and_all_at_once() {
         ("topic.creation.a.retention", "Unknown configuration"),
         ("topic.creation.b.exclude", "Invalid regex: "),
         ("topic.creation.b.replication.factor", "Not a number of type INT"),
-        ("topic.creation.b.cleanup.policy", "a reference is not resolved here"),
+        ("topic.creation.b.cleanup.policy", "references are not supported in this key"),
         ("topic.creation.c.partitions", "topic.creation.groups does not list c"),
         ("topic.creation.group", "Unknown configuration"),
     ] {
@@ -265,17 +265,20 @@ fn groups_of_topics_are_checked_in_kafkas_words_and_all_at_once() {
         ("topic.creation.b.include", "t"),
     ]);
     assert_eq!(warnings.len(), 1, "{warnings:?}");
-    assert!(warnings[0].message.starts_with("b has no effect: it decides for none of the topics t"), "{warnings:?}");
+    assert!(
+        warnings[0].message.starts_with("b has no effect: the group applies to none of the topics t"),
+        "{warnings:?}"
+    );
 }
 
 #[test]
 fn settings_of_a_topic_that_cannot_work_are_refused() {
     for (key, value, why) in [
-        ("cleanup.policy", "compact", "no record without a key"),
-        ("cleanup.policy", "compact,delete", "no record without a key"),
+        ("cleanup.policy", "compact", "rejects records without a key"),
+        ("cleanup.policy", "compact,delete", "rejects records without a key"),
         ("max.message.bytes", "4MB", "Not a number"),
-        ("retention.msec", "1", "no such setting"),
-        ("retention.ms", "${env:X}", "a reference is not resolved here"),
+        ("retention.msec", "1", "no such topic setting"),
+        ("retention.ms", "${env:X}", "references are not supported in this key"),
     ] {
         let found = errors(&[(&format!("topic.creation.default.{key}"), value)]);
         assert!(found[0].message.contains(why), "{key}: {found:?}");
@@ -288,7 +291,7 @@ fn settings_of_a_topic_that_cannot_work_are_refused() {
 }
 
 #[test]
-fn limits_that_do_not_fit_each_other_are_named() {
+fn inconsistent_limits_cause_a_warning() {
     let topic = ("topic.creation.default.max.message.bytes", "1000000");
     let (_, warnings) = parsed(&[topic]);
     assert!(warnings[0].key == "twinfeed.websocket.message.bytes.max" && warnings[0].message.contains("4194304"));
@@ -296,13 +299,13 @@ fn limits_that_do_not_fit_each_other_are_named() {
 }
 
 #[test]
-fn references_nobody_resolves_are_refused() {
+fn unresolvable_references_are_refused() {
     let found = errors(&[("websocket.auth.token", "${secrets:prod:key}")]);
-    assert!(found[0].message.contains("${secrets:…} names no provider"), "{found:?}");
-    assert_eq!(found[0].hint, "the providers that exist are ${env:…}, ${file:…} and ${directory:…}");
+    assert!(found[0].message.contains("${secrets:…} uses an unknown provider"), "{found:?}");
+    assert_eq!(found[0].hint, "the supported providers are ${env:…}, ${file:…} and ${directory:…}");
     for key in ["twinfeed.tls.ca.file", "twinfeed.redundancy", "tasks.max"] {
         let found = errors(&[(key, "${env:X}")]);
-        assert!(found.iter().any(|e| e.message.contains("a reference is not resolved here")), "{found:?}");
+        assert!(found.iter().any(|e| e.message.contains("references are not supported in this key")), "{found:?}");
     }
 }
 
@@ -317,7 +320,7 @@ fn headers_may_hold_commas_in_a_json_object() {
         assert_eq!(errors(&[("twinfeed.websocket.headers", bad)])[0].key, "twinfeed.websocket.headers", "{bad}");
     }
     let twice = [("websocket.headers", "X-A:1"), ("twinfeed.websocket.headers", r#"{"x-a":"2"}"#)];
-    assert!(errors(&twice)[0].message.contains("too"));
+    assert!(errors(&twice)[0].message.contains("is also set in"));
     assert_eq!(errors(&[("twinfeed.websocket.headers", "s3cret")]).len(), 1);
     assert!(!format!("{:?}", errors(&[("twinfeed.websocket.headers", "s3cret")])).contains("s3cret"));
 }
@@ -447,7 +450,7 @@ fn what_cannot_be_compared_is_refused_with_the_reason() {
 }
 
 #[test]
-fn a_limit_for_a_spill_that_there_is_not_is_refused() {
+fn a_spill_limit_without_a_spill_is_refused() {
     let limit = ("twinfeed.spill.bytes.max", "16777216");
     assert!(errors(&[limit])[0].hint.contains("twinfeed.buffer.full=spill"));
     assert_eq!(
@@ -477,7 +480,7 @@ fn numbers_of_messages_are_asked_for_as_a_whole() {
     };
     assert_eq!(one(&[mode]), field.0);
     assert_eq!(one(&[mode, ("twinfeed.dedup.sequence.field", "u")]), field.0);
-    assert_eq!(one(&[mode, field, (&by, "/data")]), field.0, "one lies in the other");
+    assert_eq!(one(&[mode, field, (&by, "/data")]), field.0, "one pointer contains the other");
     assert_eq!(one(&[mode, field, (&previous, "/p"), (&first, "/f")]), first);
     assert_eq!(one(&[mode, field, ("twinfeed.dedup.fields.include", "/a")]), "twinfeed.dedup.fields.include");
     assert_eq!(one(&[field]), field.0, "it has no effect");
@@ -485,7 +488,7 @@ fn numbers_of_messages_are_asked_for_as_a_whole() {
 }
 
 #[test]
-fn missing_messages_can_be_asked_for_elsewhere() {
+fn missing_messages_can_be_backfilled() {
     let least = [
         ("twinfeed.dedup.mode", "sequence"),
         ("twinfeed.dedup.sequence.field", "/t"),
@@ -505,7 +508,7 @@ fn missing_messages_can_be_asked_for_elsewhere() {
         assert_eq!(errors.len(), 1, "{errors:?}");
         errors[0].key.clone()
     };
-    assert_eq!(one(&least), least[2].0, "nothing says what a channel is");
+    assert_eq!(one(&least), least[2].0, "no key defines the channel");
     assert_eq!(one(&given[2..3]), least[2].0, "messages without numbers cannot be missing");
     let alone = [least[0], least[1], further[1]];
     assert_eq!(one(&alone), further[1].0, "there is no URL");
@@ -542,9 +545,9 @@ fn messages_may_choose_their_topic_and_their_time() {
     assert_eq!(refused(&[("twinfeed.timestamp.field", "E")]), ["twinfeed.timestamp.field"]);
 }
 
-/// What one node has read under one identity can never be matched with what the other has read under another.
+/// Messages read under one identity can never be matched with messages read under another.
 #[test]
-fn another_way_to_recognise_copies_begins_the_stream_anew() {
+fn changing_the_identity_restarts_the_stream() {
     let of = |pairs: &[(&str, &str)]| parsed(pairs).0;
     let mode = ("twinfeed.dedup.mode", "fields");
     let but = |pointers| [mode, ("twinfeed.dedup.fields.exclude", pointers)];
@@ -559,7 +562,7 @@ fn another_way_to_recognise_copies_begins_the_stream_anew() {
 }
 
 #[test]
-fn how_a_server_is_subscribed_to_is_checked_as_a_whole() {
+fn subscription_handshake_keys_are_validated_together() {
     let ack = ("twinfeed.websocket.subscription.ack.match", "/ok=true");
     let count = |count| ("twinfeed.websocket.subscription.ack.count", count);
     let two = ("twinfeed.websocket.subscription.messages", r#"["a","b"]"#);
@@ -567,19 +570,19 @@ fn how_a_server_is_subscribed_to_is_checked_as_a_whole() {
     assert_eq!(parsed(&[two, ack, count("1")]).0.feed.conversation.acks, 1);
     assert_eq!(parsed(&[two]).0.feed.conversation.acks, 0);
     assert!(errors(&[two, ack, count("3")])[0].message.contains("there are only 2 subscription messages"));
-    assert!(errors(&[two, count("1")])[0].message.contains("says nothing without"));
-    assert!(parsed(&[ack]).1[0].message.contains("no acknowledgement is waited for"));
+    assert!(errors(&[two, count("1")])[0].message.contains("has no effect without"));
+    assert!(parsed(&[ack]).1[0].message.contains("no acknowledgement is expected"));
     assert!(
         errors(&[two, ("twinfeed.websocket.subscription.ack.match", "/a || *")])[0]
             .message
-            .contains("none would be left")
+            .contains("none would be written")
     );
     let found = errors(&[("twinfeed.websocket.subscription.reject.match", "error")]);
     assert!(found[0].message.ends_with("expected a condition, found error") && found[0].hint.contains("/a/b=text"));
 }
 
 #[test]
-fn keeping_alive_takes_keys_that_belong_together() {
+fn keep_alive_keys_need_their_counterparts() {
     for (key, value, other) in [
         ("pong.match", "=pong", "ping.message"),
         ("reply.match", "/ping", "reply.message"),
@@ -587,22 +590,22 @@ fn keeping_alive_takes_keys_that_belong_together() {
         ("ignore.resets.idle", "true", "ignore.match"),
     ] {
         let found = errors(&[(&format!("twinfeed.websocket.{key}"), value)]);
-        let expected = format!("twinfeed.websocket.{key} does nothing without twinfeed.websocket.{other}");
+        let expected = format!("twinfeed.websocket.{key} has no effect without twinfeed.websocket.{other}");
         assert_eq!((found.len(), found[0].message.as_str()), (1, expected.as_str()));
     }
     let reply = [("twinfeed.websocket.reply.match", "/a"), ("twinfeed.websocket.reply.message", "canary{{/a}")];
     let found = errors(&reply);
     assert!(found[0].message.contains("is not closed") && !format!("{found:?}").contains("canary"), "{found:?}");
     let single = [("twinfeed.redundancy", "single"), ("twinfeed.websocket.age.max.ms", "60000")];
-    assert!(errors(&single)[0].message.contains("with one subscription nothing would be read"));
+    assert!(errors(&single)[0].message.contains("with one subscription, messages would be missed"));
     let quiet = ("twinfeed.websocket.idle.quiet.hours", "Sat, Sun");
-    assert!(parsed(&[quiet]).1[0].message.contains("nothing that could rest"));
+    assert!(parsed(&[quiet]).1[0].message.contains("no effect, because twinfeed.websocket.idle.timeout.ms is 0"));
     assert_eq!(parsed(&[quiet, ("twinfeed.websocket.idle.timeout.ms", "5000")]).1, []);
-    assert!(errors(&[("twinfeed.websocket.idle.quiet.hours", "weekends")])[0].message.contains("neither days"));
+    assert!(errors(&[("twinfeed.websocket.idle.quiet.hours", "weekends")])[0].message.contains("is not a day range"));
 }
 
 #[test]
-fn a_pair_that_would_read_differently_does_not_change_over_one_by_one() {
+fn a_pair_that_would_read_differently_gets_no_rolling_update() {
     let (plain, filtered) = (parsed(&[]).0, parsed(&[("twinfeed.websocket.ignore.match", "/type=heartbeat")]).0);
     assert!(plain.rolls_to(&plain) && filtered.rolls_to(&filtered));
     assert!(!plain.rolls_to(&filtered) && !filtered.rolls_to(&plain));
@@ -616,9 +619,9 @@ fn a_request_has_one_authorization_and_one_list_of_subprotocols() {
     let (spec, warnings) = parsed(&[user, password]);
     assert_eq!(spec.feed.login.basic.map(|(user, _)| user.expose().to_owned()).as_deref(), Some("me"));
     assert!(warnings.len() == 1 && warnings[0].message.contains("raw secret"), "{warnings:?}");
-    assert!(errors(&[password])[0].message.contains("does nothing without"));
-    assert!(errors(&[user, ("websocket.auth.token", "x")])[0].message.contains("exclude each other"));
-    assert!(errors(&[("twinfeed.websocket.auth.user", "a:b")])[0].message.contains("cannot hold a colon"));
+    assert!(errors(&[password])[0].message.contains("has no effect without"));
+    assert!(errors(&[user, ("websocket.auth.token", "x")])[0].message.contains("are mutually exclusive"));
+    assert!(errors(&[("twinfeed.websocket.auth.user", "a:b")])[0].message.contains("cannot contain a colon"));
     let names = |names| ("twinfeed.websocket.subprotocols", names);
     assert_eq!(parsed(&[names("v1.json, bearer.${env:T}")]).1, []);
     for bad in ["a b", "a,,b", "a;b", "a\r\nX: y"] {
@@ -627,7 +630,7 @@ fn a_request_has_one_authorization_and_one_list_of_subprotocols() {
     assert!(errors(&[names("a"), ("websocket.headers", "sec-websocket-protocol:b")])[0].hint.contains("once"));
     let shown = redacted_config(&config(&[names("bearer, canaryabcdefghij1234567890"), user, password]));
     assert!(!format!("{shown:?}").contains("canary"), "{shown:?}");
-    assert_eq!(parsed(&[("websocket.url", "wss://u:p@h/")]).1.len(), 1, "a raw password in a URL is one");
+    assert_eq!(parsed(&[("websocket.url", "wss://u:p@h/")]).1.len(), 1, "a password in a URL is a raw secret");
     assert_eq!(parsed(&[("websocket.url", "wss://${env:A}:${env:B}@h/")]).1, []);
 }
 
@@ -650,7 +653,7 @@ fn a_proxy_is_an_http_url_and_shows_no_credentials() {
 }
 
 #[test]
-fn a_token_server_has_all_it_needs_and_its_token_a_place() {
+fn oauth2_needs_its_credentials_and_a_destination_for_the_token() {
     let url = |url| ("twinfeed.websocket.oauth2.token.url", url);
     let id = ("twinfeed.websocket.oauth2.client.id", "me");
     let secret = ("twinfeed.websocket.oauth2.client.secret", "${env:S}");
@@ -668,27 +671,27 @@ fn a_token_server_has_all_it_needs_and_its_token_a_place() {
         Some("${env:T}.${oauth2:token}")
     );
     for (bad, key, why) in [
-        (vec![server[0]], "client.id", "asks for a token with it"),
-        (vec![id], "client.id", "does nothing without twinfeed.websocket.oauth2.token.url"),
+        (vec![server[0]], "client.id", "is required when twinfeed.websocket.oauth2.token.url is set"),
+        (vec![id], "client.id", "has no effect without twinfeed.websocket.oauth2.token.url"),
         (
             vec![("twinfeed.websocket.oauth2.client.auth.method", "client_secret_post")],
             "method",
-            "does nothing without",
+            "has no effect without",
         ),
         (vec![url("wss://u:canary@h/x"), id, secret], "token.url", "Not an https:// URL"),
-        (vec![url("https://u:canary@h/x"), id, secret], "token.url", "User info in it would not be sent"),
-        (with(("websocket.auth.token", "${env:T}")), "token.url", "would be sent nowhere: websocket.auth.token is"),
-        (with(("twinfeed.websocket.auth.user", "u")), "token.url", "sent nowhere: twinfeed.websocket.auth.user is"),
-        (with(("twinfeed.websocket.oauth2.scope", "${oauth2:token}")), "scope", "names no provider"),
-        (with(("producer.override.client.id", "${oauth2:token}")), "client.id", "names no provider"),
-        (with(("kafka.topic", "${oauth2:token}")), "kafka.topic", "a reference is not resolved here"),
+        (vec![url("https://u:canary@h/x"), id, secret], "token.url", "User info in this URL would not be sent"),
+        (with(("websocket.auth.token", "${env:T}")), "token.url", "would not be sent: websocket.auth.token"),
+        (with(("twinfeed.websocket.auth.user", "u")), "token.url", "not be sent: twinfeed.websocket.auth.user"),
+        (with(("twinfeed.websocket.oauth2.scope", "${oauth2:token}")), "scope", "unknown provider"),
+        (with(("producer.override.client.id", "${oauth2:token}")), "client.id", "unknown provider"),
+        (with(("kafka.topic", "${oauth2:token}")), "kafka.topic", "references are not supported in this key"),
         (
             with(("twinfeed.websocket.oauth2.token.parameters", r#"{"scope":"x"}"#)),
             "parameters",
-            "scope is sent already",
+            "scope is already part of the token request",
         ),
-        (with(("twinfeed.websocket.oauth2.token.parameters", "canary")), "parameters", "Not a JSON object of texts"),
-        (vec![("websocket.headers", "X-Key: ${oauth2:token}")], "headers", "stands for no token"),
+        (with(("twinfeed.websocket.oauth2.token.parameters", "canary")), "parameters", "Not a JSON object of strings"),
+        (vec![("websocket.headers", "X-Key: ${oauth2:token}")], "headers", "is used without a token endpoint"),
     ] {
         let found = errors(&bad);
         assert!(found.iter().any(|e| e.key.ends_with(key) && e.message.contains(why)), "{bad:?}: {found:?}");

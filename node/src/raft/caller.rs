@@ -1,5 +1,5 @@
-//! Whether the certificate of a call's connection is that of the node which the call says it comes from. The one place where the
-//! two are compared, for every service on the internal listener.
+//! Checks that the certificate of a call's connection belongs to the node that the call claims to come from. Every
+//! service on the internal listener uses this one check.
 
 use tonic::Status;
 use twinfeed_wire::{Certificate, Node, Peer, Protection};
@@ -7,31 +7,31 @@ use twinfeed_wire::{Certificate, Node, Peer, Protection};
 use super::member::Member;
 use crate::model::{connector::NodeRecord, ids::NodeId};
 
-/// Who a call says that it comes from.
+/// The identity that a call claims.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Caller<'a> {
     Member(NodeId),
     /// A node that asks to become a member.
     Joining(&'a NodeRecord),
-    /// A node that belongs to no cluster yet, or whose cluster this one does not know yet.
+    /// A node that belongs to no cluster yet, or whose cluster is not yet known to this node.
     Unnamed,
 }
 
 impl Member {
-    /// Refuses a caller whose certificate is not its own.
+    /// Refuses a caller whose certificate does not match its claimed identity.
     ///
     /// # Errors
-    /// `PERMISSION_DENIED`, with whose certificate it is.
+    /// `PERMISSION_DENIED`, naming the subject of the certificate.
     pub(super) fn check_caller(&self, peer: Option<&Peer>, caller: Caller<'_>) -> Result<(), Status> {
         let why = match (peer.and_then(|peer| peer.certificate.as_ref()), &self.options.protection) {
             (Some(certificate), _) => match self.speaks_for(certificate, peer, caller) {
                 Ok(()) => return Ok(()),
                 Err(why) => format!("the certificate {why}"),
             },
-            (None, Protection::Required(_)) => "no certificate was shown".to_owned(),
+            (None, Protection::Required(_)) => "no client certificate was presented".to_owned(),
             (None, Protection::Off | Protection::Optional(_)) => return Ok(()),
         };
-        let from = peer.map_or_else(|| "somebody".to_owned(), |peer| peer.address.to_string());
+        let from = peer.map_or_else(|| "an unknown peer".to_owned(), |peer| peer.address.to_string());
         self.refusals.tell("internal", &format!("{from} calls as {caller:?}: {why}"));
         Err(Status::permission_denied(format!("node `{}` refuses the call: {why}", self.options.name)))
     }
@@ -46,12 +46,12 @@ impl Member {
             }
             Caller::Member(id) => match state.nodes().get(&id) {
                 Some(member) => certificate.speaks_for(&node(Some(member.name.as_str()), &member.internal_address)),
-                // Whoever follows a leader knows all members. Whoever follows none may lag behind, and the node that would tell it
-                // more may be one that it has not heard of.
+                // A node with a leader knows all members. A node without one may lag behind, and may need to accept an
+                // unknown node in order to catch up.
                 None if !self.is_in_raft(id)
                     && self.leader().is_some_and(|leader| state.nodes().contains_key(&leader)) =>
                 {
-                    Err(format!("is for {certificate}, and node {id} is no member of this cluster"))
+                    Err(format!("is for {certificate}, and node {id} is not a member of this cluster"))
                 }
                 None => self.speaks_for(certificate, peer, Caller::Unnamed),
             },
@@ -71,7 +71,7 @@ impl Member {
 }
 
 impl Member {
-    /// A member of Raft becomes one of the state a little later.
+    /// A node appears in Raft's membership slightly earlier than in the cluster state.
     fn is_in_raft(&self, id: NodeId) -> bool {
         self.raft.metrics().borrow().membership_config.membership().get_node(&id).is_some()
     }

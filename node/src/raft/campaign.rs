@@ -1,10 +1,10 @@
-//! Standing for election as soon as it can be won. `coordinator` calls it on a follower whose connection to the leader
-//! broke; openraft's own timer stays the way for a leader that falls silent without a reset.
+//! Starts an election as soon as it can be won. `coordinator` calls it on a follower whose connection to the leader
+//! broke; openraft's own timer still handles a leader that goes silent without a reset.
 //!
-//! openraft waits the leader's lease and then a random timeout more, which tells a dead leader from a slow one and keeps
-//! two candidates apart. A killed process tells the same by itself: its connections are reset and a probe is refused. So
-//! only the lease is left to wait for, which no voter would break; ranks keep the candidates apart. A wrong verdict costs
-//! a needless election, and no data path waits for one.
+//! openraft waits for the leader's lease plus a random timeout, to distinguish a dead leader from a slow one and to
+//! separate candidates. A killed process is evident sooner: its connections are reset and a probe is refused. Then only
+//! the lease, which no voter would break, has to expire, and ranks separate the candidates. A false positive costs a
+//! needless election, which no data path waits for.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -14,11 +14,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{handle::RaftHandle, peers::Probed};
 use crate::model::ids::NodeId;
 
-/// A probe that takes longer has failed. A leader that is merely slow then meets voters that still hold its lease.
+/// Timeout for the probe. If the leader is merely slow, the voters still honour its lease.
 const PROBE_MS_MAX: u64 = 200;
-/// After the lease: another voter may have taken in the last heartbeat a little later.
+/// Margin after the lease: another voter may have received the last heartbeat slightly later.
 const SLACK_MS: u64 = 20;
-/// Between two candidates: two fsyncs and a round trip, so that the second one sees the first one's votes.
+/// Delay between candidates: two fsyncs and a round trip, so that the second sees the votes for the first.
 const APART_MS: u64 = 60;
 
 impl RaftHandle {
@@ -36,15 +36,15 @@ impl RaftHandle {
         if self.member.peers.probe(leader, address, PROBE_MS_MAX).await == Probed::Alive {
             return;
         }
-        // The lease runs from the leader's last word. Where that is older than a heartbeat, other voters may have heard a later one.
+        // The lease starts at the leader's last message. If that is older than a heartbeat, others may have a later one.
         let heard_at = timeout(wait, self.member.raft.with_raft_state(|state| state.vote_last_modified())).await;
         let heard_at = heard_at.ok().and_then(Result::ok).flatten();
-        // openraft looks whether one is due after one and a half of its intervals.
+        // openraft checks for a due heartbeat every one and a half intervals.
         let beat = Duration::from_millis(self.member.options.heartbeat_ms * 3 / 2);
         let lease_from = heard_at.filter(|at| broken_at.duration_since(*at) <= beat).unwrap_or(broken_at);
         let changed = async {
-            // A candidate tries again by itself, and leaves the turn to others when a voter's log was ahead of its own. An
-            // error means that Raft has stopped here.
+            // A candidate retries by itself, and yields to others if a voter's log was ahead of its own. An error means
+            // that Raft has stopped on this node.
             let over = |m: &RaftMetrics<_, _>| {
                 m.current_term != term || m.state == ServerState::Candidate || m.running_state.is_err()
             };
@@ -59,7 +59,7 @@ impl RaftHandle {
     }
 }
 
-/// How long this voter waits; None when it is not to stand. The greatest id goes first, as it wins ties.
+/// Returns how long this node waits, or None if it must not stand. The highest id goes first, as it wins ties.
 fn wait(voters: &BTreeSet<NodeId>, leader: NodeId, me: NodeId, lease_ms: u64) -> Option<Duration> {
     let rank = voters.iter().rev().filter(|id| **id != leader).position(|id| *id == me)?;
     Some(Duration::from_millis(lease_ms + SLACK_MS + APART_MS * rank as u64))
@@ -76,6 +76,6 @@ mod tests {
         assert_eq!(ms(3), Some(400 + SLACK_MS));
         assert_eq!(ms(1), Some(400 + SLACK_MS + APART_MS));
         assert_eq!(ms(2), None, "the leader itself");
-        assert_eq!(ms(9), None, "no voter");
+        assert_eq!(ms(9), None, "not a voter");
     }
 }

@@ -1,5 +1,5 @@
-//! Brings this node into its cluster and keeps what the cluster knows of it true: found or join at the first start,
-//! announce a changed address later. Runs as one supervised task for the life of the node.
+//! Brings this node into its cluster and keeps its record there up to date: it bootstraps or joins at the first start,
+//! and announces a changed address later. Runs as one supervised task for the lifetime of the node.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,16 +32,16 @@ use crate::{
     },
 };
 
-/// Time limit of one greeting, in milliseconds.
+/// Timeout for one hello request, in milliseconds.
 const HELLO_TIMEOUT_MS: u64 = 1_000;
-/// Time limit of one attempt to join, in milliseconds: catching up is part of it.
+/// Timeout for one attempt to join, including catching up, in milliseconds.
 const JOIN_TIMEOUT_MS: u64 = 30_000;
-/// Pauses between attempts: doubled from the first to the second, in milliseconds.
+/// Initial and maximum backoff between attempts, in milliseconds. It doubles each time.
 const PAUSE_MS: (u64, u64) = (100, 2_000);
-/// How often a settled node looks again whether the cluster knows the truth about it, in milliseconds.
+/// Interval at which a settled node checks that its record in the cluster state is correct, in milliseconds.
 const SETTLED_CHECK_MS: u64 = 1_000;
 
-/// The task of one node; must be run for the node to take part in a cluster.
+/// The membership task of a node. It must run for the node to take part in a cluster.
 pub struct Driver {
     member: Arc<Member>,
     handle: RaftHandle,
@@ -51,9 +51,9 @@ pub struct Driver {
 enum Progress {
     /// Nothing to do now.
     Settled,
-    /// Something was done; look again at once.
+    /// A step was taken; check again at once.
     Moved,
-    /// Not possible yet, and why.
+    /// No progress is possible yet, for this reason.
     Blocked(String),
 }
 
@@ -91,7 +91,7 @@ impl Driver {
                 }
                 Progress::Moved => pause_ms = PAUSE_MS.0,
                 Progress::Blocked(reason) => {
-                    // Said once per reason: a node may wait for hours for an operator.
+                    // Logged once per reason: a node may wait hours for an operator.
                     if reason != last_reason {
                         tracing::warn!(node = %self.member.options.name, "not in the cluster yet: {reason}");
                         last_reason = reason;
@@ -132,7 +132,7 @@ impl Driver {
             FirstStep::Wait(reason) => Progress::Blocked(reason),
             FirstStep::Join(cluster) => self.join(&cluster).await,
             FirstStep::Found => {
-                // Durable before anyone hears of it: after a crash the same id is offered again.
+                // Durable before any other node learns of it, so that the same id is offered again after a crash.
                 let cluster = ClusterId(Uuid::new_v4().to_string());
                 let identity = self.member.identity.clone();
                 let adopt = tokio::task::spawn_blocking(move || identity.adopt(&cluster, true)).await;
@@ -166,7 +166,7 @@ impl Driver {
         options.initial_members.iter().filter(|(name, _)| *name != options.name).cloned().collect()
     }
 
-    /// Every member adopts the cluster id first, durably; only then does Raft learn who its voters are.
+    /// Bootstraps the cluster. Every member first stores the cluster id durably; only then is Raft initialised.
     async fn found(&self, me: &Identity) -> Progress {
         let member = &self.member;
         let mut nodes = BTreeMap::from([(me.node_id, BasicNode::new(&member.options.internal_address))]);
@@ -182,19 +182,23 @@ impl Driver {
                     nodes.insert(id, BasicNode::new(&address));
                     records.push(NodeRecord { id, name, internal_address: address, ..NodeRecord::default() });
                 }
-                Err(status) => return Progress::Blocked(format!("`{name}` has not adopted: {}", status.message())),
+                Err(status) => {
+                    return Progress::Blocked(format!("`{name}` has not accepted the cluster id: {}", status.message()));
+                }
             }
         }
         if nodes.len() != records.len() + 1 {
-            return Progress::Blocked("two member addresses lead to one node: correct the list".to_owned());
+            return Progress::Blocked(
+                "two initial member addresses lead to the same node: correct the list".to_owned(),
+            );
         }
-        tracing::info!(cluster = %me.cluster_id, members = nodes.len(), "founding the cluster");
+        tracing::info!(cluster = %me.cluster_id, members = nodes.len(), "bootstrapping the cluster");
         if let Err(e) = member.raft.initialize(nodes).await {
             return Progress::Blocked(format!("raft was not initialised: {e}"));
         }
         self.init_cluster(me).await;
         for record in records {
-            // Reserves the name at once; the node itself adds what only it knows.
+            // Reserves the name at once; the node adds the rest of its record later.
             if !member.state().nodes().contains_key(&record.id) {
                 self.propose(Command::PutNode { node: record }).await;
             }
@@ -221,7 +225,7 @@ impl Driver {
                     member.set_joining(None);
                     return Progress::Moved;
                 }
-                // The leader's own words; another member could only pass on the same.
+                // The leader has refused; any other member would relay the same answer.
                 Err(status) if matches!(status.code(), Code::AlreadyExists | Code::FailedPrecondition) => {
                     return Progress::Blocked(status.message().to_owned());
                 }
@@ -231,7 +235,7 @@ impl Driver {
         Progress::Blocked(reason)
     }
 
-    /// Corrects what the cluster knows of this node: it alone knows its addresses.
+    /// Updates this node's record in the cluster state, since only the node itself knows its addresses.
     async fn announce(&self, me: &Identity) -> Progress {
         let state = self.member.state();
         if self.member.leader().is_none() {
@@ -263,7 +267,7 @@ impl Driver {
         match self.handle.propose(proposal).await {
             Ok(outcome) => Some(outcome),
             Err(e) => {
-                tracing::debug!(error = %e, "a proposal about this node has to be repeated");
+                tracing::debug!(error = %e, "a proposal about this node failed and will be retried");
                 None
             }
         }

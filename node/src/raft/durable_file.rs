@@ -10,12 +10,12 @@ use std::{
 
 use crate::faults::{self, Point};
 
-/// Writes `path` by way of `path` + ".tmp", with mode 0600: connector configurations may hold secrets.
+/// Writes `path` via `path` + ".tmp", with mode 0600: connector configurations may hold secrets.
 pub(super) fn replace(path: &Path, parts: &[&[u8]]) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".tmp");
     let tmp = path.with_file_name(name);
-    // A leftover of a crash may have any content: never append to it.
+    // A file left by a crash may have any content: never append to it.
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&tmp)?;
     for part in parts {
         file.write_all(part)?;

@@ -1,7 +1,7 @@
-//! The decision of a node without data: found the cluster, join it, or wait. Pure; `driver` asks the others and acts.
+//! Decides whether a node without data bootstraps the cluster, joins it, or waits. Pure; `driver` does the IO.
 //!
-//! Two clusters can never come out of one member list: only the first name may found, and only while every listed
-//! member is known to be without data. Whoever sees a cluster joins it.
+//! One member list can never produce two clusters: only the first name may bootstrap, and only while every listed
+//! member is known to have no data. A node that sees an existing cluster joins it.
 
 use std::collections::BTreeMap;
 
@@ -10,29 +10,29 @@ use crate::model::{
     version::Speaks,
 };
 
-/// What a member said when asked who it is.
+/// A member's response to a hello request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Greeting {
     pub(super) node_id: NodeId,
     pub(super) name: String,
-    /// Empty: without data.
+    /// Empty if the member has no data.
     pub(super) cluster_id: ClusterId,
     pub(super) member_list: String,
     pub(super) speaks: Speaks,
 }
 
-/// What to do next.
+/// The next step of a node without data.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FirstStep {
-    /// This node alone may make the cluster id.
+    /// Bootstrap: only this node may generate the cluster id.
     Found,
     Join(ClusterId),
-    /// Ask again later; the text is for the log.
+    /// Retry later; the text is for the log.
     Wait(String),
 }
 
-/// Decides for node `me`. `others` holds the answer of every other listed member by listed name, None where there was
-/// none; `member_list` is this node's own list, and `speaks` what its binary speaks.
+/// Decides for node `me`. `others` holds the response of every other listed member by its listed name, or None if it did
+/// not respond. `member_list` is this node's own list, and `speaks` the cluster versions that its binary supports.
 pub(super) fn first_step(
     me: &str,
     member_list: &str,
@@ -69,16 +69,18 @@ pub(super) fn first_step(
             let theirs = &greeting.member_list;
             return FirstStep::Wait(format!("`{name}` lists other initial members ({theirs}): make the lists equal"));
         }
-        // Whoever proposes the first entry says at which version the cluster begins.
+        // The node that proposes the first entry sets the initial cluster version.
         if greeting.speaks != speaks {
             return FirstStep::Wait(format!(
-                "`{name}` speaks {} of the cluster's formats, and this node {speaks}: a cluster is founded by nodes of one release",
+                "`{name}` supports cluster {}, but this node supports {speaks}: bootstrap a cluster with nodes of the same release",
                 greeting.speaks
             ));
         }
     }
     match others.keys().next() {
-        Some(first) if first.as_str() < me => FirstStep::Wait(format!("waiting for `{first}` to found the cluster")),
+        Some(first) if first.as_str() < me => {
+            FirstStep::Wait(format!("waiting for `{first}` to bootstrap the cluster"))
+        }
         _ => FirstStep::Found,
     }
 }
@@ -104,9 +106,9 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_name_founds_and_only_when_all_others_are_without_data() {
+    fn only_the_first_name_bootstraps_and_only_when_all_others_have_no_data() {
         assert_eq!(step("a", [("b", greeting("b", "")), ("c", greeting("c", ""))]), FirstStep::Found);
-        assert!(waits_for(&step("b", [("a", greeting("a", "")), ("c", greeting("c", ""))]), "`a` to found"));
+        assert!(waits_for(&step("b", [("a", greeting("a", "")), ("c", greeting("c", ""))]), "`a` to bootstrap"));
         assert!(waits_for(&step("a", [("b", greeting("b", "")), ("c", None)]), "members: c"));
     }
 
@@ -120,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_list_or_address_founds_nothing() {
+    fn a_wrong_list_or_address_prevents_bootstrap() {
         let other_list = Greeting { member_list: "a=1,b=2".to_owned(), ..greeting("c", "").expect("some") };
         assert!(waits_for(&step("a", [("b", greeting("b", "")), ("c", Some(other_list))]), "lists other"));
         assert!(waits_for(&step("a", [("b", greeting("b", "")), ("c", greeting("z", ""))]), "leads to `z`"));
@@ -128,15 +130,12 @@ mod tests {
     }
 
     #[test]
-    fn nodes_of_different_releases_join_each_other_and_found_nothing_together() {
+    fn nodes_of_different_releases_can_join_but_not_bootstrap_together() {
         let newer = |cluster| Greeting { speaks: Speaks { min: 1, max: 3 }, ..greeting("b", cluster).expect("some") };
         let founds = step("a", [("b", Some(newer(""))), ("c", greeting("c", ""))]);
-        assert!(waits_for(
-            &founds,
-            "`b` speaks versions 1 to 3 of the cluster's formats, and this node versions 1 to 2"
-        ));
+        assert!(waits_for(&founds, "`b` supports cluster versions 1 to 3, but this node supports versions 1 to 2"));
         let joins = step("a", [("b", Some(newer("x"))), ("c", None)]);
-        assert_eq!(joins, FirstStep::Join(ClusterId("x".to_owned())), "its leader knows whether they can");
+        assert_eq!(joins, FirstStep::Join(ClusterId("x".to_owned())), "the leader checks the version");
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! The only way for other rooms to remember something together: propose, read, watch. Works on every node.
+//! The interface through which other modules use the replicated state: propose, read, watch. Works on every node.
 //!
-//! A follower passes questions on to the leader and tries again over elections until its deadline; request ids make
-//! that safe. Safety never rests on [`RaftHandle::shutdown`]: a killed node is as good as a stopped one.
+//! A follower forwards requests to the leader and retries across elections until its deadline; request ids make that
+//! safe. Safety never depends on [`RaftHandle::shutdown`]: killing a node is as safe as stopping it.
 
 use std::{
     fs,
@@ -46,10 +46,10 @@ use crate::{
 
 /// Pause before the next attempt, in milliseconds: an election takes several hundred.
 const RETRY_PAUSE_MS: u64 = 50;
-/// Time allowed for each step of a shutdown, in milliseconds.
+/// Timeout for each step of a shutdown, in milliseconds.
 const SHUTDOWN_STEP_TIMEOUT_MS: u64 = 5_000;
 
-/// The cheap, cloneable way to a node's Raft.
+/// A handle to a node's Raft, cheap to clone.
 #[derive(Clone)]
 pub struct RaftHandle {
     pub(super) member: Arc<Member>,
@@ -58,22 +58,22 @@ pub struct RaftHandle {
     closed: Arc<Mutex<Option<Closed>>>,
 }
 
-/// What `start` hands to the composition root.
+/// The parts that `start` returns to the composition root.
 pub struct Started {
     pub handle: RaftHandle,
-    /// To be served on the internal listener, beside other internal services.
+    /// To be served on the internal listener, alongside the other internal services.
     pub routes: tonic::service::Routes,
     /// To be run as a supervised task; without it the node neither joins nor publishes its status.
     pub driver: Driver,
 }
 
 impl RaftHandle {
-    /// Opens the data directory and starts Raft. The node joins or founds its cluster once `routes` are served and
+    /// Opens the data directory and starts Raft. The node joins or bootstraps its cluster once `routes` are served and
     /// `driver` runs.
     ///
     /// # Errors
-    /// [`Error::Refused`] when the directory is in use or belongs elsewhere, [`Error::Damaged`] when it cannot be
-    /// trusted, [`Error::Io`] when it cannot be used.
+    /// [`Error::Refused`] when the directory is in use or belongs to another node or cluster, [`Error::Damaged`] when it
+    /// cannot be trusted, [`Error::Io`] when it cannot be used.
     pub async fn start(options: Options) -> Result<Started, Error> {
         let config = Arc::new(options.openraft_config()?);
         let (published, state) = watch::channel(Arc::default());
@@ -96,8 +96,8 @@ impl RaftHandle {
         Ok(Started { handle, routes: service::routes(member), driver })
     }
 
-    /// Proposes a command and returns what it did. An empty `request_id` and an `asked` of 0 are filled in. One that a member may not
-    /// know yet is refused, and never gets into the log.
+    /// Proposes a command and returns its outcome. An empty `request_id` and an `asked` of 0 are filled in. A command that
+    /// needs a higher cluster version is refused and never enters the log.
     ///
     /// # Errors
     /// [`Error::NoLeader`]: nothing was done. [`Error::Unknown`]: repeat with the same request id.
@@ -121,11 +121,11 @@ impl RaftHandle {
         self.outcome(Ask::Propose(proposal), request_id, limit_ms).await
     }
 
-    /// Proposes a command only if this node leads, and never passes it on: for decisions made from what a leader knows. A
-    /// node that wakes up or restarts as the leader of a past term must not have its verdicts carried out by its successor.
+    /// Proposes a command only if this node is the leader, and never forwards it. For decisions based on the leader's view:
+    /// those of a node that resumes or restarts as leader of a past term must not be carried out by its successor.
     ///
     /// # Errors
-    /// [`Error::NoLeader`]: nothing was done, another node leads. [`Error::Unknown`]: a later look at the state tells.
+    /// [`Error::NoLeader`]: nothing was done, another node leads. [`Error::Unknown`]: check the state later.
     pub async fn propose_as_leader(&self, proposal: Proposal) -> Result<Outcome, Error> {
         let request_id = Uuid::new_v4().to_string();
         let proposal = Proposal { request_id: request_id.clone(), ..proposal };
@@ -142,10 +142,10 @@ impl RaftHandle {
         }
     }
 
-    /// Removes a node for good, from the quorum and from the state.
+    /// Removes a node permanently, from the quorum and from the state.
     ///
     /// # Errors
-    /// As [`RaftHandle::propose`]. The leader itself is refused by an outcome.
+    /// As [`RaftHandle::propose`]. Removing the leader itself returns a refusal as its outcome.
     pub async fn remove_node(&self, id: NodeId) -> Result<Outcome, Error> {
         let request_id = Uuid::new_v4().to_string();
         let proposal = Proposal {
@@ -182,7 +182,7 @@ impl RaftHandle {
         Ok(self.member.state())
     }
 
-    /// Says, linearizably, whether `node` still owns the writer at this epoch. To be asked after fencing.
+    /// Returns, linearizably, whether `node` still owns the writer at this epoch. Call it after fencing.
     ///
     /// # Errors
     /// As [`RaftHandle::read`].
@@ -197,13 +197,13 @@ impl RaftHandle {
         self.member.state.clone()
     }
 
-    /// Watches this node's place in Raft.
+    /// Watches this node's Raft status.
     pub fn status(&self) -> watch::Receiver<RaftStatus> {
         self.status.clone()
     }
 
-    /// The last log index that this node had stored when its process started: whatever was decided up to there was
-    /// decided for another process, whose memory is gone.
+    /// Returns the last log index stored when this process started. Every decision up to it was made for an earlier
+    /// process, whose in-memory state is gone.
     pub fn log_index_at_start(&self) -> u64 {
         self.log_index_at_start
     }
@@ -213,8 +213,8 @@ impl RaftHandle {
         self.member.peers.clone()
     }
 
-    /// Refuses what comes from somebody else than it says, what another cluster sent, what is meant for another node, and what a
-    /// removed node still says. For the services beside this room's own on the internal listener.
+    /// Refuses a message with a false sender, from another cluster, for another node, or from a removed node. For use by
+    /// the other services on the internal listener.
     ///
     /// # Errors
     /// `PERMISSION_DENIED` and `FAILED_PRECONDITION`.
@@ -232,14 +232,14 @@ impl RaftHandle {
         self.member.me().name.clone()
     }
 
-    /// Why Raft has stopped on this node by itself, if it has: the cause behind whatever else fails then.
+    /// Returns the error that stopped Raft on this node, if any. It is the root cause of any other failure from then on.
     pub fn failure(&self) -> Option<Error> {
         self.check_running().err()
     }
 
-    /// Stops being a leader that others wait for, and does not become one again: the first step of a stop.
+    /// Stops sending heartbeats and standing for election: the first step of a shutdown.
     ///
-    /// openraft 0.9 cannot hand leadership over: voters refuse a candidate until the old leader's lease has run out,
+    /// openraft 0.9 cannot transfer leadership: voters refuse a candidate until the old leader's lease has expired,
     /// so the best a leader can do is to stop its heartbeats at once. The cluster then elects as after a crash.
     pub fn retire(&self) {
         self.member.raft.runtime_config().heartbeat(false);
@@ -271,7 +271,7 @@ impl RaftHandle {
         }
     }
 
-    /// Asks whoever leads until there is an answer or the deadline passes.
+    /// Sends a request to the current leader, retrying until there is an answer or the deadline passes.
     pub(super) async fn ask(&self, ask: &Ask, deadline: Instant) -> Result<Asked, Error> {
         let mut maybe_done = false;
         let mut hint = None;
@@ -279,12 +279,12 @@ impl RaftHandle {
             self.check_running()?;
             if self.member.me().cluster_id.0.is_empty() {
                 return Err(Error::NotMember {
-                    why: "it has not joined yet, its log says what it waits for".to_owned(),
+                    why: "it has not joined yet; see its log for what it is waiting for".to_owned(),
                 });
             }
             let attempt = tokio::select! {
                 attempt = timeout_at(deadline, self.ask_once(ask, hint.take(), turn)) => attempt,
-                // A stopped leader would keep the question until its deadline, though another leads already.
+                // A frozen leader would hold the request until the deadline, although there is already a new leader.
                 () = self.other_leader() => Ok(Attempt::Failed { never_sent: false }),
             };
             match attempt {
@@ -313,26 +313,26 @@ impl RaftHandle {
         }
         let others = self.member.addresses();
         let known = others.iter().find(|(id, _)| Some(*id) == leader);
-        // Nobody known: the others may know. One after the other, because most of them may be dead.
+        // No leader known, but another node may know one. Try them in turn, because most of them may be dead.
         let Some((id, address)) = known.or_else(|| others.get(turn % others.len().max(1))) else {
             return Attempt::Failed { never_sent: true };
         };
         match self.member.peers.forward((*id, address), ask, ask.attempt_timeout_ms()).await {
             Ok(answer) => Attempt::Answer(answer),
             Err(status) => {
-                tracing::debug!(node = id, error = status.message(), "a question to the leader failed");
+                tracing::debug!(node = id, error = status.message(), "a request to the leader failed");
                 Attempt::Failed { never_sent: never_sent(&status) }
             }
         }
     }
 
-    /// Ends when this node learns of another leader than the one it knows now.
+    /// Completes when this node learns of a different leader.
     async fn other_leader(&self) {
         let mut metrics = self.member.raft.metrics();
         let known = metrics.borrow_and_update().current_leader;
         let changed = metrics.wait_for(|m| m.current_leader.is_some() && m.current_leader != known).await.is_ok();
         if !changed {
-            // Raft has stopped: the attempt itself says so.
+            // Raft has stopped, which the attempt itself reports.
             std::future::pending::<()>().await;
         }
     }
@@ -344,7 +344,7 @@ impl RaftHandle {
 
 pub(super) enum Asked {
     Answered(Answer),
-    /// Surely nothing was done.
+    /// Nothing was done, with certainty.
     Nobody,
     /// No answer, but some leader may have acted.
     Maybe,
@@ -355,7 +355,7 @@ enum Attempt {
     Failed { never_sent: bool },
 }
 
-/// What is read from disk before Raft can start.
+/// The stores that are opened before Raft can start.
 struct Stores {
     identity: IdentityStore,
     log: LogStore,
@@ -371,7 +371,7 @@ impl Stores {
         if !me.log_created {
             start_empty(&raft_dir).map_err(|source| Error::Io { path: raft_dir.clone(), source })?;
         }
-        // Before the log, whose entries an older binary could not decode, and would take for damage.
+        // Before the log, whose newer entries an older binary could not decode and would report as damage.
         let machine = StateMachine::open(&raft_dir.join("snapshot"), &me.name, options.seal.clone(), published)?;
         let (node_id, node_name, exists) = (me.node_id, me.name.clone(), me.log_created);
         let expected = Expected { node_id, node_name, exists, seal: options.seal.clone() };
@@ -383,7 +383,7 @@ impl Stores {
     }
 }
 
-/// A first start that was cut off may have left half a log; nothing in it was ever promised to anyone.
+/// An interrupted first start may have left a partial log; nothing in it was ever acknowledged.
 fn start_empty(raft_dir: &Path) -> std::io::Result<()> {
     match fs::remove_dir_all(raft_dir) {
         Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(e),

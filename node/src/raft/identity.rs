@@ -1,7 +1,7 @@
-//! Who this node is: a random id that dies with its disk, the configured name, and the one cluster it belongs to.
+//! This node's identity: a random id that lasts as long as its disk, its configured name, and its cluster.
 //!
 //! Kept in `<data_dir>/identity.json`; the data directory is locked so that no second process can act under the same id.
-//! Other rooms learn the identity through the handle; nobody else writes this file.
+//! Other modules read the identity through the handle; only this module writes the file.
 
 use std::{
     fs::{self, DirBuilder, File, OpenOptions},
@@ -21,7 +21,7 @@ use crate::model::ids::{ClusterId, NodeId};
 const VERSION: u32 = 1;
 const FILE: &str = "identity.json";
 
-/// What a node knows of itself. Persisted: never rename a field, give new ones a default.
+/// A node's stored identity. Persisted: never rename a field, and give new ones a default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Identity {
     pub(super) version: u32,
@@ -30,9 +30,9 @@ pub(super) struct Identity {
     /// Empty until the node belongs to a cluster; set once, never changed.
     pub(super) cluster_id: ClusterId,
     pub(super) cluster_name: String,
-    /// This node made the cluster id and may initialise Raft with it; others only ever join.
+    /// This node generated the cluster id and may initialise Raft with it; all others only join.
     pub(super) founder: bool,
-    /// The log store exists. From then on a missing one is amnesia, not a first start.
+    /// The log store exists. From then on a missing store means data loss, not a first start.
     pub(super) log_created: bool,
 }
 
@@ -42,7 +42,7 @@ struct Versioned {
     version: u32,
 }
 
-/// The identity file, its lock, and its present content.
+/// The identity file, its lock, and its current content.
 pub(super) struct IdentityStore {
     path: PathBuf,
     /// Held until `release`.
@@ -51,7 +51,7 @@ pub(super) struct IdentityStore {
 }
 
 impl IdentityStore {
-    /// Locks the data directory and reads the identity, or makes one with a new random id. Blocks.
+    /// Locks the data directory and reads the identity, or creates one with a new random id. Blocks.
     ///
     /// # Errors
     /// [`Error::Refused`] when another process holds the directory or when it belongs to another node or cluster name;
@@ -90,7 +90,7 @@ impl IdentityStore {
         Ok(store)
     }
 
-    /// Returns the present identity.
+    /// Returns the current identity.
     pub(super) fn get(&self) -> Identity {
         self.content.borrow().clone()
     }
@@ -100,8 +100,8 @@ impl IdentityStore {
         self.save(|identity| identity.log_created = true)
     }
 
-    /// Makes this node belong to a cluster, durably and once. Adopting the same cluster again changes nothing.
-    /// Blocks for one fsync, at most once in a node's life.
+    /// Durably records the cluster that this node belongs to. Adopting the same cluster again changes nothing.
+    /// Blocks for one fsync, at most once in a node's lifetime.
     ///
     /// # Errors
     /// [`Error::Refused`] when it belongs to another cluster already.
@@ -125,7 +125,7 @@ impl IdentityStore {
     }
 
     fn save(&self, change: impl FnOnce(&mut Identity)) -> Result<(), Error> {
-        // The lock orders concurrent changes: two must not both write from the same old content.
+        // The lock serialises concurrent changes, so that two never start from the same old content.
         let _held = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
         let mut next = self.get();
         change(&mut next);
@@ -155,7 +155,7 @@ fn parse(bytes: &[u8], path: &Path, name: &str) -> Result<Identity, Error> {
     let damaged = |why: String| Error::Damaged { path: path.to_owned(), node: name.to_owned(), why };
     let Versioned { version } = serde_json::from_slice(bytes).map_err(|e| damaged(e.to_string()))?;
     if version > VERSION {
-        let why = format!("{} has version {version}, this binary knows up to {VERSION}", path.display());
+        let why = format!("{} has version {version}, but this binary supports up to {VERSION}", path.display());
         return Err(Error::refused(format!("{why}: upgrade the binary")));
     }
     serde_json::from_slice(bytes).map_err(|e| damaged(e.to_string()))
@@ -166,7 +166,7 @@ fn first_start(data_dir: &Path, name: &str, cluster_name: &str) -> Result<Identi
     let exists = fs::exists(&raft_dir).map_err(|source| Error::Io { path: raft_dir.clone(), source })?;
     if exists {
         // With a new id over an old log, this node would vote a second time in terms it has voted in.
-        let why = format!("{FILE} is missing beside it");
+        let why = format!("{FILE} is missing from the data directory");
         return Err(Error::Damaged { path: raft_dir, node: name.to_owned(), why });
     }
     Ok(Identity {
@@ -184,7 +184,7 @@ fn first_start(data_dir: &Path, name: &str, cluster_name: &str) -> Result<Identi
 mod tests {
     use super::*;
 
-    /// Persisted: a node that cannot read it is a node whose disk is gone.
+    /// Persisted: a node that cannot read its identity has in effect lost its disk.
     #[test]
     fn version_1_is_golden() {
         let identity = Identity {
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_version_is_refused_and_not_called_damaged() {
+    fn a_later_version_is_refused_and_not_reported_as_damaged() {
         let error = parse(br#"{"version":2,"other":"fields"}"#, Path::new("identity.json"), "n1").expect_err("later");
         assert!(matches!(&error, Error::Refused { why } if why.ends_with("upgrade the binary")), "{error}");
     }

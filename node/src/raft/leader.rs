@@ -1,5 +1,5 @@
-//! What only the leader can answer: commands, read indexes, and changes of membership. Called by `service` for other
-//! nodes and by `handle` when this node leads. Never forwards; a node that does not lead says who does.
+//! The requests that only the leader can serve: commands, read indexes and membership changes. Called by `service` for
+//! other nodes and by `handle` for this one. Never forwards: a node that is not the leader returns the leader's id.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -28,25 +28,25 @@ use crate::{
     },
 };
 
-/// Time limit of one attempt at the leader, in milliseconds. openraft 0.9 may never answer a write that a lost
-/// leadership has stranded; the caller then asks again, the request id makes that safe.
+/// Timeout for one attempt at the leader, in milliseconds. openraft 0.9 may never answer a write after losing
+/// leadership; the caller then retries, which the request id makes safe.
 const ATTEMPT_TIMEOUT_MS: u64 = 2_000;
-/// Time limit for a new member to catch up with the log, in milliseconds.
+/// Timeout for a new member to catch up with the log, in milliseconds.
 const CATCH_UP_TIMEOUT_MS: u64 = 10_000;
-/// Time limit to decide whether the holder of a name is alive, in milliseconds.
+/// Timeout for probing the node that already has a name, in milliseconds.
 const PROBE_TIMEOUT_MS: u64 = 1_000;
 
-/// A question for the leader. Sent between versions: variants are only ever added.
+/// A request to the leader. Sent between releases: variants may only be added.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Ask {
     Propose(Proposal),
-    /// The index up to which a follower must have applied to read what is true now.
+    /// Returns the index that a follower must have applied for a linearizable read.
     ReadIndex,
     RemoveNode {
         id: NodeId,
         proposal: Proposal,
     },
-    /// To keep silent, so that whoever asks can be elected.
+    /// Stops the leader's heartbeats, so that the requesting node can be elected.
     Yield,
 }
 
@@ -74,7 +74,7 @@ pub(super) struct Joiner {
 }
 
 impl Ask {
-    /// How long one attempt may take, in milliseconds. A removal writes two membership entries before its command.
+    /// Returns the timeout of one attempt, in milliseconds. A removal writes two membership entries before its command.
     pub(super) fn attempt_timeout_ms(&self) -> u64 {
         match self {
             Self::Propose(_) | Self::ReadIndex | Self::Yield => ATTEMPT_TIMEOUT_MS,
@@ -95,7 +95,7 @@ impl Member {
             },
             Ask::Yield if self.leads() => {
                 keep_silent(Arc::clone(self)).await;
-                Answer::Unknown { why: "nobody else was elected in time".to_owned() }
+                Answer::Unknown { why: "no other node was elected in time".to_owned() }
             }
             Ask::Yield => not_leader(self.leader()),
         }
@@ -118,7 +118,7 @@ impl Member {
         }
     }
 
-    /// First out of the quorum, then out of the state: a retry after a crash in between finds the name still there.
+    /// Removes the node from the quorum. That precedes removal from the state, so a retry after a crash still finds it.
     async fn drop_member(&self, id: NodeId) -> Result<(), Answer> {
         if id == self.me().node_id {
             let why = "this node leads the cluster now: stop it first, then remove it".to_owned();
@@ -137,8 +137,8 @@ impl Member {
         }
     }
 
-    /// Lets a node in: name free, address reachable, identity adopted, caught up, and only then a voter.
-    /// Every step may be repeated.
+    /// Admits a node: checks its name and address, has it adopt the cluster id and catch up, and only then makes it a
+    /// voter. Every step is idempotent.
     pub(super) async fn admit(&self, cluster_id: &str, joiner: Joiner) -> Result<JoinResponse, Status> {
         let me = self.me();
         if cluster_id != me.cluster_id.0 {
@@ -153,10 +153,10 @@ impl Member {
         }
         match self.read_index().await {
             Answer::ReadIndex(_) => {}
-            _ => return Err(Status::unavailable("this node does not lead the cluster")),
+            _ => return Err(Status::unavailable("this node is not the leader")),
         }
         if let Err(why) = check_member(self.state().cluster_version(), &joiner.node) {
-            tracing::warn!(%why, "a node was not let in");
+            tracing::warn!(%why, "a node was refused membership");
             return Err(Status::failed_precondition(why));
         }
         self.check_name(&joiner.node).await?;
@@ -200,14 +200,14 @@ impl Member {
         )))
     }
 
-    /// The joint membership that is in effect, by its log id. It is a passing state of a change in two steps.
+    /// Returns the log id of the joint membership in effect, if any: the intermediate state of a two-step change.
     pub(super) fn joint_membership(&self) -> Option<LogId> {
         let membership = self.raft.metrics().borrow().membership_config.clone();
         let joint = membership.membership().get_joint_config().len() > 1;
         membership.log_id().filter(|_| joint && self.leads())
     }
 
-    /// Takes the second step of a change whose first step was left behind by a crash or a deadline.
+    /// Completes a membership change that a crash or a timeout left after its first step.
     pub(super) async fn finish_membership_change(&self) {
         let change = ChangeMembers::AddVoterIds(BTreeSet::new());
         if !matches!(attempt(CATCH_UP_TIMEOUT_MS, self.raft.change_membership(change, false)).await, Some(Ok(_))) {
@@ -215,7 +215,7 @@ impl Member {
         }
     }
 
-    /// Also proves that the address the cluster would use leads to this very node.
+    /// Has the joining node adopt the cluster id. This also proves that its advertised address leads to that node.
     async fn make_belong(&self, joiner: &NodeRecord) -> Result<(), Status> {
         let me = self.me();
         let request =

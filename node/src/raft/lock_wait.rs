@@ -1,12 +1,12 @@
-//! Waits for the locks of a data directory, which a process on its way out may still hold.
+//! Waits for the locks of a data directory, which an exiting process may still hold.
 
 use std::{
     thread,
     time::{Duration, Instant},
 };
 
-/// A process that was killed keeps its locks until the kernel has torn it down, and one that forks lends them to the
-/// child until that has called `exec`: a lock that is held may be free within milliseconds.
+/// A killed process keeps its locks until the kernel has torn it down, and a forked child shares them until it calls
+/// `exec`, so a held lock may be free within milliseconds.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lock_that_is_let_go_is_taken() {
+    fn a_lock_is_acquired_once_it_is_released() {
         let mut attempts = 0;
         let taken = wait_for_lock(
             || {

@@ -2,12 +2,12 @@
 //!
 //! | tree | key | value |
 //! |---|---|---|
-//! | `log` | index (u64, big endian) ++ part (u32, big endian) | part 0: number of parts (u32, big endian) ++ JSON, or what `seal` made of it; others: it goes on |
+//! | `log` | index (u64) ++ part (u32), big endian | part 0: number of parts (u32, big endian) ++ JSON, maybe sealed; others: the rest |
 //! | `meta` | `layout` | `1` |
 //! | `meta` | `node_id` | decimal |
 //! | `meta` | `vote` | JSON of the vote |
 //! | `meta` | `purged` | JSON of the last purged log id |
-//! | `meta` | `committed` | JSON of a log id known as committed: a hint, it may be older than the truth |
+//! | `meta` | `committed` | JSON of a log id known to be committed; only a hint, it may be stale |
 //!
 //! Persisted: never change what a key or a value means; a new layout gets a new number.
 
@@ -23,8 +23,8 @@ pub(super) const VOTE_KEY: &str = "vote";
 pub(super) const PURGED_KEY: &str = "purged";
 pub(super) const COMMITTED_KEY: &str = "committed";
 
-/// Largest value in bytes. sled writes any page above 128 KiB to a file of its own that it never syncs; a page holds
-/// up to 17 rows, so rows of this size keep every page far below that.
+/// Maximum value size in bytes. sled writes any page above 128 KiB to a separate file that it never syncs; a page holds
+/// up to 17 rows, so rows of this size keep every page well below that.
 const ROW_BYTES_MAX: usize = 4096;
 
 /// A key and its value.
@@ -52,7 +52,7 @@ pub(super) fn encode(entry: &Entry, seal: &Seal) -> Result<Vec<Row>, String> {
 /// Collects rows in key order into entries.
 pub(super) struct Decoder<'a> {
     seal: &'a Seal,
-    /// The last entry was sealed otherwise than it would be today.
+    /// The last entry was not sealed with the current key.
     pub(super) is_outdated: bool,
     index: u64,
     parts: u32,
@@ -68,7 +68,7 @@ impl<'a> Decoder<'a> {
     /// Takes the next row; returns an entry when it is complete.
     ///
     /// # Errors
-    /// What is wrong with the rows.
+    /// When the rows are damaged, or sealed with an unknown key.
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) -> Result<Option<Entry>, Unopened> {
         let damaged = |why: String| Unopened::Damaged(why);
         let (index, part) = split_key(key).map_err(damaged)?;
@@ -99,12 +99,15 @@ impl<'a> Decoder<'a> {
         Ok(Some(entry))
     }
 
-    /// Says whether all rows pushed so far made whole entries.
+    /// Checks that the rows pushed so far form complete entries.
     pub(super) fn finish(&self) -> Result<(), String> {
         if self.parts_missing == 0 {
             return Ok(());
         }
-        Err(format!("log entry {} is cut off: {} of {} parts are missing", self.index, self.parts_missing, self.parts))
+        Err(format!(
+            "log entry {} is truncated: {} of {} parts are missing",
+            self.index, self.parts_missing, self.parts
+        ))
     }
 }
 

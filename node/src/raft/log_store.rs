@@ -1,9 +1,9 @@
 //! Raft's vote and log on sled, durable against power loss. openraft is its only user.
 //!
-//! sled's `flush` ends in `sync_file_range`, which neither writes the file's metadata nor empties the disk's cache, so
-//! every write here ends with `fdatasync` of `<dir>/db`. One thread makes all writes in the order they were asked for
-//! and syncs once for those that queued up meanwhile. A failed sync aborts the process: the kernel drops the dirty
-//! pages and reports success the next time, so nothing that happens later could be believed.
+//! sled's `flush` ends in `sync_file_range`, which neither writes the file's metadata nor flushes the disk's cache, so
+//! every write here ends with `fdatasync` of `<dir>/db`. One thread performs all writes in request order, and syncs
+//! once for all that have queued up. A failed sync aborts the process: the kernel drops the dirty pages and reports
+//! success the next time, so no later sync could be trusted.
 
 use std::{
     fmt::Debug,
@@ -37,10 +37,10 @@ use crate::{
     },
 };
 
-/// Writes that may wait for the log thread. openraft asks for one at a time; the rest is slack.
+/// Maximum number of writes queued for the log thread. openraft issues one at a time; the rest is slack.
 const WRITES_QUEUED_MAX: usize = 16;
-/// Bytes of entries read for one message to a follower, before the last one. One heartbeat interval must suffice to
-/// send and sync them.
+/// Maximum bytes of entries in one message to a follower, not counting the last entry. Sending and syncing them must
+/// fit into one heartbeat interval.
 const READ_BYTES_MAX: usize = 512 * 1024;
 
 /// The store of one node; clones share it.
@@ -53,11 +53,11 @@ pub(super) struct LogStore {
 /// Resolves (with an error) once every clone of a store is gone and its files are closed.
 pub(super) type Closed = oneshot::Receiver<()>;
 
-/// What `open` must find.
+/// The properties that `open` expects of the store.
 #[derive(Debug, Clone)]
 pub(super) struct Expected {
     pub(super) node_id: NodeId,
-    /// For messages: whose store it is.
+    /// The node's name, for error messages.
     pub(super) node_name: String,
     /// True when a store was here before: a missing or empty one is then an error, not a first start.
     pub(super) exists: bool,
@@ -79,14 +79,14 @@ struct Write {
     done: oneshot::Sender<Result<(), String>>,
 }
 
-/// Why a store cannot be used.
+/// The reason why a store cannot be used.
 enum Unfit {
     Damaged(String),
     /// It was written by a later release.
     Later(Unspoken),
-    /// The same, with a layout of rows that this binary does not know.
+    /// It has a row layout of a later release, which this binary does not know.
     Layout(String),
-    /// Its key is not here.
+    /// It is sealed with a key that this node does not have.
     Locked,
 }
 
@@ -205,7 +205,7 @@ fn read_error(why: String) -> StorageIOError<NodeId> {
 
 impl Trees {
     fn initialise(&self, expected: &Expected) -> sled::Result<()> {
-        // Leftovers of a first start that was cut off before it counted.
+        // Clear anything left by an interrupted first start.
         self.log.clear()?;
         self.meta.clear()?;
         self.meta.insert(LAYOUT_KEY, LAYOUT)?;
@@ -232,7 +232,7 @@ impl Trees {
 
     fn check_entries(&self, purged: Option<LogId>) -> Result<(), Unfit> {
         let mut next = purged.map_or(0, |id| id.index + 1);
-        // A purge that was cut off leaves whole entries behind; they are dead already.
+        // An interrupted purge leaves whole entries behind, which are already marked as purged.
         self.remove_entries(0, next).map_err(|e| e.to_string())?;
         let mut decoder = Decoder::new(&self.seal);
         let mut outdated = Vec::new();
@@ -249,7 +249,7 @@ impl Trees {
                     return Err(format!("log entry {next} is missing").into());
                 }
                 next += 1;
-                // A wish that may have been refused: it says only whose entries those are that cannot be decoded.
+                // The command may have been refused, so this only decides whether an undecodable entry is newer or damaged.
                 if let EntryPayload::Normal(proposal) = &entry.payload {
                     allowed = allowed.max(proposal.command.allows().unwrap_or_default());
                 }
@@ -262,7 +262,7 @@ impl Trees {
         self.seal_anew(&outdated)
     }
 
-    /// Each entry at once, as it was written. None has fewer rows than before: nothing is ever unsealed.
+    /// Rewrites each entry atomically with the current key. No entry gets fewer rows, since none is ever unsealed.
     fn seal_anew(&self, entries: &[Entry]) -> Result<(), Unfit> {
         if entries.is_empty() {
             return Ok(());
@@ -294,13 +294,13 @@ impl Trees {
     fn perform(&self, change: &Change) -> Result<(), String> {
         let text = |e: sled::Error| e.to_string();
         match change {
-            // Entry by entry, ascending: whatever a crash cuts off was not acknowledged, and no hole can open.
+            // Entry by entry, ascending: whatever a crash loses was not acknowledged, and no hole can form.
             Change::Append(entries) => entries.iter().try_for_each(|entry| self.put(entry)),
             Change::Vote(vote) => self.meta.insert(VOTE_KEY, vote.as_slice()).map(drop).map_err(text),
             Change::Committed(log_id) => self.meta.insert(COMMITTED_KEY, log_id.as_slice()).map(drop).map_err(text),
             Change::TruncateFrom(index) => self.truncate_from(*index).map_err(text),
             Change::PurgeThrough { index, log_id } => {
-                // First the mark, durably: entries below it are dead from here on, so a cut-off removal leaves no hole.
+                // Write the mark durably first: entries below it then count as purged, so a partial removal leaves no hole.
                 self.meta.insert(PURGED_KEY, log_id.as_slice()).map_err(text)?;
                 self.make_durable().map_err(text)?;
                 self.remove_entries(0, index + 1).map_err(text)
@@ -342,12 +342,12 @@ fn write_loop(trees: Arc<Trees>, mut queue: mpsc::Receiver<Write>, dir: &Path) {
         if failed.is_none() {
             failed = perform_group(&trees, &group).err();
             if let Some(why) = &failed {
-                // What half of a group did is unknown, so nothing may be built on top of it.
+                // The effect of a partly written group is unknown, so no later write may build on it.
                 tracing::error!(dir = %dir.display(), error = why, "raft log write failed: no further write is accepted");
             }
         }
         for write in group.drain(..) {
-            // The asker may have given up; the write stands anyway.
+            // The caller may have given up; the write stands anyway.
             let _ = write.done.send(failed.clone().map_or(Ok(()), Err));
         }
     }

@@ -1,4 +1,4 @@
-//! The log store against openraft's suite, its persisted layout, damage, and a process killed in the middle of writing.
+//! Tests of the log store: openraft's suite, the persisted layout, damage, and a process killed while writing.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -62,7 +62,7 @@ fn openraft_accepts_the_store() {
 }
 
 #[tokio::test]
-async fn the_persisted_layout_is_what_it_was() {
+async fn the_persisted_layout_is_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let (mut store, _) = LogStore::open(dir.path(), &expected(false)).unwrap();
     let members = Membership::new(vec![BTreeSet::from([7])], None);
@@ -113,7 +113,7 @@ async fn large_entries_survive_a_reopen_and_never_become_unsynced_files() {
     opened.0.truncate(log_id(1, 35)).await.unwrap();
     opened.0.purge(log_id(1, 4)).await.unwrap();
     let blobs = fs::read_dir(dir.path().join("blobs")).unwrap().count();
-    assert_eq!(blobs, 0, "sled wrote pages to files that nobody syncs");
+    assert_eq!(blobs, 0, "sled wrote pages to files that are never synced");
     let mut opened = reopen(dir.path(), opened).await.unwrap();
     assert_eq!(opened.0.try_get_log_entries(..).await.unwrap(), entries[5..35]);
     let limited = opened.0.limited_get_log_entries(5, 35).await.unwrap();
@@ -122,7 +122,7 @@ async fn large_entries_survive_a_reopen_and_never_become_unsynced_files() {
 }
 
 #[tokio::test]
-async fn a_store_that_lost_its_content_is_refused_with_the_way_out() {
+async fn a_store_that_lost_its_content_is_refused_with_the_remedy() {
     let dir = tempfile::tempdir().unwrap();
     let missing = LogStore::open(&dir.path().join("gone"), &expected(true)).err().expect("refused");
     assert!(missing.to_string().contains("wsctl node remove n1"), "{missing}");
@@ -143,7 +143,7 @@ async fn a_store_that_lost_its_content_is_refused_with_the_way_out() {
 }
 
 #[tokio::test]
-async fn entries_of_a_later_release_are_no_damage() {
+async fn entries_of_a_later_release_are_not_reported_as_damage() {
     let dir = tempfile::tempdir().unwrap();
     let mut opened = LogStore::open(dir.path(), &expected(false)).unwrap();
     let raise = |index, to| {
@@ -153,7 +153,7 @@ async fn entries_of_a_later_release_are_no_damage() {
         Entry { payload: EntryPayload::Normal(proposal), ..entry }
     };
     opened.0.blocking_append([restart_entry(0, "c"), raise(1, 99)]).await.unwrap();
-    let opened = reopen(dir.path(), opened).await.expect("it may have been refused");
+    let opened = reopen(dir.path(), opened).await.expect("the version raise may have been refused");
     let unknown = serde_json::to_string(&restart_entry(2, "c")).unwrap().replace("Restart", "Later");
     let row = [&[0, 0, 0, 1], unknown.as_bytes()].concat();
     opened.0.trees.log.insert(log_rows::key(2, 0), row).unwrap();
@@ -168,7 +168,7 @@ async fn entries_of_a_later_release_are_no_damage() {
 }
 
 #[tokio::test]
-async fn a_layout_of_a_later_release_is_no_damage() {
+async fn a_layout_of_a_later_release_is_not_reported_as_damage() {
     let dir = tempfile::tempdir().unwrap();
     let opened = LogStore::open(dir.path(), &expected(false)).unwrap();
     opened.0.trees.meta.insert(LAYOUT_KEY, "2").unwrap();
@@ -193,7 +193,7 @@ async fn a_sealed_log_tells_no_secret_and_is_refused_without_its_key() {
         assert!(matches!(&error, Error::Refused { why } if why.contains("secrets.store_key")), "{error}");
     }
     for keys in [&["new", "old"][..], &["new"]] {
-        let (mut store, closed) = LogStore::open(dir.path(), &with(true, keys)).expect("sealed with the first by now");
+        let (mut store, closed) = LogStore::open(dir.path(), &with(true, keys)).expect("resealed with the first key");
         assert_eq!(store.try_get_log_entries(..).await.unwrap()[1], restart_entry(1, &long));
         drop(store);
         let _ = closed.await;
@@ -201,7 +201,7 @@ async fn a_sealed_log_tells_no_secret_and_is_refused_without_its_key() {
 }
 
 #[tokio::test]
-async fn a_log_that_lay_open_is_sealed_at_the_first_start_with_a_key() {
+async fn an_unsealed_log_is_sealed_at_the_first_start_with_a_key() {
     let dir = tempfile::tempdir().unwrap();
     let mut opened = LogStore::open(dir.path(), &expected(false)).unwrap();
     opened.0.blocking_append([restart_entry(0, "c"), restart_entry(1, &"c".repeat(4_000))]).await.unwrap();
@@ -229,7 +229,7 @@ async fn a_file_full_of_noise_is_an_error_and_not_a_panic() {
     assert!(matches!(error, Error::Damaged { .. }), "{error}");
 }
 
-/// Appends, votes and purges for ever; says what is acknowledged only when it is.
+/// Appends, votes and purges for ever, and prints each write once it is acknowledged.
 #[tokio::test]
 #[ignore = "the child process of `a_killed_process_loses_nothing_acknowledged`"]
 async fn child_that_writes_until_killed() {
@@ -275,7 +275,7 @@ async fn check_acknowledged(store: &mut LogStore, entry: u64, vote: u64) {
     assert!(kept >= Vote::new(vote, 7), "vote {vote} was acknowledged, the store holds {kept}");
 }
 
-/// Runs the child until it has acknowledged so many writes, does `strike`, and kills it in whatever it is writing.
+/// Runs the child until it has acknowledged `acks_wanted` writes, calls `strike`, and kills it in mid-write.
 /// Returns the last acknowledged entry and vote.
 fn write_until(dir: &Path, acks_wanted: u64, strike: impl FnOnce()) -> (u64, u64) {
     let child = "raft::log_store::tests::child_that_writes_until_killed";
@@ -304,7 +304,7 @@ fn write_until(dir: &Path, acks_wanted: u64, strike: impl FnOnce()) -> (u64, u64
 }
 
 fn note_ack(line: &str, entry: &mut u64, vote: &mut u64) -> u64 {
-    // The test harness prints its own words on the same line.
+    // The test harness prints its own output on the same line.
     let Some((_, ack)) = line.split_once("acked ") else { return 0 };
     match ack.split_once(' ') {
         Some(("entry", index)) => *entry = index.parse().unwrap(),
@@ -314,7 +314,7 @@ fn note_ack(line: &str, entry: &mut u64, vote: &mut u64) -> u64 {
     1
 }
 
-/// An ext4 image that can lose its power: `EXT4_IOC_SHUTDOWN` without flushing the journal drops all that was not synced.
+/// An ext4 image with simulated power cuts: `EXT4_IOC_SHUTDOWN` without a journal flush drops all unsynced data.
 struct PowerCut {
     root: tempfile::TempDir,
 }

@@ -23,14 +23,14 @@ use crate::{
     },
 };
 
-/// This node as a member, or as one that is about to become one.
+/// This node as a current or joining member.
 pub(super) struct Member {
     pub(super) raft: Raft,
     pub(super) identity: Arc<IdentityStore>,
     pub(super) peers: Peers,
     pub(super) state: watch::Receiver<Arc<State>>,
     pub(super) options: Options,
-    /// The cluster this node asks to join; it lets that cluster's leader, and nobody else, make it belong there.
+    /// The cluster that this node is asking to join. It accepts an adopt request from that cluster's leader only.
     pub(super) joining: Mutex<Option<ClusterId>>,
     pub(super) refusals: Refusals,
 }
@@ -40,7 +40,7 @@ impl Member {
         self.identity.get()
     }
 
-    /// What this node wants the cluster to know of it. The drain flag is the operator's and not sent.
+    /// Returns this node's record for the cluster state. The drain flag belongs to the operator and is not sent.
     pub(super) fn record(&self) -> NodeRecord {
         NodeRecord {
             id: self.me().node_id,
@@ -57,7 +57,7 @@ impl Member {
         self.state.borrow().clone()
     }
 
-    /// Internal addresses of all other members by id: from the cluster state, or from membership before it is known.
+    /// Returns the internal addresses of the other members, from the cluster state or else from Raft's membership.
     pub(super) fn addresses(&self) -> Vec<(NodeId, String)> {
         let me = self.me().node_id;
         let state = self.state();
@@ -81,8 +81,8 @@ impl Member {
         self.joining.lock().unwrap_or_else(PoisonError::into_inner).as_ref() == Some(cluster)
     }
 
-    /// Refuses what comes from somebody else than it says, what another cluster sent, what is meant for another node, what a removed
-    /// node still says, and what is written in a version that this binary does not speak.
+    /// Refuses a message with a false sender, from another cluster, for another node, from a removed node, or in a
+    /// version that this binary does not support.
     ///
     /// # Errors
     /// `PERMISSION_DENIED` and `FAILED_PRECONDITION`.
@@ -107,7 +107,7 @@ impl Member {
         if self.state.borrow().is_removed(envelope.from_node) {
             return Err(format!("node {} was removed from this cluster", envelope.from_node));
         }
-        // An older release was put back while the version was raised: no start, join or entry lets it come to this otherwise.
+        // Happens only if a node was downgraded while the version was raised: start, join and apply refuse all other cases.
         SPEAKS.check(envelope.version).map_err(|why| {
             static TOLD: Once = Once::new();
             TOLD.call_once(|| tracing::error!("the cluster's messages are refused: this binary {why}"));

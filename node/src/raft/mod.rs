@@ -1,7 +1,7 @@
-//! What the cluster agrees on, remembered: openraft over a durable log, and the handle others propose and read with.
+//! Consensus on the cluster state: openraft over a durable log, and the handle with which other modules propose and read.
 //!
 //! `worker`, `coordinator` and `api` use [`RaftHandle`]; the composition root starts it, serves its routes and runs its
-//! driver. Decisions belong to `control`; the data plane does not know this room.
+//! driver. Decisions belong to `control`; the data plane does not depend on this module.
 
 mod caller;
 mod campaign;

@@ -1,4 +1,4 @@
-//! openraft's way to other nodes: its messages as JSON in an envelope that names cluster and target.
+//! openraft's transport: its messages as JSON, in an envelope that names the cluster and the target node.
 
 use std::sync::Arc;
 
@@ -21,12 +21,12 @@ use crate::{control::State, model::ids::NodeId};
 
 type CallError<E = openraft::error::Infallible> = RPCError<NodeId, BasicNode, RaftError<NodeId, E>>;
 
-/// Makes a link per target.
+/// Creates one link per target node.
 pub(super) struct Network {
     pub(super) me: NodeId,
     pub(super) peers: Peers,
     pub(super) state: watch::Receiver<Arc<State>>,
-    /// Pause after a failed connection. A returning node must hear from the leader before it calls an election.
+    /// Pause after a failed connection. The leader must reach a returning node before that node starts an election.
     pub(super) retry_ms: u64,
 }
 
@@ -56,7 +56,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 }
 
 impl Link {
-    /// Addresses live in the cluster state, where a node corrects its own; membership keeps the one of its joining.
+    /// Prefers the address in the cluster state, which a node keeps up to date; membership has only the one it joined with.
     fn address(&self) -> String {
         let known = self.state.borrow().nodes().get(&self.target).map(|node| node.internal_address.clone());
         known.unwrap_or_else(|| self.address_at_join.clone())
@@ -87,7 +87,7 @@ impl Link {
             }
         };
         let decoded = serde_json::from_slice(&answer.into_inner().body);
-        Ok(decoded.map_err(|e| Status::internal(format!("answer cannot be decoded: {e}")))?)
+        Ok(decoded.map_err(|e| Status::internal(format!("response cannot be decoded: {e}")))?)
     }
 }
 
@@ -106,7 +106,7 @@ impl Failure {
     fn into_rpc_error<E: std::error::Error>(self) -> CallError<E> {
         match self {
             Self::Timeout(timeout) => RPCError::Timeout(timeout),
-            // A broken connection is repaired by the next call; everything else deserves a pause.
+            // The next call repairs a broken connection; every other error needs a backoff.
             Self::Status(status) if status.code() == Code::Cancelled => RPCError::Network(NetworkError::new(&status)),
             Self::Status(status) => RPCError::Unreachable(Unreachable::new(&status)),
         }
@@ -130,7 +130,7 @@ impl RaftNetwork<TypeConfig> for Link {
         let answer: Result<Result<_, InstallSnapshotError>, Failure> =
             self.call(RPCTypes::InstallSnapshot, &rpc, &option).await;
         answer.map_err(Failure::into_rpc_error)?.map_err(|mismatch| {
-            // Tells openraft to start over with the first chunk.
+            // Makes openraft start over with the first chunk.
             RPCError::RemoteError(RemoteError::new(self.target, RaftError::APIError(mismatch)))
         })
     }

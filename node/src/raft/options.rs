@@ -1,4 +1,4 @@
-//! How one node's Raft is set up. `config` fills it; nothing here reads files or the environment.
+//! The Raft options of one node. `config` fills them; nothing here reads files or the environment.
 
 use std::path::PathBuf;
 
@@ -10,39 +10,39 @@ use crate::model::ids::Epoch;
 /// Options of one node.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Directory of the identity, the log and the snapshot; made with mode 0700.
+    /// Directory of the identity, the log and the snapshot; created with mode 0700.
     pub data_dir: PathBuf,
-    /// What people call this node; unique in the cluster, kept in the data directory.
+    /// The node's name; unique in the cluster, and stored in the data directory.
     pub name: String,
     /// Failure domain; empty when unknown.
     pub zone: String,
-    /// host:port under which other nodes reach this node's internal listener.
+    /// host:port at which other nodes reach this node's internal listener.
     pub internal_address: String,
-    /// host:port of the admin listener, for people.
+    /// host:port of the admin listener, for operators.
     pub admin_address: String,
-    /// Name and internal address of the nodes that found the cluster together, the same list on each of them.
+    /// Name and internal address of the nodes that bootstrap the cluster together, the same list on each of them.
     /// Empty: this node alone is the cluster.
     pub initial_members: Vec<(String, String)>,
     /// The cluster's name; a node with another name is refused.
     pub cluster_name: String,
-    /// Every epoch of the cluster is above it. A higher one than the cluster has raises its own; a lower one changes nothing.
+    /// Every epoch is above this floor. A value above the cluster's floor raises it; a lower one changes nothing.
     pub epoch_floor: Epoch,
-    /// Interval of the leader's heartbeats and time limit of one append, in milliseconds. Default 80.
+    /// Interval of the leader's heartbeats and timeout of one append, in milliseconds. Default 80.
     pub heartbeat_ms: u64,
     /// Bounds of the election timeout in milliseconds. Default 240..260. A lost leader is replaced within about the
     /// upper bound (its lease) plus this node's own timeout.
     pub election_ms: (u64, u64),
-    /// How long a proposal is tried, over elections and forwards, in milliseconds. Default 5,000.
+    /// Timeout of a proposal, including elections and forwarding, in milliseconds. Default 5,000.
     pub propose_timeout_ms: u64,
-    /// How long a linearizable read is tried, in milliseconds. Default 3,000.
+    /// Timeout of a linearizable read, in milliseconds. Default 3,000.
     pub read_timeout_ms: u64,
     /// Log entries after which a snapshot is taken. Default 2,000.
     pub snapshot_entries: u64,
-    /// Largest message between nodes in bytes, both ways. Default 16 MiB, which is also the least that snapshots fit.
+    /// Maximum size of a message between nodes in bytes, both ways. Default 16 MiB, the minimum that snapshots need.
     pub message_bytes_max: usize,
-    /// Seals the log and the snapshot. Default: they lie open, for the node's user alone.
+    /// Encrypts the log and the snapshot. Default: unencrypted, and readable only by the node's user.
     pub seal: Seal,
-    /// How this node speaks to others, and what it asks of those that call it. Default: plain text.
+    /// TLS settings for calls to and from other nodes. Default: plaintext.
     pub protection: Protection,
 }
 
@@ -71,11 +71,11 @@ impl Default for Options {
 
 /// Bytes of a snapshot per message. As JSON numbers they grow up to fourfold, still a quarter of the message limit.
 const SNAPSHOT_CHUNK_BYTES: u64 = 1024 * 1024;
-/// Time limit of one snapshot message, in milliseconds: the last one includes an fsync of the whole state.
+/// Timeout of one snapshot message, in milliseconds: the last one includes an fsync of the whole state.
 const SNAPSHOT_CHUNK_TIMEOUT_MS: u64 = 10_000;
 
 impl Options {
-    /// The initial members in the form nodes compare: sorted, "name=address" joined by commas.
+    /// Returns the initial members in the form that nodes compare: sorted, "name=address" joined by commas.
     pub(super) fn member_list(&self) -> String {
         let mut members: Vec<_> =
             self.initial_members.iter().map(|(name, address)| format!("{name}={address}")).collect();
@@ -96,6 +96,6 @@ impl Options {
             max_in_snapshot_log_to_keep: self.snapshot_entries / 2,
             ..openraft::Config::default()
         };
-        config.validate().map_err(|e| Error::refused(format!("the raft timeouts do not fit together: {e}")))
+        config.validate().map_err(|e| Error::refused(format!("the raft timeouts are inconsistent: {e}")))
     }
 }

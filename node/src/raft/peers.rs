@@ -1,6 +1,6 @@
-//! Connections to other nodes, and the small questions asked over them. Every call has a deadline.
+//! Connections to other nodes, and the membership requests sent over them. Every call has a deadline.
 //!
-//! A stopped process keeps its TCP connections open and silent; only the deadlines notice.
+//! A frozen process keeps its TCP connections open and silent; only the deadlines detect that.
 
 use std::{
     collections::HashMap,
@@ -28,16 +28,16 @@ use super::{
 };
 use crate::{control::State, model::ids::NodeId};
 
-/// Time to a TCP connection, in milliseconds.
+/// Timeout for a TCP connect, in milliseconds.
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
-/// Interval of HTTP/2 pings and time to their answer, in milliseconds: finds half-open connections that idle.
+/// Interval and timeout of HTTP/2 pings, in milliseconds. They detect idle half-open connections.
 const KEEP_ALIVE_MS: (u64, u64) = (5_000, 3_000);
-/// Connections kept. A cluster has at most 64 nodes; the rest are addresses that nobody uses any more.
+/// Maximum number of cached connections. A cluster has at most 64 nodes; the rest are addresses no longer in use.
 const CHANNELS_MAX: usize = 128;
-/// Nodes that ask to join, remembered until so many others have asked.
+/// Maximum number of remembered joining nodes. All are forgotten when it is reached.
 const GUESTS_MAX: usize = 64;
 
-/// Reaches other nodes by address; clones share connections.
+/// A client for other nodes by address; clones share connections.
 #[derive(Clone)]
 pub struct Peers {
     identity: Arc<IdentityStore>,
@@ -48,7 +48,7 @@ pub struct Peers {
     message_bytes_max: usize,
 }
 
-/// Names of nodes that ask to join, by address.
+/// Names of joining nodes, by address.
 type Guests = Arc<Mutex<HashMap<String, String>>>;
 
 impl Peers {
@@ -61,12 +61,12 @@ impl Peers {
         Self { identity, state, channels: Arc::default(), guests, dialer, message_bytes_max }
     }
 
-    /// What connects to other nodes, and to no one else.
+    /// Returns the dialer, which connects only to other nodes.
     pub fn dialer(&self) -> &Dialer {
         &self.dialer
     }
 
-    /// A node of this name may answer at this address from now on.
+    /// Accepts a node of this name at this address from now on.
     pub(super) fn expect(&self, address: &str, name: &str) {
         let mut guests = self.guests.lock().unwrap_or_else(PoisonError::into_inner);
         if guests.len() >= GUESTS_MAX {
@@ -75,7 +75,7 @@ impl Peers {
         guests.insert(address.to_owned(), name.to_owned());
     }
 
-    /// Returns a connection that is made when first used and made anew whenever it breaks.
+    /// Returns a channel that connects on first use and reconnects whenever it breaks.
     ///
     /// # Errors
     /// `INVALID_ARGUMENT` when the address is not host:port.
@@ -105,8 +105,8 @@ impl Peers {
         Envelope { cluster_id: me.cluster_id.0, to_node, from_node: me.node_id, version }
     }
 
-    /// Asks whether the node of this id lives at this address. Each of at most two questions gets the deadline: the first may
-    /// be lost with a connection that was made to a process which is gone.
+    /// Checks whether the node with this id is running at this address. Each of up to two requests gets the full deadline:
+    /// the first may fail on a stale connection to a process that is gone.
     pub async fn probe(&self, id: NodeId, address: &str, deadline_ms: u64) -> Probed {
         for _ in 0..2 {
             match self.hello(address, deadline_ms).await {
@@ -147,7 +147,7 @@ impl Peers {
         let body = serde_json::to_vec(ask).map_err(|e| Status::internal(e.to_string()))?;
         let request = ForwardRequest { envelope: Some(self.envelope(to.0)), body: body.into() };
         let answer = within(deadline_ms, async move { client.forward(request).await }).await?;
-        serde_json::from_slice(&answer.body).map_err(|e| Status::internal(format!("answer cannot be decoded: {e}")))
+        serde_json::from_slice(&answer.body).map_err(|e| Status::internal(format!("response cannot be decoded: {e}")))
     }
 
     pub(super) fn raft(&self, address: &str) -> Result<RaftServiceClient<Channel>, Status> {
@@ -163,7 +163,7 @@ impl Peers {
     }
 }
 
-/// Who is to be found at an address: the members that the state has there, those of the first start, and who asks to join.
+/// Returns a lookup of the node names expected at an address: current members, initial members and joining nodes.
 fn names_at(state: watch::Receiver<Arc<State>>, listed: Vec<(String, String)>, guests: Guests) -> NamesAt {
     Arc::new(move |address| {
         let state = state.borrow().clone();
@@ -185,17 +185,17 @@ async fn within<T>(
     }
 }
 
-/// What a question to a node has shown.
+/// The result of probing a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Probed {
     Alive,
-    /// No such process is there: its address refuses connections, or another node answers at it.
+    /// The process is gone: its address refuses connections, or another node answers there.
     Refused,
-    /// No answer in time: dead with its host, frozen, cut off, or slow.
+    /// No answer in time: its host is down, or it is frozen, partitioned or slow.
     Unanswered,
 }
 
-/// The errors behind a failed call, outermost first.
+/// Returns the source errors of a failed call, outermost first.
 fn sources(status: &Status) -> impl Iterator<Item = &(dyn Error + 'static)> {
     let mut next = status.source();
     std::iter::from_fn(move || {
@@ -212,7 +212,7 @@ fn is_refused(status: &Status) -> bool {
     })
 }
 
-/// Says whether a failed call certainly never reached the other node.
+/// Returns whether a failed call certainly never reached the other node.
 pub(super) fn never_sent(status: &Status) -> bool {
     sources(status).any(|error| error.is::<tonic::ConnectError>())
         // Refused by the receiver before it did anything.

@@ -1,7 +1,7 @@
-//! Seals what the store writes, so that a disk, or a copy of it, tells no secret of a connector. The key is not in the store.
+//! Encryption at rest ("sealing"), so that a disk or a copy of it reveals no connector secret. The key is not in the store.
 //!
-//! Sealed bytes: 1 ++ first 4 bytes of the SHA-256 of the key ++ nonce (12 bytes) ++ AES-256-GCM text with its tag. What is not
-//! sealed is JSON, which never begins with a 1. Persisted: never change what a byte means.
+//! Sealed bytes: 1 ++ first 4 bytes of the SHA-256 of the key ++ nonce (12 bytes) ++ AES-256-GCM ciphertext with its tag.
+//! Unsealed data is JSON, which never begins with a 1. Persisted: never change what a byte means.
 
 use std::{borrow::Cow, fmt, sync::Arc};
 
@@ -13,7 +13,7 @@ use aws_lc_rs::{
 const SEALED: u8 = 1;
 const NAME_BYTES: usize = 4;
 
-/// Keys of a store: the first seals, all of them open. Without one nothing is sealed. Clones share them.
+/// The keys of a store: the first encrypts, and all decrypt. Without a key nothing is encrypted. Clones share them.
 #[derive(Clone, Default)]
 pub struct Seal {
     keys: Arc<[Key]>,
@@ -24,28 +24,28 @@ struct Key {
     cipher: RandomizedNonceKey,
 }
 
-/// Why something stored cannot be read.
+/// The reason why stored data cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Unopened {
     #[error(
-        "the store is sealed with a key that this node was not given: set secrets.store_key to the one that it had; several may stand \
-         there, a line each, and the first seals"
+        "the store is encrypted with a key that this node does not have: set secrets.store_key to the key that was used; it may list \
+         several keys, one per line, of which the first encrypts"
     )]
     Locked,
     #[error("{0}")]
     Damaged(String),
 }
 
-/// Something stored as it was before it was sealed.
+/// Decrypted data.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Opened {
     pub(super) plain: Vec<u8>,
-    /// It would be sealed with another key today, or without one.
+    /// It was not sealed with the current key: with an older one, or not at all.
     pub(super) is_outdated: bool,
 }
 
 impl Seal {
-    /// Of secrets that nobody can guess.
+    /// Derives the keys from secrets, which must be unguessable.
     pub fn new<'a>(secrets: impl IntoIterator<Item = &'a str>) -> Self {
         Self { keys: secrets.into_iter().map(Key::of).collect() }
     }
@@ -54,24 +54,24 @@ impl Seal {
         !self.keys.is_empty()
     }
 
-    /// As it is to be stored at `place`; nowhere else can it be opened.
+    /// Encrypts data for storage at `place`. It can be decrypted only with the same `place`.
     pub(super) fn seal<'a>(&self, place: &[u8], plain: &'a [u8]) -> Cow<'a, [u8]> {
         let Some(key) = self.keys.first() else { return Cow::Borrowed(plain) };
         let mut text = plain.to_vec();
         let nonce = key.cipher.seal_in_place_append_tag(Aad::from(place), &mut text);
-        let nonce = nonce.expect("only a text of 64 GiB cannot be sealed");
+        let nonce = nonce.expect("encryption fails only for 64 GiB or more");
         Cow::Owned([&[SEALED], &key.name[..], nonce.as_ref(), &text].concat())
     }
 
-    /// What was stored at `place`.
+    /// Decrypts the data stored at `place`.
     ///
     /// # Errors
-    /// When it is sealed with a key that is not here, or is not what was written.
+    /// When it is sealed with an unknown key, or fails authentication.
     pub(super) fn open(&self, place: &[u8], stored: Vec<u8>) -> Result<Opened, Unopened> {
         let Some((&SEALED, rest)) = stored.split_first() else {
             return Ok(Opened { plain: stored, is_outdated: self.has_keys() });
         };
-        let damaged = || Unopened::Damaged("what is sealed is not what was written".to_owned());
+        let damaged = || Unopened::Damaged("encrypted data failed its integrity check".to_owned());
         let (name, rest) = rest.split_first_chunk::<NAME_BYTES>().ok_or_else(damaged)?;
         let (nonce, text) = rest.split_first_chunk::<NONCE_LEN>().ok_or_else(damaged)?;
         let at = self.keys.iter().position(|key| key.name == *name).ok_or(Unopened::Locked)?;
@@ -105,12 +105,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_sealed_opens_at_its_place_with_its_key_alone() {
+    fn sealed_data_opens_only_with_its_key_and_its_location() {
         let (old, new) = (Seal::new(["old"]), Seal::new(["new", "old"]));
         let opened = |plain: &str, is_outdated| Ok(Opened { plain: plain.into(), is_outdated });
         let sealed = old.seal(b"1", b"{secret}").into_owned();
         assert!(!sealed.windows(6).any(|window| window == b"secret"), "{sealed:?}");
-        assert_ne!(sealed, *old.seal(b"1", b"{secret}"), "nobody sees that two texts are the same");
+        assert_ne!(sealed, *old.seal(b"1", b"{secret}"), "equal plaintexts give different ciphertexts");
         assert_eq!(old.open(b"1", sealed.clone()), opened("{secret}", false));
         assert_eq!(new.open(b"1", sealed.clone()), opened("{secret}", true));
         assert_eq!(Seal::new(["new"]).open(b"1", sealed.clone()), Err(Unopened::Locked));
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_key_everything_stays_as_it_is_and_with_the_first_one_it_is_outdated() {
+    fn data_is_unchanged_without_a_key_and_outdated_once_there_is_one() {
         let open = Seal::default();
         assert_eq!(*open.seal(b"", b"{}"), *b"{}");
         assert_eq!(open.open(b"", b"{}".to_vec()), Ok(Opened { plain: b"{}".to_vec(), is_outdated: false }));

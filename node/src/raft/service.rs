@@ -1,4 +1,4 @@
-//! The server side of Raft and membership: checks the envelope, hands over, translates errors. Decides nothing itself.
+//! The gRPC services for Raft and membership: they check the envelope, delegate, and translate errors.
 
 use std::sync::Arc;
 
@@ -26,12 +26,12 @@ use crate::model::{
     version::SPEAKS,
 };
 
-/// Marks a join that a follower passed on, so that two nodes that hold each other for the leader do not play ball.
+/// Marks a join that a follower forwarded, so that two nodes that each take the other for the leader do not loop.
 const RELAYED: &str = "twinfeed-relayed";
-/// Time limit of a passed-on join, in milliseconds: catching up is part of it.
+/// Timeout of a forwarded join, including catching up, in milliseconds.
 const RELAY_TIMEOUT_MS: u64 = 25_000;
 
-/// Returns both services, ready to be served beside others.
+/// Returns the routes of both services, to be served alongside others.
 pub(super) fn routes(member: Arc<Member>) -> tonic::service::Routes {
     let bytes_max = member.options.message_bytes_max;
     let raft = RaftServiceServer::new(RaftRpc(member.clone()))
@@ -110,7 +110,7 @@ impl MembershipService for MembershipRpc {
             let founding = !list.is_empty() && list == request.initial_members;
             if me.cluster_name != request.cluster_name || !(founding || self.0.is_joining(&cluster)) {
                 return Err(Status::failed_precondition(format!(
-                    "node `{}` neither founds nor joins cluster {cluster} (`{}`): check its `cluster` settings",
+                    "node `{}` is neither bootstrapping nor joining cluster {cluster} (`{}`): check its `cluster` settings",
                     me.name, request.cluster_name
                 )));
             }
@@ -125,7 +125,7 @@ impl MembershipService for MembershipRpc {
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
         let relayed = request.metadata().contains_key(RELAYED);
         let joiner: Joiner = decode(&request.get_ref().node)?;
-        // Whoever passes a join on is a member, and has checked it.
+        // A node that forwards a join is a member, and has already checked the joining node.
         let caller = if relayed { Caller::Unnamed } else { Caller::Joining(&joiner.node) };
         self.0.check_caller(request.extensions().get(), caller)?;
         let request = request.into_inner();
@@ -157,7 +157,7 @@ fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Status> {
     })
 }
 
-/// Whether some request of another node has this body; for fuzzing.
+/// Returns whether this body decodes as any request between nodes; for fuzzing.
 pub fn is_message(body: &[u8]) -> bool {
     decode::<AppendEntriesRequest<TypeConfig>>(body).is_ok()
         || decode::<VoteRequest<NodeId>>(body).is_ok()

@@ -1,7 +1,7 @@
 //! Applies committed entries to [`State`] and publishes it; keeps snapshots in one file.
 //!
 //! The applied state is not written on every entry: after a start it is the snapshot plus a replay of the log from
-//! there. `control` decides what an entry means; this file only carries it.
+//! there. `control` decides what an entry means; this file only passes it on.
 
 use std::{
     io::{self, Cursor},
@@ -31,14 +31,14 @@ use crate::{
 type Meta = SnapshotMeta<NodeId, openraft::BasicNode>;
 
 const LAYOUT: u32 = 1;
-/// The state's place for `seal`.
+/// The location that `seal` binds the snapshot to.
 const PLACE: &[u8] = b"snapshot";
 
-/// First line of the snapshot file; behind it is the state's JSON, or what `seal` made of it. Persisted: never rename a field.
+/// First line of the snapshot file, followed by the state's JSON, optionally sealed. Persisted: never rename a field.
 #[derive(Serialize, Deserialize)]
 struct Header {
     layout: u32,
-    /// xxh3-64 of what is behind it: JSON alone would accept a flipped digit.
+    /// xxh3-64 of the rest of the file: JSON alone would accept a flipped digit.
     checksum: u64,
     meta: Meta,
 }
@@ -63,8 +63,8 @@ impl StateMachine {
     /// Loads the snapshot in `path`, if there is one, and publishes its state. Blocks.
     ///
     /// # Errors
-    /// [`Error::Damaged`] when the snapshot is not what was written, [`Error::Refused`] when this binary does not speak its version or
-    /// has not its key.
+    /// [`Error::Damaged`] when the snapshot is corrupt, [`Error::Refused`] when this binary does not support its version
+    /// or lacks its key.
     pub(super) fn open(
         path: &Path,
         node_name: &str,
@@ -121,7 +121,7 @@ impl StateMachine {
     }
 }
 
-/// A state frozen for a snapshot while entries go on being applied.
+/// A state frozen for a snapshot while further entries are applied.
 pub(super) struct SnapshotBuilder {
     path: PathBuf,
     seal: Seal,
@@ -136,7 +136,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let meta = Meta {
             last_log_id: self.last_applied,
             last_membership: self.membership.clone(),
-            // Two builds of one state have the same bytes, so the index tells snapshots apart well enough.
+            // Two builds of one state have the same bytes, so the index is enough to identify a snapshot.
             snapshot_id: format!("state-{index}"),
         };
         let state = self.state.clone();
@@ -158,7 +158,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         I::IntoIter: OptionalSend,
     {
         let outcomes = entries.into_iter().map(|entry| self.apply_one(&entry)).collect();
-        // An older release was put back after the upgrade. It would overlook what it does not know, and come to another state.
+        // A node downgraded after the upgrade would ignore what it does not know, and its state would diverge.
         SPEAKS.check_stored(self.state.cluster_version()).map_err(|why| {
             let why = AnyError::error(format!("this binary {why}"));
             StorageIOError::write_state_machine(why)
@@ -198,7 +198,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// Encodes and writes where blocking is allowed: both take a while for a large state. Returns the body.
+/// Encodes and writes on a blocking thread, since both take a while for a large state. Returns the body.
 async fn write_snapshot(
     path: PathBuf,
     seal: Seal,
@@ -222,7 +222,7 @@ fn put_snapshot(path: &Path, seal: &Seal, meta: Meta, body: &[u8]) -> io::Result
     durable_file::replace(path, &[&header, b"\n", &stored])
 }
 
-/// What is sealed otherwise than it would be today is written anew. Blocks.
+/// Reads the snapshot, and rewrites it if it is not sealed with the current key. Blocks.
 fn read_snapshot(path: &Path, seal: &Seal) -> io::Result<Option<(Meta, Vec<u8>)>> {
     let Some(mut bytes) = durable_file::read(path)? else { return Ok(None) };
     let invalid = |why: &str| io::Error::new(io::ErrorKind::InvalidData, format!("the snapshot {why}"));
@@ -239,7 +239,7 @@ fn read_snapshot(path: &Path, seal: &Seal) -> io::Result<Option<(Meta, Vec<u8>)>
     }
     let opened = seal.open(PLACE, body).map_err(|unopened| match unopened {
         Unopened::Locked => io::Error::new(io::ErrorKind::PermissionDenied, unopened),
-        Unopened::Damaged(why) => invalid(&format!("cannot be opened: {why}")),
+        Unopened::Damaged(why) => invalid(&format!("cannot be decrypted: {why}")),
     })?;
     if opened.is_outdated {
         put_snapshot(path, seal, header.meta.clone(), &opened.plain)?;

@@ -1,4 +1,4 @@
-//! Snapshots on disk: found again, refused when damaged, never half written.
+//! Tests of snapshots on disk: reloaded, refused when damaged, and never half written.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -30,7 +30,7 @@ async fn snapshot(path: &Path) -> Snapshot<TypeConfig> {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_found_again_with_its_position() {
+async fn a_snapshot_is_reloaded_with_its_position() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("snapshot");
     let taken = snapshot(&path).await;
@@ -73,7 +73,7 @@ async fn a_snapshot_with_one_changed_digit_is_refused() {
 }
 
 #[test]
-fn a_layout_of_a_later_release_is_no_damage() {
+fn a_layout_of_a_later_release_is_not_reported_as_damage() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("snapshot");
     fs::write(&path, "{\"layout\":2}\n").unwrap();
@@ -81,9 +81,9 @@ fn a_layout_of_a_later_release_is_no_damage() {
     assert!(matches!(&error, Error::Refused { why } if why.ends_with("keep the data directory")), "{error}");
 }
 
-/// A newer member has raised the version; then somebody put the old release back.
+/// A newer member has raised the version, and then this node was downgraded.
 #[tokio::test]
-async fn what_a_later_release_left_behind_ends_the_start_and_not_the_node() {
+async fn state_of_a_later_release_fails_the_start_without_marking_the_node_damaged() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("snapshot");
     let taken = snapshot(&path).await;
@@ -101,7 +101,7 @@ async fn what_a_later_release_left_behind_ends_the_start_and_not_the_node() {
 }
 
 #[tokio::test]
-async fn a_write_that_was_cut_off_leaves_the_old_snapshot() {
+async fn an_interrupted_write_leaves_the_old_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("snapshot");
     let taken = snapshot(&path).await;

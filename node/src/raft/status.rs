@@ -1,4 +1,4 @@
-//! Where this node stands in Raft, as one small value for the rooms above.
+//! This node's Raft status, as one small value for other modules.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -8,14 +8,14 @@ use tokio::sync::watch;
 use super::{error::Error, member::Member};
 use crate::model::ids::{ClusterId, NodeId};
 
-/// This node's view of Raft; it may be old on a node that others cannot reach.
+/// This node's view of Raft; it may be stale on a node that others cannot reach.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RaftStatus {
     pub node_id: NodeId,
-    /// None while none is known, and at a leader whom no majority has followed for so long that another would lead by
-    /// now if there were one: Raft lets it lead on, but nothing can be changed through it.
+    /// None while no leader is known, and on a leader that has been without a quorum for long enough for another to be
+    /// elected: Raft lets it remain leader, but it cannot commit anything.
     pub leader: Option<NodeId>,
-    /// Raft's own state: true at a leader without a majority too.
+    /// Raft's own state: also true on a leader without a quorum.
     pub is_leader: bool,
     pub term: u64,
     pub last_log_index: u64,

@@ -1,8 +1,9 @@
-//! Taking the lead on request, as before the machine of the leader is stopped.
+//! Leadership transfer on request, for example before the leader's machine is stopped.
 //!
-//! openraft 0.9 cannot hand leadership over: voters refuse a candidate for as long as they have heard of a leader. So the leader keeps
-//! silent until its lease has run out, and the node that was asked stands for election before any other would. Who answers `Ask::Yield`
-//! stops its heartbeats while the question is open, and no longer, whatever becomes of the one that asked. No data path waits for a leader.
+//! openraft 0.9 cannot transfer leadership: voters refuse a candidate while the leader's lease lasts. So the leader stays
+//! silent until its lease expires, and the target node stands for election before any other would. A leader that serves
+//! `Ask::Yield` stops its heartbeats only while that request is open, whatever happens to the requesting node. No data
+//! path waits for a leader.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,14 +11,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{error::Error, handle::RaftHandle, leader::Ask, member::Member};
 
-/// After the lease: the last heartbeat may have been on its way.
+/// Margin after the lease: the last heartbeat may have been in flight.
 const SLACK_MS: u64 = 40;
 /// An election takes two syncs and a round trip.
 const ELECTED_MS_MAX: u64 = 1_000;
-/// A command that the leader takes meanwhile renews its lease.
+/// Several attempts are needed because a command that the leader accepts meanwhile renews its lease.
 const ATTEMPTS_MAX: usize = 3;
 
-/// The leader sends no heartbeats while this lives.
+/// A guard that suppresses the leader's heartbeats until it is dropped.
 struct Silence(Arc<Member>);
 
 impl Silence {
@@ -33,7 +34,7 @@ impl Drop for Silence {
     }
 }
 
-/// Keeps silent until whoever asked for it has had its chance, or is gone.
+/// Suppresses heartbeats until the requesting node has had time to be elected, or cancels the request.
 pub(super) async fn keep_silent(member: Arc<Member>) {
     let limit = Duration::from_millis(member.options.election_ms.1 + SLACK_MS + ELECTED_MS_MAX);
     let _silence = Silence::begin(member);
@@ -41,7 +42,7 @@ pub(super) async fn keep_silent(member: Arc<Member>) {
 }
 
 impl RaftHandle {
-    /// Makes this node the leader; false: the others do not elect it, as a node that has not caught up with the log.
+    /// Makes this node the leader. Returns false if it is not elected, for example because its log is behind.
     ///
     /// # Errors
     /// [`Error::NotMember`], [`Error::Fatal`].
@@ -62,7 +63,7 @@ impl RaftHandle {
                 let over = metrics.wait_for(|m| m.current_leader == Some(me) || m.running_state.is_err());
                 let _ = timeout(elected_max, over).await;
             };
-            // The question is dropped with the election, and the silence with it.
+            // The request is dropped when the election ends, which also resumes the leader's heartbeats.
             tokio::select! {
                 asked = self.ask(&Ask::Yield, Instant::now() + lease + elected_max) => drop(asked?),
                 () = standing => {}

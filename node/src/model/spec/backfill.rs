@@ -1,19 +1,19 @@
-//! Where messages are asked for that neither subscription has brought, and what makes messages of the feed of the answer.
+//! Backfill settings: where to fetch messages that neither subscription delivered, and how to convert the response.
 
 use super::Reader;
 use crate::model::{feed_url::FeedUrl, message_match::Pointer, reply::Reply, spec_keys as keys};
 
-/// Stands for the value that tells counts apart.
+/// Placeholder for the value that identifies a sequence, such as a channel or symbol.
 pub const CHANNEL: &str = "{channel}";
 
-/// An archive of the feed's provider.
+/// The feed provider's archive of past messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackfillSpec {
-    /// As a websocket URL, whose parts it has, with places for the missing numbers.
+    /// The HTTP URL, held in WebSocket form, with placeholders for the missing sequence numbers.
     pub url: FeedUrl,
-    /// Where the messages are in an answer; None: it is the list of them.
+    /// The list of messages in a response; None: the response is the list.
     pub list: Option<Pointer>,
-    /// What each becomes; None: it stays as it is.
+    /// The template applied to each list item; None: items are used unchanged.
     pub message: Option<Reply>,
 }
 
@@ -31,14 +31,14 @@ impl Reader<'_> {
         let by = self.present(keys::DEDUP_SEQUENCE_BY).unwrap_or_default();
         let has_numbers = self.text(keys::DEDUP_MODE).as_deref() == Some("sequence");
         if has_numbers && text.contains(CHANNEL) && (by.is_empty() || by.contains(',')) {
-            let message = format!("{CHANNEL} stands for the value at one pointer of {}", keys::DEDUP_SEQUENCE_BY);
-            self.error(keys::BACKFILL_URL, message, "name one pointer there, such as /s");
+            let message = format!("{CHANNEL} needs exactly one JSON pointer in {}", keys::DEDUP_SEQUENCE_BY);
+            self.error(keys::BACKFILL_URL, message, "set that key to one pointer, such as /s");
         }
         let url = self.http_url(keys::BACKFILL_URL, &text, "https://api.example.org/trades?fromId={from}")?;
         Some(BackfillSpec { url, list, message })
     }
 
-    /// A JSON pointer.
+    /// Reads a JSON pointer.
     pub(super) fn pointer(&mut self, key: &str) -> Option<Pointer> {
         let text = self.present(key)?;
         match Pointer::parse(&text) {

@@ -1,4 +1,4 @@
-//! What a connector does when its buffer is full.
+//! The policy for a full buffer.
 
 use twinfeed_writer::WhenFull;
 
@@ -7,7 +7,7 @@ use crate::model::{connector::Config, spec_keys as keys};
 
 const SPILL: &str = "spill";
 
-/// Whether a valid configuration keeps a backlog on disk, for who cannot afford to read all of it.
+/// Returns whether a valid configuration spills its backlog to disk, without the cost of parsing all of it.
 pub fn spills(config: &Config) -> bool {
     config.get(keys::BUFFER_FULL).is_some_and(|policy| policy.trim().eq_ignore_ascii_case(SPILL))
 }

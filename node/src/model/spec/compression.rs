@@ -1,11 +1,11 @@
-//! How a server compresses messages inside its frames.
+//! Compression that a server applies to the messages inside its frames.
 
 use std::fmt;
 
 use super::Reader;
 use crate::model::feed_keys::PAYLOAD_COMPRESSION;
 
-/// A format that zlib knows.
+/// A compression format supported by zlib.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compression {
     Gzip,
@@ -25,7 +25,7 @@ impl fmt::Display for Compression {
 }
 
 impl Reader<'_> {
-    /// None: frames are taken as they are.
+    /// Returns None if frames are not compressed.
     pub(super) fn payload_compression(&mut self) -> Option<Compression> {
         match self.text(PAYLOAD_COMPRESSION).as_deref() {
             Some("gzip") => Some(Compression::Gzip),

@@ -1,5 +1,5 @@
-//! What is said on a connection before it is a subscription: whether the server speaks first, what it answers, and how many
-//! messages it takes in a second.
+//! The subscription handshake after the upgrade: the server's greeting, its acknowledgements and rejections, and its
+//! rate limit.
 
 use super::Reader;
 use crate::model::{
@@ -7,7 +7,7 @@ use crate::model::{
     message_match::{LANGUAGE, MessageMatch},
 };
 
-/// How a server wants to be subscribed to.
+/// The settings of the subscription handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConversationSpec {
     /// None: no limit.
@@ -15,29 +15,29 @@ pub struct ConversationSpec {
     /// The server's message that the first subscription message waits for.
     pub greeting: Option<MessageMatch>,
     pub ack: Option<MessageMatch>,
-    /// Of the subscription messages, so many are acknowledged, from the first on; 0 without `ack`.
+    /// The number of subscription messages, from the first, that are acknowledged; 0 without `ack`.
     pub acks: usize,
     pub reject: Option<MessageMatch>,
-    /// For the greeting and for each acknowledgement.
+    /// Timeout for the greeting and for each acknowledgement.
     pub answer_timeout_ms: u64,
 }
 
 impl Reader<'_> {
-    /// `messages`: how many subscription messages there are.
+    /// `messages` is the number of subscription messages.
     pub(super) fn conversation(&mut self, messages: usize) -> ConversationSpec {
         let ack = self.message_match(keys::ACK_MATCH);
         let count = self.present(keys::ACK_COUNT).map(|_| self.unsigned(keys::ACK_COUNT) as usize);
         if ack.is_some() && messages == 0 {
-            self.warn(keys::ACK_MATCH, "there is no subscription message, so no acknowledgement is waited for");
+            self.warn(keys::ACK_MATCH, "there is no subscription message, so no acknowledgement is expected");
         }
         match count {
             Some(_) if ack.is_none() => {
-                let message = format!("{} says nothing without {}", keys::ACK_COUNT, keys::ACK_MATCH);
-                self.error(keys::ACK_COUNT, message, "say how an acknowledgement looks");
+                let message = format!("{} has no effect without {}", keys::ACK_COUNT, keys::ACK_MATCH);
+                self.error(keys::ACK_COUNT, message, "set a match for the acknowledgement");
             }
             Some(count) if count > messages => {
                 let why = format!("there are only {messages} subscription messages");
-                self.invalid(keys::ACK_COUNT, &count.to_string(), &why, "leave it out if each is acknowledged");
+                self.invalid(keys::ACK_COUNT, &count.to_string(), &why, "remove it if all are acknowledged");
             }
             _ => {}
         }
@@ -56,13 +56,13 @@ impl Reader<'_> {
     pub(super) fn message_match(&mut self, key: &str) -> Option<MessageMatch> {
         let text = self.present(key)?;
         match MessageMatch::parse(&text) {
-            // Only the first message of a server may be any.
+            // Only the greeting may match any message.
             Ok(parsed) if key != keys::SUBSCRIBE_AFTER && parsed.is_any() => {
                 self.invalid(
                     key,
                     &text,
-                    "every message would be one, and none would be left",
-                    "say what it looks like",
+                    "it matches every message, so none would be written",
+                    "use a more specific match",
                 );
                 None
             }

@@ -1,4 +1,4 @@
-//! What is a copy and is not written: `twinfeed.dedup.mode`, and the fields or numbers that count.
+//! Deduplication settings: `twinfeed.dedup.mode`, and the fields or sequence numbers that identify a message.
 
 use twinfeed_dedup::{Before, Distinct, Fields, Identity, Numbered, PointerError};
 
@@ -18,18 +18,18 @@ const NUMBERS: [&str; 9] = [
     keys::BACKFILL_MESSAGE,
 ];
 
-/// Makes fields of JSON pointers.
+/// Builds a field selection from JSON pointers.
 type Choose = fn(&[&str]) -> Result<Fields, PointerError>;
 
 impl Reader<'_> {
-    /// What makes two messages copies, and of which a copy is left out though the same subscription has brought both.
+    /// Returns the identity of messages, and which of them are dropped even when one subscription repeats them.
     pub(super) fn copies(&mut self) -> (Identity, Distinct) {
         if self.config.get(keys::DEDUP_MODE).is_some_and(|mode| mode.trim() == "none") {
             self.invalid(
                 keys::DEDUP_MODE,
                 "none",
-                "Two subscriptions that are not compared would write every message twice",
-                "what a subscription repeats is written as often anyway; for one subscription that nothing is compared with set \
+                "Without deduplication, two subscriptions would write every message twice",
+                "messages that the feed itself repeats are already kept; for a single subscription without deduplication, set \
                  twinfeed.redundancy=single",
             );
             return (Identity::Content, Distinct::None);
@@ -63,7 +63,7 @@ impl Reader<'_> {
         let key = keys::DEDUP_SEQUENCE_FIELD;
         let Some(number) = self.present(key) else {
             let message = format!("Missing required configuration \"{key}\" which has no default value.");
-            self.error(key, message, "the JSON pointer to a message's number, such as /sequence");
+            self.error(key, message, "the JSON pointer to a message's sequence number, such as /sequence");
             return Identity::Content;
         };
         let by = self.present(keys::DEDUP_SEQUENCE_BY).unwrap_or_default();
@@ -71,7 +71,7 @@ impl Reader<'_> {
         let first = self.present(keys::DEDUP_SEQUENCE_FIRST);
         let before = match (&previous, &first) {
             (Some(_), Some(_)) => {
-                let message = "The message before and the first number of a message cannot both be given";
+                let message = "The previous and the first sequence number of a message cannot both be given";
                 self.error(keys::DEDUP_SEQUENCE_FIRST, message, format!("remove {}", keys::DEDUP_SEQUENCE_PREVIOUS));
                 return Identity::Content;
             }
@@ -84,7 +84,12 @@ impl Reader<'_> {
             Err(why) => {
                 let given = [Some(&number), previous.as_ref(), first.as_ref(), Some(&by).filter(|by| !by.is_empty())];
                 let given = given.into_iter().flatten().map(String::as_str).collect::<Vec<_>>().join(",");
-                self.invalid(key, &given, &why.to_string(), "for example /data/u, counted by /stream");
+                self.invalid(
+                    key,
+                    &given,
+                    &why.to_string(),
+                    "for example /data/u, with twinfeed.dedup.sequence.by=/stream",
+                );
                 Identity::Content
             }
         }
@@ -95,7 +100,7 @@ impl Reader<'_> {
         let exclude = self.present(keys::DEDUP_FIELDS_EXCLUDE);
         let (key, list, choose): (_, _, Choose) = match (include, exclude) {
             (Some(_), Some(_)) => {
-                let message = "Fields to compare and fields to leave out cannot both be given";
+                let message = "Fields to include and fields to exclude cannot both be given";
                 self.error(keys::DEDUP_FIELDS_EXCLUDE, message, format!("remove {}", keys::DEDUP_FIELDS_INCLUDE));
                 return Identity::Content;
             }

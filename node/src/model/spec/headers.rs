@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::Reader;
 use crate::model::{secret::Secret, sensitive::sensitive, spec_keys as keys};
 
-/// Headers of the upgrade, at most; a server accepts about a hundred.
+/// Maximum number of headers in the upgrade request. Servers accept about a hundred.
 const HEADERS_MAX: usize = 64;
 
 impl Reader<'_> {
@@ -17,8 +17,7 @@ impl Reader<'_> {
                 Some((name, value)) => self.header(keys::HEADERS, name, value, &mut headers),
                 None if pair.trim().is_empty() => {}
                 None => {
-                    let text =
-                        "a pair without `:` is skipped; a value with a comma goes into twinfeed.websocket.headers";
+                    let text = "an entry without `:` is skipped; use twinfeed.websocket.headers for a value that contains a comma";
                     self.warn(keys::HEADERS, text);
                 }
             }
@@ -26,8 +25,8 @@ impl Reader<'_> {
         let before = headers.len();
         for (name, values) in self.headers_of_object() {
             if headers[..before].iter().any(|(other, _)| other.eq_ignore_ascii_case(&name)) {
-                let message = format!("Header {name} is in {}, too", keys::HEADERS);
-                self.error(keys::HEADERS_JSON, message, "give it once");
+                let message = format!("Header {name} is also set in {}", keys::HEADERS);
+                self.error(keys::HEADERS_JSON, message, "set it only once");
             }
             for value in values {
                 self.header(keys::HEADERS_JSON, &name, &value, &mut headers);
@@ -39,7 +38,7 @@ impl Reader<'_> {
         headers
     }
 
-    /// Names with their values; one text or several.
+    /// Reads the JSON form: header names with one or more values each.
     fn headers_of_object(&mut self) -> BTreeMap<String, Vec<String>> {
         #[derive(serde::Deserialize)]
         #[serde(untagged)]
@@ -51,7 +50,7 @@ impl Reader<'_> {
         let Ok(headers) = serde_json::from_str::<BTreeMap<String, Values>>(&text) else {
             let key = keys::HEADERS_JSON;
             let message =
-                format!("Invalid value for configuration {key}: Not a JSON object of texts or arrays of texts");
+                format!("Invalid value for configuration {key}: Not a JSON object of strings or arrays of strings");
             self.error(key, message, r#"for example {"Cookie":"a=b; c=d,e"}"#);
             return BTreeMap::new();
         };
@@ -68,13 +67,13 @@ impl Reader<'_> {
             self.error(
                 key,
                 "Invalid header name",
-                "use letters, digits and `-`; a value with a comma goes into twinfeed.websocket.headers",
+                "use letters, digits and `-`; use twinfeed.websocket.headers for a value that contains a comma",
             );
         } else if forbidden_header(name) {
-            let message = format!("Header {name} belongs to the upgrade itself and cannot be set");
-            self.error(key, message, "leave it out");
+            let message = format!("Header {name} is reserved for the WebSocket upgrade and cannot be set");
+            self.error(key, message, "remove it");
         } else if http::HeaderValue::from_str(&value.with_references_as("x")).is_err() {
-            let message = format!("The value of header {name} contains characters a header cannot carry");
+            let message = format!("The value of header {name} contains characters that are not allowed in a header");
             self.error(key, message, "");
         } else {
             if sensitive(name) {
@@ -85,7 +84,7 @@ impl Reader<'_> {
     }
 }
 
-/// Headers that the upgrade itself needs. `Sec-WebSocket-Protocol` may be set: some feeds demand a subprotocol.
+/// Returns whether the upgrade reserves this header. `Sec-WebSocket-Protocol` may be set: some feeds need a subprotocol.
 fn forbidden_header(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     matches!(

@@ -1,4 +1,4 @@
-//! What keeps a connection alive besides WebSocket pings, which messages are no data, and when silence is none of its faults.
+//! Application-level keep-alive settings: ping messages and replies, ignored messages, quiet hours and connection age.
 
 use super::Reader;
 use crate::model::{
@@ -10,23 +10,23 @@ use crate::model::{
     spec_keys::{IDLE_TIMEOUT_MS, REDUNDANCY},
 };
 
-/// What a server wants to hear, and what it says that is no data.
+/// The keep-alive messages that a server expects, and those of its messages that are not data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeepAliveSpec {
-    /// Text that is sent again and again.
+    /// Text that is sent periodically.
     pub ping: Option<Secret>,
     pub ping_interval_ms: u64,
-    /// How it is answered.
+    /// The reply to `ping`.
     pub pong: Option<MessageMatch>,
-    /// Messages that ask for an answer, and the answer.
+    /// The messages that need a reply, and the reply.
     pub reply: Option<(MessageMatch, Reply)>,
-    /// Messages that are no data.
+    /// Messages that are not data.
     pub ignored: Option<MessageMatch>,
-    /// Such a message is as good as data for the idle timeout.
+    /// Ignored messages reset the idle timeout.
     pub ignored_resets_idle: bool,
-    /// The idle timeout rests.
+    /// Times at which the idle timeout is suspended.
     pub quiet_hours: QuietHours,
-    /// Largest age of a connection; 0: any.
+    /// Maximum age of a connection; 0: no limit.
     pub age_ms_max: u64,
 }
 
@@ -79,7 +79,7 @@ impl Reader<'_> {
         let key = keys::IDLE_QUIET_HOURS;
         let Some(text) = self.present(key) else { return QuietHours::default() };
         if self.unsigned(IDLE_TIMEOUT_MS) == 0 {
-            self.warn(key, format!("{IDLE_TIMEOUT_MS} is 0: there is nothing that could rest"));
+            self.warn(key, format!("it has no effect, because {IDLE_TIMEOUT_MS} is 0"));
         }
         QuietHours::parse(&text).unwrap_or_else(|why| {
             self.invalid(key, &text, &why, "for example Mon-Fri 21:00-13:30, Sat, Sun; in UTC");
@@ -91,14 +91,14 @@ impl Reader<'_> {
         let age_ms_max = self.unsigned(keys::AGE_MAX_MS);
         let is_single = self.config.get(REDUNDANCY).is_some_and(|redundancy| redundancy.trim() == "single");
         if age_ms_max > 0 && is_single {
-            let why = "with one subscription nothing would be read while it is connected anew";
-            self.invalid(keys::AGE_MAX_MS, &age_ms_max.to_string(), why, "leave it out, or subscribe twice");
+            let why = "with one subscription, messages would be missed during the reconnect";
+            self.invalid(keys::AGE_MAX_MS, &age_ms_max.to_string(), why, "remove it, or set twinfeed.redundancy=dual");
         }
         age_ms_max
     }
 
-    /// A key that does nothing without another one.
+    /// Adds an error for a key that has no effect without another one.
     pub(super) fn lacks(&mut self, key: &str, other: &str) {
-        self.error(key, format!("{key} does nothing without {other}"), "give both or neither");
+        self.error(key, format!("{key} has no effect without {other}"), "set both or neither");
     }
 }

@@ -1,4 +1,4 @@
-//! How a connector gets a token of its own: by the client credentials of OAuth 2.0 (RFC 6749, section 4.4), and where the token goes.
+//! OAuth 2.0 client credentials settings (RFC 6749, section 4.4): how a connector gets its token, and where it is sent.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::model::{
     spec_keys as others,
 };
 
-/// What is sent to a feed, and so can hold the token.
+/// The keys whose values are sent to the feed, and so may contain the token.
 const PLACES: [&str; 11] = [
     others::WEBSOCKET_URL,
     others::SECONDARY_URL,
@@ -25,14 +25,14 @@ const PLACES: [&str; 11] = [
     keys::SUBPROTOCOLS,
 ];
 
-/// Whom to ask for a token, and with what.
+/// The token endpoint and the parameters of a token request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OAuth2Spec {
-    /// As a websocket URL, whose parts it has.
+    /// The HTTP URL, held in WebSocket form.
     pub token_url: FeedUrl,
     pub client_id: Secret,
     pub client_secret: Secret,
-    /// Both go into the body of the request instead of its header.
+    /// Send client id and secret in the request body instead of the header.
     pub is_secret_in_body: bool,
     pub scope: Option<Secret>,
     pub parameters: BTreeMap<String, Secret>,
@@ -55,7 +55,7 @@ impl Reader<'_> {
             [(keys::OAUTH2_CLIENT_ID, client_id.is_some()), (keys::OAUTH2_CLIENT_SECRET, client_secret.is_some())]
         {
             if !is_given {
-                self.error(key, format!("{} asks for a token with it", keys::OAUTH2_TOKEN_URL), "give it");
+                self.error(key, format!("This key is required when {} is set", keys::OAUTH2_TOKEN_URL), "set it");
             }
         }
         if let Some(secret) = &client_secret {
@@ -79,8 +79,8 @@ impl Reader<'_> {
         let parsed = self.http_url(key, text, "https://login.example.org/oauth2/token")?;
         let shape = Endpoint::parse(&parsed.text.with_references_as("x"));
         if shape.is_ok_and(|endpoint| endpoint.user_info.is_some()) {
-            let hint = format!("give it as {} and {}", keys::OAUTH2_CLIENT_ID, keys::OAUTH2_CLIENT_SECRET);
-            self.invalid(key, &parsed.public, "User info in it would not be sent", &hint);
+            let hint = format!("use {} and {} instead", keys::OAUTH2_CLIENT_ID, keys::OAUTH2_CLIENT_SECRET);
+            self.invalid(key, &parsed.public, "User info in this URL would not be sent", &hint);
         }
         Some(parsed)
     }
@@ -89,7 +89,7 @@ impl Reader<'_> {
         let key = keys::OAUTH2_PARAMETERS;
         let Some(text) = self.present(key) else { return BTreeMap::new() };
         let Ok(parameters) = serde_json::from_str::<BTreeMap<String, String>>(&text) else {
-            let message = format!("Invalid value for configuration {key}: Not a JSON object of texts");
+            let message = format!("Invalid value for configuration {key}: Not a JSON object of strings");
             self.error(key, message, r#"for example {"audience":"https://api.example.org"}"#);
             return BTreeMap::new();
         };
@@ -97,26 +97,27 @@ impl Reader<'_> {
         if let Some(name) = parameters.keys().find(|name| OWN.contains(&name.as_str())) {
             self.error(
                 key,
-                format!("{name} is sent already"),
-                "the other keys of twinfeed.websocket.oauth2 say what it is",
+                format!("Parameter {name} is already part of the token request"),
+                "remove it: it is derived from the other twinfeed.websocket.oauth2 keys",
             );
         }
         parameters.into_iter().map(|(name, value)| (name, Secret::new(value))).collect()
     }
 
-    /// The value without references to the token, where they may stand: elsewhere nobody resolves them.
+    /// Returns the value with token references replaced, if the key allows them. In other keys they are never resolved.
     pub(super) fn without_token(&mut self, key: &str, value: &str) -> Secret {
         if !PLACES.contains(&key) || !value.contains(TOKEN_REFERENCE) {
             return Secret::new(value);
         }
         if !self.config.contains_key(keys::OAUTH2_TOKEN_URL) {
-            let message = format!("Invalid value for configuration {key}: {TOKEN_REFERENCE} stands for no token");
-            self.error(key, message, format!("say with {} where it comes from", keys::OAUTH2_TOKEN_URL));
+            let message =
+                format!("Invalid value for configuration {key}: {TOKEN_REFERENCE} is used without a token endpoint");
+            self.error(key, message, format!("set {}", keys::OAUTH2_TOKEN_URL));
         }
         Secret::new(value.replace(TOKEN_REFERENCE, "x"))
     }
 
-    /// Whether the configuration says where the token goes.
+    /// Returns whether the configuration contains an explicit reference to the token.
     pub(super) fn places_token(&self) -> bool {
         PLACES.iter().any(|key| self.config.get(*key).is_some_and(|value| value.contains(TOKEN_REFERENCE)))
     }

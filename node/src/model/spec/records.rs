@@ -1,5 +1,5 @@
-//! How messages become records: transforms, predicates and converters, which a crate of their own checks, and what becomes of a
-//! message that they fail with.
+//! How messages become records: transforms, predicates and converters, which their own crate validates, and the handling
+//! of messages on which they fail.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,33 +11,33 @@ use twinfeed_transform::{Chain, KeyError, is_key};
 use super::{FieldError, Reader, TopicSpec, Warning, check_topic_name};
 use crate::model::{calendar::Calendar, connector::Config, message_match::Pointer, spec_keys as keys};
 
-/// Values that choose a topic, at most.
+/// Maximum number of entries in `twinfeed.topic.values`.
 const TOPICS_MAX: usize = 1_000;
 
-/// What a record is made by.
+/// The settings for building records.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RecordSpec {
-    /// The keys of transforms, predicates and converters. Empty: a message is written as it came.
+    /// The keys of transforms, predicates and converters. Empty: messages are written unchanged.
     pub conversion: Config,
-    /// A message that cannot be converted is left out instead of keeping the stream from writing.
+    /// A message that cannot be converted is skipped instead of stopping the stream.
     pub tolerates_failures: bool,
-    /// What is said of such a message may quote it.
+    /// Errors about such a message may quote it.
     pub quotes_messages: bool,
     /// The connector's topic as transforms see it; they may send all records to another.
     pub input_topic: String,
     /// Topics besides the connector's own that records may go to.
     pub other_topics: Vec<String>,
-    /// Where a message goes that is tolerated.
+    /// The destination of skipped messages.
     pub dead_letters: Option<DeadLetterSpec>,
-    /// Messages choose their topic.
+    /// Routing by message content.
     pub topics: Option<TopicsByValue>,
-    /// Where a message says when it happened.
+    /// The field that holds a message's event time.
     pub timestamp: Option<Pointer>,
-    /// The topic that is told what is missing.
+    /// The topic that receives gap reports.
     pub gap_topic: Option<String>,
 }
 
-/// Topics by what a message says.
+/// A mapping from the value of a message field to a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicsByValue {
     pub field: Pointer,
@@ -48,18 +48,18 @@ pub struct TopicsByValue {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadLetterSpec {
     pub topic: String,
-    /// Headers say what was wrong.
+    /// Add headers that describe the error.
     pub has_context: bool,
 }
 
 impl RecordSpec {
-    /// None: messages are written as they came, all to one topic. The configuration was checked when it was accepted.
+    /// Returns None if messages are written unchanged to one topic. The configuration was validated when it was accepted.
     pub fn chain(&self) -> Option<Chain> {
         let is_more = self.topics.is_some() || self.timestamp.is_some() || self.gap_topic.is_some();
         Chain::compile(&self.conversion).ok().filter(|chain| is_more || !chain.is_verbatim())
     }
 
-    /// Where topics follow the time. These are not among `other_topics`.
+    /// Returns the calendar if records are routed by time. Its topics are not in `other_topics`.
     pub fn calendar(&self) -> Option<Calendar> {
         Calendar::new(self.chain().filter(Chain::routes_by_time)?, self.inputs())
     }
@@ -71,7 +71,7 @@ impl RecordSpec {
 }
 
 impl Reader<'_> {
-    /// Also says where records go, if transforms send all of them to another topic.
+    /// Also updates `topic` if transforms route all records to another topic.
     pub(super) fn records(&mut self, topic: &mut TopicSpec) -> RecordSpec {
         let conversion = self.config.iter().filter(|(key, _)| is_key(key));
         let mut spec = RecordSpec {
@@ -99,13 +99,18 @@ impl Reader<'_> {
             _ => {}
         }
         let Ok(topics) = serde_json::from_str::<BTreeMap<String, Arc<str>>>(&values?) else {
-            let message = format!("Invalid value for configuration {}: Not a JSON object of texts", keys::TOPIC_VALUES);
+            let message =
+                format!("Invalid value for configuration {}: Not a JSON object of strings", keys::TOPIC_VALUES);
             self.error(keys::TOPIC_VALUES, message, r#"for example {"BTCUSDT":"trades-btc"}"#);
             return None;
         };
         if topics.len() > TOPICS_MAX {
             let message = format!("More than {TOPICS_MAX} values in configuration {}", keys::TOPIC_VALUES);
-            self.error(keys::TOPIC_VALUES, message, "a takeover reads the ends of all topics: use more connectors");
+            self.error(
+                keys::TOPIC_VALUES,
+                message,
+                "split them across several connectors: a takeover reads the end of every topic",
+            );
         }
         Some(TopicsByValue { field: field?, topics })
     }
@@ -125,15 +130,15 @@ impl Reader<'_> {
         if let Some((routed, why)) = bad.filter(|_| check_topic_name(&topic.name).is_ok()) {
             return self.error(keys::TRANSFORMS, format!("Records would go to topic {routed:?}: {why}"), "");
         }
-        // Its own topic stays, for a standby to be connected to while the next one is not there yet.
+        // The connector's own topic stays, so that a standby has one to connect to before the next one exists.
         if chain.routes_by_time() {
             if spec.calendar().is_none() {
-                let message = "Configuration transforms cannot be accepted: TimestampRouter would begin a new topic more than once a minute";
-                self.error(keys::TRANSFORMS, message, "take seconds and milliseconds out of timestamp.format");
+                let message = "Configuration transforms cannot be accepted: TimestampRouter would start a new topic more than once a minute";
+                self.error(keys::TRANSFORMS, message, "remove seconds and milliseconds from timestamp.format");
             }
             return;
         }
-        // A topic that nothing goes to is not made.
+        // A topic that gets no records is not created.
         if let Some(first) = topics.first().filter(|_| !topics.contains(topic.name.as_str())) {
             topic.name = first.to_string();
         }
@@ -146,19 +151,22 @@ impl Reader<'_> {
         let key = keys::DEAD_LETTER_TOPIC;
         let topic = self.topic_beside(key, spec, own)?;
         if !spec.tolerates_failures {
-            self.warn(key, "nothing goes there, as errors.tolerance is none: it needs errors.tolerance=all");
+            self.warn(
+                key,
+                "it has no effect with errors.tolerance=none: a dead letter queue needs errors.tolerance=all",
+            );
             return None;
         }
         Some(DeadLetterSpec { topic, has_context })
     }
 
-    /// A topic for what is no record of the feed.
+    /// Reads the name of a topic for anything other than the feed's records.
     fn topic_beside(&mut self, key: &str, spec: &RecordSpec, own: &TopicSpec) -> Option<String> {
         let topic = self.present(key)?;
         if let Err(why) = check_topic_name(&topic) {
-            self.invalid(key, &topic, why, "1 to 249 of a-z A-Z 0-9 . _ -");
+            self.invalid(key, &topic, why, "use 1 to 249 characters of a-z A-Z 0-9 . _ -");
         } else if topic == own.name || spec.other_topics.contains(&topic) {
-            self.invalid(key, &topic, "the connector writes its records there", "name another topic");
+            self.invalid(key, &topic, "the connector writes its records there", "use another topic");
         }
         Some(topic)
     }

@@ -1,4 +1,4 @@
-//! Where the records go: the topic's name, and how topics are made that are missing, as `topic.creation.*` of Kafka Connect says it.
+//! The target topic, and the settings for creating missing topics, from Kafka Connect's `topic.creation.*` keys.
 
 use std::collections::BTreeMap;
 
@@ -7,16 +7,16 @@ use twinfeed_transform::JavaRegex;
 use super::Reader;
 use crate::model::{foreign_keys::foreign_key, spec_keys as keys};
 
-/// The group of topics that are in no other.
+/// The group of topics that are in no other group.
 const DEFAULT_GROUP: &str = "default";
-/// What a group's keys end in, besides Kafka's settings.
+/// Suffixes of a group's keys, other than Kafka's topic settings.
 const INCLUDE: &str = "include";
 const EXCLUDE: &str = "exclude";
 const PARTITIONS: &str = "partitions";
 const REPLICATION_FACTOR: &str = "replication.factor";
 
-/// What Kafka lets be set for a topic. A setting with another name would be refused when the topic is made, which is
-/// later than anybody looks.
+/// The topic settings that Kafka accepts. Any other would be refused only when the topic is created, long after the
+/// configuration was submitted.
 const TOPIC_SETTINGS: [&str; 36] = [
     "cleanup.policy",
     "compression.gzip.level",
@@ -57,24 +57,24 @@ const TOPIC_SETTINGS: [&str; 36] = [
 ];
 /// The topic's limit of a batch of records, and so of a record.
 const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
-/// What a record and its batch weigh besides the message: headers, framing, and room for more of either.
+/// Allowance for the size of a record and its batch beyond the message: headers, framing, and headroom for both.
 const RECORD_OVERHEAD_BYTES: u64 = 64 * 1024;
-/// Kafka's own default of `max.message.bytes`. Batches of small messages need it, however small the limit of one is.
+/// Kafka's default for `max.message.bytes`. Batches of small messages need it, however low the message limit is.
 const TOPIC_BYTES_DEFAULT: u64 = 1_048_588;
 
-/// Where the records go.
+/// The target topic and how missing topics are created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicSpec {
     pub name: String,
     /// Create topics that are missing.
     pub create: bool,
-    /// In the order in which they are asked whether a topic is theirs.
+    /// In matching order: the first group that includes a topic applies.
     pub groups: Vec<TopicGroup>,
     /// For topics that are in no group.
     pub default: TopicSettings,
 }
 
-/// Topics that are made alike (KIP-158).
+/// Topics that are created with the same settings (KIP-158).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicGroup {
     pub name: String,
@@ -83,24 +83,24 @@ pub struct TopicGroup {
     pub settings: TopicSettings,
 }
 
-/// How a topic is made.
+/// The settings for creating a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicSettings {
     /// None: the broker's default.
     pub partitions: Option<i32>,
     /// None: the broker's default.
     pub replication_factor: Option<i16>,
-    /// What else is given of Kafka's settings of a topic.
+    /// Further Kafka topic settings.
     pub properties: BTreeMap<String, String>,
 }
 
 impl TopicSpec {
-    /// Made as the brokers would, if it is missing.
+    /// Returns a topic that is created with the brokers' defaults if it is missing.
     pub fn new(name: impl Into<String>) -> Self {
         Self { name: name.into(), create: true, groups: Vec::new(), default: TopicSettings::default() }
     }
 
-    /// How this topic is made, and the name of the group that says so.
+    /// Returns the name of this topic's group and its settings.
     pub fn settings(&self, topic: &str) -> (&str, &TopicSettings) {
         let is_in = |group: &&TopicGroup| group.include.is_match(topic) && !group.exclude.is_match(topic);
         let group = self.groups.iter().find(is_in);
@@ -109,8 +109,8 @@ impl TopicSpec {
 }
 
 impl TopicSettings {
-    /// The settings of a topic that is created: those of the connector, and a limit of `max.message.bytes` that the
-    /// largest message fits where the connector gives none.
+    /// Returns the settings for a new topic: the connector's, plus a `max.message.bytes` that fits the largest message
+    /// unless the connector sets one.
     pub fn creation_properties(&self, message_bytes_max: usize) -> BTreeMap<String, String> {
         let mut properties = self.properties.clone();
         let fits = (message_bytes_max as u64).saturating_add(RECORD_OVERHEAD_BYTES).max(TOPIC_BYTES_DEFAULT);
@@ -124,13 +124,13 @@ impl Reader<'_> {
         let name = self.text(keys::KAFKA_TOPIC);
         if let Some(Err(why)) = name.as_deref().map(check_topic_name) {
             let shown = name.as_deref().unwrap_or_default();
-            self.invalid(keys::KAFKA_TOPIC, shown, why, "1 to 249 of a-z A-Z 0-9 . _ -");
+            self.invalid(keys::KAFKA_TOPIC, shown, why, "use 1 to 249 characters of a-z A-Z 0-9 . _ -");
         }
         let names = self.group_names();
         self.check_groups(&names);
         let create = self.flag(keys::TOPIC_CREATE);
         if !create && self.config.keys().any(|key| key.starts_with(keys::TOPIC_CREATION_PREFIX)) {
-            self.warn(keys::TOPIC_CREATE, "is false: topic.creation.* has no effect");
+            self.warn(keys::TOPIC_CREATE, "it is false, so topic.creation.* has no effect");
         }
         let default = self.topic_settings(DEFAULT_GROUP, &TopicSettings::default());
         let groups = names.into_iter().filter_map(|name| {
@@ -141,7 +141,7 @@ impl Reader<'_> {
         TopicSpec { name: name.unwrap_or_default(), create, groups: groups.collect(), default }
     }
 
-    /// `default` may be listed, and is the last all the same.
+    /// `default` may be listed, but always applies last.
     fn group_names(&mut self) -> Vec<String> {
         let Some(text) = self.present(keys::TOPIC_GROUPS) else { return Vec::new() };
         let given: Vec<&str> = text.split(',').map(str::trim).collect();
@@ -155,13 +155,13 @@ impl Reader<'_> {
             let list = format!("[{}]", given.join(", "));
             self.invalid(keys::TOPIC_GROUPS, &list, "Duplicate alias provided.", "name each group once");
         } else if given.contains(&"") {
-            self.invalid(keys::TOPIC_GROUPS, &text, "a name is empty", "for example trades,quotes");
+            self.invalid(keys::TOPIC_GROUPS, &text, "a group name is empty", "for example trades,quotes");
         }
         names.retain(|name| name != DEFAULT_GROUP);
         names
     }
 
-    /// Names keys that no group would read.
+    /// Reports `topic.creation.*` keys that belong to no group.
     fn check_groups(&mut self, names: &[String]) {
         let config = self.config;
         for key in config.keys().filter(|key| keys::definition(key).is_none() && foreign_key(key).is_none()) {
@@ -185,16 +185,25 @@ impl Reader<'_> {
         }
     }
 
-    /// Connect makes one pattern of the list.
+    /// Joins the list into one pattern, as Kafka Connect does.
     fn patterns(&mut self, group: &str, name: &str) -> Option<JavaRegex> {
         let key = format!("{}{group}.{name}", keys::TOPIC_CREATION_PREFIX);
         let list = self.config.get(&key).map(|text| text.trim()).unwrap_or_default();
         let pattern = list.split(',').map(str::trim).collect::<Vec<_>>().join("|");
         let compiled = JavaRegex::compile(&pattern);
-        compiled.map_err(|why| self.invalid(&key, list, &format!("Invalid regex: {why}"), "commas end a pattern")).ok()
+        compiled
+            .map_err(|why| {
+                self.invalid(
+                    &key,
+                    list,
+                    &format!("Invalid regex: {why}"),
+                    "commas separate patterns, so a pattern cannot contain one",
+                )
+            })
+            .ok()
     }
 
-    /// Of one group; partitions and replicas are those of `default` where it gives none.
+    /// Reads the settings of one group. Partitions and replication factor fall back to those of `default`.
     fn topic_settings(&mut self, group: &str, default: &TopicSettings) -> TopicSettings {
         let prefix = format!("{}{group}.", keys::TOPIC_CREATION_PREFIX);
         let own = [INCLUDE, EXCLUDE, PARTITIONS, REPLICATION_FACTOR].map(|name| format!("{prefix}{name}"));
@@ -211,7 +220,7 @@ impl Reader<'_> {
         settings
     }
 
-    /// A number of partitions or replicas, within the bounds of the default group's.
+    /// Reads a number of partitions or replicas, with the bounds of the default group's key.
     fn count(&mut self, key: &str, like: &str, default: i64) -> i64 {
         let Some(value) = self.config.get(key).map(|value| value.trim()) else { return default };
         let definition = keys::definition(like).expect("the caller names a key of the table");
@@ -231,26 +240,25 @@ impl Reader<'_> {
                 let hint = near.map_or("see Kafka's topic configurations".to_owned(), |near| {
                     format!("did you mean {prefix}{near}?")
                 });
-                self.error(&key, format!("Unknown configuration {key}: Kafka has no such setting of a topic"), hint);
+                self.error(&key, format!("Unknown configuration {key}: Kafka has no such topic setting"), hint);
             } else if name == "cleanup.policy" && value.contains("compact") {
-                let why =
-                    "a compacted topic takes no record without a key, and loses records that a takeover looks for";
+                let why = "a compacted topic rejects records without a key, and deletes records that a takeover needs";
                 self.invalid(&key, value, why, "use delete");
             } else if name == MAX_MESSAGE_BYTES && value.parse::<i32>().is_err() {
                 self.invalid(&key, value, "Not a number of type INT", "");
             } else if name == "min.insync.replicas" && settings.replication_factor.is_some_and(|n| exceeds(value, n)) {
-                self.invalid(&key, value, "more than there are replicas: nothing could be written", "");
+                self.invalid(&key, value, "it exceeds the replication factor, so nothing could be written", "");
             }
         }
     }
 
-    /// What is said about topics against those that the connector writes to: groups that none is in, and limits below what the feed may send.
+    /// Warns about groups that match none of the connector's topics, and topic size limits below the message limit.
     pub(super) fn check_topics(&mut self, topic: &TopicSpec, others: &[String], message_bytes_max: u64) {
         let written: Vec<&str> = std::iter::once(&topic.name).chain(others).map(String::as_str).collect();
         let used: BTreeMap<&str, &TopicSettings> = written.iter().map(|name| topic.settings(name)).collect();
         for group in topic.groups.iter().filter(|group| !used.contains_key(group.name.as_str())) {
             let text =
-                format!("{} has no effect: it decides for none of the topics {}", group.name, written.join(", "));
+                format!("{} has no effect: the group applies to none of the topics {}", group.name, written.join(", "));
             self.warn(keys::TOPIC_GROUPS, text);
         }
         for (group, settings) in used {
@@ -258,8 +266,8 @@ impl Reader<'_> {
             let Some(topic_bytes_max) = stated.filter(|stated| message_bytes_max > *stated) else { continue };
             let key = format!("{}{group}.{MAX_MESSAGE_BYTES}", keys::TOPIC_CREATION_PREFIX);
             let text = format!(
-                "{key} is {topic_bytes_max}: messages from there to the {message_bytes_max} bytes that may be read cannot be \
-                 written and are left out"
+                "{key} is {topic_bytes_max}, but messages of up to {message_bytes_max} bytes are read; those above the topic's limit \
+                 cannot be written and are skipped"
             );
             self.warn(keys::MESSAGE_BYTES_MAX, text);
         }
@@ -270,10 +278,10 @@ fn exceeds(value: &str, replicas: i16) -> bool {
     value.parse::<i16>().is_ok_and(|value| value > replicas)
 }
 
-/// Kafka's rule for topic names, and ours: names beginning with `__` belong to Kafka.
+/// Checks a topic name by Kafka's rules, and also refuses names beginning with `__`, which Kafka uses internally.
 ///
 /// # Errors
-/// Why it is refused.
+/// The reason why the name is invalid.
 pub fn check_topic_name(topic: &str) -> Result<(), &'static str> {
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     match topic {
@@ -281,7 +289,7 @@ pub fn check_topic_name(topic: &str) -> Result<(), &'static str> {
         "." | ".." => Err("the topic name cannot be . or .."),
         _ if topic.len() > 249 => Err("the topic name is longer than 249 characters"),
         _ if !topic.chars().all(legal) => Err("the topic name contains an illegal character"),
-        _ if topic.starts_with("__") => Err("topic names that begin with __ belong to Kafka"),
+        _ if topic.starts_with("__") => Err("topic names that begin with __ are reserved for Kafka"),
         _ => Ok(()),
     }
 }
@@ -291,7 +299,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_created_topic_takes_the_largest_message_unless_told_otherwise() {
+    fn a_created_topic_accepts_the_largest_message_unless_configured_otherwise() {
         let mut topic = TopicSettings::default();
         assert_eq!(topic.creation_properties(4 << 20)[MAX_MESSAGE_BYTES], "4259840");
         assert_eq!(topic.creation_properties(2048)[MAX_MESSAGE_BYTES], "1048588");

@@ -1,5 +1,5 @@
-//! Keys that are not in the table: those of the framework that nothing here does, slips, and somebody else's. And
-//! references that nobody would resolve.
+//! Checks for keys that are not in the table (unimplemented framework keys, typos and third-party keys), and for
+//! references that would not be resolved.
 
 use super::Reader;
 use crate::model::{
@@ -12,7 +12,7 @@ use crate::model::{
     spec_keys as keys,
 };
 
-/// First parts of names that are ours alone: what is unknown under them is a slip, however far from every known key.
+/// Prefixes that only this connector uses. An unknown key with one is a typo, even if no known key is similar.
 const OWN_FAMILIES: [&str; 4] = [keys::OWN_PREFIX, "websocket.", "kafka.", "producer."];
 /// Keys whose references a node resolves, besides `producer.override.*`.
 const RESOLVED: [&str; 21] = [
@@ -65,7 +65,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A key that nobody here knows.
+    /// Reports an unknown key.
     fn check_stray(&mut self, key: &str) {
         let ours = keys::all().map(|known| known.name);
         let foreign = FOREIGN_KEYS.iter().map(|known| known.name).filter(|name| !name.ends_with('.'));
@@ -74,11 +74,11 @@ impl Reader<'_> {
             None if OWN_FAMILIES.iter().any(|family| key.starts_with(family)) => {
                 self.error(key, format!("Unknown configuration {key}"), "docs/configuration.md lists the keys");
             }
-            None => self.warn(key, "unknown; kept but without effect"),
+            None => self.warn(key, "unknown key; it is stored but has no effect"),
         }
     }
 
-    /// A reference that nobody resolves would be sent, or used, as it stands.
+    /// Refuses references that would not be resolved, since they would be used literally.
     pub(super) fn check_references(&mut self) {
         let config = self.config;
         for (key, value) in config {
@@ -90,28 +90,30 @@ impl Reader<'_> {
                     self.error(key, message, PROVIDERS_HINT);
                 }
             } else if twinfeed_transform::is_key(key) && secret.with_references_as("") != *value {
-                let message = format!("Invalid value for configuration {key}: a reference is not resolved here");
-                self.error(key, message, "give the value itself");
+                let message =
+                    format!("Invalid value for configuration {key}: references are not supported in this key");
+                self.error(key, message, "use a literal value");
             } else if keys::definition(key).is_some() || key.starts_with(keys::TOPIC_CREATION_PREFIX) {
                 let has_reference = secret.with_references_as("") != *value || secret.bad_reference().is_some();
                 if has_reference {
-                    let message = format!("Invalid value for configuration {key}: a reference is not resolved here");
-                    self.error(key, message, "give the value itself");
+                    let message =
+                        format!("Invalid value for configuration {key}: references are not supported in this key");
+                    self.error(key, message, "use a literal value");
                 }
             }
         }
     }
 }
 
-/// The known name that `key` may have been meant to be. Case and the kind of separator do not count.
+/// Returns the known name of which `key` may be a misspelling, ignoring case and the kind of separator.
 pub(super) fn nearest<'a>(key: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let plain = |text: &str| text.trim().to_ascii_lowercase().replace(['_', '-'], ".");
     let key = plain(key);
-    // A sixth of the name may differ at most: `websocket.ur` is a slip, `foo` is somebody else's key.
+    // At most a sixth of the name may differ: `websocket.ur` is a typo, `foo` is a third-party key.
     let limit = (key.len() / 6).clamp(1, 4);
     known
         .map(|name| (strsim::osa_distance(&key, name), name))
-        // Or its end is missing: `retention` for `retention.ms`.
+        // Or its last part is missing: `retention` for `retention.ms`.
         .filter(|(distance, name)| *distance <= limit || (key.len() > 5 && name.starts_with(&format!("{key}."))))
         .min()
         .map(|(_, name)| name)

@@ -1,4 +1,4 @@
-//! The way to a feed: a proxy, redirects, and the certificate that the client shows.
+//! Transport settings of a feed: proxy, redirects and client certificate.
 
 use super::Reader;
 use crate::model::{
@@ -7,10 +7,10 @@ use crate::model::{
     secret::Secret,
 };
 
-/// How a connection gets to where it is upgraded.
+/// The transport settings of a connection, up to its upgrade.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WaySpec {
-    /// As a websocket URL, whose parts it has.
+    /// The HTTP URL, held in WebSocket form.
     pub proxy: Option<FeedUrl>,
     pub redirects_max: u32,
     /// Certificate and private key for TLS.
@@ -27,7 +27,7 @@ impl Reader<'_> {
         WaySpec { proxy: self.proxy(), redirects_max, client_pem }
     }
 
-    /// An https or http URL, as a websocket URL, whose parts it has.
+    /// Parses an https or http URL into WebSocket form, which has the same parts.
     pub(super) fn http_url(&mut self, key: &str, text: &str, example: &str) -> Option<FeedUrl> {
         let as_websocket =
             text.split_once("://").and_then(|(scheme, rest)| match scheme.to_ascii_lowercase().as_str() {
