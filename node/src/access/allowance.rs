@@ -1,8 +1,8 @@
-//! How often somebody may do something: a number at once, and so many a second after that. Bounded, whoever comes.
+//! Per-key rate limiting with token buckets: a burst, then a steady rate. Memory is bounded for any number of keys.
 
 use std::{collections::BTreeMap, time::Duration};
 
-/// Allowances by who uses them.
+/// One token bucket per key.
 #[derive(Debug)]
 pub struct Allowances {
     at_once: f64,
@@ -15,20 +15,20 @@ pub struct Allowances {
 struct Used {
     left: f64,
     at_ms: u64,
-    /// Times that it was refused since it was last granted.
+    /// Requests refused since the last one that was granted.
     refused: u64,
 }
 
 impl Allowances {
-    /// Room for `keys_max` users; those beyond share one allowance.
+    /// Tracks up to `keys_max` keys; further keys share one bucket.
     pub fn new(at_once: u32, per_second: f64, keys_max: usize) -> Self {
         Self { at_once: f64::from(at_once), per_second, keys_max, used: BTreeMap::new() }
     }
 
-    /// Takes one. Returns how often it was refused since the last time that it was granted.
+    /// Takes one permit, and returns the number of requests refused since the last one that was granted.
     ///
     /// # Errors
-    /// How long to wait for the next one.
+    /// The time to wait for the next permit.
     pub fn take(&mut self, key: &str, now_ms: u64) -> Result<u64, Duration> {
         let (at_once, per_second) = (self.at_once, self.per_second);
         let refilled = |used: &Used| {
@@ -36,7 +36,7 @@ impl Allowances {
             (used.left + waited_ms as f64 / 1e3 * per_second).min(at_once)
         };
         if !self.used.contains_key(key) && self.used.len() >= self.keys_max {
-            // Who has all of it back is like one who never came.
+            // A full bucket is the same as no bucket.
             self.used.retain(|_, used| refilled(used) < at_once);
         }
         let shared = !self.used.contains_key(key) && self.used.len() >= self.keys_max;
@@ -63,16 +63,16 @@ mod tests {
         assert!((0..3).all(|_| calls.take("a", 1_000) == Ok(0)));
         assert_eq!(calls.take("a", 1_000), Err(Duration::from_millis(500)));
         assert_eq!(calls.take("a", 1_250), Err(Duration::from_millis(250)));
-        assert_eq!(calls.take("b", 1_250), Ok(0), "nobody pays for another");
+        assert_eq!(calls.take("b", 1_250), Ok(0), "each key has its own bucket");
         assert_eq!(calls.take("a", 1_500), Ok(2));
-        assert!(calls.take("a", 900).is_err(), "a clock that goes back gives nothing");
+        assert!(calls.take("a", 900).is_err(), "a clock that steps back refills nothing");
     }
 
     #[test]
-    fn a_crowd_shares_one_allowance_and_takes_no_memory() {
+    fn keys_beyond_the_limit_share_one_bucket() {
         let mut calls = Allowances::new(2, 1.0, 10);
         let granted = (0..10_000).filter(|n| calls.take(&n.to_string(), 5).is_ok()).count();
         assert_eq!((granted, calls.used.len()), (12, 11));
-        assert!(calls.take("late", 60_000).is_ok(), "those who had rested made room");
+        assert!(calls.take("late", 60_000).is_ok(), "full buckets were evicted");
     }
 }

@@ -1,35 +1,37 @@
-//! Why somebody was not let in, or not let do it: what, why, and what to do.
+//! Authentication, authorisation and rate limit errors.
 
 use std::time::Duration;
 
 use crate::model::access::{Pattern, Role};
 
-/// The reason of a secret that nobody has.
+/// Reason code for a secret that matches no token.
 pub(super) const TOKEN_UNKNOWN: &str = "TOKEN_UNKNOWN";
 
-/// A refusal. Nothing in it helps somebody who guesses: only the holder of a real token learns more than that his is unknown.
+/// A denied call. It does not help to guess tokens: only the holder of a real token learns more than "unknown token".
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Denial {
     #[error("{why}")]
     Unknown { reason: &'static str, why: String },
-    #[error("{action} needs the role {needed}, and {name} has the role {has}: ask an admin for a token with it")]
+    #[error(
+        "{action} requires the role {needed}, but {name} has the role {has}: ask an admin for a token with that role"
+    )]
     Role { name: String, has: Role, needed: Role, action: &'static str },
     #[error(
-        "{action} concerns all connectors, and {name} may reach only {}: ask an admin for a token without that limit", connectors.as_str()
+        "{action} affects all connectors, but {name} may access only {}: ask an admin for a token for all connectors", connectors.as_str()
     )]
     NotForAll { name: String, connectors: Pattern, action: &'static str },
     #[error(
-        "connector {connector:?} is not for {name}, who may reach only {}: ask an admin for a token that reaches it", connectors.as_str()
+        "{name} has no permission for connector {connector:?}, only for {}: ask an admin for a token that covers it", connectors.as_str()
     )]
     Connector { name: String, connectors: Pattern, connector: String },
-    #[error("nobody may call this method: no role is known for it")]
+    #[error("permission denied: no role grants access to this method")]
     Unlisted,
-    #[error("{who} calls too often: wait {} ms", retry_after.as_millis())]
+    #[error("too many requests from {who}: retry in {} ms", retry_after.as_millis())]
     TooOften { who: String, retry_after: Duration },
 }
 
 impl Denial {
-    /// The stable word for programs.
+    /// The stable, machine-readable reason code.
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Unknown { reason, .. } => reason,
@@ -41,12 +43,12 @@ impl Denial {
         }
     }
 
-    /// Whether a secret was shown that nobody has, here and now.
+    /// Whether the caller presented a secret that matches no token currently known to this node.
     pub fn is_of_a_stranger(&self) -> bool {
         self.reason() == TOKEN_UNKNOWN
     }
 
-    /// Whoever does not say who he is, in a way that is known here.
+    /// An authentication failure.
     pub(super) fn unknown(reason: &'static str, why: impl Into<String>) -> Self {
         Self::Unknown { reason, why: why.into() }
     }

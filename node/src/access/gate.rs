@@ -1,4 +1,4 @@
-//! From what somebody shows to who he is: the node's own root token, the cluster's tokens, signed ones, certificates.
+//! Authentication by the node's root token, the cluster's tokens, signed tokens (JWTs) and client certificates.
 
 use std::{collections::BTreeMap, str::FromStr};
 
@@ -12,22 +12,22 @@ use super::{
 };
 use crate::model::access::{Pattern, Role, SecretHash, Token};
 
-/// The name of whoever has the root token.
+/// The principal name for the root token.
 const ROOT: &str = "root";
-/// How certificates that are made for a cluster name their holder: `twinfeed://CLUSTER/client/NAME`.
+/// Certificates issued for a cluster name their holder as `twinfeed://CLUSTER/client/NAME`.
 const SCHEME: &str = "twinfeed://";
 
-/// What a node knows people by, beside the tokens that the whole cluster knows.
+/// A node's own authentication settings. They apply in addition to the cluster's tokens.
 #[derive(Debug, Clone, Default)]
 pub struct Gate {
-    /// The cluster's name, which certificates made for it carry.
+    /// The cluster name, as it appears in certificates issued for the cluster.
     pub cluster: String,
     pub root: Option<SecretHash>,
     pub certificates: Vec<CertificateRule>,
     pub issuer: Option<Issuer>,
 }
 
-/// What holders of certificates may do: `NAME=ROLE` or `NAME=ROLE:CONNECTORS`, `*` in both for any text.
+/// A rule that gives certificate holders a role: `NAME=ROLE` or `NAME=ROLE:CONNECTORS`. In both patterns `*` matches any text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateRule {
     pub name: Pattern,
@@ -42,39 +42,39 @@ impl FromStr for CertificateRule {
         let (name, rest) = text.split_once('=').ok_or_else(|| format!("`{text}` is not of the form name=role"))?;
         let (role, connectors) = rest.split_once(':').unwrap_or((rest, ""));
         if name.trim().is_empty() {
-            return Err(format!("`{text}` names nobody; * stands for everybody with a certificate"));
+            return Err(format!("`{text}` has an empty name; use * to match every certificate"));
         }
         Ok(Self { name: Pattern::new(name), role: role.trim().parse()?, connectors: Pattern::new(connectors) })
     }
 }
 
-/// What a caller has shown.
+/// The credentials that a caller presented.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Shown<'a> {
-    /// The header of that name.
+    /// The `Authorization` header.
     pub authorization: Option<&'a str>,
-    /// Names of a certificate that has been verified; empty without one.
+    /// The names in the verified client certificate; empty if there is none.
     pub certificate: &'a [String],
 }
 
-/// The hash that a secret is kept as.
+/// Returns the hash under which a secret is stored.
 pub fn hash_of(secret: &str) -> SecretHash {
     let digest = digest::digest(&digest::SHA256, secret.as_bytes());
     SecretHash(digest.as_ref().try_into().expect("SHA-256 has 32 bytes"))
 }
 
 impl Gate {
-    /// Whether this node knows anybody by itself, whatever becomes of the cluster's tokens.
+    /// Whether this node has authentication configured, independently of the cluster's tokens.
     pub fn has_keys(&self) -> bool {
         self.root.is_some() || !self.certificates.is_empty() || self.issuer.is_some()
     }
 
-    /// Whether nobody is asked who he is.
+    /// Whether authentication is off.
     pub fn is_open(&self, tokens: &BTreeMap<String, Token>) -> bool {
         !self.has_keys() && tokens.is_empty()
     }
 
-    /// Says who somebody is. A token counts more than a certificate: it is shown on purpose.
+    /// Authenticates a caller. A token takes precedence over a certificate, because it is sent deliberately.
     ///
     /// # Errors
     /// [`Denial::Unknown`], with what to do next.
@@ -96,13 +96,13 @@ impl Gate {
                 }
             }
             None if shown.certificate.is_empty() => {
-                Err(Denial::unknown("NO_CREDENTIALS", "this cluster wants to know who calls, and no token was given"))
+                Err(Denial::unknown("NO_CREDENTIALS", "authentication required: no token was given"))
             }
             None => self.by_certificate(shown.certificate),
         }
     }
 
-    /// Every hash is compared, and each in constant time: how long it takes says nothing of any.
+    /// Compares every hash, each in constant time, so that timing reveals nothing about any of them.
     fn by_secret(
         &self,
         tokens: &BTreeMap<String, Token>,
@@ -133,15 +133,15 @@ impl Gate {
         Ok(Principal { name: name.clone(), role, connectors, known_by: KnownBy::Token })
     }
 
-    /// The first rule that fits one of the names decides.
+    /// The first rule that matches one of the names applies.
     fn by_certificate(&self, names: &[String]) -> Result<Principal, Denial> {
         let names = self.holders(names);
         let fitting =
             self.certificates.iter().find_map(|rule| Some((rule, names.iter().find(|name| rule.name.fits(name))?)));
         let Some((rule, name)) = fitting else {
             let why = format!(
-                "the certificate of {} has no role here: access.certificates gives one, or call with a token",
-                names.first().copied().unwrap_or("nobody")
+                "the certificate of {} has no role: add a rule to access.certificates, or use a token",
+                names.first().copied().unwrap_or("this caller")
             );
             return Err(Denial::unknown("CERTIFICATE_WITHOUT_ROLE", why));
         };
@@ -149,7 +149,7 @@ impl Gate {
         Ok(Principal { name: (*name).to_owned(), role, connectors, known_by: KnownBy::Certificate })
     }
 
-    /// A certificate that was made for a cluster says so, and then stands for a client of that one alone: a node is nobody here.
+    /// A certificate issued for a cluster identifies only a client of that cluster. Node certificates identify no caller.
     fn holders<'a>(&self, names: &'a [String]) -> Vec<&'a str> {
         if !names.iter().any(|name| name.starts_with(SCHEME)) {
             return names.iter().map(String::as_str).collect();
@@ -160,12 +160,12 @@ impl Gate {
     }
 }
 
-/// The secret of an `Authorization` header, and the user of the basic scheme.
+/// Parses an `Authorization` header into the user (basic scheme only) and the secret.
 fn credentials(header: &str) -> Result<(Option<String>, String), Denial> {
     let malformed = || {
         Denial::unknown(
             "CREDENTIALS_MALFORMED",
-            "the authorization header is neither `Bearer TOKEN` nor `Basic …` of NAME:TOKEN",
+            "malformed authorization header: expected `Bearer TOKEN`, or `Basic` with NAME:TOKEN in base64",
         )
     };
     let (scheme, value) = header.trim().split_once(' ').ok_or_else(malformed)?;
@@ -212,13 +212,13 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_is_that_of_everybody_else() {
+    fn the_hash_is_standard_sha256() {
         let hash = String::from(hash_of("abc"));
         assert_eq!(hash, "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
     }
 
     #[test]
-    fn secrets_say_who_somebody_is_and_only_their_holders_hear_what_became_of_them() {
+    fn secrets_authenticate_and_only_their_holders_learn_of_expiry_or_revocation() {
         let tokens = [("ann", token("a", 0, 0)), ("old", token("o", 100, 0)), ("bad", token("b", 0, 5))];
         let tokens: BTreeMap<String, Token> = tokens.map(|(name, token)| (name.to_owned(), token)).into();
         let basic = |text: &str| format!("Basic {}", BASE64_STANDARD.encode(text));
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_have_the_role_of_the_first_rule_that_fits() {
+    fn certificates_have_the_role_of_the_first_matching_rule() {
         for (names, expected) in [
             (&["alice"][..], Ok("alice admin ")),
             (&["ci-7"], Ok("ci-7 operate team-a-*")),
@@ -272,7 +272,7 @@ mod tests {
     fn a_cluster_is_open_until_it_has_a_key_or_a_token() {
         let open = Gate::default();
         assert_eq!(said(&open, &BTreeMap::new(), Shown::default()).as_deref(), Ok("anybody admin "));
-        // Also one that opens nothing any more: the last token that expires must not open the doors.
+        // An expired token counts too: the expiry of the last token must not turn authentication off.
         let tokens = BTreeMap::from([("old".to_owned(), token("o", 1, 0))]);
         assert_eq!(said(&open, &tokens, Shown::default()), Err("NO_CREDENTIALS"));
         assert_eq!(said(&gate(), &BTreeMap::new(), Shown::default()), Err("NO_CREDENTIALS"));

@@ -1,5 +1,5 @@
-//! Tokens that an OpenID Connect provider has signed. `jsonwebtoken` checks them; what their claims let somebody do is said by rules.
-//! Whoever reads the provider's keys puts them in.
+//! Tokens signed by an OpenID Connect provider. `jsonwebtoken` verifies them, and rules map their claims to roles.
+//! The provider's keys are fetched elsewhere and passed in.
 
 use std::{
     fmt,
@@ -20,15 +20,15 @@ use super::{
     principal::{KnownBy, Principal},
 };
 
-/// Claims that people are called by, the best first. `sub` is always there and says little.
+/// Claims that name the caller, in order of preference. `sub` is always present but rarely readable.
 const NAMES: [&str; 3] = ["preferred_username", "email", "sub"];
 
-/// Who signs, and what his signature is good for.
+/// A trusted issuer, and the roles that its tokens grant.
 #[derive(Debug, Clone)]
 pub struct Issuer {
-    /// As the claim `iss` has it.
+    /// The expected `iss` claim.
     pub url: String,
-    /// One of the claim `aud`.
+    /// A value that the `aud` claim must contain.
     pub audience: String,
     pub rules: Vec<ClaimRule>,
     pub keys: IssuerKeys,
@@ -38,7 +38,7 @@ pub struct Issuer {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClaimRule {
     claim: String,
-    /// The value in the place of a name.
+    /// The rule's name pattern is matched against the claim's value.
     rule: CertificateRule,
 }
 
@@ -48,7 +48,7 @@ impl FromStr for ClaimRule {
     fn from_str(text: &str) -> Result<Self, String> {
         let malformed = || format!("`{text}` is not of the form claim:value=role");
         let (left, _) = text.split_once('=').ok_or_else(malformed)?;
-        // A claim may be named by a URL.
+        // The claim's name may be a URL, which contains colons.
         let (claim, value) = left.rsplit_once(':').ok_or_else(malformed)?;
         if claim.trim().is_empty() {
             return Err(malformed());
@@ -58,7 +58,7 @@ impl FromStr for ClaimRule {
     }
 }
 
-/// The keys that an issuer signs with now. Clones share them.
+/// The issuer's current signing keys. Clones share them.
 #[derive(Clone, Default)]
 pub struct IssuerKeys {
     now: Arc<RwLock<Vec<jwk::Jwk>>>,
@@ -66,23 +66,24 @@ pub struct IssuerKeys {
 }
 
 impl IssuerKeys {
-    /// Takes up what the issuer publishes, a JSON Web Key Set. Returns how many keys it has.
+    /// Replaces the keys with those of a JSON Web Key Set, and returns how many are usable.
     ///
     /// # Errors
-    /// Why it is none; the keys from before stay.
+    /// When the set is malformed or has no usable key. The previous keys are kept.
     pub fn replace(&self, set: &[u8]) -> Result<usize, String> {
-        let set: Published = serde_json::from_slice(set).map_err(|error| format!("is no set of keys: {error}"))?;
+        let set: Published =
+            serde_json::from_slice(set).map_err(|error| format!("is not a JSON Web Key Set: {error}"))?;
         let keys = set.keys.into_iter().filter_map(|key| serde_json::from_value(key).ok());
         let keys: Vec<jwk::Jwk> = keys.filter(is_for_signatures).collect();
         if keys.is_empty() {
-            return Err("has no key that can be used".to_owned());
+            return Err("has no usable signing key".to_owned());
         }
         let count = keys.len();
         *self.now.write().unwrap_or_else(PoisonError::into_inner) = keys;
         Ok(count)
     }
 
-    /// Whether somebody has shown a token of a key that is not here, since this was asked for the last time.
+    /// Returns and clears the flag that a token signed with an unknown key was presented.
     pub fn take_missing(&self) -> bool {
         self.is_one_missing.swap(false, Ordering::Relaxed)
     }
@@ -96,7 +97,7 @@ impl IssuerKeys {
         let key = found.and_then(|key| DecodingKey::from_jwk(key).ok());
         key.ok_or_else(|| {
             self.is_one_missing.store(true, Ordering::Relaxed);
-            untrusted("it is signed with a key that its issuer has not published, or not yet: try again in a minute")
+            untrusted("its signing key is not among the issuer's known keys; if the key is new, try again in a minute")
         })
     }
 }
@@ -107,35 +108,35 @@ impl fmt::Debug for IssuerKeys {
     }
 }
 
-/// A set may hold keys of kinds that nobody here knows: they are none of its mistakes (RFC 7517, section 5).
+/// A key set. Keys of unknown types are ignored rather than treated as errors (RFC 7517, section 5).
 #[derive(Deserialize)]
 struct Published {
     keys: Vec<Value>,
 }
 
-/// Not all providers name an algorithm: the kind of the key says enough.
+/// Not all providers name an algorithm, so the key's type and use decide.
 fn is_for_signatures(key: &jwk::Jwk) -> bool {
     let is_other = matches!(key.common.public_key_use, Some(jwk::PublicKeyUse::Encryption));
     let is_shared = matches!(key.algorithm, jwk::AlgorithmParameters::OctetKey(_));
     !is_other && !is_shared && DecodingKey::from_jwk(key).is_ok()
 }
 
-/// Whether a secret is something signed. Tokens of a cluster are not.
+/// Whether a secret is a JWT. Cluster tokens are not.
 pub(super) fn is_signed(secret: &str) -> bool {
     decode_header(secret).is_ok()
 }
 
 fn untrusted(why: &str) -> Denial {
-    Denial::unknown("TOKEN_UNTRUSTED", format!("the signed token is not taken: {why}"))
+    Denial::unknown("TOKEN_UNTRUSTED", format!("the signed token was rejected: {why}"))
 }
 
 impl Issuer {
-    /// Says who somebody is.
+    /// Verifies a token and returns its principal.
     pub(super) fn identify(&self, token: &str) -> Result<Principal, Denial> {
         let header = decode_header(token).map_err(|error| untrusted(&error.to_string()))?;
-        // Whoever can check such a signature can make it.
+        // Any party that can verify an HMAC can also forge it.
         if header.alg.family() == AlgorithmFamily::Hmac {
-            return Err(untrusted("its algorithm proves nothing"));
+            return Err(untrusted("HMAC algorithms are not accepted"));
         }
         let key = self.keys.find(&header)?;
         let mut validation = Validation::new(header.alg);
@@ -154,19 +155,19 @@ impl Issuer {
         self.judge(&claims.claims)
     }
 
-    /// The first rule that fits decides.
+    /// The first matching rule applies.
     fn judge(&self, claims: &Value) -> Result<Principal, Denial> {
         let name = NAMES.into_iter().find_map(|claim| claims.get(claim)?.as_str()).unwrap_or("nobody").to_owned();
         let found = self.rules.iter().find(|rule| values(claims, &rule.claim).any(|value| rule.rule.name.fits(value)));
         let Some(ClaimRule { rule, .. }) = found else {
-            let why = format!("{name} has no role here: access.claims gives one, or call with a token of the cluster");
+            let why = format!("{name} has no role: add a rule to access.claims, or use a cluster token");
             return Err(Denial::unknown("CLAIMS_WITHOUT_ROLE", why));
         };
         Ok(Principal { name, role: rule.role, connectors: rule.connectors.clone(), known_by: KnownBy::Issuer })
     }
 }
 
-/// What a claim says: one text, or several.
+/// The values of a claim, which is a string or an array of strings.
 fn values<'a>(claims: &'a Value, claim: &str) -> impl Iterator<Item = &'a str> {
     let found = if claim.starts_with('/') { claims.pointer(claim) } else { claims.get(claim) };
     let several = found.and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
@@ -222,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_issuer_has_signed_for_us_says_who_somebody_is() {
+    fn a_token_of_the_issuer_for_our_audience_authenticates() {
         let (signer, stranger) = (Signer::new("a"), Signer::new("a"));
         let issuer = issuer(&["groups:ops=operate:btc-*"], &[&signer, &Signer::new("b")]);
         let now = get_current_timestamp();
@@ -238,15 +239,15 @@ mod tests {
         ] {
             assert_eq!(said(&issuer, &signer.sign(&changes)).as_deref(), expected.as_deref(), "{changes}");
         }
-        assert_eq!(said(&issuer, &stranger.sign(&json!({}))), Err("TOKEN_UNTRUSTED"), "the same name of another key");
+        assert_eq!(said(&issuer, &stranger.sign(&json!({}))), Err("TOKEN_UNTRUSTED"), "another key with the same id");
         assert!(!issuer.keys.take_missing());
         assert_eq!(said(&issuer, &Signer::new("new").sign(&json!({}))), Err("TOKEN_UNTRUSTED"));
         assert!(issuer.keys.take_missing() && !issuer.keys.take_missing());
     }
 
-    /// With the public key as the secret of an HMAC, anybody could sign.
+    /// With the public key as the HMAC secret, any caller could sign.
     #[test]
-    fn a_signature_that_anybody_can_make_is_none() {
+    fn an_hmac_signature_is_rejected() {
         let signer = Signer::new("a");
         let issuer = issuer(&["groups:ops=admin"], &[&signer]);
         let header = Header { kid: Some("a".to_owned()), ..Header::new(Algorithm::HS256) };
@@ -273,7 +274,7 @@ mod tests {
         }
     }
 
-    /// As Microsoft's and Keycloak's sets are: without `alg`, with keys to encrypt with, and some day with a new kind of key.
+    /// Like Microsoft's and Keycloak's sets: no `alg`, and encryption keys. Also covers future key types.
     #[test]
     fn keys_are_found_among_others_and_without_an_algorithm() {
         let signer = Signer::new("a");
@@ -296,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_are_none_replace_nothing() {
+    fn an_invalid_key_set_keeps_the_previous_keys() {
         let signer = Signer::new("a");
         let issuer = issuer(&["groups:ops=admin"], &[&signer]);
         for wrong in ["", "{}", "{\"keys\":[]}", "<html>"] {

@@ -1,26 +1,26 @@
-//! What each method of the admin listener asks of its caller: one table, and what is not in it is refused. A test holds it against
-//! the descriptors of everything that is served.
+//! The permission that each method of the admin listener requires. Methods missing from the table are denied. A test
+//! checks the table against the descriptors of all served methods.
 
 use crate::model::access::Role::{self, Admin, Operate, Read};
 
-/// What a caller must have.
+/// The permission that a caller needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
-    /// Nothing: probes come without credentials.
+    /// None: health probes send no credentials.
     Nothing,
-    /// This role. Which connectors it reaches is checked, or the answer is cut to them, where they are known.
+    /// This role. The handler checks the caller's connector pattern, or filters the response by it.
     Role(Role),
-    /// This role for all connectors: it concerns those of others, too.
+    /// This role for all connectors, because the method also affects other callers' connectors.
     RoleForAll(Role),
 }
 
-/// One method.
+/// A method and its access requirements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Method {
-    /// As gRPC calls it: `/package.Service/Method`.
+    /// The gRPC path: `/package.Service/Method`.
     pub path: &'static str,
     pub needs: Needs,
-    /// Whether it changes something, which is told afterwards.
+    /// Whether the method makes a change, which is recorded in the audit log.
     pub changes: bool,
 }
 
@@ -39,7 +39,7 @@ const fn look(path: &'static str) -> Method {
     Method { path, needs: Needs::Role(Read), changes: false }
 }
 
-/// Changes one connector.
+/// A method that changes one connector.
 const fn work(path: &'static str) -> Method {
     Method { path, needs: Needs::Role(Operate), changes: true }
 }
@@ -53,7 +53,7 @@ const METHODS: [Method; 35] = [
     look("/twinfeed.admin.v1.ConnectorService/ListConnectors"),
     look("/twinfeed.admin.v1.ConnectorService/CompareConnector"),
     look("/twinfeed.admin.v1.ConnectorService/WatchConnectors"),
-    // Whole messages, which not everybody who may look at the cluster may read in Kafka.
+    // Returns whole messages. A caller who may view the cluster is not necessarily allowed to read them in Kafka.
     Method { path: "/twinfeed.admin.v1.ConnectorService/TapConnector", needs: Needs::Role(Operate), changes: false },
     work("/twinfeed.admin.v1.ConnectorService/CreateConnector"),
     work("/twinfeed.admin.v1.ConnectorService/UpdateConnector"),
@@ -84,11 +84,11 @@ const METHODS: [Method; 35] = [
     look("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"),
     look("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"),
     look("/metrics"),
-    // Of Kafka Connect's REST API; everything else there does what a method above does.
+    // From the Kafka Connect REST API. Its other endpoints map to the methods above.
     change("/admin/loggers", Admin),
 ];
 
-/// The method of this path; None for one that nobody has thought about, which is refused.
+/// Looks up a method by path. `None` means that it is not listed and must be denied.
 pub fn method(path: &str) -> Option<&'static Method> {
     METHODS.iter().find(|method| method.path == path)
 }
@@ -102,7 +102,7 @@ mod tests {
 
     use super::*;
 
-    /// `/package.Service/Method` of all that a descriptor set describes.
+    /// Returns `/package.Service/Method` for every method in a descriptor set.
     fn described(set: &[u8]) -> Vec<String> {
         let set = FileDescriptorSet::decode(set).expect("a descriptor set");
         let mut paths = Vec::new();
@@ -125,7 +125,7 @@ mod tests {
         ]
         .into_iter()
         .flat_map(described)
-        // Other nodes come by another listener, and by certificates.
+        // Other nodes use a separate listener and authenticate with certificates.
         .filter(|path| !path.starts_with("/twinfeed.internal.v1."))
         .chain(["/metrics", "/admin/loggers"].map(str::to_owned))
         .collect();

@@ -1,6 +1,6 @@
-//! Who somebody is, and what he may do. Pure: whoever listens passes in what was shown to him, the cluster's tokens and the time, and
-//! does as he is told. It knows the methods of the admin API by their paths and nothing else of gRPC: another API over the same
-//! actions asks the same questions.
+//! Authentication and authorisation. Pure: the listener passes in the credentials, the cluster's tokens and the time,
+//! and enforces the result. Admin API methods are identified by path only, with no other dependency on gRPC, so that
+//! other APIs for the same actions can use the same checks.
 
 mod allowance;
 mod denial;

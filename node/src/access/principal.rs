@@ -1,4 +1,4 @@
-//! Somebody who has shown who he is, and what that lets him do.
+//! An authenticated caller and its permissions.
 
 use super::{
     denial::Denial,
@@ -6,21 +6,21 @@ use super::{
 };
 use crate::model::access::{Pattern, Role};
 
-/// By what somebody is known.
+/// How a caller was authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KnownBy {
-    /// By nothing: the cluster asks nobody.
+    /// Not at all: authentication is off.
     Nothing,
     /// The token in the node's own configuration.
     RootToken,
     Token,
     Certificate,
-    /// By a token that an OpenID Connect provider has signed.
+    /// A token signed by an OpenID Connect provider.
     Issuer,
 }
 
 impl KnownBy {
-    /// The word for people and logs.
+    /// The name used in output and logs.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Nothing => "nothing",
@@ -32,18 +32,18 @@ impl KnownBy {
     }
 }
 
-/// Who calls.
+/// The identity and permissions of a caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
     pub name: String,
     pub role: Role,
-    /// The connectors that the role is for.
+    /// The connectors to which the role applies.
     pub connectors: Pattern,
     pub known_by: KnownBy,
 }
 
 impl Principal {
-    /// Whoever comes to a cluster that asks nobody who he is.
+    /// The principal of every caller when authentication is off.
     pub fn anybody() -> Self {
         Self {
             name: "anybody".to_owned(),
@@ -53,10 +53,10 @@ impl Principal {
         }
     }
 
-    /// Whether he may call this method at all.
+    /// Checks that the caller may call this method.
     ///
     /// # Errors
-    /// What he lacks.
+    /// The permission that the caller lacks.
     pub fn may_call(&self, method: &Method) -> Result<(), Denial> {
         let (needed, for_all) = match method.needs {
             Needs::Nothing => return Ok(()),
@@ -73,15 +73,15 @@ impl Principal {
         Ok(())
     }
 
-    /// Whether he may see or touch this connector. The one place where that is decided.
+    /// Whether the caller may access this connector. This is the only place that decides it.
     pub fn reaches(&self, connector: &str) -> bool {
         self.connectors.fits(connector)
     }
 
-    /// The same for a connector that he has named.
+    /// Checks that the caller may access a connector named in a request.
     ///
     /// # Errors
-    /// With the pattern that it does not fit, whether or not there is such a connector.
+    /// When the name does not match the caller's pattern, whether or not the connector exists.
     pub fn may_reach(&self, connector: &str) -> Result<(), Denial> {
         if self.reaches(connector) {
             return Ok(());

@@ -1,4 +1,4 @@
-//! A listener of ours as `axum` takes it, with where each request comes from.
+//! Adapts our listener to `axum`, and makes the peer of each request available.
 
 use std::{io, net::SocketAddr};
 
@@ -7,7 +7,7 @@ use twinfeed_wire::{Connection, Listener, Peer};
 
 pub(super) struct Accepting(pub(super) Listener);
 
-/// Where a request comes from.
+/// The peer that sent a request.
 #[derive(Debug, Clone)]
 pub(super) struct From(pub(super) Peer);
 

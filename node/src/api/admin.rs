@@ -1,5 +1,5 @@
-//! The admin API's hold on the node, shared by its services, and the listener that serves them with health and
-//! reflection. Any node serves it: proposals and reads find the leader by themselves.
+//! The state shared by the admin API's services, and the listener that serves them along with health and reflection.
+//! Every node serves the API: proposals and reads are forwarded to the leader.
 
 use std::{sync::Arc, time::Duration};
 
@@ -40,22 +40,22 @@ use crate::{
     telemetry::levels::Levels,
 };
 
-/// Calls at a time over one connection.
+/// Maximum number of concurrent calls per connection.
 const STREAMS_MAX: u32 = 200;
 const HEADER_BYTES_MAX: u32 = 16 * 1024;
-/// Nobody waits longer for an answer, or takes longer to send a request: the longest wait that a caller can ask for, and some.
+/// Timeout for a call, including sending the request: the longest wait that a caller can ask for, plus a margin.
 const CALL_TIME_MAX: Duration = Duration::from_secs(620);
-/// Finds half-open connections of clients that are gone.
+/// Keepalive interval and timeout, to detect half-open connections.
 const KEEPALIVE: Duration = Duration::from_secs(20);
-/// A client that holds its connection open must not hold up the node's end.
+/// Grace period at shutdown: a client that keeps its connection open must not delay the node.
 const DRAIN: Duration = Duration::from_millis(1_500);
 
-/// Bounds of the admin API.
+/// Size limits of the admin API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Largest message either way.
+    /// Maximum size of a request or response.
     pub message_bytes_max: usize,
-    /// Largest message of a feed that two nodes can pass on to each other.
+    /// Maximum size of a feed message that nodes can relay to each other.
     pub relayed_bytes_max: usize,
 }
 
@@ -73,16 +73,16 @@ pub struct Admin {
     pub(super) events: EventLog,
     pub(super) levels: Levels,
     pub(super) limits: Limits,
-    /// What this node knows callers by.
+    /// This node's authentication settings.
     pub(super) gate: Arc<Gate>,
-    /// Ends every stream of answers.
+    /// Ends every streaming response.
     pub(super) stop: CancellationToken,
-    /// Shows what this node reads.
+    /// Taps on the messages that this node reads.
     pub taps: Taps,
 }
 
 impl Admin {
-    /// Joins what the API answers from: Raft, the view that the leader sends to every node, the event log, and what is logged.
+    /// Creates the API from its data sources: Raft, the leader's view of the cluster, the event log and the log levels.
     pub fn new(
         raft: RaftHandle,
         view: watch::Receiver<ClusterView>,
@@ -94,18 +94,18 @@ impl Admin {
         Self { raft, view, events, levels, limits, gate, stop, taps }
     }
 
-    /// The same behind a gate that knows callers by more than the cluster's tokens.
+    /// Sets the authentication methods that apply in addition to the cluster's tokens.
     pub fn behind(self, gate: Gate) -> Self {
         Self { gate: gate.into(), ..self }
     }
 
-    /// Who lets callers in, for other listeners of the node: they count the same calls.
+    /// Creates the guard. The node's listeners share it, so that they share its rate limits.
     pub fn guard(&self) -> Guard {
         let audit = Audit::new(self.events.clone(), self.raft.node_name());
         Guard::new(Gate::clone(&self.gate), self.raft.clone(), audit)
     }
 
-    /// Serves the API until `stop`; calls in flight get a moment to end.
+    /// Serves the API until `stop`. Calls in flight get a short grace period.
     ///
     /// # Errors
     /// When the listener fails, or the descriptors compiled in cannot be read.
@@ -135,7 +135,7 @@ impl Admin {
             .http2_keepalive_timeout(Some(KEEPALIVE))
             .add_routes(routes)
             .serve_with_incoming_shutdown(listener.incoming(), stop.clone().cancelled_owned());
-        // tonic's own graceful shutdown waits for clients that never go.
+        // tonic's graceful shutdown would wait forever for clients that do not disconnect.
         let overdue = async {
             stop.cancelled().await;
             tokio::time::sleep(DRAIN).await;
@@ -147,7 +147,7 @@ impl Admin {
         }
     }
 
-    /// The process is healthy while it answers; the services serve while somebody leads.
+    /// Reports the process as always serving, and the services as serving while there is a leader.
     async fn keep_health(&self, health: HealthReporter) -> Result<(), TaskError> {
         let mut raft = self.raft.status();
         health.set_service_status("", ServingStatus::Serving).await;
@@ -158,30 +158,30 @@ impl Admin {
             health.set_service_status(CLUSTER_SERVICE, serving).await;
             health.set_service_status(ACCESS_SERVICE, serving).await;
             if raft.changed().await.is_err() {
-                // Raft has stopped and says so itself; this is not the place to end the node.
+                // Raft has stopped and reports that itself; this task must not be the one to end the node.
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// What is known now, with a state of the caller's choice.
+    /// Combines the given state with the current reports and Raft status.
     pub(super) fn scene(&self, state: Arc<State>) -> Scene {
         Scene { state, view: self.view.borrow().clone(), raft: self.raft.status().borrow().clone() }
     }
 
-    /// What this node itself knows, possibly old.
+    /// Returns this node's local snapshot, which may be stale.
     pub(super) fn local_scene(&self) -> Scene {
         let state = self.raft.state().borrow().clone();
         self.scene(state)
     }
 
-    /// What is true at the time of the call.
+    /// Returns a snapshot from a linearizable read.
     pub(super) async fn confirmed_scene(&self) -> Result<Scene, Status> {
         let state = self.raft.read().await.map_err(|error| status::of_error(&error))?;
         Ok(self.scene(state))
     }
 
-    /// The same, or where nobody leads what this node itself knows: then, most of all, there must be an answer. Says which it is.
+    /// Returns a linearizable snapshot and `true`, or the local one and `false`: status matters most when there is no leader.
     pub(super) async fn present_scene(&self) -> (Scene, bool) {
         match self.confirmed_scene().await {
             Ok(scene) => (scene, true),
@@ -189,7 +189,7 @@ impl Admin {
         }
     }
 
-    /// What is true after a change. The change is made whatever this read says, so a late answer is better than none.
+    /// Returns a snapshot after a change. The change is already committed, so a stale snapshot is better than an error.
     pub(super) async fn scene_after_change(&self) -> Scene {
         match self.confirmed_scene().await {
             Ok(scene) => scene,
@@ -197,7 +197,7 @@ impl Admin {
         }
     }
 
-    /// Proposes a command that is what was asked, and returns the revision that it made.
+    /// Proposes a command that mirrors the request, and returns the resulting revision.
     pub(super) async fn change(
         &self,
         caller: &Caller,
@@ -209,7 +209,7 @@ impl Admin {
         self.change_as(caller, request, command, on).await
     }
 
-    /// The same for a command made of what was asked and of what is there now: a repeat may make another one of it.
+    /// Proposes a command derived from the request and the current state. A retry may derive another, so `asked` identifies it.
     pub(super) async fn change_as(
         &self,
         caller: &Caller,
@@ -225,7 +225,7 @@ impl Admin {
         status::of_outcome(outcome, on)
     }
 
-    /// Ends when a stream of answers must: with the node, and when whoever listens is not let in any more.
+    /// Completes when a streaming response must end: at shutdown, or when the caller's token is no longer valid.
     pub(super) fn end_for(&self, caller: &Caller) -> impl Future<Output = ()> + Send + 'static {
         let (stop, principal, mut state) = (self.stop.clone(), caller.principal.clone(), self.raft.state());
         let token = move |state: &State| {
@@ -249,7 +249,7 @@ impl Admin {
         }
     }
 
-    /// Waits until what this node hears satisfies `check`; None at the deadline.
+    /// Waits until this node's snapshot satisfies `check`. Returns `None` at the deadline.
     pub(super) async fn settled<T>(&self, deadline: Instant, check: impl Fn(&Scene) -> Option<T>) -> Option<T> {
         let (mut state, mut view) = (self.raft.state(), self.view.clone());
         loop {
@@ -272,7 +272,7 @@ impl Admin {
     }
 }
 
-/// Lists what is served, and knows the error details, so that generic clients can print both.
+/// Builds the reflection service, including the error detail types so that generic clients can print them.
 fn reflection() -> tonic_reflection::server::Builder<'static> {
     tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(DESCRIPTOR_SET)

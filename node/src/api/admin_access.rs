@@ -1,4 +1,4 @@
-//! `twinfeed.admin.v1.AccessService`: who somebody is, and the tokens that let others in.
+//! `twinfeed.admin.v1.AccessService`: the caller's identity, and token management.
 
 use prost_types::Timestamp;
 use tonic::{Request, Response, Status};
@@ -46,8 +46,8 @@ impl AccessService for Admin {
         let state = self.confirmed_scene().await?.state;
         let closes_the_door = state.tokens().is_empty() && !self.gate.has_keys();
         if closes_the_door && !opens_everything(&token) {
-            let text = "the first token closes the cluster for everybody else: make it one of role admin, for all \
-                        connectors and without an end, then the others with it";
+            let text = "the first token turns authentication on, so it must have the role admin, cover all connectors and \
+                        never expire; create that token first, then use it to create the others";
             return Err(precondition("FIRST_TOKEN", text));
         }
         let asked = asked(&("token", &name, request.role, &request.connectors, &request.secret_sha256));
@@ -73,8 +73,8 @@ impl AccessService for Admin {
         let is_last = state.tokens().get(name).is_some_and(opens_everything) && others.next().is_none();
         if is_last && !self.gate.has_keys() {
             let text = format!(
-                "{name} is the last token of role admin for all connectors, and nobody could make another one: make one \
-                 first, or set access.root_token on this node"
+                "{name} is the last non-expiring admin token for all connectors, so revoking it could lock you out: create \
+                 another one first, or set access.root_token on this node"
             );
             return Err(precondition("LAST_ADMIN", text));
         }
@@ -88,7 +88,7 @@ fn subject(name: &str) -> Subject<'_> {
     Subject { kind: "token", name }
 }
 
-/// Whether its holder can let others in, now and later.
+/// Whether the token is a permanent admin token for all connectors, which can always create other tokens.
 fn opens_everything(token: &Token) -> bool {
     token.role == Role::Admin
         && token.connectors.is_everything()
@@ -96,7 +96,7 @@ fn opens_everything(token: &Token) -> bool {
         && token.revoked_at_ms == 0
 }
 
-/// What is asked for, checked.
+/// Validates the request and builds the token.
 fn read(request: &admin::CreateTokenRequest, created_by: &str) -> Result<Token, Status> {
     let name = &request.name;
     let fits = |letter: char| letter.is_ascii_alphanumeric() || "._-@+".contains(letter);

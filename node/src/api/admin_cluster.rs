@@ -1,4 +1,4 @@
-//! `twinfeed.admin.v1.ClusterService`: the cluster as it is, its nodes, and what happened.
+//! `twinfeed.admin.v1.ClusterService`: cluster status, node operations and events.
 
 use std::{pin::Pin, sync::Arc};
 
@@ -28,9 +28,9 @@ use crate::{
     telemetry::levels::Logger,
 };
 
-/// Most past events in one answer.
+/// Maximum number of past events in one response.
 const EVENTS_LAST_MAX: usize = 1_000;
-/// What a client may rely on beyond the version number; words are only ever added.
+/// Capabilities that a client may rely on, independently of the version. Entries are only ever added.
 const FEATURES: [&str; 7] = ["dry-run", "request-id", "etag", "update-mask", "failover", "drain", "upgrade"];
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -38,7 +38,7 @@ type EventStream = Pin<Box<dyn Stream<Item = Result<admin::StreamEventsResponse,
 
 #[tonic::async_trait]
 impl ClusterService for Admin {
-    /// Answers without a leader, too: that is when it is needed most.
+    /// Also responds without a leader, when status is needed most.
     async fn get_status(&self, request: Request<admin::GetStatusRequest>) -> Answer<admin::GetStatusResponse> {
         let (caller, _) = called(request)?;
         let reaches = |name: &str| caller.principal.reaches(name);
@@ -87,8 +87,8 @@ impl ClusterService for Admin {
         let id = node_named(&scene, &request.node)?.id;
         if scene.node(id).is_some_and(|node| node.up) {
             let text = format!(
-                "node {name} is alive: only a node that is gone for good can be removed; stop it first, or empty it \
-                 with: wsctl node drain {name}",
+                "node {name} is alive, and only a node that is permanently gone can be removed: stop it first, or move \
+                 its connectors away with: wsctl node drain {name}",
                 name = request.node
             );
             return Err(status::precondition("NODE_ALIVE", text));
@@ -107,7 +107,7 @@ impl ClusterService for Admin {
         let former_leader = scene.raft.leader.map(|leader| scene.node_name(leader)).unwrap_or_default();
         if !self.raft.lead().await.map_err(|error| status::of_error(&error))? {
             let text = format!(
-                "the other nodes have not elected {me}: it may lack what the leader has written, or most of them do not answer; see: wsctl \
+                "{me} was not elected: its log may be behind the leader's, or a quorum is unreachable; see: wsctl \
                  cluster members"
             );
             return Err(status::precondition("NOT_ELECTED", text));
@@ -131,7 +131,7 @@ impl ClusterService for Admin {
             Upgrade::To(to) => to,
             Upgrade::HeldBy(names) => {
                 let text = format!(
-                    "the cluster stays at version {from_version}: no newer one is spoken by {}; install the new release there first",
+                    "the cluster stays at version {from_version}: no newer version is supported by {}; install the new release there first",
                     names.join(", ")
                 );
                 return Err(status::precondition("HELD_BACK", text));
@@ -211,18 +211,18 @@ impl ClusterService for Admin {
     }
 }
 
-/// The member of this name.
+/// Looks up a member by name.
 pub(super) fn node_named<'a>(scene: &'a Scene, name: &str) -> Result<&'a NodeRecord, Status> {
     scene.state.node_named(name).ok_or_else(|| status::not_found(Subject::node(name)))
 }
 
-/// What a listener asked to be told.
+/// The event filter of one `StreamEvents` call.
 struct Told {
     last: usize,
     follow: bool,
-    /// Empty: of all connectors, and of the cluster itself.
+    /// Empty selects the events of all connectors and of the cluster.
     connector: String,
-    /// Only the audit trail.
+    /// Selects audit events only.
     audit: bool,
     listener: Arc<Principal>,
     node: Option<String>,
@@ -231,7 +231,7 @@ struct Told {
 impl Told {
     fn wants(&self, event: &Event) -> bool {
         let is_audit = event.kind.starts_with(AUDIT);
-        // What concerns no connector concerns everybody, but for what others do and try.
+        // Every caller sees events without a connector, except audit events, which need access to all connectors.
         let may = match event.connector.as_str() {
             "" => !is_audit || self.listener.connectors.is_everything(),
             connector => self.listener.reaches(connector),
@@ -266,7 +266,7 @@ fn events(log: EventLog, told: Told) -> impl Stream<Item = Result<admin::StreamE
     }
 }
 
-/// Tells whoever asks for more than there is that something is missing in the list itself.
+/// Builds the event that warns of evicted loss events, for a client that asks for more history than is retained.
 fn forgotten_events(forgotten: Forgotten, node: Option<&str>) -> Event {
     let Forgotten { passing, losses, until_ms } = forgotten;
     Event {
@@ -276,14 +276,14 @@ fn forgotten_events(forgotten: Forgotten, node: Option<&str>) -> Event {
         connector: String::new(),
         epoch: 0,
         message: format!(
-            "{losses} older events that said that messages may be missing are not kept any more, here or at all: the logs \
-             of the nodes have them"
+            "{losses} older events about possible message loss are no longer retained; they remain in the logs of the \
+             nodes"
         ),
         attributes: [("losses".to_owned(), losses.to_string()), ("others".to_owned(), passing.to_string())].into(),
     }
 }
 
-/// Tells a listener that is too slow what it does not see; silence would look like peace.
+/// Builds the event that warns a slow client of skipped events, so that it does not assume that nothing happened.
 fn missed_events(count: u64, node: Option<&str>) -> Event {
     Event {
         at_ms: wall_ms(),
@@ -291,7 +291,7 @@ fn missed_events(count: u64, node: Option<&str>) -> Event {
         node: node.unwrap_or_default().to_owned(),
         connector: String::new(),
         epoch: 0,
-        message: format!("{count} events came faster than they were read"),
+        message: format!("{count} events were skipped because the client read too slowly"),
         attributes: [("count".to_owned(), count.to_string())].into(),
     }
 }

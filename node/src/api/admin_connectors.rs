@@ -1,4 +1,4 @@
-//! `twinfeed.admin.v1.ConnectorService`: every request is checked once, here, before anything is proposed.
+//! `twinfeed.admin.v1.ConnectorService`. Every request is validated here before anything is proposed.
 
 use std::pin::Pin;
 
@@ -126,7 +126,7 @@ impl ConnectorService for Admin {
                 && Condition::of(&scene, connector).state == admin::ConnectorState::Failed
         });
         if failed {
-            // What was meant to run and has failed is resumed by beginning anew.
+            // Resuming a failed connector restarts it.
             check_request_id(&request.request_id)?;
             let command = Command::Restart { name: request.name.clone(), rolls: false };
             let asked = asked(&("resume", &request.name));
@@ -160,8 +160,8 @@ impl ConnectorService for Admin {
         let restart = if request.force { Ok(Restart::AtOnce) } else { restart::judge(&scene, connector) };
         let restart = restart.map_err(|why| {
             let text = format!(
-                "{why}: a restart could lose messages; wait until that is over, or do without them: wsctl connector \
-                 restart {} --force",
+                "{why}: a restart could lose messages; wait until that is resolved, or accept the loss with: wsctl \
+                 connector restart {} --force",
                 request.name
             );
             status::precondition("WOULD_LOSE", text)
@@ -216,7 +216,7 @@ impl ConnectorService for Admin {
 }
 
 impl Admin {
-    /// `asked` stands for the whole request: an update may have to create.
+    /// `asked` is the hash of the original request, which may be an update that has to create the connector.
     async fn create(
         &self,
         caller: &Caller,
@@ -292,7 +292,7 @@ impl Admin {
             check_etag(expected, stored.revision, subject)?;
             return Ok(response(convert::proposed(&name, &merged.config, stored.target)));
         }
-        // What was merged into one revision must not replace another.
+        // A configuration merged with one revision must not overwrite a later one.
         let expected_revision = if expected == 0 && merged.rests_on_stored { stored.revision } else { expected };
         let rolls_from = if rolls { stored.revision } else { 0 };
         let config = merged.config;
@@ -302,7 +302,7 @@ impl Admin {
         Ok(response(show(&self.scene_after_change().await, &name)?))
     }
 
-    /// Waits a moment if an election has just emptied the reports: a change would otherwise reopen the stream needlessly.
+    /// Waits briefly if an election has just cleared the reports: the update would otherwise reopen the stream needlessly.
     async fn scene_for_update(&self, name: &str) -> Result<Scene, Status> {
         let scene = self.confirmed_scene().await?;
         if effect::are_reported(&scene, name) {
@@ -325,14 +325,14 @@ impl Admin {
         show(&self.scene_after_change().await, name)
     }
 
-    /// The specification of a configuration, with what is worth saying about it.
+    /// Parses and validates a configuration, and returns the specification and its warnings.
     fn checked(&self, name: &str, config: &Config) -> Result<(ConnectorSpec, Vec<String>), Status> {
         let (spec, warnings) = self.judge(name, config).map_err(|errors| status::invalid_config(name, errors))?;
         let line = |warning: Warning| format!("{}: {}", warning.key, warning.message);
         Ok((spec, warnings.into_iter().map(line).collect()))
     }
 
-    /// The same, or everything that is wrong with it.
+    /// Like [`Self::checked`], but returns structured warnings, or all errors.
     pub(super) fn judge(&self, name: &str, config: &Config) -> Result<(ConnectorSpec, Vec<Warning>), Vec<FieldError>> {
         let (spec, mut warnings) = ConnectorSpec::parse(name, config)?;
         let mut errors = Vec::new();
@@ -344,7 +344,7 @@ impl Admin {
         if spec.redundancy != Redundancy::Single && spec.feed.message_bytes_max > relayed_bytes_max {
             errors.push(FieldError {
                 key: MESSAGE_BYTES_MAX.to_owned(),
-                message: format!("the nodes can pass on messages of {relayed_bytes_max} bytes to each other"),
+                message: format!("nodes can relay messages of at most {relayed_bytes_max} bytes to each other"),
                 hint: "lower it, or raise limits.internal_message_bytes_max on every node".to_owned(),
             });
         }
@@ -352,7 +352,7 @@ impl Admin {
     }
 }
 
-/// The connector as the API shows it.
+/// Returns the API representation of a connector.
 pub(super) fn show(scene: &Scene, name: &str) -> Result<admin::Connector, Status> {
     let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
     Ok(convert::connector(scene, connector))
@@ -367,6 +367,6 @@ fn initial_target(state: i32) -> Result<TargetState, Status> {
         Ok(admin::TargetState::Unspecified | admin::TargetState::Running) => Ok(TargetState::Running),
         Ok(admin::TargetState::Paused) => Ok(TargetState::Paused),
         Ok(admin::TargetState::Stopped) => Ok(TargetState::Stopped),
-        Err(_) => Err(status::invalid_field("initial_state", "is not a state that this node knows")),
+        Err(_) => Err(status::invalid_field("initial_state", "is not a known state")),
     }
 }

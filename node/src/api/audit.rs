@@ -1,5 +1,5 @@
-//! The audit trail: every change that somebody asked for, and every call that was denied, as one line of the log and as an event.
-//! Secrets end here as in every answer: what is told of a configuration is what a reader is shown of it.
+//! The audit log: every requested change and every denied call, written as a log line and as an event.
+//! Configurations are redacted here exactly as in API responses.
 
 use std::{
     collections::BTreeMap,
@@ -29,18 +29,18 @@ use crate::{
     },
 };
 
-/// What all events of the trail begin with.
+/// Prefix of the kinds of all audit events.
 pub(super) const AUDIT: &str = "audit.";
-/// Denied calls of one address that are told one by one; further ones are counted, and told with the next.
+/// Burst of denied calls per address that are logged individually. Further ones are counted and reported with the next entry.
 const DENIED_AT_ONCE: u32 = 5;
 const DENIED_PER_SECOND: f64 = 1.0 / 30.0;
-/// Addresses that are counted apart: together with the rate above it bounds what a crowd can write.
+/// Maximum number of addresses tracked separately. With the rate above, it bounds the log volume from many clients.
 const ADDRESSES_MAX: usize = 64;
-/// Longest value, and longest list of values, in characters: who wants all of it asks for the connector.
+/// Maximum length of one value, and of a list of values, in characters. The connector itself has the full values.
 const VALUE_MAX: usize = 200;
 const VALUES_MAX: usize = 2_000;
 
-/// Writes the trail. Cheap to clone.
+/// Writes the audit log. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Audit {
     events: EventLog,
@@ -55,7 +55,7 @@ impl Audit {
         Self { events, node, began: Instant::now(), denied: Arc::new(Mutex::new(denied)) }
     }
 
-    /// Somebody asked for a change. Says nothing of one that was only tried out.
+    /// Records a requested change. Successful dry runs are not recorded.
     pub(super) fn changed(&self, caller: &Caller, origin: &Origin, method: &str, refusal: Option<&str>) {
         let change = match (caller.change(), refusal) {
             (None, None) => return,
@@ -67,7 +67,7 @@ impl Audit {
         self.tell(event("audit.change"), (Some(&caller.principal), origin), (method, caller.subject()), told);
     }
 
-    /// Somebody was refused.
+    /// Records a denied call.
     pub(super) fn denied(
         &self,
         who: Option<&Principal>,
@@ -106,7 +106,7 @@ impl Audit {
         let outcome = attributes.get("outcome").map_or("", String::as_str);
         let on = on.map(|on| format!(" of {on}")).unwrap_or_default();
         let message = format!("{method}{on} by {name} from {from}: {outcome}");
-        let shown = serde_json::to_string(&attributes).expect("texts always encode as JSON");
+        let shown = serde_json::to_string(&attributes).expect("strings always encode as JSON");
         tracing::info!(event = %event.kind, audit = %shown, "{message}");
         let connector = subject.filter(|subject| subject.kind == "connector").map(|subject| subject.name.to_owned());
         let connector = connector.unwrap_or_default();
@@ -126,7 +126,7 @@ fn event(kind: &str) -> Event {
     }
 }
 
-/// What a command is about to change, for people and without secrets. Pure.
+/// Describes what a command will change, in readable form and without secrets. Pure.
 pub(super) fn change(state: &State, command: &Command) -> Change {
     let config = |name: &String| state.connectors().get(name).map(|connector| connector.config.clone());
     let owner = |writer| state.writers().get(writer).and_then(|writer| writer.assignment.as_ref()).map(|now| now.owner);
@@ -154,7 +154,7 @@ pub(super) fn change(state: &State, command: &Command) -> Change {
         Command::RaiseVersion { to } => (format!("version {}", state.cluster_version()), format!("version {to}")),
         Command::CreateToken { token, .. } => (String::new(), rights(token)),
         Command::RevokeToken { name } => (state.tokens().get(name).map(rights).unwrap_or_default(), String::new()),
-        // Made by the nodes themselves.
+        // Proposed by the nodes themselves.
         Command::InitCluster { .. }
         | Command::PutNode { .. }
         | Command::TakeUp { .. }
@@ -178,11 +178,11 @@ fn rights(token: &Token) -> String {
     format!("{} for {connectors}", token.role)
 }
 
-/// The keys that differ, as they are and as they will be.
+/// Lists the keys that differ, with their old and their new values.
 fn differences(before: &Config, after: &Config) -> (String, String) {
     let (mut old, mut new) = (String::new(), String::new());
     for KeyChange { key, before, after } in changes::differences(before, after) {
-        // What differs is hidden.
+        // Equal after redaction: the difference is in a hidden part.
         let another = if before == after { " (another)" } else { "" };
         before.iter().for_each(|was| list(&mut old, &key, was, ""));
         after.iter().for_each(|is| list(&mut new, &key, is, another));
@@ -198,7 +198,8 @@ fn list(text: &mut String, key: &str, value: &str, remark: &str) {
         return;
     }
     let comma = if text.is_empty() { "" } else { ", " };
-    write!(text, "{comma}{}={}{remark}", cut(key, VALUE_MAX), cut(value, VALUE_MAX)).expect("a String takes all");
+    write!(text, "{comma}{}={}{remark}", cut(key, VALUE_MAX), cut(value, VALUE_MAX))
+        .expect("writing to a String cannot fail");
 }
 
 fn cut(text: &str, letters_max: usize) -> String {
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_a_configuration_is_told_without_its_secrets() {
+    fn a_configuration_change_is_logged_without_its_secrets() {
         let before = config(&[
             ("kafka.topic", "t"),
             ("websocket.auth.token", "CANARY1"),

@@ -1,5 +1,5 @@
-//! Whether a request is that of a web page which somebody else has made. Such a page, looked at by a person here, reaches whatever he reaches,
-//! loopback included, and takes along the password that his browser remembers. Browsers say that it is one; nothing else sends these headers.
+//! Protection against cross-site requests. A third-party page can reach whatever its visitor can, loopback included, with
+//! the browser's saved password. Browsers mark such requests with headers that no other client sends.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -15,19 +15,19 @@ use crate::access::KnownBy;
 
 const SITE: &str = "sec-fetch-site";
 
-/// Lets in whoever asks over HTTP for what a method of the admin API does, unless somebody else's page asks through him.
+/// Authorises an HTTP request as the admin API method `does`, and denies it if it is cross-site.
 pub(super) async fn enter(guard: &Guard, does: &str, headers: &HeaderMap, peer: &Peer) -> Result<Visit, Status> {
     let visit = guard.enter(does, headers, Some(peer)).await.map_err(|denial| status::of_denial(&denial))?;
     let nobody_is_asked = visit.caller.as_ref().is_some_and(|caller| caller.principal.known_by == KnownBy::Nothing);
     if is_foreign_page(headers, nobody_is_asked) {
-        let why = "a web page that is not this node's asks, through somebody's browser";
+        let why = "cross-site request denied: it comes from a web page that this node did not serve";
         visit.end(Ending::Denied(why));
         return Err(Status::permission_denied(why));
     }
     Ok(visit)
 }
 
-/// `nobody_is_asked`: whoever calls may do everything. Then a name in the address proves nothing either, as its owner can make it lead here.
+/// With authentication off (`nobody_is_asked`), a matching host name is not trusted either, because of DNS rebinding.
 fn is_foreign_page(headers: &HeaderMap, nobody_is_asked: bool) -> bool {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let host = text(header::HOST.as_str()).unwrap_or_default();
@@ -38,7 +38,7 @@ fn is_foreign_page(headers: &HeaderMap, nobody_is_asked: bool) -> bool {
     is_from_elsewhere || (is_page && nobody_is_asked && !is_address(host))
 }
 
-/// Whether a `Host` header names no name but that of the machine itself.
+/// Whether a `Host` header is an IP address or `localhost`.
 fn is_address(host: &str) -> bool {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_of_others_are_told_from_tools_and_from_what_was_typed() {
+    fn cross_site_requests_are_distinguished_from_tools_and_typed_urls() {
         for (headers, nobody_is_asked, expected) in [
             (&[("host", "n1.internal:8083")][..], true, false),
             (&[("host", "localhost:8083"), ("sec-fetch-site", "none")], true, false),
@@ -63,7 +63,7 @@ mod tests {
             (&[("host", "127.0.0.1:8083"), ("origin", "https://evil.example")], true, true),
             (&[("host", "127.0.0.1:8083"), ("origin", "null")], false, true),
             (&[("host", "n1.internal:8083"), ("sec-fetch-site", "cross-site")], false, true),
-            // The name was the page's own, and leads here by now.
+            // DNS rebinding: the page's own host name now resolves to this node.
             (&[("host", "evil.example:8083"), ("origin", "http://evil.example:8083")], true, true),
             (&[("host", "evil.example:8083"), ("sec-fetch-site", "same-origin")], true, true),
             (&[("host", "n1.internal:8083"), ("origin", "http://n1.internal:8083")], false, false),

@@ -1,4 +1,4 @@
-//! Who calls, as the guard hands it to the handler of a call, and what the handler tells of it for the audit trail.
+//! The caller that the guard passes to a handler, and the details that the handler records for the audit log.
 
 use std::sync::{Arc, OnceLock};
 
@@ -7,14 +7,14 @@ use tonic::{Request, Status};
 use super::status::{self, Subject};
 use crate::access::Principal;
 
-/// Comes with every request that the guard has let in. Cheap to clone.
+/// Attached to every request that the guard has admitted. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
     pub(super) principal: Arc<Principal>,
     account: Arc<Account>,
 }
 
-/// What a call was about; told once, the first word counts.
+/// Audit details of a call. The first value set for each field is kept.
 #[derive(Debug, Default)]
 struct Account {
     /// Kind and name.
@@ -22,7 +22,7 @@ struct Account {
     change: OnceLock<Change>,
 }
 
-/// Something as it was and as it is to be, without secrets.
+/// The values before and after a change, without secrets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Change {
     pub(super) before: String,
@@ -34,13 +34,13 @@ impl Caller {
         Self { principal: Arc::new(principal), account: Arc::default() }
     }
 
-    /// Tells what the call is about.
+    /// Records the subject of the call.
     pub(super) fn note_subject(&self, subject: Subject<'_>) {
-        // A call that makes two changes, as one that takes back its own, is about the first.
+        // A call that makes two changes, such as one that rolls itself back, is logged with the first.
         let _ = self.account.subject.set((subject.kind, subject.name.to_owned()));
     }
 
-    /// Tells what is about to be changed.
+    /// Records the change that is about to be made.
     pub(super) fn note_change(&self, change: Change) {
         let _ = self.account.change.set(change);
     }
@@ -54,20 +54,20 @@ impl Caller {
     }
 }
 
-/// Takes a request apart.
+/// Splits a request into its caller and its message.
 ///
 /// # Errors
-/// When nobody has let it in: a service that is served without its guard answers nobody.
+/// When the guard has not admitted the request: a service without its guard rejects every call.
 pub(super) fn called<T>(mut request: Request<T>) -> Result<(Caller, T), Status> {
     let caller = request.extensions_mut().remove::<Caller>();
-    let caller = caller.ok_or_else(|| Status::internal("this call came past the guard"))?;
+    let caller = caller.ok_or_else(|| Status::internal("internal error: the call bypassed authentication"))?;
     Ok((caller, request.into_inner()))
 }
 
-/// The same of a request that names a connector.
+/// Like [`called`], for a request that names a connector.
 ///
 /// # Errors
-/// When the connector is not for whoever calls, whether or not there is one of that name.
+/// When the caller may not access the connector, whether or not it exists.
 pub(super) fn called_on<T>(request: Request<T>, name: impl Fn(&T) -> &str) -> Result<(Caller, T), Status> {
     let (caller, request) = called(request)?;
     let connector = name(&request);

@@ -1,4 +1,4 @@
-//! From an update request to the whole new configuration: masks, etags, and secrets that come back as they were shown.
+//! Builds the new configuration from an update request: field masks, etags, and redacted secrets that are sent back.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use twinfeed_proto::admin::{CreateConnectorRequest, KeyChange, UpdateConnectorRe
 use super::status::{invalid_config, invalid_field, invalid_fields};
 use crate::model::{command::asked, connector::Config, redaction::redacted_config, secret::HIDDEN, spec::FieldError};
 
-/// The keys that differ, by name, without their secrets.
+/// Returns the keys that differ, sorted by name, with secrets redacted.
 pub(super) fn differences(before: &Config, after: &Config) -> Vec<KeyChange> {
     let (shown_before, shown_after) = (redacted_config(before), redacted_config(after));
     let keys: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
@@ -27,15 +27,15 @@ const MASK_PREFIX: &str = "config.";
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Merged {
     pub(super) config: Config,
-    /// It holds parts of the stored one, so it may replace no other than that.
+    /// Whether it contains parts of the stored configuration, and so may replace only that revision.
     pub(super) rests_on_stored: bool,
 }
 
-/// Merges what was sent with what is stored. A value that is exactly what a reader is shown in place of a stored secret
-/// means that secret: whoever reads a connector, edits it and sends it back must not overwrite a token with `[hidden]`.
+/// Merges the request with the stored configuration. A value equal to the redacted form of a stored secret keeps that
+/// secret: a client that reads, edits and sends back a connector must not overwrite a token with `[hidden]`.
 pub(super) fn merge(stored: &Config, request: &UpdateConnectorRequest) -> Result<Merged, Status> {
     let shown = redacted_config(stored);
-    // The stored value where what was sent is only the sight of it.
+    // Returns the stored value if the sent value is its redacted form.
     let kept = |key: &String, sent: &String| {
         stored.get(key).filter(|secret| shown.get(key) == Some(sent) && *secret != sent).cloned()
     };
@@ -52,7 +52,7 @@ pub(super) fn merge(stored: &Config, request: &UpdateConnectorRequest) -> Result
     merged.config.clone_from(stored);
     for key in masked_keys(paths)? {
         match request.config.get_key_value(key) {
-            // Whoever names a key means its value, be it a URL that looks like the shown one; nobody means `[hidden]`.
+            // A key named in the mask is taken literally, even a URL equal to the redacted one, unless it has `[hidden]`.
             Some((key, sent)) => {
                 let kept = kept(key, sent).filter(|_| sent.contains(HIDDEN));
                 merged.config.insert(key.clone(), kept.unwrap_or_else(|| sent.clone()))
@@ -63,14 +63,14 @@ pub(super) fn merge(stored: &Config, request: &UpdateConnectorRequest) -> Result
     Ok(merged)
 }
 
-/// Refuses a value that still holds `[hidden]`: it was copied from what a reader is shown and then changed, so that nobody
-/// knows which secret it stands for. Written as it is, it would replace the secret.
+/// Rejects a value that still contains `[hidden]`. It is an edited copy of a redacted value, so the secret that it
+/// stands for is unknown, and storing it would overwrite the secret.
 pub(super) fn refuse_hidden(name: &str, config: &Config, stored: &Config) -> Result<(), Status> {
     let copied = config.iter().filter(|(key, value)| value.contains(HIDDEN) && stored.get(*key) != Some(*value));
     let errors = copied.map(|(key, _)| FieldError {
         key: key.clone(),
-        message: format!("{HIDDEN} stands for a secret that is not shown"),
-        hint: "send the whole value with its secret or a reference to it, or exactly what was shown".to_owned(),
+        message: format!("{HIDDEN} is a placeholder for a redacted secret"),
+        hint: "send the full value with the secret or a reference to it, or the redacted value unchanged".to_owned(),
     });
     let errors: Vec<FieldError> = errors.collect();
     if errors.is_empty() { Ok(()) } else { Err(invalid_config(name, errors)) }
@@ -86,31 +86,31 @@ fn masked_keys(paths: &[String]) -> Result<Vec<&str>, Status> {
     Ok(paths.iter().filter_map(|path| path.strip_prefix(MASK_PREFIX)).collect())
 }
 
-/// The revision that an etag stands for; 0 (any) for none.
+/// Parses an etag into a revision. An empty etag gives 0, which matches any revision.
 pub(super) fn revision_of(etag: &str) -> Result<u64, Status> {
     match etag {
         "" => Ok(0),
         etag => match etag.parse() {
             Ok(revision) if revision > 0 => Ok(revision),
-            _ => Err(invalid_field("etag", "is not one that this API gave")),
+            _ => Err(invalid_field("etag", "is not an etag returned by this API")),
         },
     }
 }
 
-/// What a creation asks.
+/// Hashes a create request, to recognise retries.
 pub(super) fn asked_to_create(request: &CreateConnectorRequest) -> u64 {
     let config: Config = request.config.clone().into_iter().collect();
     asked(&("create", &request.name, config, request.initial_state))
 }
 
-/// What an update asks, whatever is stored.
+/// Hashes an update request, independently of the stored configuration.
 pub(super) fn asked_to_update(request: &UpdateConnectorRequest) -> u64 {
     let config: Config = request.config.clone().into_iter().collect();
     let paths = request.update_mask.as_ref().map(|mask| mask.paths.as_slice()).unwrap_or_default();
     asked(&("update", &request.name, config, paths, &request.etag, request.allow_missing))
 }
 
-/// Refuses a request id that is no UUID: short ones collide with those of others.
+/// Rejects a request id that is not a UUID: short ids would collide between clients.
 pub(super) fn check_request_id(request_id: &str) -> Result<(), Status> {
     match uuid::Uuid::try_parse(request_id) {
         Ok(_) => Ok(()),
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hidden_secret_that_comes_back_stays_the_secret() {
+    fn a_redacted_value_that_is_sent_back_keeps_the_secret() {
         let stored = config(&[("websocket.auth.token", "s3cret"), ("kafka.topic", "t")]);
         let mut shown = redacted_config(&stored);
         assert_ne!(shown["websocket.auth.token"], "s3cret");
@@ -168,7 +168,7 @@ mod tests {
         assert!(merged.rests_on_stored);
     }
 
-    /// Values with a secret in them, of every kind.
+    /// One value for each way in which a secret can appear.
     const SECRETS: [(&str, &str); 9] = [
         ("websocket.url", "wss://h/ws/pqia91ma19a5s61cv6a81va65sdf19v8a65a1?x=CANARY"),
         ("websocket.headers", "X-Plain:a,X-Api-Key:CANARY"),
@@ -182,7 +182,7 @@ mod tests {
     ];
 
     #[test]
-    fn whatever_is_hidden_survives_a_round_trip_and_a_half_edited_one_is_refused() {
+    fn redacted_values_survive_a_round_trip_and_edited_ones_are_rejected() {
         let stored = config(&SECRETS);
         let shown = redacted_config(&stored);
         assert!(!format!("{shown:?}").contains("CANARY"), "{shown:?}");
@@ -194,7 +194,7 @@ mod tests {
             assert!(value.contains(HIDDEN), "{key}: {value}");
             let masked = merge(&stored, &request(&[(key, value)], &[&format!("config.{key}")])).expect("valid");
             assert_eq!(masked.config, stored, "{key}");
-            // Changed beside the secret, or copied into another connector.
+            // Edited outside the secret, or copied into another connector.
             let edited = merge(&stored, &request(&[(key, &format!("{value} "))], &[])).expect("valid").config;
             assert!(refuse_hidden("c", &edited, &stored).is_err(), "{key}");
             let copied = config(&[(key, value)]);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_url_that_is_named_is_meant() {
+    fn a_url_named_in_the_mask_is_taken_literally() {
         let stored = config(&[("websocket.url", "wss://a/ws?token=s3cret")]);
         let shown = redacted_config(&stored)["websocket.url"].clone();
         let masked = merge(&stored, &request(&[("websocket.url", &shown)], &["config.websocket.url"]));

@@ -1,4 +1,4 @@
-//! How the two lines of a connector compare, as the admin API shows it. Pure: judged from what the owner last reported.
+//! Compares a connector's two subscriptions for the admin API. Pure: based on the owner's latest report.
 
 use tonic::Status;
 use twinfeed_proto::admin::{
@@ -15,19 +15,22 @@ use crate::model::{
     report::{Lines, WriterReport},
 };
 
-/// Most feeds are matched after a second or two.
+/// Time after which unaligned subscriptions count as unmatched. Most feeds align within a second or two.
 const MATCHING_MS_MAX: u64 = 30_000;
 
-/// What a comparison shows of a connector.
+/// Builds the comparison of a connector's subscriptions.
 pub(super) fn compared(scene: &Scene, name: &str) -> Result<CompareConnectorResponse, Status> {
     let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
     let condition = Condition::of(scene, connector);
     if connector.target != TargetState::Running {
-        let text = format!("{name} does not run, so nothing is compared; run it with: wsctl connector resume {name}");
+        let text = format!(
+            "{name} is not running, so there is nothing to compare; start it with: wsctl connector resume {name}"
+        );
         return Err(status::precondition("NOT_RUNNING", text));
     }
     if condition.redundancy == Redundancy::Single {
-        let text = format!("{name} has one line only (twinfeed.redundancy=single): there is nothing to compare");
+        let text =
+            format!("{name} has only one subscription (twinfeed.redundancy=single): there is nothing to compare");
         return Err(status::precondition("SINGLE_LINE", text));
     }
     let subscriptions = convert::subscriptions(scene, &condition);
@@ -51,7 +54,7 @@ fn response(owner: &WriterReport, subscriptions: Vec<Subscription>) -> CompareCo
         advice: match (comparison, state) {
             (Some(found), _) => found.advice.clone(),
             (None, State::Unmatched | State::Differ) => {
-                "no messages to show yet: they are taken as they come; ask again in a while".to_owned()
+                "no samples yet: they are collected as messages arrive; try again later".to_owned()
             }
             (None, _) => String::new(),
         },
@@ -78,41 +81,44 @@ fn judged(owner: &WriterReport, subscriptions: &[Subscription]) -> (State, Strin
     let is_aligned = owner.stand_in.as_ref().map_or(owner.aligned, |stand_in| stand_in.aligned);
     match (down, owner.standby.is_some() || owner.stand_in.is_some()) {
         (Some(line), _) => {
-            return (State::Down, format!("the {} line at {} is not connected", line.role, line.node));
+            return (State::Down, format!("the {} subscription at {} is not connected", line.role, line.node));
         }
-        _ if subscriptions.len() < 2 => return (State::Down, "no node has the secondary line".to_owned()),
-        (None, false) => return (State::Down, "the owner has no word of the secondary line".to_owned()),
+        _ if subscriptions.len() < 2 => return (State::Down, "no node runs the secondary subscription".to_owned()),
+        (None, false) => return (State::Down, "the owner has no relay from the secondary subscription".to_owned()),
         (None, true) => {}
     }
     let behind = |whose: &str, of_whom: &str, ms: u64| {
-        let text = format!("the {whose} line has lacked for {} s what the {of_whom} delivers", seconds(ms));
+        let text = format!("the {whose} subscription has been behind the {of_whom} for {} s", seconds(ms));
         (State::Behind, text)
     };
     match lines {
         Lines { idle: true, .. } => {
-            (State::Idle, "both lines are connected and have delivered nothing yet: nothing to compare".to_owned())
+            (State::Idle, "both subscriptions are connected, but there are no messages to compare yet".to_owned())
         }
         Lines { unmatched_ms, .. } if unmatched_ms >= MATCHING_MS_MAX => (
             State::Unmatched,
-            format!("the two lines could not be matched for {} s: the stream is at risk", seconds(unmatched_ms)),
+            format!(
+                "the two subscriptions could not be aligned for {} s: the stream is at risk",
+                seconds(unmatched_ms)
+            ),
         ),
         Lines { unmatched_ms, .. } if unmatched_ms > 0 || !is_aligned => {
             let since = if unmatched_ms > 0 { format!(" for {} s", seconds(unmatched_ms)) } else { String::new() };
-            (State::Matching, format!("the two lines are being matched{since}"))
+            (State::Matching, format!("the two subscriptions are being aligned{since}"))
         }
         Lines { own_behind_ms, .. } if own_behind_ms > 0 => behind("primary", "secondary", own_behind_ms),
         Lines { standby_behind_ms, .. } if standby_behind_ms > 0 => behind("secondary", "primary", standby_behind_ms),
         Lines { own_alone, standby_alone, .. } if own_alone + standby_alone > 0 => (
             State::Differ,
             format!(
-                "of {of} messages of the last minute the primary line alone has {own_alone}, the secondary line alone \
-                 {standby_alone}"
+                "of {of} messages in the last minute, {own_alone} arrived only on the primary and {standby_alone} \
+                 only on the secondary"
             ),
         ),
         Lines { of: 0, .. } => {
-            (State::Agree, "the two lines are matched; the last minute brought no message".to_owned())
+            (State::Agree, "the two subscriptions are aligned; no messages arrived in the last minute".to_owned())
         }
-        _ => (State::Agree, format!("both lines have delivered all {of} messages of the last minute")),
+        _ => (State::Agree, format!("both subscriptions delivered all {of} messages of the last minute")),
     }
 }
 
@@ -146,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_state_says_how_the_lines_compare_and_only_differences_have_samples() {
+    fn the_state_reflects_the_comparison_and_only_differences_have_samples() {
         let nothing = Lines::default;
         for (lines, state, has_samples) in [
             (nothing(), State::Agree, false),
@@ -171,17 +177,17 @@ mod tests {
             (owner.standby, owner.aligned) = (None, false);
             owner.stand_in = Some(StandIn { aligned: true, ..StandIn::default() });
         });
-        assert_eq!(alone.state(), State::Agree, "both lines are the owner's");
+        assert_eq!(alone.state(), State::Agree, "the owner runs both subscriptions");
         let unsampled = shown(Lines { unmatched_ms: 40_000, ..nothing() }, |owner| owner.comparison = None);
-        assert!(unsampled.advice.contains("ask again"), "{unsampled:?}");
+        assert!(unsampled.advice.contains("try again"), "{unsampled:?}");
     }
 
     #[test]
-    fn a_line_that_is_down_is_named() {
+    fn a_disconnected_subscription_is_named() {
         let down = response(&WriterReport::default(), vec![line("primary", true), line("secondary", false)]);
         assert_eq!(
             (down.state(), down.summary.as_str()),
-            (State::Down, "the secondary line at n-secondary is not connected")
+            (State::Down, "the secondary subscription at n-secondary is not connected")
         );
         let alone = response(&WriterReport::default(), vec![line("primary", true)]);
         assert_eq!((alone.state(), alone.lines.len()), (State::Down, 1));

@@ -1,5 +1,5 @@
-//! How a connector really is, judged from what was decided and what the nodes last reported: its state, one line on
-//! what is wrong, what is not lost and what happens next, and whether a second fault would lose data. Pure.
+//! Connector health, derived from the cluster state and the nodes' latest reports: the connector's state, whether it is
+//! at risk, and a one-line message on what is wrong, whether data is lost and what happens next. Pure.
 
 use std::sync::Arc;
 
@@ -17,55 +17,55 @@ use crate::{
     telemetry::StateLabel,
 };
 
-/// What a server says to everybody who connects: so many messages, on both subscriptions together, and within this time.
+/// Bounds of a server's greeting: the number of messages, on both subscriptions together, and the time after connecting.
 const GREETINGS_MAX: u64 = 2;
 const GREETING_MS_MAX: u64 = 500;
-/// A shorter wait for Kafka is no news.
+/// Shorter waits for Kafka are not reported.
 pub(super) const STALL_SHOWN_MS_MIN: u64 = 2_000;
 
-/// Everything one answer is made from, taken at one moment.
+/// A snapshot of everything that one response is built from.
 pub(super) struct Scene {
     pub(super) state: Arc<State>,
     pub(super) view: ClusterView,
     pub(super) raft: RaftStatus,
 }
 
-/// One connector as judged.
+/// The health of one connector.
 pub(super) struct Condition<'a> {
     pub(super) state: ConnectorState,
-    /// Empty when all is well.
+    /// What is wrong; empty when healthy.
     pub(super) message: String,
-    /// Worth knowing, though nothing is wrong.
+    /// A notice that does not indicate a fault.
     pub(super) note: String,
     pub(super) at_risk: bool,
-    /// How many nodes may fail now without a loss.
+    /// The number of nodes that may fail now without data loss.
     pub(super) faults_covered: u32,
-    /// Both subscriptions are connected and nothing has come yet: there is nothing that a fault could lose.
+    /// Both subscriptions are connected and no message has arrived yet, so a fault could lose nothing.
     pub(super) idle: bool,
     pub(super) redundancy: Redundancy,
     pub(super) assignment: Option<&'a Assignment>,
-    /// The owner's report under the present epoch.
+    /// The owner's report for the current epoch.
     pub(super) owner: Option<&'a WriterReport>,
-    /// The standby's report under the present epoch.
+    /// The standby's report for the current epoch.
     pub(super) standby: Option<&'a WriterReport>,
-    /// That of the third node.
+    /// The second standby's report for the current epoch.
     pub(super) reserve: Option<&'a WriterReport>,
-    /// Of the stored configuration.
+    /// The revision of the stored configuration.
     revision: u64,
 }
 
 impl Scene {
-    /// The node's name, or its id where it is a member no more.
+    /// Returns the node's name, or its id if it is no longer a member.
     pub(super) fn node_name(&self, id: NodeId) -> String {
         self.state.nodes().get(&id).map_or_else(|| format!("node {id}"), |node| node.name.clone())
     }
 
-    /// What the leader knows of a node.
+    /// Returns the leader's view of a node.
     pub(super) fn node(&self, id: NodeId) -> Option<&NodeView> {
         self.view.nodes.get(&id)
     }
 
-    /// True unless the leader says that the node is down: before its first word, nothing is known.
+    /// True unless the leader reports the node as down. Before the leader's first report, the node's state is unknown.
     pub(super) fn may_be_up(&self, id: NodeId) -> bool {
         self.node(id).is_none_or(|node| node.up)
     }
@@ -77,7 +77,7 @@ impl Scene {
 }
 
 impl<'a> Condition<'a> {
-    /// Judges one connector.
+    /// Evaluates one connector.
     pub(super) fn of(scene: &'a Scene, connector: &Connector) -> Self {
         let assignment = scene.state.writers().get(&connector.writer).and_then(|writer| writer.assignment.as_ref());
         let mut condition = Self {
@@ -111,41 +111,41 @@ impl<'a> Condition<'a> {
         condition
     }
 
-    /// It begins, or another node takes it over, and nothing is known that keeps it from that.
+    /// Whether the connector is starting or being taken over, with no error reported so far.
     pub(super) fn is_on_its_way(&self) -> bool {
         let has_met = |owner: &WriterReport| owner.trouble.is_some() || !owner.subscription.last_error.is_empty();
         self.state == ConnectorState::Starting && !self.owner.is_some_and(has_met)
     }
 
-    /// Both subscriptions connected under the stored configuration, matched to each other, and a commit cut made since. Only the standby
-    /// knows whether it had room for everything.
+    /// Whether both subscriptions are connected under the stored configuration, are aligned, and a commit has followed.
+    /// Only the standby knows whether its buffer overflowed.
     fn redundant(&self) -> bool {
         self.owner.is_some_and(|owner| owner.delivering && owner.covered && self.is_sound(owner))
             && self.standby.is_some_and(|standby| standby.redundant && self.is_sound(standby))
     }
 
-    /// The third node could take over without a loss.
+    /// Whether the second standby could take over without loss.
     fn is_reserved(&self) -> bool {
         self.reserve.is_some_and(|reserve| reserve.redundant && self.is_sound(reserve))
     }
 
-    /// What a connector with three subscriptions lacks of that, while two of them are as they should be.
+    /// Explains why a connector with triple redundancy lacks it while its first two subscriptions are healthy.
     fn lacks_reserve(&self, scene: &Scene, now: &Assignment) -> String {
         if self.redundancy != Redundancy::Triple || self.is_reserved() || self.is_idle() {
             return String::new();
         }
-        let survives = "one more fault loses nothing, two would";
+        let survives = "one fault loses nothing, two would lose data";
         let Some(reserve) = now.reserve else {
-            return format!("two nodes only read it: {survives}; start, undrain or add a third node");
+            return format!("only two nodes read the feed: {survives}; start, undrain or add a third node");
         };
         let name = scene.node_name(reserve);
         match self.reserve {
-            None => format!("the third node {name} does not read it yet: {survives}"),
+            None => format!("second standby {name} is not reading the feed yet: {survives}"),
             Some(report) if !report.subscription.connected => {
                 let why = reason(&report.subscription.last_error);
                 format!("the third subscription, at {name}, is not connected{why}: {survives}")
             }
-            Some(_) => format!("the third subscription, at {name}, has no place in the topic yet: {survives}"),
+            Some(_) => format!("the third subscription, at {name}, is not aligned with the topic yet: {survives}"),
         }
     }
 
@@ -158,7 +158,7 @@ impl<'a> Condition<'a> {
             && self.standby.is_some_and(|standby| self.is_sound(standby))
     }
 
-    /// More has come than what a server says to everybody who connects: three messages, or one that came later than a greeting.
+    /// Whether more than the server's greeting has arrived: three messages, or one that is too late to be a greeting.
     pub(super) fn has_data(&self) -> bool {
         let spoke_later = |report: &WriterReport| {
             let subscription = &report.subscription;
@@ -168,23 +168,23 @@ impl<'a> Condition<'a> {
         received > GREETINGS_MAX || [self.owner, self.standby].into_iter().flatten().any(spoke_later)
     }
 
-    /// What is worth knowing of a stream that runs.
+    /// Builds the note for a running stream.
     fn remark(&self, scene: &Scene, connector: &Connector) -> String {
         let Some((owner, now)) = self.owner.zip(self.assignment) else { return String::new() };
         let subscription = &owner.subscription;
         if self.idle {
-            return "idle: both subscriptions are connected, nothing has come to compare yet".to_owned();
+            return "idle: both subscriptions are connected, no messages to compare yet".to_owned();
         }
         if subscription.connected && !self.has_data() {
             let said = if owner.frames_received == 0 { "nothing" } else { "nothing but a greeting" };
-            return format!("{said} has come since it connected: is the subscription message right?");
+            return format!("{said} has arrived since connecting; check the subscription message");
         }
         let (own, standby) = (owner.lines.part(owner.lines.own_alone), owner.lines.part(owner.lines.standby_alone));
         if own + standby > 0.0 && self.standby.is_some() && owner.stand_in.is_none() {
             let secondary = now.standby.map_or_else(|| "the standby".to_owned(), |id| scene.node_name(id));
             return format!(
-                "of the last minute's messages the line of {} alone has {:.1} %, that of {secondary} {:.1} %: losing it would cost \
-                 as much; see: wsctl connector compare {}",
+                "in the last minute only {} received {:.1} % of the messages, and only {secondary} {:.1} %: losing a \
+                 node would lose its share; see: wsctl connector compare {}",
                 scene.node_name(now.owner),
                 own * 100.0,
                 standby * 100.0,
@@ -201,106 +201,107 @@ impl<'a> Condition<'a> {
                 Some(standby) => {
                     let standby_name = scene.node_name(standby);
                     let text = if self.standby.is_none_or(|report| report.redundant) {
-                        format!("owner {owner_name} does not answer; {standby_name} takes over")
+                        format!("owner {owner_name} is not responding; {standby_name} is taking over")
                     } else {
                         format!(
-                            "owner {owner_name} does not answer; {standby_name} lacks what it alone had and takes over \
-                             if it stays away"
+                            "owner {owner_name} is not responding; {standby_name} will take over unless it returns, \
+                             but may lack some of its messages"
                         )
                     };
                     (ConnectorState::Starting, text)
                 }
                 None => {
                     let text = format!(
-                        "owner {owner_name} does not answer and no standby is up; it goes on when a node is back"
+                        "owner {owner_name} is not responding and no standby is up; the connector resumes when a node returns"
                     );
                     (ConnectorState::Unassigned, text)
                 }
             };
         }
         let Some(owner) = self.owner else {
-            return (ConnectorState::Starting, format!("{owner_name} is starting it"));
+            return (ConnectorState::Starting, format!("starting on {owner_name}"));
         };
         if let Some(why) = &owner.failed {
             let command = format!("wsctl connector restart {}", connector.name);
             let text = match owner.unacked_records {
-                0 => format!("{why}; correct the cause, then: {command}"),
+                0 => format!("{why}; fix the cause, then run: {command}"),
                 waiting => format!(
-                    "{why}; correct the cause, and the {waiting} messages that wait are written; to start again without them: \
+                    "{why}; fix the cause and the {waiting} pending messages will be written, or discard them with: \
                      {command}"
                 ),
             };
             return (ConnectorState::Failed, text);
         }
         if !owner.delivering {
-            let why = owner.trouble.clone().unwrap_or_else(|| "it waits for Kafka to open its producer".to_owned());
+            let why =
+                owner.trouble.clone().unwrap_or_else(|| "waiting for Kafka to initialise the producer".to_owned());
             let held_back = self.held_back(connector, owner);
-            let text = format!("{owner_name} cannot deliver yet: {why}; it goes on trying{held_back}");
+            let text = format!("{owner_name} cannot deliver yet: {why}; retrying{held_back}");
             return (ConnectorState::Starting, text);
         }
         let connected = |report: Option<&WriterReport>| report.is_some_and(|report| report.subscription.connected);
         let has_stand_in = owner.stand_in.as_ref().is_some_and(|stand_in| stand_in.subscription.connected);
         if !connected(self.owner) && !connected(self.standby) && !has_stand_in {
             let why = reason(&owner.subscription.last_error);
-            return (ConnectorState::Starting, format!("no subscription is connected{why}; it goes on trying"));
+            return (ConnectorState::Starting, format!("no subscription is connected{why}; retrying"));
         }
         (ConnectorState::Running, self.shortfall(scene, connector, now, owner))
     }
 
-    /// What else can be done where the owner has to write what it holds before it may take over a new configuration.
+    /// Names the alternative when the owner must write its pending messages before it can apply a new configuration.
     fn held_back(&self, connector: &Connector, owner: &WriterReport) -> String {
         if owner.is_older_than(connector.configured) {
             let command = format!("wsctl connector restart {} --force", connector.name);
-            format!(", with the old configuration; the new one at once, without what waits: {command}")
+            format!(" with the old configuration; to apply the new one now and discard pending messages: {command}")
         } else {
             String::new()
         }
     }
 
-    /// The owner goes on as it is until its standby, which has begun anew, carries the stream meanwhile.
+    /// Describes a rolling update: the owner continues unchanged until its restarted standby can carry the stream.
     fn changing_over(&self, scene: &Scene, now: &Assignment, new_configuration: bool) -> String {
         let primary = scene.node_name(now.owner);
         let secondary = now.standby.map_or_else(|| "a standby".to_owned(), |id| scene.node_name(id));
         let (what, how, correct) = if new_configuration {
-            ("the new configuration", "with the old one", ": correct it")
+            ("the new configuration", "with the old one", ": fix the configuration")
         } else {
             ("the restarted subscription", "as before", "")
         };
         if let Some(why) = self.standby.and_then(|standby| standby.failed.as_ref()) {
-            return format!("{what} fails at {secondary} ({why}); {primary} goes on {how}{correct}");
+            return format!("{what} fails at {secondary} ({why}); {primary} continues {how}{correct}");
         }
         let subscription = self.standby.map(|standby| &standby.subscription);
-        // Without an error it is still connecting for the first time.
+        // No error means that the first connection attempt is still under way.
         if let Some(subscription) = subscription.filter(|s| !s.connected && !s.last_error.is_empty()) {
             let why = reason(&subscription.last_error);
-            return format!("{what} does not connect at {secondary}{why}; {primary} goes on {how}{correct}");
+            return format!("{what} cannot connect at {secondary}{why}; {primary} continues {how}{correct}");
         }
         let is_cut_off = |standby: &WriterReport| !standby.kafka_connected && !standby.is_older_than(self.revision);
-        // Before the first message it has not tried.
+        // The standby does not contact Kafka before the first message.
         if self.standby.is_some_and(is_cut_off) && !self.owner.is_some_and(|owner| owner.lines.idle) {
-            let correct = if new_configuration { ": correct it, if it stays so" } else { "" };
-            return format!("{what} has not reached Kafka at {secondary}; {primary} goes on {how}{correct}");
+            let correct = if new_configuration { ": fix the configuration if this persists" } else { "" };
+            return format!("{what} has not reached Kafka at {secondary}; {primary} continues {how}{correct}");
         }
         if new_configuration {
-            format!("{primary} goes on with the old configuration until {secondary} delivers with the new one")
+            format!("{primary} continues with the old configuration until {secondary} delivers with the new one")
         } else {
-            format!("{primary} goes on until {secondary}, which begins anew, delivers again: a restart")
+            format!("rolling restart: {primary} continues until {secondary} has restarted and delivers again")
         }
     }
 
-    /// What a running connector lacks.
+    /// Describes what is wrong with a running connector; empty if nothing is.
     fn shortfall(&self, scene: &Scene, connector: &Connector, now: &Assignment, owner: &WriterReport) -> String {
         let held_back = self.held_back(connector, owner);
         if let Some(trouble) = &owner.trouble {
-            return format!("{trouble}; it goes on trying{held_back}");
+            return format!("{trouble}; retrying{held_back}");
         }
         if owner.stalled_ms >= STALL_SHOWN_MS_MIN {
             let (name, seconds) = (scene.node_name(now.owner), owner.stalled_ms / 1_000);
             return format!(
-                "{name} has waited {seconds} s for Kafka; messages are kept up to the buffer's limit, it goes on trying{held_back}"
+                "{name} has waited {seconds} s for Kafka; messages are buffered up to the limit; retrying{held_back}"
             );
         }
-        // During a changeover the two may be meant to differ.
+        // During a rolling update the two subscriptions may differ on purpose.
         if !owner.is_older_than(self.revision)
             && let Some(warning) = mismatch::warning(owner, &connector.name)
         {
@@ -316,8 +317,8 @@ impl<'a> Condition<'a> {
         if let Some(stand_in) = &owner.stand_in {
             let remedy = match now.standby.map(|standby| (scene.may_be_up(standby), scene.node_name(standby))) {
                 None => "start, undrain or add a node".to_owned(),
-                Some((false, standby)) => format!("start {standby} again"),
-                Some((true, standby)) => format!("standby {standby} does not deliver yet"),
+                Some((false, standby)) => format!("restart {standby}"),
+                Some((true, standby)) => format!("standby {standby} is not delivering yet"),
             };
             return format!("{}; {remedy}", read_by_one(&primary, owner, stand_in));
         }
@@ -326,15 +327,15 @@ impl<'a> Condition<'a> {
             return format!("primary at {primary} is not connected{why}; {}", carried_by("secondary", owner.aligned));
         }
         let Some(standby) = now.standby else {
-            return "one node only can take it, a fault of that node loses data; start, undrain or add a node"
+            return "no standby is available, so a failure of the owner loses data; start, undrain or add a node"
                 .to_owned();
         };
         let secondary = scene.node_name(standby);
         match self.standby {
             None if !scene.may_be_up(standby) => {
                 format!(
-                    "standby {secondary} does not answer; nothing lost (primary active), another takes its place if it \
-                     stays away"
+                    "standby {secondary} is not responding; nothing lost (primary active); it will be replaced unless \
+                     it returns"
                 )
             }
             None => format!("standby {secondary} is starting; nothing lost (primary active)"),
@@ -347,34 +348,34 @@ impl<'a> Condition<'a> {
                 format!("secondary at {secondary} has failed ({why}); nothing lost (primary active)")
             }
             Some(report) if owner.covered && !report.redundant => format!(
-                "standby {secondary} does not hold everything yet; nothing lost (primary active); if it stays so, its buffer is \
-                 full: raise twinfeed.buffer.bytes.max"
+                "standby {secondary} does not hold all messages yet; nothing lost (primary active); if this persists, \
+                 its buffer is full: raise twinfeed.buffer.bytes.max"
             ),
             Some(_) => lines_shortfall(owner, (&primary, &secondary)),
         }
     }
 }
 
-/// What is covered, and what is not, where the owner's stand-in takes the place of a standby's line.
+/// Describes which faults are covered while the owner's local secondary replaces the standby's subscription.
 fn read_by_one(primary: &str, owner: &WriterReport, stand_in: &StandIn) -> String {
     let [own, second] = [&owner.subscription, &stand_in.subscription];
     if !own.connected {
         let why = reason(&own.last_error);
         let outcome = carried_by("the other is", stand_in.aligned);
-        return format!("only {primary} reads it, and one of its two connections is down{why}; {outcome}");
+        return format!("only {primary} reads the feed, and one of its two connections is down{why}; {outcome}");
     }
     if !second.connected {
         let why = reason(&second.last_error);
         return format!(
-            "only {primary} reads it, and its second connection is not up{why}: losing the first one loses data"
+            "only {primary} reads the feed, and its second connection is down{why}: losing the first one loses data"
         );
     }
     if !stand_in.covers {
         return format!(
-            "only {primary} reads it, and its two connections are not matched yet: losing one may lose data"
+            "only {primary} reads the feed, and its two connections are not aligned yet: losing one may lose data"
         );
     }
-    format!("only {primary} reads it, on two connections: losing one loses nothing, losing {primary} does")
+    format!("only {primary} reads the feed, on two connections: losing one loses nothing, losing {primary} loses data")
 }
 
 /// The outcome of a lost connection: the other one continues without a gap only if it is aligned.
@@ -386,25 +387,25 @@ fn carried_by(other: &str, is_aligned: bool) -> String {
     }
 }
 
-/// What two connected lines lack to be redundant. Until they are aligned, it is unknown whether the primary gets every message.
+/// Explains why two connected subscriptions are not redundant. Until they align, the primary may be missing messages.
 fn lines_shortfall(owner: &WriterReport, (primary, secondary): (&str, &str)) -> String {
     let lines = &owner.lines;
-    let reconnected = "it is reconnected after twinfeed.websocket.behind.timeout.ms";
+    let reconnected = "it will be reconnected after twinfeed.websocket.behind.timeout.ms";
     if !owner.aligned {
         return format!("secondary at {secondary} is not aligned yet: only the primary's messages are written");
     }
     if lines.own_behind_ms > 0 {
         let seconds = lines.own_behind_ms.div_ceil(1_000);
         return format!(
-            "primary at {primary} has lacked for {seconds} s what the secondary delivers, though it is connected; nothing lost \
-             (secondary active), {reconnected}"
+            "primary at {primary} is connected but has been behind the secondary for {seconds} s; nothing lost \
+             (secondary active); {reconnected}"
         );
     }
     if lines.standby_behind_ms > 0 {
         let seconds = lines.standby_behind_ms.div_ceil(1_000);
         return format!(
-            "secondary at {secondary} has lacked for {seconds} s what the primary delivers, though it is connected; nothing \
-             lost (primary active), {reconnected}"
+            "secondary at {secondary} is connected but has been behind the primary for {seconds} s; nothing lost \
+             (primary active); {reconnected}"
         );
     }
     if lines.unmatched_ms > 0 {
@@ -413,15 +414,16 @@ fn lines_shortfall(owner: &WriterReport, (primary, secondary): (&str, &str)) -> 
     "aligned, redundant after the next commit; nothing lost".to_owned()
 }
 
-/// Before the coordinator has spoken, or because it has nobody to choose.
+/// The state of a connector without an owner: the coordinator has not assigned it yet, or no node is eligible.
 fn unassigned(scene: &Scene) -> (ConnectorState, String) {
     let nodes = scene.state.nodes();
     let up = nodes.values().filter(|node| scene.may_be_up(node.id));
     let (up, free) = up.fold((0, 0), |(up, free), node| (up + 1, free + usize::from(!node.draining)));
     if free > 0 && scene.raft.leader.is_some() {
-        return (ConnectorState::Starting, "a node is being chosen for it".to_owned());
+        return (ConnectorState::Starting, "waiting to be assigned to a node".to_owned());
     }
-    let text = format!("no node has it: {up} of {} nodes are up, {free} take work; start or undrain one", nodes.len());
+    let text =
+        format!("not assigned: {up} of {} nodes are up, {free} accept work; start or undrain a node", nodes.len());
     (ConnectorState::Unassigned, text)
 }
 
@@ -429,7 +431,7 @@ fn reason(last_error: &str) -> String {
     if last_error.is_empty() { String::new() } else { format!(" ({last_error})") }
 }
 
-/// Every connector's state, for the metrics of the leader.
+/// Returns every connector's state, for the leader's metrics.
 pub fn states(raft: &RaftHandle, view: ClusterView) -> Vec<(String, StateLabel)> {
     let scene = Scene { state: raft.state().borrow().clone(), view, raft: raft.status().borrow().clone() };
     let label = |connector| match Condition::of(&scene, connector).state {
@@ -443,7 +445,7 @@ pub fn states(raft: &RaftHandle, view: ClusterView) -> Vec<(String, StateLabel)>
     scene.state.connectors().values().map(|connector| (connector.name.clone(), label(connector))).collect()
 }
 
-/// One line per thing that is wrong; empty when all is well.
+/// Returns one line per problem; empty when healthy.
 pub(super) fn problems(scene: &Scene, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
     let mut problems = cluster_problems(scene);
     for connector in scene.state.connectors().values().filter(|connector| is_shown(&connector.name)) {
@@ -455,19 +457,19 @@ pub(super) fn problems(scene: &Scene, is_shown: impl Fn(&str) -> bool) -> Vec<St
     problems
 }
 
-/// The same of the cluster itself, without its connectors.
+/// Returns the problems of the cluster itself, without those of its connectors.
 pub(super) fn cluster_problems(scene: &Scene) -> Vec<String> {
     let mut problems = Vec::new();
     if scene.raft.leader.is_none() {
         problems.push(
-            "no leader: connectors go on where they run, nothing is moved or changed until most nodes are back"
+            "no leader: connectors keep running, but nothing can be moved or changed until a quorum of nodes is back"
                 .to_owned(),
         );
     }
     for (id, record) in scene.state.nodes() {
         if let Some(node) = scene.node(*id).filter(|node| !node.up) {
             problems.push(format!(
-                "{name} is down, silent for {seconds} s; start it again, or if its disk is gone: wsctl node remove \
+                "{name} is down, no contact for {seconds} s; restart it, or if its disk is lost: wsctl node remove \
                  {name}",
                 name = record.name,
                 seconds = node.last_contact_ms / 1_000,

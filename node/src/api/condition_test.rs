@@ -1,4 +1,4 @@
-//! What an operator reads of a connector, case by case.
+//! The status messages of a connector, case by case.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -116,7 +116,7 @@ impl Case {
     }
 }
 
-/// State, message and risk after a change.
+/// Returns the state, message and at-risk flag after a change.
 fn judged(change: impl FnOnce(&mut Case)) -> (ConnectorState, String, bool) {
     let mut case = Case::new();
     change(&mut case);
@@ -125,7 +125,7 @@ fn judged(change: impl FnOnce(&mut Case)) -> (ConnectorState, String, bool) {
 }
 
 #[test]
-fn a_redundant_stream_needs_no_words() {
+fn a_redundant_stream_has_no_message() {
     assert_eq!(judged(|_| {}), (ConnectorState::Running, String::new(), false));
     let target = |target| judged(move |case| case.apply(Command::SetTarget { name: "trades".to_owned(), target }));
     assert_eq!(target(TargetState::Paused), (ConnectorState::Paused, String::new(), false));
@@ -133,11 +133,12 @@ fn a_redundant_stream_needs_no_words() {
 }
 
 #[test]
-fn a_running_stream_says_what_it_lacks_and_that_nothing_is_lost() {
+fn a_running_stream_reports_what_is_wrong_and_whether_data_is_lost() {
     type Change = fn(&mut Case);
     let cases: [(&str, Change); 15] = [
         (
-            "the new configuration has not reached Kafka at n2; n1 goes on with the old one: correct it, if it stays so",
+            "the new configuration has not reached Kafka at n2; n1 continues with the old one: fix the configuration if \
+             this persists",
             |case| {
                 case.configure();
                 let revision = case.connector().revision;
@@ -156,13 +157,13 @@ fn a_running_stream_says_what_it_lacks_and_that_nothing_is_lost() {
         }),
         ("aligned, redundant after the next commit; nothing lost", |case| case.report(OWNER).covered = false),
         (
-            "primary at n1 has lacked for 3 s what the secondary delivers, though it is connected; nothing lost (secondary \
-             active), it is reconnected after twinfeed.websocket.behind.timeout.ms",
+            "primary at n1 is connected but has been behind the secondary for 3 s; nothing lost (secondary active); it \
+             will be reconnected after twinfeed.websocket.behind.timeout.ms",
             |case| (case.report(OWNER).covered, case.report(OWNER).lines.own_behind_ms) = (false, 2_100),
         ),
         (
-            "secondary at n2 has lacked for 3 s what the primary delivers, though it is connected; nothing lost (primary \
-             active), it is reconnected after twinfeed.websocket.behind.timeout.ms",
+            "secondary at n2 is connected but has been behind the primary for 3 s; nothing lost (primary active); it \
+             will be reconnected after twinfeed.websocket.behind.timeout.ms",
             |case| (case.report(OWNER).covered, case.report(OWNER).lines.standby_behind_ms) = (false, 2_100),
         ),
         (
@@ -178,21 +179,22 @@ fn a_running_stream_says_what_it_lacks_and_that_nothing_is_lost() {
         }),
         ("standby n2 is starting; nothing lost (primary active)", |case| case.streams(STANDBY).clear()),
         (
-            "standby n2 does not answer; nothing lost (primary active), another takes its place if it stays away",
+            "standby n2 is not responding; nothing lost (primary active); it will be replaced unless it returns",
             |case| {
                 case.node(STANDBY).up = false;
             },
         ),
-        ("one node only can take it, a fault of that node loses data; start, undrain or add a node", |case| {
+        ("no standby is available, so a failure of the owner loses data; start, undrain or add a node", |case| {
             case.assign(Some(OWNER), None);
         }),
-        ("n1 goes on with the old configuration until n2 delivers with the new one", Case::configure),
-        ("n1 goes on with the old configuration until a standby delivers with the new one", |case| {
+        ("n1 continues with the old configuration until n2 delivers with the new one", Case::configure),
+        ("n1 continues with the old configuration until a standby delivers with the new one", |case| {
             case.configure();
             case.assign(Some(OWNER), None);
         }),
         (
-            "the new configuration does not connect at n2 (refused with 401); n1 goes on with the old one: correct it",
+            "the new configuration cannot connect at n2 (refused with 401); n1 continues with the old one: fix the \
+             configuration",
             |case| {
                 case.configure();
                 case.lose_feed(STANDBY);
@@ -203,11 +205,11 @@ fn a_running_stream_says_what_it_lacks_and_that_nothing_is_lost() {
         assert_eq!(judged(change), (ConnectorState::Running, message.to_owned(), true));
     }
     let waits = judged(|case| case.report(OWNER).stalled_ms = STALL_SHOWN_MS_MIN);
-    let message = "n1 has waited 2 s for Kafka; messages are kept up to the buffer's limit, it goes on trying";
+    let message = "n1 has waited 2 s for Kafka; messages are buffered up to the limit; retrying";
     assert_eq!(waits, (ConnectorState::Running, message.to_owned(), false));
 }
 
-/// The message of a stream whose subscriptions have not aligned for so long.
+/// Returns the message of a stream whose subscriptions have been unaligned for `unmatched_ms`.
 fn unaligned(unmatched_ms: u64, comparison: Option<Comparison>) -> String {
     let judged = judged(|case| {
         let owner = case.report(OWNER);
@@ -239,7 +241,7 @@ fn subscriptions_with_nothing_in_common_warn_of_loss_and_name_the_keys() {
     };
     assert!(alone(510, 490, 1_000), "aligned while the feed was quiet");
     assert!(!alone(12, 12, 24), "heartbeats");
-    assert!(!alone(900, 0, 1_000), "one has all");
+    assert!(!alone(900, 0, 1_000), "the primary has every message");
 }
 
 #[test]
@@ -249,18 +251,18 @@ fn a_slow_feed_that_is_equal_on_both_connections_raises_no_alarm() {
 }
 
 #[test]
-fn a_failed_stream_with_a_backlog_says_that_a_restart_drops_it() {
+fn a_failed_stream_with_a_backlog_warns_that_a_restart_drops_it() {
     let (_, message, _) = judged(|case| {
         let owner = case.report(OWNER);
         (owner.delivering, owner.failed, owner.unacked_records) = (false, Some("no JSON".to_owned()), 20);
     });
-    let text = "no JSON; correct the cause, and the 20 messages that wait are written; to start again without them: wsctl \
+    let text = "no JSON; fix the cause and the 20 pending messages will be written, or discard them with: wsctl \
                 connector restart trades";
     assert_eq!(message, text);
 }
 
 #[test]
-fn a_node_that_reads_twice_by_itself_says_what_is_covered_and_what_is_not() {
+fn an_owner_with_a_local_secondary_reports_which_faults_are_covered() {
     type Change = fn(&mut WriterReport);
     let alone = |standby: Option<NodeId>, change: Change| {
         judged(|case| {
@@ -281,18 +283,18 @@ fn a_node_that_reads_twice_by_itself_says_what_is_covered_and_what_is_not() {
         (
             None,
             (|_| {}) as Change,
-            "on two connections: losing one loses nothing, losing n1 does; start, undrain or add a node",
+            "on two connections: losing one loses nothing, losing n1 loses data; start, undrain or add a node",
         ),
-        (Some(STANDBY), |_| {}, "on two connections: losing one loses nothing, losing n1 does; start n2 again"),
+        (Some(STANDBY), |_| {}, "on two connections: losing one loses nothing, losing n1 loses data; restart n2"),
         (
             None,
             lose_second,
-            "and its second connection is not up: losing the first one loses data; start, undrain or add a node",
+            "and its second connection is down: losing the first one loses data; start, undrain or add a node",
         ),
         (
             None,
             |owner| owner.stand_in.as_mut().unwrap().covers = false,
-            "and its two connections are not matched yet: losing one may lose data; start, undrain or add a node",
+            "and its two connections are not aligned yet: losing one may lose data; start, undrain or add a node",
         ),
         (
             None,
@@ -300,11 +302,14 @@ fn a_node_that_reads_twice_by_itself_says_what_is_covered_and_what_is_not() {
             "and one of its two connections is down; nothing lost (the other is active); start, undrain or add a node",
         ),
     ] {
-        assert_eq!(alone(standby, change), (ConnectorState::Running, format!("only n1 reads it, {message}"), true));
+        assert_eq!(
+            alone(standby, change),
+            (ConnectorState::Running, format!("only n1 reads the feed, {message}"), true)
+        );
     }
 }
 
-/// Message, note, risk and idleness after a change.
+/// Returns the message, note, at-risk flag and idle flag after a change.
 fn noted(change: impl FnOnce(&mut Case)) -> (String, String, bool, bool) {
     let mut case = Case::new();
     change(&mut case);
@@ -314,9 +319,9 @@ fn noted(change: impl FnOnce(&mut Case)) -> (String, String, bool, bool) {
 }
 
 #[test]
-fn a_standby_that_had_to_let_messages_go_is_a_risk_of_which_its_owner_knows_nothing() {
+fn a_standby_that_dropped_messages_is_a_risk_unknown_to_the_owner() {
     let (message, _, at_risk, _) = noted(|case| case.report(STANDBY).redundant = false);
-    assert!(at_risk && message.starts_with("standby n2 does not hold everything"), "{message}");
+    assert!(at_risk && message.starts_with("standby n2 does not hold all messages"), "{message}");
 }
 
 #[test]
@@ -325,18 +330,18 @@ fn a_stream_without_anything_to_lose_is_idle_and_neither_redundant_nor_at_risk()
         let owner = case.report(OWNER);
         (owner.covered, owner.redundant, owner.lines.idle, owner.frames_received) = (false, false, true, 0);
     });
-    let note = "idle: both subscriptions are connected, nothing has come to compare yet";
+    let note = "idle: both subscriptions are connected, no messages to compare yet";
     assert_eq!(idle, (String::new(), note.to_owned(), false, true));
     let lost = noted(|case| {
         let owner = case.report(OWNER);
         (owner.covered, owner.lines.idle) = (false, true);
         case.lose_feed(STANDBY);
     });
-    assert!(lost.2 && !lost.3, "one subscription alone is a risk, also before the first message: {lost:?}");
+    assert!(lost.2 && !lost.3, "a single subscription is a risk, even before the first message: {lost:?}");
 }
 
 #[test]
-fn nothing_but_a_greeting_is_no_data() {
+fn a_greeting_does_not_count_as_data() {
     let has_data = |change: fn(&mut WriterReport)| {
         let mut case = Case::new();
         let owner = case.report(OWNER);
@@ -345,30 +350,30 @@ fn nothing_but_a_greeting_is_no_data() {
         let condition = Condition::of(&case.scene, case.connector());
         (condition.has_data(), condition.note)
     };
-    let doubt = "has come since it connected: is the subscription message right?";
+    let doubt = "has arrived since connecting; check the subscription message";
     assert_eq!(has_data(|_| {}), (false, format!("nothing {doubt}")));
     let greeted = has_data(|owner| (owner.frames_received, owner.subscription.last_message_ms) = (2, 1_500));
     assert_eq!(greeted, (false, format!("nothing but a greeting {doubt}")));
     assert_eq!(has_data(|owner| owner.frames_received = 3), (true, String::new()));
     let later = has_data(|owner| (owner.frames_received, owner.subscription.last_message_ms) = (1, 1_501));
-    assert_eq!(later, (true, String::new()), "one that came later than a greeting");
+    assert_eq!(later, (true, String::new()), "a message too late to be a greeting");
 }
 
 #[test]
-fn what_one_line_alone_has_is_named_though_nothing_is_wrong() {
+fn unmatched_messages_are_noted_without_being_a_problem() {
     let differs = noted(|case| {
         let lines = &mut case.report(OWNER).lines;
         (lines.own_alone, lines.standby_alone, lines.of) = (10, 25, 1_000);
     });
-    let note = "of the last minute's messages the line of n1 alone has 1.0 %, that of n2 2.5 %: losing it would cost as \
-                much; see: wsctl connector compare trades";
+    let note = "in the last minute only n1 received 1.0 % of the messages, and only n2 2.5 %: losing a node would \
+                lose its share; see: wsctl connector compare trades";
     assert_eq!(differs, (String::new(), note.to_owned(), false, false));
 }
 
 #[test]
 fn an_owner_that_waits_names_the_command_that_applies_a_new_configuration_at_once() {
-    let text = "with the old configuration; the new one at once, without what waits: wsctl connector restart trades \
-                --force";
+    let text = "with the old configuration; to apply the new one now and discard pending messages: wsctl connector \
+                restart trades --force";
     let waits = judged(|case| {
         case.configure();
         case.report(OWNER).stalled_ms = STALL_SHOWN_MS_MIN;
@@ -382,22 +387,23 @@ fn an_owner_that_waits_names_the_command_that_applies_a_new_configuration_at_onc
         case.configure();
         case.report(STANDBY).failed = Some("no such secret".to_owned());
     });
-    let text = "the new configuration fails at n2 (no such secret); n1 goes on with the old one: correct it";
+    let text =
+        "the new configuration fails at n2 (no such secret); n1 continues with the old one: fix the configuration";
     assert_eq!(fails, (ConnectorState::Running, text.to_owned(), true));
 }
 
 #[test]
-fn a_restart_says_who_begins_anew_and_who_goes_on() {
+fn a_rolling_restart_reports_which_node_restarts_and_which_continues() {
     type Change = fn(&mut Case);
     let cases: [(&str, Change); 4] = [
-        ("n1 goes on until n2, which begins anew, delivers again: a restart", |_| {}),
-        ("the restarted subscription fails at n2 (no such secret); n1 goes on as before", |case| {
+        ("rolling restart: n1 continues until n2 has restarted and delivers again", |_| {}),
+        ("the restarted subscription fails at n2 (no such secret); n1 continues as before", |case| {
             case.report(STANDBY).failed = Some("no such secret".to_owned());
         }),
-        ("the restarted subscription does not connect at n2 (refused with 401); n1 goes on as before", |case| {
+        ("the restarted subscription cannot connect at n2 (refused with 401); n1 continues as before", |case| {
             case.lose_feed(STANDBY);
         }),
-        ("the restarted subscription has not reached Kafka at n2; n1 goes on as before", |case| {
+        ("the restarted subscription has not reached Kafka at n2; n1 continues as before", |case| {
             let revision = case.connector().revision;
             let standby = case.report(STANDBY);
             (standby.revision, standby.kafka_connected) = (revision, false);
@@ -414,7 +420,7 @@ fn a_restart_says_who_begins_anew_and_who_goes_on() {
         case.restart();
         case.report(OWNER).stalled_ms = STALL_SHOWN_MS_MIN;
     });
-    assert!(waits.1.ends_with("it goes on trying"), "no new configuration is held back: {waits:?}");
+    assert!(waits.1.ends_with("; retrying"), "no new configuration is held back: {waits:?}");
 }
 
 #[test]
@@ -440,20 +446,20 @@ fn a_restart_is_refused_where_the_standby_may_hold_the_only_copy() {
         [OWNER, STANDBY].iter().for_each(|id| case.lose_feed(*id));
         case.report(OWNER).unacked_records = 1;
     });
-    assert_eq!(waiting, Ok(Restart::Rolling), "what waits is not forgotten");
+    assert_eq!(waiting, Ok(Restart::Rolling), "pending messages are not discarded");
     for (change, why) in [
         (
             (|case| case.node(OWNER).up = false) as Change,
-            "owner n1 does not answer, and n2 may hold what nobody else has",
+            "owner n1 is not responding, and n2 may hold the only copy of some messages",
         ),
-        (|case| case.lose_feed(OWNER), "only n2 reads the feed now"),
+        (|case| case.lose_feed(OWNER), "only n2 is reading the feed"),
         (
             |case| case.report(OWNER).stalled_ms = STALL_SHOWN_MS_MIN,
-            "n1 waits for Kafka, and n2 keeps what waits as well",
+            "n1 is waiting for Kafka, and n2 holds the second copy of the pending messages",
         ),
         (
             |case| case.report(OWNER).trouble = Some("no broker answers".to_owned()),
-            "n1 waits for Kafka, and n2 keeps what waits as well",
+            "n1 is waiting for Kafka, and n2 holds the second copy of the pending messages",
         ),
     ] {
         assert_eq!(judge(change), Err(why.to_owned()));
@@ -475,11 +481,11 @@ fn a_stream_is_redundant_again_when_both_nodes_run_the_new_configuration() {
         case.configure();
         [OWNER, STANDBY].iter().for_each(|id| case.report(*id).revision = 0);
     });
-    assert!(!silent.2, "nodes of older versions do not say what they run");
+    assert!(!silent.2, "nodes of older versions do not report their revision");
 }
 
 #[test]
-fn what_merely_begins_is_told_from_what_is_tried_again() {
+fn a_first_start_is_distinguished_from_a_retry() {
     let is_on_its_way = |change: fn(&mut Case)| {
         let mut case = Case::new();
         change(&mut case);
@@ -500,34 +506,34 @@ fn what_merely_begins_is_told_from_what_is_tried_again() {
 fn a_stream_that_does_not_deliver_names_the_cause_and_what_happens_next() {
     type Change = fn(&mut Case);
     let cases: [(ConnectorState, &str, Change); 8] = [
-        (ConnectorState::Starting, "owner n1 does not answer; n2 takes over", |case| case.node(OWNER).up = false),
+        (ConnectorState::Starting, "owner n1 is not responding; n2 is taking over", |case| case.node(OWNER).up = false),
         (
             ConnectorState::Starting,
-            "owner n1 does not answer; n2 lacks what it alone had and takes over if it stays away",
+            "owner n1 is not responding; n2 will take over unless it returns, but may lack some of its messages",
             |case| (case.node(OWNER).up, case.report(STANDBY).redundant) = (false, false),
         ),
         (
             ConnectorState::Unassigned,
-            "owner n1 does not answer and no standby is up; it goes on when a node is back",
+            "owner n1 is not responding and no standby is up; the connector resumes when a node returns",
             |case| [OWNER, STANDBY].iter().for_each(|id| case.node(*id).up = false),
         ),
-        (ConnectorState::Starting, "n1 is starting it", |case| case.streams(OWNER).clear()),
+        (ConnectorState::Starting, "starting on n1", |case| case.streams(OWNER).clear()),
         (
             ConnectorState::Failed,
-            "the topic is gone; correct the cause, then: wsctl connector restart trades",
+            "the topic is gone; fix the cause, then run: wsctl connector restart trades",
             |case| {
                 let owner = case.report(OWNER);
                 (owner.delivering, owner.failed) = (false, Some("the topic is gone".to_owned()));
             },
         ),
-        (ConnectorState::Starting, "n1 cannot deliver yet: no broker answers; it goes on trying", |case| {
+        (ConnectorState::Starting, "n1 cannot deliver yet: no broker answers; retrying", |case| {
             let owner = case.report(OWNER);
             (owner.delivering, owner.trouble) = (false, Some("no broker answers".to_owned()));
         }),
-        (ConnectorState::Starting, "no subscription is connected (refused with 401); it goes on trying", |case| {
+        (ConnectorState::Starting, "no subscription is connected (refused with 401); retrying", |case| {
             [OWNER, STANDBY].iter().for_each(|id| case.lose_feed(*id))
         }),
-        (ConnectorState::Starting, "a node is being chosen for it", |case| case.assign(None, None)),
+        (ConnectorState::Starting, "waiting to be assigned to a node", |case| case.assign(None, None)),
     ];
     for (state, message, change) in cases {
         assert_eq!(judged(change), (state, message.to_owned(), true));
@@ -536,6 +542,6 @@ fn a_stream_that_does_not_deliver_names_the_cause_and_what_happens_next() {
         case.assign(None, None);
         [OWNER, STANDBY, SPARE].iter().for_each(|id| case.node(*id).up = false);
     });
-    let message = "no node has it: 0 of 3 nodes are up, 0 take work; start or undrain one";
+    let message = "not assigned: 0 of 3 nodes are up, 0 accept work; start or undrain a node";
     assert_eq!(nobody, (ConnectorState::Unassigned, message.to_owned(), true));
 }

@@ -1,5 +1,5 @@
-//! From cluster state and reports to the messages of the admin API. Secrets end here: configurations leave redacted,
-//! URLs without user info and query. Pure.
+//! Converts cluster state and reports into admin API messages. No secret passes: configurations are redacted, and URLs
+//! have no user info or query. Pure.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -23,7 +23,7 @@ pub(super) fn connector(scene: &Scene, connector: &Connector) -> admin::Connecto
     admin::Connector { config: shown(&connector.config), ..without_config(scene, connector) }
 }
 
-/// For views of all connectors: configurations could fill any message, and to find their secrets costs more than all the rest.
+/// For lists of all connectors: configurations could exceed any message limit, and redacting them is the main cost.
 pub(super) fn without_config(scene: &Scene, connector: &Connector) -> admin::Connector {
     admin::Connector {
         name: connector.name.clone(),
@@ -37,7 +37,7 @@ pub(super) fn without_config(scene: &Scene, connector: &Connector) -> admin::Con
     }
 }
 
-/// A connector that a dry run would have made: without a revision, status or times.
+/// The connector that a dry run would have created, without a revision, status or times.
 pub(super) fn proposed(name: &str, config: &Config, target_state: TargetState) -> admin::Connector {
     admin::Connector {
         name: name.to_owned(),
@@ -106,7 +106,7 @@ fn status(scene: &Scene, connector: &Connector) -> admin::ConnectorStatus {
     }
 }
 
-/// The owner's line, then the standby's, or that of the owner's stand-in; and that of the third node.
+/// Lists the primary, the secondary (the standby's or the owner's local one) and the second standby's subscription.
 pub(super) fn subscriptions(scene: &Scene, condition: &Condition<'_>) -> Vec<admin::Subscription> {
     let owner_id = condition.assignment.map(|now| now.owner);
     let standby_id = condition.assignment.and_then(|now| now.standby);
@@ -137,7 +137,7 @@ fn subscription(role: &str, node: String, feed: SubscriptionReport) -> admin::Su
     }
 }
 
-/// The members by name.
+/// Lists the members, sorted by name.
 pub(super) fn members(scene: &Scene) -> Vec<admin::Member> {
     let mut owned: BTreeMap<NodeId, u32> = BTreeMap::new();
     let mut standing_by: BTreeMap<NodeId, u32> = BTreeMap::new();
@@ -197,7 +197,7 @@ fn member(scene: &Scene, node: &NodeRecord) -> admin::Member {
     }
 }
 
-/// An event as the API shows it.
+/// Converts an event to its API form.
 pub(super) fn event(event: &Event) -> admin::Event {
     admin::Event {
         time: timestamp(event.at_ms),
@@ -210,7 +210,7 @@ pub(super) fn event(event: &Event) -> admin::Event {
     }
 }
 
-/// A wall-clock moment; none for 0, which stands for unknown.
+/// Converts wall-clock milliseconds. Returns `None` for 0, which means unknown.
 pub(super) fn timestamp(at_ms: u64) -> Option<Timestamp> {
     let since = Duration::from_millis(at_ms);
     let seconds = i64::try_from(since.as_secs()).ok().filter(|_| at_ms > 0)?;

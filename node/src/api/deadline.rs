@@ -1,5 +1,5 @@
-//! Until when a caller waits. tonic ends an overdue call with a bare "timeout expired"; a wait that ends a little
-//! earlier can say what it was waiting for.
+//! The caller's deadline. tonic ends an overdue call with a bare "timeout expired", so waits end slightly earlier and
+//! report what they were waiting for.
 
 use std::time::Duration;
 
@@ -7,22 +7,22 @@ use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 
 const HEADER: &str = "grpc-timeout";
-/// For callers that name no deadline.
+/// Timeout for callers that set no deadline.
 const WAIT_DEFAULT: Duration = Duration::from_secs(60);
-/// Nobody is waited for longer.
+/// Maximum wait, whatever the caller's deadline.
 const WAIT_MAX: Duration = Duration::from_secs(600);
-/// Left for the answer's way back.
+/// Time reserved for sending the response.
 const ANSWER_TIME: Duration = Duration::from_millis(300);
 
-/// When a wait on behalf of this request must end.
+/// Returns the instant at which a wait on behalf of this request must end.
 pub(super) fn wait_until(metadata: &MetadataMap) -> Instant {
     let asked = metadata.get(HEADER).and_then(|value| value.to_str().ok()).and_then(parse);
     let wait = asked.unwrap_or(WAIT_DEFAULT).min(WAIT_MAX);
-    // Of a very short deadline at least half is used.
+    // Use at least half of a very short deadline.
     Instant::now() + wait.saturating_sub(ANSWER_TIME).max(wait / 2)
 }
 
-/// Reads at most eight digits and a unit, as the gRPC protocol writes them.
+/// Parses a `grpc-timeout` value: at most eight digits and a unit.
 fn parse(text: &str) -> Option<Duration> {
     let unit = text.chars().last()?;
     let digits = text.strip_suffix(unit).filter(|digits| digits.len() <= 8 && !digits.starts_with('+'))?;

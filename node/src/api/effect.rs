@@ -1,5 +1,5 @@
-//! What a new configuration does to a running stream, and what the caller is warned of. `admin_connectors` asks before it proposes
-//! an update; the answer is part of the command, so every replica applies it alike. Pure.
+//! The effect of a new configuration on a running stream, and the warning for the caller. `admin_connectors` computes it
+//! before proposing an update and puts it in the command, so that every replica applies the update identically. Pure.
 
 use std::time::Duration;
 
@@ -16,10 +16,9 @@ use crate::model::{
 /// How long an update waits for [`are_reported`]: nodes report to a new leader within a fraction of this.
 pub(super) const REPORTS_WITHIN: Duration = Duration::from_secs(3);
 
-const REOPENED: &str =
-    "the stream is reopened, what the feed sends meanwhile is not read, and a gap event has its bounds";
-const RESUBSCRIBED: &str = "the subscription changes: channels that are in both versions lose nothing; if there is none, the stream \
-                            is reopened within a minute, and a gap event has its bounds";
+const REOPENED: &str = "the stream is reopened, so messages sent meanwhile are lost; a gap event reports the interval";
+const RESUBSCRIBED: &str = "the subscription changes: channels in both the old and the new one lose nothing; if they share \
+                            no channel, the stream is reopened within a minute, and a gap event reports the interval";
 
 /// How a configuration is applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +27,7 @@ pub(super) struct Change {
     pub(super) rolls: bool,
     /// No connection is reopened.
     pub(super) keeps_lines: bool,
-    /// On a running connector.
+    /// The effect on a running connector.
     pub(super) effect: Effect,
     pub(super) warning: Option<String>,
 }
@@ -38,7 +37,8 @@ impl Change {
         let present = ConnectorSpec::parse(&stored.name, &stored.config).ok().map(|(present, _)| present);
         let Some(present) = present.filter(|present| present.keeps_lines_for(next) || present.rolls_to(next)) else {
             return Self::reopened(
-                "another filter or compression, other copies (twinfeed.dedup.mode and its fields), or one subscription only",
+                "the filter, the compression or message identity (twinfeed.dedup.mode and its fields) changes, or there is only one \
+                 subscription",
             );
         };
         let assignment = scene.state.writers().get(&stored.writer).and_then(|writer| writer.assignment.as_ref());
@@ -48,22 +48,23 @@ impl Change {
             && !nodes(scene, stored).all(|id| scene.node(id).is_some_and(|node| node.report.make_before_break))
         {
             return Self::reopened(
-                "another topic, subscription or redundancy, while one of its nodes, or the leader, runs an older release or has not reported yet",
+                "the topic, subscription or redundancy changes while the leader or one of the connector's nodes runs an older \
+                 release or has not reported yet",
             );
         }
         if present.keeps_lines_for(next) {
             return Self { rolls: true, keeps_lines: true, effect: Effect::InPlace, warning: None };
         }
         if assignment.is_some_and(|now| now.standby.is_none()) {
-            // One may be there by the time the command is applied.
-            return Self { rolls: true, ..Self::reopened("no standby is there to take it over") };
+            // A standby may be assigned by the time the command is applied.
+            return Self { rolls: true, ..Self::reopened("there is no standby to carry the stream") };
         }
         let Condition { owner, standby, .. } = Condition::of(scene, stored);
         let is_connected = |report: &WriterReport| report.subscription.connected;
         if standby.is_some_and(is_connected) && !owner.is_some_and(is_connected) {
             return Self {
                 rolls: true,
-                ..Self::reopened("only the standby reads the feed now, and it reconnects first")
+                ..Self::reopened("only the standby is reading the feed, and it reconnects first")
             };
         }
         let warning = resubscribes.then(|| RESUBSCRIBED.to_owned());
@@ -75,7 +76,7 @@ impl Change {
     }
 }
 
-/// Whether every node of the connector has reported to the present leader. Until then it is unknown what their releases can do.
+/// Whether every node of the connector has reported to the current leader. Until then their capabilities are unknown.
 pub(super) fn are_reported(scene: &Scene, connector: &str) -> bool {
     let has_reported = |id| scene.node(id).is_some_and(|node| !node.report.version.is_empty());
     scene.state.connectors().get(connector).is_none_or(|connector| nodes(scene, connector).all(has_reported))

@@ -1,5 +1,5 @@
-//! Stands before everything that the admin listener serves, and before the metrics: says who calls, whether he may, and how often, and has told what came of
-//! it. What it lets in carries its [`Caller`]. The decisions are those of `access`.
+//! Middleware in front of the admin listener and the metrics: authenticates, authorises, rate-limits and audits each call.
+//! An admitted request carries its [`Caller`]. The decisions themselves are made in `access`.
 
 use std::{
     convert::Infallible,
@@ -26,13 +26,13 @@ use crate::{
     telemetry::traces::Span,
 };
 
-/// Calls of one identity: far above what people and tools do, far below what keeps a node busy.
+/// Rate limit per identity: far above normal use, and far below what would load a node.
 const CALLS_AT_ONCE: u32 = 2_000;
 const CALLS_PER_SECOND: f64 = 1_000.0;
-/// Calls with an unknown secret, by address. A known one is let in all the same: nobody can lock others out.
+/// Rate limit per address for calls with an unknown secret. A valid secret is exempt, so guessing locks no caller out.
 const STRANGERS_AT_ONCE: u32 = 10;
 const STRANGERS_PER_SECOND: f64 = 1.0;
-/// Identities and addresses that are counted apart.
+/// Maximum number of identities or addresses that are tracked separately.
 const COUNTED_MAX: usize = 4_096;
 
 /// The guard of a node's listeners. Cheap to clone.
@@ -51,11 +51,11 @@ struct Shared {
     strangers: Mutex<Allowances>,
 }
 
-/// Where a call comes from.
+/// The source of a call.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Origin {
     pub(super) address: Option<SocketAddr>,
-    /// Of the certificate that was shown and verified.
+    /// The names in the verified client certificate.
     names: Vec<String>,
 }
 
@@ -90,16 +90,16 @@ impl Guard {
         Self { shared: Arc::new(shared) }
     }
 
-    /// Lets somebody do what the method of this path does, whatever protocol he speaks.
+    /// Admits a call that needs the permission of the method at `path`, over any protocol.
     ///
     /// # Errors
-    /// Why he may not. The trail has been told.
+    /// Why the call is denied. The denial is already in the audit log.
     pub(super) async fn enter(&self, path: &str, headers: &HeaderMap, peer: Option<&Peer>) -> Result<Visit, Denial> {
         let origin = Origin::of(peer);
         let audit = self.shared.audit.clone();
         match self.admit(path, headers, &origin).await {
             Ok((method, caller)) => {
-                // Probes and scrapes are no admin calls.
+                // Probes and scrapes are not traced.
                 let is_traced = caller.is_some() && path != METRICS;
                 let span = if is_traced { Span::call(method.path, method.changes, headers) } else { Span::none() };
                 Ok(Visit { audit, origin, method, span, caller })
@@ -136,7 +136,7 @@ impl Guard {
         let shown = Shown { authorization, certificate: &origin.names };
         let judge = |state: &State| self.shared.gate.identify(state.tokens(), shown, wall_ms());
         let judged = judge(&self.shared.state.borrow());
-        // This node may lag behind: a token may be new, and a cluster that was open may not be any more.
+        // This node's state may be stale: the token may be new, or authentication may just have been turned on.
         let may_be_old = match &judged {
             Ok(who) => who.known_by == KnownBy::Nothing && method.changes,
             Err(denial) => denial.is_of_a_stranger(),
@@ -150,7 +150,7 @@ impl Guard {
         }
         match self.shared.raft.read().await {
             Ok(state) => judge(&state),
-            // A change gets no further without a leader.
+            // Safe without a leader, because no change can be made then.
             Err(_) => judged,
         }
     }
@@ -168,30 +168,30 @@ impl fmt::Debug for Guard {
     }
 }
 
-/// Somebody who has been let in.
+/// An admitted call.
 pub(super) struct Visit {
     audit: Audit,
     origin: Origin,
     method: &'static Method,
     span: Span,
-    /// None: nobody was asked.
+    /// `None` for a method that needs no authentication.
     pub(super) caller: Option<Caller>,
 }
 
-/// What came of a call.
+/// The outcome of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ending<'a> {
     Done,
     Refused(&'a str),
-    /// Not for this caller.
+    /// The caller lacks permission.
     Denied(&'a str),
 }
 
 impl Visit {
-    /// Ends its span, and tells the trail what came of it, if that is worth telling.
+    /// Ends the call's span, and writes changes and denials to the audit log.
     pub(super) fn end(&self, ending: Ending<'_>) {
         let Some(caller) = &self.caller else { return };
-        // Only then is it known to be a name, and not a secret that was typed in its place.
+        // Only success proves that the subject is a name, and not a secret typed in its place.
         if let Some(subject) = caller.subject().filter(|_| ending == Ending::Done) {
             self.span.about(subject.kind, subject.name);
         }
@@ -213,7 +213,7 @@ impl Visit {
 }
 
 struct Refused {
-    /// None: nobody knows.
+    /// `None` if the caller is not authenticated.
     who: Option<Principal>,
     denial: Denial,
     name: &'static str,
@@ -227,7 +227,7 @@ impl<S> Layer<S> for Guard {
     }
 }
 
-/// What is behind the guard.
+/// A service wrapped by the guard.
 #[derive(Clone)]
 pub struct Guarded<S> {
     guard: Guard,
@@ -249,7 +249,7 @@ where
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let guard = self.guard.clone();
-        // The one that said that it is ready.
+        // Use the instance that was polled as ready, not its clone.
         let fresh = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, fresh);
         Box::pin(async move {
@@ -259,11 +259,11 @@ where
                 Err(denial) => return Ok(status::of_denial(&denial).into_http()),
             };
             let Some(caller) = visit.caller.clone() else { return inner.call(request).await };
-            // Nothing behind the guard needs it, so nothing can log it.
+            // No handler needs the header, and removing it keeps it out of logs.
             request.headers_mut().remove(AUTHORIZATION);
             request.extensions_mut().insert(caller);
             let response = inner.call(request).await?;
-            // A refusal has its status among the headers; what a stream ends with concerns no change.
+            // A failed call has its status in the headers. The final status of a stream never concerns a change.
             let status = Status::from_header_map(response.headers());
             visit.end(match &status {
                 Some(status) if status.code() == Code::PermissionDenied => Ending::Denied(status.message()),

@@ -1,6 +1,6 @@
-//! Metrics and probes on a listener of their own, so that they answer while the admin API is busy: /metrics, /livez
-//! (also /healthz) and /readyz. `node.rs` serves it and passes the checks in; the rooms set them.
-//! It answers from memory only: a probe never waits for Raft, Kafka or a feed, and no secret is within its reach.
+//! Metrics and probes: /metrics, /livez (also /healthz) and /readyz. They have their own listener, so that they respond
+//! while the admin API is busy. `node.rs` serves it and passes in the checks, which other modules set.
+//! Responses come from memory only: a probe never waits for Raft, Kafka or a feed, and has no access to secrets.
 
 use std::{
     collections::BTreeMap,
@@ -36,7 +36,7 @@ pub struct Checks {
     states: Arc<Mutex<BTreeMap<&'static str, Result<(), String>>>>,
 }
 
-/// Sets one check of a probe.
+/// A handle that sets one check of a probe.
 #[derive(Debug, Clone)]
 pub struct Check {
     checks: Checks,
@@ -44,7 +44,7 @@ pub struct Check {
 }
 
 impl Checks {
-    /// Adds a check that fails until it is passed for the first time.
+    /// Adds a check, which fails until it first passes.
     pub fn add(&self, name: &'static str) -> Check {
         let check = Check { checks: self.clone(), name };
         check.fail("not ready yet");
@@ -61,33 +61,33 @@ impl Checks {
 }
 
 impl Check {
-    /// The check passes from now on.
+    /// Marks the check as passing.
     pub fn pass(&self) {
         self.checks.set(self.name, Ok(()));
     }
 
-    /// The check fails from now on; `why` is shown to whoever asks, so it holds no secrets.
+    /// Marks the check as failing. `why` is shown without authentication, so it must not contain secrets.
     pub fn fail(&self, why: impl Into<String>) {
         self.checks.set(self.name, Err(why.into()));
     }
 }
 
-/// What the listener serves.
+/// The data that the listener serves.
 #[derive(Debug, Clone)]
 pub struct Options {
     pub metrics: Metrics,
-    /// Must not depend on quorum, Kafka or feeds: an outage of those must not restart every node.
+    /// Liveness checks. They must not depend on quorum, Kafka or feeds, or an outage of those would restart every node.
     pub live: Checks,
-    /// May this node take work and answer for the cluster.
+    /// Readiness checks: whether this node can accept work and serve cluster requests.
     pub ready: Checks,
-    /// Who may read the metrics; None: whoever reaches the listener. Probes are for everybody.
+    /// Access control for the metrics; `None` leaves them open. Probes are always open.
     pub guard: Option<Guard>,
 }
 
-/// Serves until `stop` fires; open requests are answered first.
+/// Serves until `stop` fires, and then completes the requests in flight.
 ///
 /// # Errors
-/// When the listener fails for good.
+/// When the listener fails permanently.
 pub async fn serve(listener: Listener, options: Options, stop: CancellationToken) -> io::Result<()> {
     let router = Router::new().fallback(answer).with_state(options);
     let service = router.into_make_service_with_connect_info::<From>();
@@ -114,7 +114,7 @@ async fn answer(
     response
 }
 
-/// What a denial is in HTTP.
+/// Converts a denial to an HTTP response.
 fn refused(denial: &Denial) -> Response {
     let text = format!("{denial}\n");
     match denial {
@@ -131,7 +131,7 @@ fn refused(denial: &Denial) -> Response {
     }
 }
 
-/// One table instead of a router: the counted route is a constant, never what a client sent.
+/// Routes by hand, so that the route label in the metrics is a constant and never client input.
 async fn route(options: &Options, query: &[(String, String)], request: Parts) -> (&'static str, Response) {
     let path = request.uri.path();
     let route = [METRICS, "/livez", "/healthz", "/readyz", "/"].into_iter().find(|route| *route == path);
@@ -154,7 +154,7 @@ async fn route(options: &Options, query: &[(String, String)], request: Parts) ->
 async fn metrics(options: &Options, request: &Parts) -> Response {
     let accept = request.headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let exposition = Exposition::negotiate(accept);
-    // With a thousand streams it takes tens of milliseconds, which feeds on the same thread would wait. One at a time, however many ask.
+    // Rendering 1,000 streams takes tens of milliseconds, which would stall feeds on this thread. One render at a time.
     static TURN: Semaphore = Semaphore::const_new(1);
     let (metrics, turn) = (options.metrics.clone(), TURN.acquire().await);
     match tokio::task::spawn_blocking(move || (metrics.render(exposition), turn)).await {
@@ -163,7 +163,7 @@ async fn metrics(options: &Options, request: &Parts) -> Response {
     }
 }
 
-/// `?verbose` lists all checks, `?exclude=NAME` leaves one out. What fails is always listed.
+/// `?verbose` lists all checks, and `?exclude=NAME` skips one. Failing checks are always listed.
 fn probe(checks: &Checks, query: &[(String, String)]) -> Response {
     let has = |name: &str| query.iter().any(|(key, _)| key == name);
     let excluded = |check: &str| query.iter().any(|(key, value)| key == "exclude" && value == check);

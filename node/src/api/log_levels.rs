@@ -1,5 +1,5 @@
-//! Log levels of the whole cluster: the node that is asked sets its own and tells the others. Like everywhere, a level lasts until its
-//! node restarts.
+//! Cluster-wide log levels: the node that receives the request sets its own level and forwards it to the others. As
+//! always, a level lasts until the node restarts.
 
 use std::time::Duration;
 
@@ -14,23 +14,23 @@ use twinfeed_proto::internal::{
 
 use crate::{clock::wall_ms, control::State, model::ids::NodeId, raft::RaftHandle, telemetry::levels::Levels};
 
-/// Who does not answer by then stays as it is.
+/// Timeout per node. A node that does not respond keeps its level.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// The levels of this node, and a way to all others.
+/// This node's log levels, and access to its peers.
 #[derive(Clone)]
 pub(super) struct LogLevels {
     pub(super) raft: RaftHandle,
     pub(super) levels: Levels,
 }
 
-/// What other nodes may ask of this one.
+/// Creates the internal service through which other nodes set this node's levels.
 pub fn service(raft: RaftHandle, levels: Levels) -> LogLevelServiceServer<impl LogLevelService> {
     LogLevelServiceServer::new(LogLevels { raft, levels })
 }
 
 impl LogLevels {
-    /// Sets a logger, and all below it, on every node that answers. The log names the others.
+    /// Sets the level of a logger and its descendants on every node that responds, and logs the nodes that do not.
     pub(super) async fn set_everywhere(&self, logger: &str, level: LevelFilter) {
         self.levels.set(logger, level, wall_ms());
         let state = self.raft.state().borrow().clone();
@@ -48,7 +48,7 @@ impl LogLevels {
         let request = SetLogLevelRequest { envelope, logger: logger.to_owned(), level: level.to_string() };
         let mut client = LogLevelServiceClient::new(peers.channel(address)?);
         let answer = tokio::time::timeout(ANSWER_MAX, client.set_log_level(request)).await;
-        answer.map_err(|_| Status::deadline_exceeded("no answer"))?.map(drop)
+        answer.map_err(|_| Status::deadline_exceeded("no response"))?.map(drop)
     }
 }
 
@@ -65,7 +65,7 @@ impl LogLevelService for LogLevels {
     ) -> Result<Response<SetLogLevelResponse>, Status> {
         self.raft.check(request.extensions().get(), request.get_ref().envelope.as_ref())?;
         let SetLogLevelRequest { logger, level, .. } = request.into_inner();
-        let parsed = level.parse().map_err(|_| Status::invalid_argument(format!("`{level}` is no log level")))?;
+        let parsed = level.parse().map_err(|_| Status::invalid_argument(format!("`{level}` is not a log level")))?;
         self.levels.set(&logger, parsed, wall_ms());
         Ok(Response::new(SetLogLevelResponse {}))
     }

@@ -1,19 +1,19 @@
-//! The status of a stream whose two subscriptions both deliver and have next to nothing in common. Either they carry the same
-//! messages in different bytes, or the server gives each message to one connection only, and then messages are being lost. The
-//! bytes cannot always decide, so the text names both remedies. Called by `condition`. Pure.
+//! The warning for a stream whose two subscriptions both deliver but have almost no message in common. Either they carry
+//! the same messages in different bytes, or the server sends each message to one connection only and messages are being
+//! lost. The payloads do not always show which, so the text names both remedies. Called by `condition`. Pure.
 
 use crate::model::report::{Lines, WriterReport};
 
-/// Without a comparison that shows a difference, subscriptions get so long to align: a slow feed needs it.
+/// Time allowed for alignment unless a comparison shows a difference. A slow feed needs this long.
 const UNMATCHED_MS_MIN: u64 = 30_000;
-/// Aligned subscriptions count as disjoint when this percentage of the last minute's messages came on one of them only, and each has
-/// a share in that.
+/// Aligned subscriptions count as disjoint when this percentage of the last minute's messages is unmatched, and each
+/// subscription contributes at least `SHARE_PERCENT_MIN`.
 const ALONE_PERCENT_MIN: u64 = 90;
 const SHARE_PERCENT_MIN: u64 = 10;
-/// Fewer messages may be heartbeats, of which each connection has its own.
+/// Minimum sample size: fewer messages may all be heartbeats, which differ per connection.
 const MESSAGES_MIN: u64 = 200;
 
-/// `None` while there is no sign of it.
+/// Returns the warning, or `None` if there is no sign of a mismatch.
 pub(super) fn warning(owner: &WriterReport, connector: &str) -> Option<String> {
     let (lines, comparison) = (&owner.lines, owner.comparison.as_deref());
     let differs = comparison.map_or(lines.unmatched_ms >= UNMATCHED_MS_MIN, |comparison| comparison.differs);

@@ -1,5 +1,5 @@
-//! What the outside may ask: the admin API over gRPC, and as Kafka Connect's REST API; the status page; metrics and probes over HTTP. `node.rs` serves both.
-//! It checks, proposes and shows. It decides nothing and starts nothing: a change is made by whoever watches the state.
+//! External interfaces: the gRPC admin API, the Kafka Connect REST API, the status page, metrics and probes. `node.rs`
+//! serves them. They validate, propose and report; the components that watch the cluster state carry out the changes.
 
 mod accepting;
 mod admin;

@@ -1,5 +1,5 @@
-//! Failover and drain: the operator's wish is one command; the coordinator carries it out, make before break. This
-//! file only refuses wishes that cannot come true and waits until the new owner is seen to deliver.
+//! Failover and drain. Each request is one command, which the coordinator carries out make-before-break. This module
+//! only rejects impossible requests, and waits until the new owner reports that it delivers.
 
 use tokio::time::Instant;
 use tonic::Status;
@@ -20,7 +20,7 @@ use crate::model::{
     report::Role,
 };
 
-/// A failover that may begin.
+/// A validated failover.
 struct Move {
     connector: String,
     writer: WriterId,
@@ -60,7 +60,7 @@ impl Admin {
         })
     }
 
-    /// Takes the wish back: a move that happens by surprise, long after everybody has gone home, helps nobody.
+    /// Withdraws the failover request, so that the move cannot happen unexpectedly much later.
     async fn give_up(&self, caller: &Caller, name: &str, plan: &Move) -> Status {
         let wish = Command::WantOwner { writer: plan.writer.clone(), node: None };
         let withdrawn = self.change(caller, wish, "", Subject::connector(name)).await.is_ok();
@@ -70,15 +70,17 @@ impl Admin {
         let why = scene.state.connectors().get(name).map(|connector| Condition::of(&scene, connector).message);
         let why = why.filter(|why| !why.is_empty()).map(|why| format!(": {why}")).unwrap_or_default();
         status::unfinished(match (moved, withdrawn) {
-            (true, _) => format!("{target} owns it now but was not seen to deliver in time{why}"),
-            (false, true) => format!("{target} was not ready to take over in time, the owner stays{why}"),
+            (true, _) => format!("{target} is now the owner, but did not report delivery before the timeout{why}"),
+            (false, true) => {
+                format!("{target} was not ready to take over before the timeout; the owner is unchanged{why}")
+            }
             (false, false) => {
-                format!("{target} was not ready to take over in time; it may still do so when it is{why}")
+                format!("{target} was not ready to take over before the timeout; it may still take over later{why}")
             }
         })
     }
 
-    /// Empties a node and returns the connectors it had.
+    /// Drains a node and returns the connectors that it had.
     pub(super) async fn drain(
         &self,
         caller: &Caller,
@@ -90,7 +92,7 @@ impl Admin {
         let had = roles(&scene, id);
         let others = scene.state.nodes().values().filter(|node| node.id != id);
         if !had.is_empty() && !others.into_iter().any(|node| scene.may_be_up(node.id) && !node.draining) {
-            let text = format!("no other node can take the work of {}: start or undrain one first", request.node);
+            let text = format!("no other node can take over from {}: start or undrain one first", request.node);
             return Err(precondition("NO_OTHER_NODE", text));
         }
         let command = Command::SetDraining { id, draining: true };
@@ -101,7 +103,7 @@ impl Admin {
         }
         let left = roles(&self.local_scene(), id).join(", ");
         Err(status::unfinished(format!(
-            "node {name} still holds: {left}; it goes on draining, see: wsctl cluster members; or take it back with: \
+            "node {name} is still draining and holds: {left}; follow it with: wsctl cluster members; or cancel with: \
              wsctl node undrain {name}",
             name = request.node
         )))
@@ -112,31 +114,33 @@ fn plan(scene: &Scene, request: &admin::FailoverConnectorRequest) -> Result<Move
     let name = &request.name;
     let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
     if connector.target != TargetState::Running {
-        let text = format!("connector {name} does not run; resume it with: wsctl connector resume {name}");
+        let text = format!("connector {name} is not running; resume it with: wsctl connector resume {name}");
         return Err(precondition("NOT_RUNNING", text));
     }
     let Some(from) = assignment(scene, &connector.writer) else {
-        return Err(precondition("UNASSIGNED", format!("connector {name} has no owner that could be replaced")));
+        return Err(precondition("UNASSIGNED", format!("connector {name} has no owner to fail over from")));
     };
     let to = match (request.to_node.as_str(), from.standby) {
         ("", Some(standby)) => standby,
         ("", None) if Condition::of(scene, connector).redundancy == Redundancy::Single => {
-            let text = format!("connector {name} has one subscription and no standby; name the node: --to-node NODE");
+            let text =
+                format!("connector {name} has one subscription and no standby; choose a node with --to-node NODE");
             return Err(precondition("SINGLE", text));
         }
         ("", None) => {
-            let text = format!("connector {name} has no standby now; start or undrain a node, or name one: --to-node");
+            let text =
+                format!("connector {name} has no standby; start or undrain a node, or choose one with --to-node");
             return Err(precondition("NO_STANDBY", text));
         }
         (named, _) => node_named(scene, named)?.id,
     };
     let target = scene.node_name(to);
     if to == from.owner {
-        let text = format!("node {target} owns connector {name} already, at epoch {}", from.epoch);
+        let text = format!("node {target} already owns connector {name}, at epoch {}", from.epoch);
         return Err(precondition("ALREADY_OWNER", text));
     }
     if !scene.may_be_up(to) {
-        return Err(precondition("NODE_DOWN", format!("node {target} does not answer; choose another one")));
+        return Err(precondition("NODE_DOWN", format!("node {target} is not responding; choose another one")));
     }
     if scene.state.nodes().get(&to).is_some_and(|node| node.draining) {
         let text = format!("node {target} is draining; undrain it first with: wsctl node undrain {target}");
@@ -155,7 +159,7 @@ fn assignment<'a>(scene: &'a Scene, writer: &WriterId) -> Option<&'a Assignment>
     scene.state.writers().get(writer)?.assignment.as_ref()
 }
 
-/// The new epoch, once the target itself reports that it delivers under it.
+/// Returns the new epoch once the target itself reports that it delivers under it.
 fn delivering(scene: &Scene, plan: &Move) -> Option<u64> {
     let now = assignment(scene, &plan.writer).filter(|now| now.owner == plan.to && now.epoch > plan.from.epoch)?;
     let epoch = scene.state.connectors().get(&plan.connector)?.epoch(now);
@@ -163,7 +167,7 @@ fn delivering(scene: &Scene, plan: &Move) -> Option<u64> {
     (report.is_of(Role::Owner, epoch) && report.delivering).then_some(epoch.0)
 }
 
-/// Who shares the writer, and runs.
+/// Returns the other running connectors that share the writer.
 fn neighbours<'a>(scene: &'a Scene, plan: &'a Move) -> impl Iterator<Item = &'a String> {
     let connectors =
         scene.state.writers().get(&plan.writer).map(|writer| writer.connectors.as_slice()).unwrap_or_default();
@@ -172,14 +176,14 @@ fn neighbours<'a>(scene: &'a Scene, plan: &'a Move) -> impl Iterator<Item = &'a 
     connectors.iter().filter(|name| **name != plan.connector).filter(runs)
 }
 
-/// Connectors with a role on the node, by name.
+/// Returns the names of the connectors for which the node is owner or standby.
 fn roles(scene: &Scene, id: NodeId) -> Vec<String> {
     let has_role = |now: &Assignment| now.owner == id || now.standby == Some(id);
     let writers = scene.state.writers().values().filter(|writer| writer.assignment.as_ref().is_some_and(has_role));
     writers.flat_map(|writer| writer.connectors.iter().cloned()).collect()
 }
 
-/// Nothing runs there any more: a node that is down has stopped everything.
+/// Whether no stream runs on the node. A node that is down counts as stopped.
 fn stopped(scene: &Scene, id: NodeId) -> bool {
     scene.node(id).is_none_or(|node| !node.up || node.report.streams.is_empty())
 }

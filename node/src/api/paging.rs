@@ -1,4 +1,4 @@
-//! Pages of the connector list: a token holds the last name given, so that a page stays right while others come and go.
+//! Pagination of the connector list. A token holds the last name returned, so pages stay correct as connectors change.
 
 use std::ops::Bound;
 
@@ -8,13 +8,13 @@ use super::status::invalid_field;
 
 const PAGE_SIZE_DEFAULT: usize = 50;
 const PAGE_SIZE_MAX: usize = 1_000;
-/// The form of the token; another form gets another letter.
+/// The version of the token format. A new format gets a new letter.
 const TOKEN_PREFIX: &str = "a";
 
-/// A page as asked for.
+/// A requested page.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Page {
-    /// Most items to give.
+    /// Maximum number of items.
     pub(super) size: usize,
     after: Option<String>,
 }
@@ -30,19 +30,19 @@ impl Page {
         let after = match page_token {
             "" => None,
             token => Some(decode(token).ok_or_else(|| {
-                invalid_field("page_token", "is not one that ListConnectors gave; start again without it")
+                invalid_field("page_token", "was not returned by ListConnectors; start again without it")
             })?),
         };
         Ok(Self { size, after })
     }
 
-    /// Where the page begins, for a range over names.
+    /// Returns the lower bound of the page, for a range over names.
     pub(super) fn start(&self) -> Bound<&str> {
         self.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded)
     }
 }
 
-/// The token of the page after `name`.
+/// Returns the token of the page that follows `name`.
 pub(super) fn token_after(name: &str) -> String {
     let hex: String = name.bytes().map(|byte| format!("{byte:02x}")).collect();
     format!("{TOKEN_PREFIX}{hex}")
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_carry_any_name_and_nothing_else_is_one() {
+    fn tokens_encode_any_name_and_malformed_ones_are_rejected() {
         for name in ["btc", "ü", "a b", "x".repeat(255).as_str()] {
             let page = Page::read(7, &token_after(name)).expect("own token");
             assert_eq!((page.size, page.start()), (7, Bound::Excluded(name)));

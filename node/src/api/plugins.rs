@@ -1,12 +1,12 @@
-//! What a configuration may name: the connector, and the transforms, predicates and converters of Kafka Connect that work in it. Both
-//! APIs list the same.
+//! The plugins that a configuration may name: the connector, and the supported transforms, predicates and converters of
+//! Kafka Connect. Both APIs return this list.
 
 use twinfeed_proto::admin::{Plugin, PluginKey};
 use twinfeed_transform::PluginKind;
 
 use crate::model::spec_keys::{self, CONNECTOR_CLASSES, KeyDefinition};
 
-/// What works beside the connector itself: full name and kind.
+/// Returns the class name and kind of every plugin except the connector.
 pub(super) fn beside_connector() -> impl Iterator<Item = (String, &'static str)> {
     twinfeed_transform::plugins().map(|(class, kind)| (class, kind_name(kind)))
 }

@@ -1,23 +1,23 @@
-//! Whether a connector can begin anew without an interruption, and when it had better not. Pure.
+//! Decides whether a connector can restart without a gap, and when a restart would lose messages. Pure.
 
 use twinfeed_proto::admin::ConnectorState;
 
 use super::condition::{Condition, STALL_SHOWN_MS_MIN, Scene};
 use crate::model::connector::{Connector, TargetState};
 
-/// How a connector begins anew.
+/// How a connector restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Restart {
-    /// The standby first, then the owner, after they have changed places.
+    /// The standby first, then the owner.
     Rolling,
-    /// Both: nothing is there that could be interrupted or forgotten, or nobody to go on meanwhile.
+    /// Both at once: there is nothing to interrupt or lose, or no standby to carry the stream.
     AtOnce,
 }
 
-/// Judges a restart that is not forced.
+/// Chooses how to carry out a restart that is not forced.
 ///
 /// # Errors
-/// Why it would lose messages, in words: the standby forgets what it holds when it begins anew, which nobody else may have.
+/// Why it would lose messages: a restarting standby discards its retained messages, which may be the only copy.
 pub(super) fn judge(scene: &Scene, connector: &Connector) -> Result<Restart, String> {
     let condition = Condition::of(scene, connector);
     let running = connector.target == TargetState::Running && condition.state != ConnectorState::Failed;
@@ -25,17 +25,21 @@ pub(super) fn judge(scene: &Scene, connector: &Connector) -> Result<Restart, Str
     let Some(standby) = now.standby else { return Ok(Restart::AtOnce) };
     let (owner_name, standby_name) = (scene.node_name(now.owner), scene.node_name(standby));
     if !scene.may_be_up(now.owner) {
-        return Err(format!("owner {owner_name} does not answer, and {standby_name} may hold what nobody else has"));
+        return Err(format!(
+            "owner {owner_name} is not responding, and {standby_name} may hold the only copy of some messages"
+        ));
     }
-    // One that is starting holds nothing yet.
+    // An owner that is still starting holds nothing yet.
     let Some(owner) = condition.owner else { return Ok(Restart::Rolling) };
     if owner.trouble.is_some() || owner.stalled_ms >= STALL_SHOWN_MS_MIN {
-        return Err(format!("{owner_name} waits for Kafka, and {standby_name} keeps what waits as well"));
+        return Err(format!(
+            "{owner_name} is waiting for Kafka, and {standby_name} holds the second copy of the pending messages"
+        ));
     }
     let standby_reads = condition.standby.is_some_and(|standby| standby.subscription.connected);
     match (owner.subscription.connected, standby_reads) {
         (true, _) => Ok(Restart::Rolling),
-        (false, true) => Err(format!("only {standby_name} reads the feed now")),
+        (false, true) => Err(format!("only {standby_name} is reading the feed")),
         (false, false) if owner.unacked_records + owner.retained_frames > 0 => Ok(Restart::Rolling),
         (false, false) => Ok(Restart::AtOnce),
     }

@@ -1,5 +1,5 @@
-//! The one table from this node's errors and outcomes to gRPC statuses. Every status carries an `ErrorInfo` of domain
-//! `twinfeed.dev` whose reason is stable across versions, so that clients never read the text.
+//! Maps this node's errors and outcomes to gRPC statuses. Every status carries an `ErrorInfo` with the domain
+//! `twinfeed.dev` and a reason that is stable across versions, so that clients need not parse the text.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -13,10 +13,10 @@ use crate::{
 };
 
 const DOMAIN: &str = "twinfeed.dev";
-/// An election is over by then.
+/// The suggested retry delay, long enough for an election.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// What a request is about, as `ResourceInfo` names it.
+/// The resource that a request is about, as in `ResourceInfo`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Subject<'a> {
     pub(super) kind: &'static str,
@@ -33,7 +33,7 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// Why the cluster could not take or confirm a command.
+/// Converts the error of a command that the cluster could not accept or confirm.
 pub(super) fn of_error(error: &raft::Error) -> Status {
     use raft::Error;
     let text = error.to_string();
@@ -47,15 +47,15 @@ pub(super) fn of_error(error: &raft::Error) -> Status {
         }
         Error::Refused { .. } => precondition("REFUSED", text),
         Error::Io { .. } | Error::Damaged { .. } | Error::Fatal { .. } => {
-            // Paths and damage are for this node's log, not for whoever calls.
+            // Paths and details of the damage belong in this node's log, not in the response.
             tracing::error!(error = %text, "admin.node_failed");
             let details = info("NODE_FAILED", []);
-            Status::with_error_details(Code::Internal, "this node has failed; ask another one", details)
+            Status::with_error_details(Code::Internal, "this node has failed; use another node", details)
         }
     }
 }
 
-/// Why somebody was not let in, or not let do it: the first is for whoever has no token, or a wrong one, the second needs another role.
+/// Converts a denial: UNAUTHENTICATED for missing or bad credentials, PERMISSION_DENIED for a missing permission.
 pub(super) fn of_denial(denial: &Denial) -> Status {
     let mut details = info(denial.reason(), []);
     let code = match denial {
@@ -71,7 +71,7 @@ pub(super) fn of_denial(denial: &Denial) -> Status {
     Status::with_error_details(code, denial.to_string(), details)
 }
 
-/// The revision of a command that was done, or why it was not.
+/// Returns the revision of a command that was applied, or the reason why it was not.
 pub(super) fn of_outcome(outcome: Outcome, subject: Subject<'_>) -> Result<u64, Status> {
     match outcome {
         Outcome::Done { revision } => Ok(revision),
@@ -79,7 +79,8 @@ pub(super) fn of_outcome(outcome: Outcome, subject: Subject<'_>) -> Result<u64, 
         Outcome::NotFound { .. } => Err(not_found(subject)),
         Outcome::Conflict { expected, actual } => Err(conflict(subject, expected, actual)),
         Outcome::RequestReused { request_id } => {
-            let text = format!("{request_id} was used for another command, and nothing was done: send a new UUID");
+            let text =
+                format!("{request_id} was already used for a different command, so nothing was done: send a new UUID");
             Err(invalid_field("request_id", &text))
         }
         Outcome::Refused { why } => Err(precondition("REFUSED", why)),
@@ -95,20 +96,20 @@ pub(super) fn not_found(subject: Subject<'_>) -> Status {
 pub(super) fn already_exists(subject: Subject<'_>) -> Status {
     let mut details = info("ALREADY_EXISTS", []);
     details.set_resource_info(subject.kind, subject.name, "", "");
-    let text = format!("{} {:?} exists already", subject.kind, subject.name);
+    let text = format!("{} {:?} already exists", subject.kind, subject.name);
     Status::with_error_details(Code::AlreadyExists, text, details)
 }
 
 pub(super) fn conflict(subject: Subject<'_>, expected: u64, actual: u64) -> Status {
     let details = info("ETAG_MISMATCH", [("expected", expected.to_string()), ("actual", actual.to_string())]);
     let text = format!(
-        "{} {:?} has changed meanwhile: it is at etag {actual}, not {expected}; read it again and repeat the change",
+        "{} {:?} has changed in the meantime: its etag is {actual}, not {expected}; read it again and retry",
         subject.kind, subject.name
     );
     Status::with_error_details(Code::Aborted, text, details)
 }
 
-/// The present state does not allow it; the text says why and what to do.
+/// An error for a request that the current state does not allow. `text` explains why, and what to do.
 pub(super) fn precondition(reason: &'static str, text: impl Into<String>) -> Status {
     let text = text.into();
     let mut details = info(reason, []);
@@ -116,7 +117,7 @@ pub(super) fn precondition(reason: &'static str, text: impl Into<String>) -> Sta
     Status::with_error_details(Code::FailedPrecondition, text, details)
 }
 
-/// Every field that is wrong, at once.
+/// An error that lists all invalid fields.
 pub(super) fn invalid_fields(what: &str, fields: impl IntoIterator<Item = (String, String)>) -> Status {
     let mut details = info("INVALID", []);
     for (field, description) in fields {
@@ -125,12 +126,12 @@ pub(super) fn invalid_fields(what: &str, fields: impl IntoIterator<Item = (Strin
     Status::with_error_details(Code::InvalidArgument, what, details)
 }
 
-/// One request field that is wrong.
+/// An error for one invalid request field.
 pub(super) fn invalid_field(field: &str, description: &str) -> Status {
     invalid_fields(&format!("invalid {field}: {description}"), [(field.to_owned(), description.to_owned())])
 }
 
-/// Every configuration key that is wrong.
+/// An error that lists all invalid configuration keys.
 pub(super) fn invalid_config(name: &str, errors: Vec<FieldError>) -> Status {
     let fields = errors.into_iter().map(|error| {
         let field = if error.key == "name" { error.key } else { format!("config.{}", error.key) };
@@ -140,12 +141,12 @@ pub(super) fn invalid_config(name: &str, errors: Vec<FieldError>) -> Status {
     invalid_fields(&format!("invalid configuration for connector {name:?}"), fields)
 }
 
-/// The cluster accepted the wish but did not get there in time.
+/// An error for a request that the cluster accepted but did not complete in time.
 pub(super) fn unfinished(text: impl Into<String>) -> Status {
     Status::with_error_details(Code::DeadlineExceeded, text, info("NOT_FINISHED", []))
 }
 
-/// This node cannot help now; another one, or a later try, can.
+/// An error for a request that may succeed later or on another node.
 pub(super) fn unavailable(reason: &'static str, text: impl Into<String>) -> Status {
     let mut details = info(reason, []);
     details.set_retry_info(Some(RETRY_DELAY));
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn raft_errors_tell_no_effect_from_unknown_effect() {
+    fn raft_errors_distinguish_no_effect_from_unknown_effect() {
         for (error, code, why) in [
             (raft::Error::NoLeader { waited_ms: 1 }, Code::Unavailable, "NO_LEADER"),
             (raft::Error::Unknown { request_id: "x".into() }, Code::DeadlineExceeded, "OUTCOME_UNKNOWN"),
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn outcomes_are_answers_with_their_subject() {
+    fn outcomes_become_statuses_that_name_their_subject() {
         let subject = Subject::connector("btc");
         assert_eq!(of_outcome(Outcome::Done { revision: 7 }, subject).ok(), Some(7));
         for (outcome, code, why) in [

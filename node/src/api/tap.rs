@@ -1,4 +1,4 @@
-//! What a node reads of a feed, shown to whoever listens in: where it reads at all, as long as it does.
+//! `TapConnector`: streams the messages that this node reads from a feed, for as long as it reads that feed.
 
 use std::sync::Arc;
 
@@ -23,9 +23,9 @@ use crate::{
     taps::Tap,
 };
 
-/// Of one message; who needs all of a larger one finds it in the topic.
+/// Payloads are truncated to this size. The topic has the full message.
 const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
-/// Of one answer: half of the least that `limits.admin_message_bytes_max` can be.
+/// Maximum size of one response: half of the minimum of `limits.admin_message_bytes_max`.
 const ANSWER_BYTES_MAX: usize = 512 * 1024;
 
 /// A connector that this node reads.
@@ -34,14 +34,15 @@ pub(super) struct Reads {
     node: NodeId,
 }
 
-/// Finds out whether the node of this scene reads the connector's feed.
+/// Checks that this node reads the connector's feed.
 ///
 /// # Errors
-/// NOT_FOUND; FAILED_PRECONDITION with where it is read, or how to run it.
+/// NOT_FOUND, or FAILED_PRECONDITION naming the nodes that read it or the command that starts it.
 pub(super) fn reads_here(scene: &Scene, name: &str) -> Result<Reads, Status> {
     let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
     if connector.target != TargetState::Running {
-        let text = format!("{name} does not run, so nothing is read; run it with: wsctl connector resume {name}");
+        let text =
+            format!("{name} is not running, so there is nothing to tap; start it with: wsctl connector resume {name}");
         return Err(status::precondition("NOT_RUNNING", text));
     }
     let (node, readers) = (scene.raft.node_id, readers(&scene.state, name));
@@ -50,19 +51,19 @@ pub(super) fn reads_here(scene: &Scene, name: &str) -> Result<Reads, Status> {
     }
     let names: Vec<String> = readers.into_iter().map(|id| scene.node_name(id)).collect();
     let text = match names.as_slice() {
-        [] => format!("no node reads {name} now"),
-        names => format!("{} does not read {name}; {} does", scene.node_name(node), names.join(" and ")),
+        [] => format!("no node is reading {name}"),
+        names => format!("{} does not read {name}; it is read by {}", scene.node_name(node), names.join(" and ")),
     };
     Err(status::precondition("READ_ELSEWHERE", text))
 }
 
-/// Ends when the node does not read it any more.
+/// Completes when this node no longer reads the feed.
 pub(super) async fn reads_no_more(mut state: watch::Receiver<Arc<State>>, reads: Reads) {
     let is_over = |state: &Arc<State>| {
         let runs = state.connectors().get(&reads.name).is_some_and(|now| now.target == TargetState::Running);
         !runs || !readers(state, &reads.name).contains(&reads.node)
     };
-    // An error means that the node stops.
+    // An error means that the node is stopping.
     let _ = state.wait_for(is_over).await;
 }
 
@@ -77,7 +78,7 @@ fn readers(state: &State, name: &str) -> Vec<NodeId> {
     [Some(now.owner), standby, reserve].into_iter().flatten().collect()
 }
 
-/// What the tap sees, in answers that every client accepts.
+/// Streams the tapped messages, in responses small enough for every client.
 pub(super) fn messages(mut tap: Tap) -> impl Stream<Item = Result<TapConnectorResponse, Status>> {
     async_stream::stream! {
         loop {
@@ -86,7 +87,7 @@ pub(super) fn messages(mut tap: Tap) -> impl Stream<Item = Result<TapConnectorRe
             let mut bytes = 0;
             for frame in &read.frames {
                 let message = shown(frame, read.is_stand_in);
-                // Of short messages most is what stands around them.
+                // Count the encoded size: for short messages it is mostly overhead.
                 let length = message.encoded_len();
                 if bytes + length > ANSWER_BYTES_MAX {
                     bytes = 0;

@@ -1,5 +1,5 @@
-//! `WatchConnectors`: the present connectors, then every change of a configuration, a state or a role. Counters alone
-//! are no change: they move with every message.
+//! `WatchConnectors`: the current connectors, then every change of a configuration, state or role. Counters do not count
+//! as changes, because they move with every message.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -11,12 +11,12 @@ use twinfeed_proto::admin::{Connector, ConnectorStatus, WatchConnectorsResponse,
 use super::{admin::Admin, condition::Scene, convert, status::unavailable};
 use crate::access::Principal;
 
-/// Tells an idle watcher that the stream lives.
+/// Interval of the bookmarks that show an idle watcher that the stream is alive.
 const BOOKMARK_EVERY: Duration = Duration::from_secs(10);
-/// Three of the longest default elections: a watch on a node that is cut off must end, not hang.
+/// Three times the longest default election: a watch on a partitioned node must end rather than hang.
 const LEADERLESS_MAX: Duration = Duration::from_millis(2_400);
 
-/// Changes of what the watcher may see, as they happen. It ends with UNAVAILABLE when the cluster is without a leader for long.
+/// Streams the changes that the watcher may see. Ends with UNAVAILABLE after `LEADERLESS_MAX` without a leader.
 pub(super) fn connectors(
     admin: Admin,
     watcher: Arc<Principal>,
@@ -60,7 +60,7 @@ pub(super) fn connectors(
     }
 }
 
-/// What a watcher that was told `told` does not know yet.
+/// Returns the changes since `told`, the connectors as last sent to the watcher, and updates it.
 fn differences(
     told: &mut BTreeMap<String, Connector>,
     scene: &Scene,

@@ -1,7 +1,7 @@
-//! Connectors in Connect's words: their configuration, their tasks and their states. Pure.
+//! Connectors in Kafka Connect's response format: configuration, tasks and states. Pure.
 //!
-//! A connector here is one stream, read twice. Its owner is task 0. Who asks for a second task with `tasks.max` sees the
-//! second subscription as task 1, so that pages made for Connect show it.
+//! A connector here is one stream with two subscriptions. The owner is task 0. If `tasks.max` is above 1, the secondary
+//! subscription appears as task 1, so that UIs for Connect show it.
 
 use serde::Serialize;
 use twinfeed_proto::admin::ConnectorState;
@@ -55,7 +55,7 @@ pub(super) struct TaskState {
     part: Part,
 }
 
-/// Where something runs, and how it is.
+/// The state and worker of a connector or task.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct Part {
     state: &'static str,
@@ -74,7 +74,7 @@ impl Info {
     }
 }
 
-/// What was sent, and the name, which Connect adds.
+/// Returns the submitted configuration plus `name`, as Connect does.
 pub(super) fn config(connector: &Connector) -> Config {
     let mut config = echoed_config(&connector.config);
     config.insert("name".to_owned(), connector.name.clone());
@@ -96,7 +96,7 @@ impl StateInfo {
         }
     }
 
-    /// The same a moment later, when all of it begins anew.
+    /// Marks the connector and all its tasks as restarting.
     pub(super) fn restarting(mut self) -> Self {
         self.connector.state = RESTARTING;
         self.tasks.iter_mut().for_each(|task| task.part.state = RESTARTING);
@@ -113,10 +113,10 @@ fn part(scene: &Scene, state: &'static str, node: Option<NodeId>, trace: String)
     Part { state, worker_id: address.unwrap_or_default(), version: VERSION, trace }
 }
 
-/// Connect has six words, and tools know no other.
+/// Maps to Connect's six states, the only ones that its tools know.
 fn connector_state(state: ConnectorState) -> &'static str {
     match state {
-        // The connector is there; its task is what begins.
+        // In Connect's model the connector is running, and only its task is starting.
         ConnectorState::Running | ConnectorState::Starting => RUNNING,
         ConnectorState::Paused => "PAUSED",
         ConnectorState::Stopped => "STOPPED",
@@ -126,7 +126,7 @@ fn connector_state(state: ConnectorState) -> &'static str {
 }
 
 fn tasks(scene: &Scene, connector: &Connector, condition: &Condition<'_>) -> Vec<TaskState> {
-    // One that is stopped has no tasks, and one that was created paused has none yet.
+    // A stopped connector has no tasks, and one that was created paused has none yet.
     let is_as_created =
         connector.revision == connector.configured && connector.updated_at_ms == connector.created_at_ms;
     if connector.target == TargetState::Stopped
@@ -134,7 +134,7 @@ fn tasks(scene: &Scene, connector: &Connector, condition: &Condition<'_>) -> Vec
     {
         return Vec::new();
     }
-    // Connect calls a task RUNNING from its first moment, and strict clients know no word for less.
+    // Connect reports a task as RUNNING from the start, and strict clients reject any other state for that.
     let is_tried_again = condition.state == ConnectorState::Starting && !condition.is_on_its_way();
     let state = if is_tried_again { RESTARTING } else { connector_state(condition.state) };
     let why = if state == RUNNING { String::new() } else { condition.message.clone() };

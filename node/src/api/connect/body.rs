@@ -1,4 +1,4 @@
-//! What a request says in its body, read as Connect reads it: numbers and booleans of a configuration become texts.
+//! Request bodies, parsed as Connect does: numbers and booleans in a configuration become strings.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::model::connector::{Config, TargetState};
 
 const NULL: &str = "Null value can not be supplied as the configuration value.";
 
-/// As sent: texts, numbers and booleans, or null for a key that is to go.
+/// Raw configuration values: strings, numbers, booleans, or null to remove a key.
 pub(super) type Values = BTreeMap<String, Box<RawValue>>;
 
 /// The body of `POST /connectors`.
@@ -29,20 +29,20 @@ pub(super) struct Creation {
 }
 
 impl Creation {
-    /// Running, where nothing is said.
+    /// Returns the initial state, which defaults to running.
     pub(super) fn target(&self) -> Result<TargetState, Refusal> {
         match self.initial_state.as_deref().map(str::to_ascii_uppercase).as_deref() {
             None | Some("RUNNING") => Ok(TargetState::Running),
             Some("PAUSED") => Ok(TargetState::Paused),
             Some("STOPPED") => Ok(TargetState::Stopped),
             Some(other) => {
-                Err(Refusal::bad_request(format!("initial_state is RUNNING, PAUSED or STOPPED, and not {other}")))
+                Err(Refusal::bad_request(format!("initial_state must be RUNNING, PAUSED or STOPPED, not {other}")))
             }
         }
     }
 }
 
-/// Reads a JSON body of at most so many bytes.
+/// Reads a JSON body of at most `bytes_max` bytes.
 pub(super) async fn read(headers: &HeaderMap, body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {
     let kind = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
     if !kind.split(';').next().unwrap_or_default().trim().eq_ignore_ascii_case("application/json") {
@@ -50,21 +50,21 @@ pub(super) async fn read(headers: &HeaderMap, body: Body, bytes_max: usize) -> R
     }
     to_bytes(body, bytes_max)
         .await
-        .map_err(|_| Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("a request has at most {bytes_max} bytes")))
+        .map_err(|_| Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("the request body exceeds {bytes_max} bytes")))
 }
 
-/// Parses a body; the error says where it is wrong.
+/// Parses a body. The error includes the position of the problem.
 pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
-    serde_json::from_slice(body).map_err(|error| Refusal::bad_request(format!("the body cannot be read: {error}")))
+    serde_json::from_slice(body).map_err(|error| Refusal::bad_request(format!("invalid request body: {error}")))
 }
 
-/// A whole configuration: no key without a value.
+/// Converts a complete configuration, in which null is not allowed.
 pub(super) fn config(values: &Values) -> Result<Config, Refusal> {
     let texts = texts(values)?.into_iter().map(|(key, text)| Some((key, text?)));
     texts.collect::<Option<Config>>().ok_or_else(|| Refusal::invalid(&[NULL.to_owned()]))
 }
 
-/// Each value as a text, and None for null.
+/// Converts each value to a string, and null to `None`.
 pub(super) fn texts(values: &Values) -> Result<BTreeMap<String, Option<String>>, Refusal> {
     let texts = values.iter().map(|(key, value)| {
         let raw = value.get();
@@ -72,7 +72,7 @@ pub(super) fn texts(values: &Values) -> Result<BTreeMap<String, Option<String>>,
             Some(b'n') => None,
             Some(b'"') => Some(parse(raw.as_bytes())?),
             Some(b'{' | b'[') => {
-                let text = format!("the value of {key} is neither a text nor a number nor a boolean");
+                let text = format!("the value of {key} must be a string, a number or a boolean");
                 return Err(Refusal::bad_request(text));
             }
             _ => Some(raw.to_owned()),
@@ -87,15 +87,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scalars_become_the_texts_that_they_were_written_as() {
+    fn scalars_become_strings_as_written() {
         let values: Values = parse(br#"{"a":1,"b":1.50,"c":true,"d":"x\ny","e":1e3}"#).expect("JSON");
-        let config = config(&values).expect("texts");
+        let config = config(&values).expect("strings");
         let pairs: Vec<(&str, &str)> = config.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
         assert_eq!(pairs, [("a", "1"), ("b", "1.50"), ("c", "true"), ("d", "x\ny"), ("e", "1e3")]);
     }
 
     #[test]
-    fn null_removes_a_key_and_is_no_value() {
+    fn null_removes_a_key_and_is_not_a_value() {
         let values: Values = parse(br#"{"a":null}"#).expect("JSON");
         assert_eq!(texts(&values).expect("a key"), [("a".to_owned(), None)].into());
         assert!(config(&values).is_err());
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_creation_has_no_other_fields() {
+    fn a_create_request_rejects_unknown_fields() {
         assert!(parse::<Creation>(br#"{"name":"c","config":{},"bogus":1}"#).is_err());
         let creation: Creation = parse(br#"{"name":"c","config":{},"initial_state":"paused"}"#).expect("valid");
         assert_eq!(creation.target().ok(), Some(TargetState::Paused));

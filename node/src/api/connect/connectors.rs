@@ -1,4 +1,4 @@
-//! `/connectors`: what Connect's clients do with connectors, done by the admin API.
+//! `/connectors`: Connect's connector operations, implemented with the admin API.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -32,12 +32,12 @@ use crate::{
 };
 
 const TASK_CLASS: &str = "io.conduktor.connect.websocket.WebSocketSourceTask";
-/// Connect's words for a connector that keeps its offsets elsewhere; a feed has none at all.
+/// Connect's message for a connector that manages its offsets externally. A feed has no offsets at all.
 const OFFSETS_RESET: &str = "The Connect framework-managed offsets for this connector have been reset successfully. However, if this \
      connector manages offsets externally, they will need to be manually reset in the system that the connector uses.";
-/// What a name in a path has to have encoded: all but the unreserved letters of RFC 3986.
+/// Characters to percent-encode in a path segment: all but the unreserved characters of RFC 3986.
 const NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-/// How long a restart may take to be seen.
+/// Timeout for a restart to take effect.
 const DEADLINE: Duration = Duration::from_secs(10);
 
 #[derive(Deserialize)]
@@ -94,7 +94,7 @@ impl Connect {
         let location = format!("{scheme}://{host}/connectors/{}", utf8_percent_encode(name, NAME));
         let scene = self.scene().await?;
         let mut info = Info::of(&scene, self.found(&scene, name)?);
-        // As a distributed Connect answers: the connector as it was stored, before any task began.
+        // Like distributed Connect, return the connector as stored, before any task has started.
         info.tasks.clear();
         Ok((StatusCode::CREATED, [(header::LOCATION, location)], ok(&info)).into_response())
     }
@@ -109,7 +109,7 @@ impl Connect {
         Ok(ok(&answers::config(self.found(&scene, name)?)))
     }
 
-    /// The whole new configuration; the connector is made if it is not there.
+    /// Replaces the whole configuration, and creates the connector if it does not exist.
     pub(super) async fn put_config(&self, name: &str, headers: &HeaderMap, body: &[u8]) -> Answer {
         let name = name.trim();
         let config = body::config(&body::parse::<Values>(body)?)?;
@@ -120,7 +120,7 @@ impl Connect {
         if is_there { self.info(name).await } else { self.created(name, headers).await }
     }
 
-    /// A JSON merge patch: keys with null go.
+    /// Applies a JSON merge patch: null removes a key.
     pub(super) async fn patch_config(&self, name: &str, body: &[u8]) -> Answer {
         let patch = body::texts(&body::parse::<Values>(body)?)?;
         let scene = self.scene().await?;
@@ -224,7 +224,7 @@ impl Connect {
         }
     }
 
-    /// A connector is one stream: a task begins anew with it.
+    /// Restarts the whole connector, since it is a single stream.
     pub(super) async fn restart_task(&self, name: &str, task: u32) -> Answer {
         let scene = self.scene().await?;
         let connector =
@@ -247,11 +247,11 @@ impl Connect {
             request.set_timeout(DEADLINE);
             self.admin.restart_connector(request)
         };
-        // While a restart goes on, a second one would interrupt what the first does not: it waits.
+        // A second restart could interrupt the subscription that carries the stream during the first, so it waits.
         held_while(&[Code::Unavailable, Code::FailedPrecondition], restart).await.map(drop)
     }
 
-    /// Those that the present owner has written to; a connector that nobody knows has none.
+    /// Lists the topics that the current owner has written to. An unknown connector has none.
     pub(super) async fn topics(&self, name: &str) -> Answer {
         self.reaches(name)?;
         let scene = self.scene().await?;
@@ -259,7 +259,7 @@ impl Connect {
         Ok(ok(&json!({name: {"topics": topics}})))
     }
 
-    /// A feed cannot be read again from an earlier place.
+    /// Returns no offsets: a feed cannot be replayed from an earlier position.
     pub(super) async fn offsets(&self, name: &str) -> Answer {
         let scene = self.scene().await?;
         self.found(&scene, name)?;
@@ -272,7 +272,7 @@ impl Connect {
             return Err(Refusal::bad_request("Partitions / offsets need to be provided for an alter offsets request"));
         }
         self.only_stopped(name).await?;
-        Err(Refusal::bad_request("a WebSocket feed has no offsets: what it sent cannot be asked for again"))
+        Err(Refusal::bad_request("a WebSocket feed has no offsets, because it cannot be replayed"))
     }
 
     pub(super) async fn reset_offsets(&self, name: &str) -> Answer {
@@ -297,7 +297,7 @@ impl Connect {
         connector.ok_or_else(|| Refusal::not_found(format!("Connector {name} not found")))
     }
 
-    /// Refuses a configuration in Connect's words, and in its order: the name, the class, then everything else at once.
+    /// Validates a configuration with Connect's messages and in its order: the name, the class, then all other keys.
     fn checked(&self, name: &str, config: Config) -> Result<Config, Refusal> {
         if let Some(inside) = config.get("name").filter(|inside| inside.trim() != name) {
             let text =
@@ -318,14 +318,14 @@ impl Connect {
         if lines.is_empty() { Ok(config) } else { Err(Refusal::invalid(&lines)) }
     }
 
-    /// Everything that is wrong with a configuration, as Connect says it.
+    /// Returns all errors of a configuration, worded as in Connect.
     pub(super) fn errors(&self, name: &str, config: &Config) -> Vec<FieldError> {
         let mut errors = self.admin.judge(name, config).err().unwrap_or_default();
         errors.retain(|error| error.key != "name");
         if let Some(why) = name_error(name) {
             errors.insert(0, FieldError { key: "name".to_owned(), message: why, hint: String::new() });
         }
-        // The connector's own check speaks besides that of the framework.
+        // In Connect, the connector's own validator reports this in addition to the framework's.
         let missing =
             errors.iter().position(|error| error.key == WEBSOCKET_URL && error.message.starts_with("Missing"));
         if let Some(at) = missing {
@@ -336,7 +336,7 @@ impl Connect {
     }
 }
 
-/// Kafka's own sentences stay as they are: tools compare them.
+/// Formats an error. Kafka's own messages get no hint, because tools compare them.
 pub(super) fn line(error: &FieldError) -> String {
     let is_kafkas = ["Invalid value", "Missing required"].iter().any(|begin| error.message.starts_with(begin));
     if is_kafkas || error.hint.is_empty() {

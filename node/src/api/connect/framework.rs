@@ -1,7 +1,7 @@
-//! Keys of Connect's framework as it describes them itself (4.3.0): pages build their forms from group, order and width.
-//! What a key does here says `model`, or the sentence beside it.
+//! The keys of the Connect framework, as Connect 4.3.0 describes them: UIs build their forms from group, order and width.
+//! A key's effect in Twinfeed is documented in `model`, or in its `doc` here.
 
-/// One key. Its type is Kafka's name of it.
+/// One framework key. `kind` is Kafka's name for its type.
 pub(super) struct FrameworkKey {
     pub(super) name: &'static str,
     pub(super) kind: &'static str,
@@ -11,7 +11,7 @@ pub(super) struct FrameworkKey {
     pub(super) order: i32,
     pub(super) width: &'static str,
     pub(super) display_name: &'static str,
-    /// Empty where `model` has one.
+    /// Empty if `model` documents the key.
     pub(super) doc: &'static str,
 }
 
@@ -49,35 +49,35 @@ pub(super) const FRAMEWORK_KEYS: [FrameworkKey; 20] = [
         ("CLASS", Some(STRING_CONVERTER)),
         (COMMON, 6),
         ("SHORT", "Key converter class"),
-        "Makes the bytes of a record's key.",
+        "Converter that serialises record keys.",
     ),
     key(
         "value.converter",
         ("CLASS", Some(STRING_CONVERTER)),
         (COMMON, 8),
         ("SHORT", "Value converter class"),
-        "Makes the bytes of a record's value.",
+        "Converter that serialises record values.",
     ),
     key(
         "header.converter",
         ("CLASS", Some(HEADER_CONVERTER)),
         (COMMON, 10),
         ("SHORT", "Header converter class"),
-        "Makes the bytes of a record's headers.",
+        "Converter that serialises record headers.",
     ),
     key(
         "transforms",
         ("LIST", Some("")),
         ("Transforms", 12),
         ("LONG", "Transforms"),
-        "Aliases of the transforms, in their order.",
+        "Aliases of the transforms, in the order in which they are applied.",
     ),
     key(
         "predicates",
         ("LIST", Some("")),
         ("Predicates", 13),
         ("LONG", "Predicates"),
-        "Aliases of the predicates that transforms name.",
+        "Aliases of the predicates that transforms refer to.",
     ),
     key("config.action.reload", ("STRING", Some("restart")), (COMMON, 14), ("MEDIUM", "Reload Action"), ""),
     important(
@@ -128,6 +128,6 @@ pub(super) const FRAMEWORK_KEYS: [FrameworkKey; 20] = [
     key("offsets.storage.topic", ("STRING", None), ("offsets.topic", 1), ("LONG", "Offsets topic"), ""),
 ];
 
-/// Connect's names of its groups, in its order.
+/// Connect's group names, in its order.
 pub(super) const GROUPS: [&str; 7] =
     [COMMON, "Transforms", "Predicates", ERRORS, "Topic Creation", EXACTLY_ONCE, "offsets.topic"];

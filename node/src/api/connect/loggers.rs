@@ -1,4 +1,4 @@
-//! `/admin/loggers`: what this node logs, or every node, changed while it runs.
+//! `/admin/loggers`: reads and changes log levels at run time, on this node or on all nodes.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ impl Connect {
         logger.map(|logger| ok(&shown(logger))).ok_or_else(|| Refusal::not_found(format!("Logger {name} not found.")))
     }
 
-    /// Answers with the loggers that it changed: none, for a name that only Connect has. Of the whole cluster it names none.
+    /// Returns the loggers that changed: none for a name that only Connect has. With cluster scope the response has no body.
     pub(super) async fn set_level(&self, name: &str, query: &[(String, String)], body: &[u8]) -> Answer {
         let Wanted { level } = body::parse(body)?;
         let level =

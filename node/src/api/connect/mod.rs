@@ -1,6 +1,6 @@
-//! Kafka Connect's REST API, for the tools that speak it. It translates: what is asked goes to the admin API beside it, and
-//! its answers back into Connect's words. Any node serves it. What it answers otherwise than Kafka Connect 4.3, and why,
-//! stands in docs/connect-rest.md. The status page is served beside it, on the same listener.
+//! The Kafka Connect REST API, for existing tools. It translates requests into admin API calls, and the results into
+//! Connect's format. Every node serves it. docs/connect-rest.md lists the differences from Kafka Connect 4.3 and their
+//! reasons. The status page is served on the same listener.
 
 mod answers;
 mod body;
@@ -38,17 +38,17 @@ use super::{
     page::{self, Page},
 };
 
-/// The release whose contract is kept. Tools read it from `GET /` to know what they may ask.
+/// The Connect release whose API is implemented. Tools read it from `GET /` to detect features.
 const KAFKA_VERSION: &str = "4.3.0";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// An election is waited for: tools give up at a 409, or repeat it for ever.
+/// How long a request waits for an election: on a 409, tools either give up or retry forever.
 const PATIENCE: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(100);
-/// What workers of Connect sign their requests to each other with. One that has it finds nothing here: nodes speak another protocol.
+/// The header with which Connect workers sign internal requests. Those are not served: nodes use their own protocol.
 const SIGNATURE: &str = "x-connect-authorization";
 
 type Answer = Result<Response, Refusal>;
-/// Asks Kafka for the id of its cluster; blocks, for a moment at most.
+/// Fetches the Kafka cluster id. Blocks briefly.
 pub type AskClusterId = Arc<dyn Fn() -> Option<String> + Send + Sync>;
 
 /// The REST API of this node. Cheap to clone.
@@ -56,24 +56,24 @@ pub type AskClusterId = Arc<dyn Fn() -> Option<String> + Send + Sync>;
 pub struct Connect {
     admin: Admin,
     guard: Guard,
-    /// Who has asked, while a request is answered.
+    /// The caller of the request being handled.
     caller: Option<Caller>,
     is_protected: bool,
     ask_cluster_id: AskClusterId,
-    /// Of Kafka; it never changes.
+    /// The Kafka cluster id, cached because it never changes.
     cluster_id: Arc<OnceCell<String>>,
 }
 
 impl Connect {
-    /// Translates to `admin`, for those whom `guard` lets in.
+    /// Creates the REST API on top of `admin`, with `guard` for access control.
     pub fn new(admin: Admin, guard: Guard, ask_cluster_id: AskClusterId) -> Self {
         Self { admin, guard, caller: None, is_protected: false, ask_cluster_id, cluster_id: Arc::default() }
     }
 
-    /// Serves until `stop` fires; open requests are answered first.
+    /// Serves until `stop` fires, and then completes the requests in flight.
     ///
     /// # Errors
-    /// When the listener fails for good.
+    /// When the listener fails permanently.
     pub async fn serve(self, listener: Listener, stop: CancellationToken) -> io::Result<()> {
         let router = Router::new().fallback(answer).with_state(self);
         let service = router.into_make_service_with_connect_info::<From>();
@@ -158,13 +158,13 @@ impl Connect {
         let asked = self.cluster_id.get_or_try_init(|| async move {
             tokio::task::spawn_blocking(move || ask()).await.ok().flatten().ok_or(())
         });
-        // Without a broker that answers there is none to name.
+        // The id is empty while no broker is reachable.
         let kafka_cluster_id = asked.await.map(String::as_str).unwrap_or_default();
         let version = format!("{KAFKA_VERSION}+twinfeed.{VERSION}");
         ok(&json!({"version": version, "commit": "unknown", "kafka_cluster_id": kafka_cluster_id}))
     }
 
-    /// A call of the admin API, by whoever has asked.
+    /// Builds an admin API request on behalf of the current caller.
     fn call<T>(&self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
         if let Some(caller) = &self.caller {
@@ -173,20 +173,22 @@ impl Connect {
         request
     }
 
-    /// Whether a connector is for whoever has asked, be there one of that name or not.
+    /// Checks that the caller may access a connector, whether or not it exists.
     fn reaches(&self, name: &str) -> Result<(), Refusal> {
-        let caller =
-            self.caller.as_ref().ok_or_else(|| Refusal::from(Status::internal("this call came past the guard")))?;
+        let caller = self
+            .caller
+            .as_ref()
+            .ok_or_else(|| Refusal::from(Status::internal("internal error: the call bypassed authentication")))?;
         Ok(caller.principal.may_reach(name)?)
     }
 
-    /// What is true now, once somebody leads.
+    /// Returns a linearizable snapshot, waiting for a leader if necessary.
     async fn scene(&self) -> Result<Scene, Refusal> {
         held(|| self.admin.confirmed_scene()).await
     }
 }
 
-/// All requests and answers, for tools that read OpenAPI.
+/// The OpenAPI description of this API.
 const CONTRACT: &str = include_str!("openapi.json");
 
 fn contract() -> Response {
@@ -207,12 +209,12 @@ async fn answer(
     connect.respond(request, &peer).await.unwrap_or_else(IntoResponse::into_response)
 }
 
-/// Asks again while nobody leads, for as long as tools wait. Changes carry a request id: repeated, they happen once.
+/// Retries while there is no leader, up to `PATIENCE`. Changes carry a request id, so a retry applies them only once.
 async fn held<T, F: Future<Output = Result<T, Status>>>(ask: impl FnMut() -> F) -> Result<T, Refusal> {
     held_while(&[Code::Unavailable], ask).await
 }
 
-/// The same for as long as one of these is answered.
+/// Retries while the call fails with one of the `passing` codes, up to `PATIENCE`.
 async fn held_while<T, F: Future<Output = Result<T, Status>>>(
     passing: &[Code],
     mut ask: impl FnMut() -> F,
@@ -232,7 +234,7 @@ fn ok(body: &impl Serialize) -> Response {
     Json(body).into_response()
 }
 
-/// A browser that also takes `*/*` does.
+/// Whether the client accepts JSON. A browser does, through `*/*`.
 fn takes_json(headers: &HeaderMap) -> bool {
     let mut accepted = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok()).peekable();
     accepted.peek().is_none()
@@ -251,7 +253,7 @@ mod tests {
     use super::{resource::PATHS, *};
 
     #[test]
-    fn the_contract_has_each_request_that_is_answered_and_no_other() {
+    fn the_openapi_document_lists_exactly_the_requests_that_are_served() {
         let contract: Value = serde_json::from_str(CONTRACT).expect("JSON");
         let as_asked = |path: &str| {
             let names = [("{connector}", "c"), ("{plugin}", "p"), ("{logger}", "l"), ("{task}", "0")];

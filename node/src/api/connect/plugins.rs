@@ -1,4 +1,4 @@
-//! `/connector-plugins`: what a configuration may name and hold, and what is wrong with one.
+//! `/connector-plugins`: the available plugins, their keys, and configuration validation.
 
 use std::collections::BTreeSet;
 
@@ -44,7 +44,7 @@ struct Definition {
     documentation: String,
     group: Option<&'static str>,
     order_in_group: i32,
-    /// Its name until Kafka 4.1, which pages still read.
+    /// The name of `order_in_group` until Kafka 4.1. UIs still read it.
     order: i32,
     width: &'static str,
     display_name: String,
@@ -59,7 +59,7 @@ struct Plugin {
     version: &'static str,
 }
 
-/// The connector; and with `connectorsOnly=false` all that it can name.
+/// Lists the connector and, with `connectorsOnly=false`, all other plugins.
 pub(super) fn list(query: &[(String, String)]) -> Response {
     let mut plugins = vec![Plugin { class: CONNECTOR_CLASSES[0].to_owned(), kind: "source", version: VERSION }];
     if query.iter().any(|(key, value)| key == "connectorsOnly" && value == "false") {
@@ -81,13 +81,13 @@ fn is_connector(plugin: &str) -> bool {
 }
 
 impl Connect {
-    /// `ConfigInfos`: every key with its value and what is wrong with it. Nothing is changed.
+    /// Returns `ConfigInfos`: every key with its value and errors. Changes nothing.
     pub(super) fn validate(&self, plugin: &str, body: &[u8]) -> Answer {
         let config = body::config(&body::parse::<Values>(body)?)?;
         let Some(class) = config.get(CONNECTOR_CLASS) else {
             return Err(Refusal::bad_request("Connector config contains no connector type"));
         };
-        // As Connect compares them: full names and aliases, with or without the last word.
+        // Compare as Connect does: full names or aliases, with or without the `Connector` suffix.
         let bare =
             |name: &str| name.strip_suffix(ALIAS_SUFFIX).filter(|rest| !rest.is_empty()).unwrap_or(name).to_owned();
         if !bare(class).ends_with(&bare(plugin)) {
@@ -109,7 +109,7 @@ impl Connect {
 fn infos(config: &Config, errors: &[FieldError]) -> serde_json::Value {
     let shown = echoed_config(config);
     let mut definitions: Vec<Definition> = FRAMEWORK_KEYS.iter().map(of_framework).chain(own_keys()).collect();
-    // A wrong key that no table has, such as one of a transform, is listed all the same.
+    // An invalid key that is in no table, such as a transform's, is listed too.
     let known: BTreeSet<String> = definitions.iter().map(|definition| definition.name.clone()).collect();
     let strays: BTreeSet<&str> =
         errors.iter().map(|error| error.key.as_str()).filter(|key| !known.contains(*key)).collect();
@@ -168,7 +168,7 @@ fn of_framework(key: &FrameworkKey) -> Definition {
     }
 }
 
-/// Those of the connector that is replaced, then those that Twinfeed adds.
+/// Returns the keys of the original connector, followed by those that Twinfeed adds.
 fn own_keys() -> impl Iterator<Item = Definition> {
     let is_frameworks = |name: &str| FRAMEWORK_KEYS.iter().any(|key| key.name == name);
     let added = keys::all().skip(CONNECTOR_KEYS.len()).filter(move |key| !is_frameworks(key.name));

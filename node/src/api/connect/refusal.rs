@@ -1,4 +1,4 @@
-//! What Connect answers when it cannot do what was asked: a status and one sentence, in Connect's words where it has some.
+//! Error responses of the REST API: an HTTP status and a message, worded as in Connect where it has an equivalent.
 
 use axum::{
     Json,
@@ -11,16 +11,16 @@ use tonic_types::StatusExt;
 
 use crate::{access::Denial, api::status};
 
-/// Clients look for these words to tell what passes from what does not.
+/// Clients match on this text to recognise a transient error.
 const NO_LEADER: &str =
     "Cannot complete request momentarily due to no known leader URL, likely because a rebalance was underway.";
 
-/// An answer with `error_code` and `message`.
+/// An error response with `error_code` and `message`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Refusal {
     status: StatusCode,
     message: String,
-    /// The same request may do soon.
+    /// Whether the error is transient, so that a retry may succeed.
     passes: bool,
 }
 
@@ -29,7 +29,7 @@ impl Refusal {
         Self { status, message: message.into(), passes: false }
     }
 
-    /// What Connect's server says before any of its resources is asked.
+    /// The generic error that Connect's HTTP server returns before a request reaches a resource.
     pub(super) fn http(status: StatusCode) -> Self {
         Self::new(status, format!("HTTP {status}"))
     }
@@ -42,7 +42,7 @@ impl Refusal {
         Self::new(StatusCode::NOT_FOUND, message)
     }
 
-    /// What was asked is not for whoever asked.
+    /// Whether the caller lacks permission.
     pub(super) fn is_denial(&self) -> bool {
         self.status == StatusCode::FORBIDDEN
     }
@@ -51,7 +51,7 @@ impl Refusal {
         &self.message
     }
 
-    /// Every error of a configuration, a line each.
+    /// Lists all errors of a configuration, one per line.
     pub(super) fn invalid(errors: &[String]) -> Self {
         Self::bad_request(format!(
             "Connector configuration is invalid and contains the following {} error(s):\n{}\nYou can also find the above list of \
@@ -61,12 +61,12 @@ impl Refusal {
         ))
     }
 
-    /// The same, in other words where the connector does not exist: Connect has some for each resource.
+    /// Replaces the message of a not-found error: Connect words it differently for each resource.
     pub(super) fn or_missing(self, message: impl Into<String>) -> Self {
         if self.status == StatusCode::NOT_FOUND { Self::not_found(message) } else { self }
     }
 
-    /// The same where it is there already, which does not pass.
+    /// Replaces the message of an already-exists error, the only conflict that is not transient.
     pub(super) fn or_exists(self, message: impl Into<String>) -> Self {
         let exists = self.status == StatusCode::CONFLICT && !self.passes;
         if exists { Self::new(StatusCode::CONFLICT, message) } else { self }
@@ -95,7 +95,7 @@ impl From<Status> for Refusal {
             Code::PermissionDenied => Self::new(StatusCode::FORBIDDEN, message),
             Code::ResourceExhausted => Self { passes: true, ..Self::new(StatusCode::TOO_MANY_REQUESTS, message) },
             Code::Unavailable => Self { passes: true, ..Self::new(StatusCode::CONFLICT, NO_LEADER) },
-            // What it conflicts with is another change, or a fault that has to be over first.
+            // The conflict is with another change, or with a fault that must clear first.
             Code::Aborted | Code::FailedPrecondition => {
                 Self { passes: true, ..Self::new(StatusCode::CONFLICT, message) }
             }
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_passes_says_so_and_what_does_not_exist_is_told_in_the_words_of_each_resource() {
+    fn transient_errors_have_retry_after_and_not_found_is_worded_per_resource() {
         let election = Refusal::from(Status::unavailable("no leader")).into_response();
         assert_eq!(election.status(), StatusCode::CONFLICT);
         assert_eq!(election.headers()[header::RETRY_AFTER], "1");

@@ -1,9 +1,9 @@
-//! From a path to what it names, and what may be done with it. Pure.
+//! Routing: maps a path to a resource and its methods. Pure.
 
 use axum::http::Method;
 use percent_encoding::percent_decode_str;
 
-/// What a path names; names are decoded.
+/// A REST resource. Names are percent-decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Resource {
     Root,
@@ -31,7 +31,7 @@ pub(super) enum Resource {
 }
 
 impl Resource {
-    /// None where Connect has nothing either. A slash at the end does not count.
+    /// Returns `None` for a path that Connect does not serve either. A trailing slash is ignored.
     pub(super) fn find(path: &str) -> Option<Self> {
         let path = path.strip_suffix('/').unwrap_or(path);
         let decoded = path.split('/').skip(1).map(|part| percent_decode_str(part).decode_utf8().ok());
@@ -71,7 +71,7 @@ impl Resource {
         })
     }
 
-    /// Besides HEAD, which goes where GET does, and OPTIONS.
+    /// Returns the allowed methods, apart from OPTIONS and HEAD, which is allowed wherever GET is.
     pub(super) fn methods(&self) -> &'static [&'static str] {
         match self {
             Self::Root | Self::Health | Self::Status(_) | Self::Tasks(_) | Self::TaskStatus(..) | Self::Topics(_) => {
@@ -90,7 +90,7 @@ impl Resource {
         }
     }
 
-    /// The method of the admin API that asks as much of its caller.
+    /// Returns the admin API method that requires the same permission.
     pub(super) fn does(&self, method: &Method) -> &'static str {
         let looks = method == Method::GET;
         match self {
@@ -122,7 +122,7 @@ impl Resource {
         }
     }
 
-    /// The value of the header that names the methods, in Connect's order.
+    /// Returns the value of the `Allow` header, in Connect's order.
     pub(super) fn allow(&self) -> String {
         let mut all = vec!["HEAD", "DELETE", "POST", "GET", "OPTIONS", "PUT", "PATCH"];
         all.retain(|method| match *method {
@@ -133,7 +133,7 @@ impl Resource {
         all.join(", ")
     }
 
-    /// Whether a request with this method says something in its body.
+    /// Whether a request with this method has a body.
     pub(super) fn has_body(&self, method: &Method) -> bool {
         match self {
             Self::Connectors | Self::Config(_) | Self::Offsets(_) | Self::PluginValidation(_) | Self::Logger(_) => {
@@ -144,7 +144,7 @@ impl Resource {
     }
 }
 
-/// Whether this is one of the two requests that Connect takes from its own workers only.
+/// Whether this is one of the two internal requests that Connect accepts only from its own workers.
 pub(super) fn is_between_workers(method: &Method, path: &str) -> bool {
     let rest = path.strip_prefix("/connectors/").and_then(|rest| rest.split_once('/'));
     matches!((method.as_str(), rest), ("PUT", Some((_, "fence"))) | ("POST", Some((_, "tasks"))))
@@ -183,7 +183,7 @@ mod tests {
     use crate::access::{Needs, method};
 
     #[test]
-    fn names_are_decoded_and_a_last_slash_does_not_count() {
+    fn names_are_decoded_and_a_trailing_slash_is_ignored() {
         for (path, named) in [
             ("/", Some(Resource::Root)),
             ("", Some(Resource::Root)),
@@ -201,9 +201,9 @@ mod tests {
         }
     }
 
-    /// Whoever may only look changes nothing, on this way neither.
+    /// A read-only caller cannot make changes through the REST API either.
     #[test]
-    fn every_request_asks_what_the_admin_api_asks() {
+    fn every_request_needs_the_same_permission_as_in_the_admin_api() {
         for path in PATHS {
             let resource = Resource::find(path).expect("a resource");
             for name in resource.methods() {
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_allowed_is_listed() {
+    fn the_allow_header_lists_the_methods() {
         assert_eq!(Resource::Connectors.allow(), "HEAD, POST, GET, OPTIONS");
         assert_eq!(Resource::Pause(String::new()).allow(), "OPTIONS, PUT");
     }

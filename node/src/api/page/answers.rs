@@ -1,5 +1,5 @@
-//! What the page shows, as JSON: fields of the admin API under names that a script reads well. Times are milliseconds since 1970, 0
-//! where there is none. Pure.
+//! The status page's JSON responses: admin API fields under names that suit a script. Times are Unix milliseconds, or 0
+//! if unset. Pure.
 
 use std::collections::BTreeMap;
 
@@ -13,22 +13,22 @@ use crate::{
     clock::wall_ms,
 };
 
-/// Who answers, and who has asked; on top of every page.
+/// The header of every page: the responding node, its cluster and the caller.
 #[derive(Debug, Serialize)]
 pub(super) struct Head {
     /// The cluster's name.
     cluster: String,
-    /// The node that answers.
+    /// The responding node.
     node: String,
     version: &'static str,
-    /// Empty while nobody leads.
+    /// Empty while there is no leader.
     leader: String,
     term: u64,
-    /// False: this is what the node itself knows, possibly old.
+    /// False if the data is the node's local view, which may be stale.
     confirmed: bool,
-    /// By the node's clock: that of the browser may be another.
+    /// The node's clock, which may differ from the browser's.
     now_ms: u64,
-    /// Moves when there are new events.
+    /// A counter that changes when there are new events.
     events: u64,
     caller: Caller,
     members: Vec<Member>,
@@ -49,13 +49,13 @@ struct Member {
     role: String,
     up: bool,
     draining: bool,
-    /// Entries of the log that the leader has and this one has not applied.
+    /// The number of log entries that the leader has and this member has not applied.
     lag: u64,
     owned: u32,
     standing_by: u32,
     last_contact_ms: u64,
     version: String,
-    /// URL of its own status page, if it has told of one.
+    /// The URL of the member's own status page, if it has reported one.
     page: String,
 }
 
@@ -100,9 +100,9 @@ struct Subscription {
     reconnects: u64,
     last_error: String,
     url: String,
-    /// For how long it has lacked what the other line has delivered.
+    /// How long this subscription has been behind the other.
     behind_ms: u64,
-    /// The part of the last minute's messages that this line alone has delivered.
+    /// The fraction of the last minute's messages that only this subscription delivered.
     alone: f64,
 }
 
@@ -224,7 +224,7 @@ impl Event {
     }
 }
 
-/// The other way than `convert::timestamp`.
+/// The inverse of `convert::timestamp`.
 pub(super) fn millis(time: Option<&Timestamp>) -> u64 {
     let Some(time) = time else { return 0 };
     u64::try_from(time.seconds).unwrap_or(0) * 1_000 + u64::try_from(time.nanos).unwrap_or(0) / 1_000_000

@@ -1,4 +1,4 @@
-//! The files of the page, in `node/page/`: part of the binary, so that it works without the internet and is of its release.
+//! The page's files from `node/page/`, embedded in the binary so that the page works offline and matches the release.
 
 const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
@@ -23,7 +23,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("dialogs.js", SCRIPT, include_bytes!("../../../page/dialogs.js")),
 ];
 
-/// Media type and content of a file; the empty path is the page itself.
+/// Returns the media type and content of a file. The empty path is `index.html`.
 pub(super) fn find(path: &str) -> Option<(&'static str, &'static [u8])> {
     let path = if path.is_empty() { "index.html" } else { path };
     FILES.iter().find(|(name, ..)| *name == path).map(|(_, kind, bytes)| (*kind, *bytes))

@@ -1,6 +1,6 @@
-//! The status page, under `/ui/`: files for a browser, and what they show and do, as JSON. It has no knowledge of its own: what it says
-//! is what the admin API says, and what it does the admin API does, for those whom the guard lets in. Connectors are made, paused and
-//! resumed with Kafka Connect's REST API beside it. docs/status-page.md speaks to its users.
+//! The status page under `/ui/`: static files and the JSON endpoints behind them. It has no logic of its own: reads and
+//! actions go to the admin API, behind the same guard. The page creates, pauses and resumes connectors through the Kafka
+//! Connect REST API on the same listener. docs/status-page.md is the user guide.
 
 mod answers;
 mod files;
@@ -32,13 +32,13 @@ use super::{
     status,
 };
 
-/// Where it begins. No connector, and nothing of Kafka Connect, has such a path.
+/// The page's path prefix. It collides with no path of the Kafka Connect API.
 const ROOT: &str = "/ui";
-/// Events that one answer shows, and those among which it looks for takeovers: all that there are.
+/// The number of events per response, and the number searched for takeovers (all that are retained).
 const EVENTS_SHOWN: usize = 100;
 const EVENTS_READ: i32 = 1_000;
 
-/// On every answer. The page is made of its own files alone, in nobody's frame, and nothing of it outlives its tab.
+/// Set on every response: the page loads only its own files, cannot be framed, and is never cached.
 const HEADERS: [(HeaderName, HeaderValue); 4] = [
     (
         header::CONTENT_SECURITY_POLICY,
@@ -51,18 +51,18 @@ const HEADERS: [(HeaderName, HeaderValue); 4] = [
 
 type Answer = Result<Response, Status>;
 
-/// Whether a path is one of the page.
+/// Whether a path belongs to the status page.
 pub(super) fn has(path: &str) -> bool {
     path.strip_prefix(ROOT).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// The page of this node.
+/// This node's status page.
 pub(super) struct Page {
     admin: Admin,
     guard: Guard,
 }
 
-/// What the page asks for beyond its files; names are decoded.
+/// A JSON endpoint of the page. Names are percent-decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Resource {
     Status,
@@ -88,7 +88,7 @@ impl Resource {
         })
     }
 
-    /// The method of the admin API that it is, and so what it asks of its caller.
+    /// Returns the equivalent admin API method, which determines the required permission.
     fn does(&self) -> &'static str {
         match self {
             Self::Status => "/twinfeed.admin.v1.ClusterService/GetStatus",
@@ -125,11 +125,11 @@ impl Page {
 
     async fn answer(&self, path: &str, request: &Parts, peer: &Peer) -> Response {
         let Some(resource) = Resource::find(path) else {
-            return refusal(StatusCode::NOT_FOUND, "there is nothing here");
+            return refusal(StatusCode::NOT_FOUND, "no such resource");
         };
         let method = resource.method();
         if request.method != method {
-            let refused = refusal(StatusCode::METHOD_NOT_ALLOWED, &format!("only {method} is answered here"));
+            let refused = refusal(StatusCode::METHOD_NOT_ALLOWED, &format!("only {method} is allowed"));
             return ([(header::ALLOW, method.to_string())], refused).into_response();
         }
         let visit = match browser::enter(&self.guard, resource.does(), &request.headers, peer).await {
@@ -138,7 +138,7 @@ impl Page {
         };
         let answered = match &visit.caller {
             Some(caller) => self.admitted(resource, caller, request).await,
-            None => Err(Status::internal("this call came past the guard")),
+            None => Err(Status::internal("internal error: the call bypassed authentication")),
         };
         visit.end(match &answered {
             Ok(_) => Ending::Done,
@@ -204,21 +204,21 @@ impl Page {
     }
 }
 
-/// Whose events are wanted; empty: all that the caller may see.
+/// The connector whose events are requested. Empty selects all events that the caller may see.
 #[derive(Debug, Default, serde::Deserialize)]
 #[serde(default)]
 struct Told {
     connector: String,
 }
 
-/// Files hold nothing of a cluster, so that whoever has no token yet can read the page that asks him for one.
+/// Serves a file without authentication: files hold no cluster data, and the login form must load without a token.
 fn file(path: &str, method: &Method) -> Response {
     if !matches!(*method, Method::GET | Method::HEAD) {
-        let refused = refusal(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are answered here");
+        let refused = refusal(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are allowed");
         return ([(header::ALLOW, "GET, HEAD")], refused).into_response();
     }
     if path == ROOT {
-        // Relative, as all links of the page are: a proxy may serve it elsewhere.
+        // Relative, like all links of the page, because a proxy may serve it under another prefix.
         return (StatusCode::PERMANENT_REDIRECT, [(header::LOCATION, "ui/")]).into_response();
     }
     match path.strip_prefix("/ui/").and_then(files::find) {
@@ -232,7 +232,7 @@ fn query<T: DeserializeOwned>(request: &Parts) -> Result<T, Status> {
     query.map(|Query(wanted)| wanted).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// A call of the admin API, by whoever has asked.
+/// Builds an admin API request on behalf of the caller.
 fn call<T>(caller: &Caller, message: T) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     request.extensions_mut().insert(caller.clone());
@@ -251,7 +251,7 @@ fn refusal(status: StatusCode, message: &str) -> Response {
     (status, Json(json!({"message": message}))).into_response()
 }
 
-/// What the admin API refuses, in its own words: they say what to do.
+/// Converts an admin API error to HTTP. Its message is kept, because it explains what to do.
 fn refused(error: &Status) -> Response {
     let status = match error.code() {
         Code::Unauthenticated => StatusCode::UNAUTHORIZED,
@@ -266,7 +266,7 @@ fn refused(error: &Status) -> Response {
     };
     let refused = refusal(status, error.message());
     if status == StatusCode::UNAUTHORIZED {
-        // Not Basic: a browser would ask for a password by itself, and remember it.
+        // Not Basic: the browser would show its own password prompt and remember the password.
         return ([(header::WWW_AUTHENTICATE, "Bearer")], refused).into_response();
     }
     refused
@@ -278,7 +278,7 @@ mod tests {
     use crate::access::method;
 
     #[test]
-    fn what_the_page_asks_for_is_a_method_of_the_admin_api_and_only_posts_change() {
+    fn every_endpoint_maps_to_an_admin_method_and_only_posts_make_changes() {
         for path in ["status", "events", "streams/a", "streams/a/failover", "nodes/n1/drain", "nodes/n1/undrain"] {
             let resource = Resource::find(path).expect("a resource");
             let asked = method(resource.does()).expect("in the table");
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_its_own_paths_alone() {
+    fn the_page_serves_only_its_own_paths() {
         assert!(has("/ui") && has("/ui/") && has("/ui/api/status"));
         assert!(!has("/uix") && !has("/connectors") && !has("/"));
     }

@@ -1,5 +1,5 @@
-//! The list of streams: one page of it, searched and sorted here. Ten thousand streams are far more than a browser should be sent every
-//! second, or can show. Pure.
+//! One page of the stream list. Searching and sorting happen on the node, because ten thousand streams are too many to
+//! send to a browser every second, or to display. Pure.
 
 use std::cmp::Ordering;
 
@@ -18,17 +18,17 @@ use crate::{
 
 const PAGE_ROWS: usize = 50;
 
-/// Which streams are wanted, and in which order.
+/// The requested filter, order and page.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Wanted {
-    /// Part of the name, the topic, or the name of a node that has to do with it; any case.
+    /// Part of the name or topic, or the full name of an assigned node. Case-insensitive.
     search: String,
     show: Show,
     sort: Sort,
-    /// The other way round.
+    /// Reverses the order.
     reverse: bool,
-    /// From 0.
+    /// Zero-based.
     page: usize,
 }
 
@@ -37,14 +37,14 @@ pub(super) struct Wanted {
 enum Show {
     #[default]
     All,
-    /// Those about which something has to be said.
+    /// Streams that have a problem message.
     Trouble,
     Running,
     Paused,
     Stopped,
 }
 
-/// Numbers begin with the largest.
+/// The sort key. Numeric keys sort in descending order.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Sort {
@@ -59,21 +59,21 @@ enum Sort {
     Silence,
 }
 
-/// Everything that the first page shows.
+/// The data of the overview page.
 #[derive(Debug, Serialize)]
 pub(super) struct Overview {
     head: Head,
-    /// What is wrong with the cluster itself.
+    /// Problems of the cluster itself.
     problems: Vec<String>,
     totals: Totals,
     streams: Vec<Stream>,
-    /// How many fit what was wanted, on all pages.
+    /// The number of matching streams on all pages.
     found: usize,
     page: usize,
     pages: usize,
 }
 
-/// Of all streams that the caller may see.
+/// Totals over all streams that the caller may see.
 #[derive(Debug, Default, Serialize)]
 struct Totals {
     streams: usize,
@@ -82,7 +82,7 @@ struct Totals {
     waiting: u64,
 }
 
-/// One stream as far as it has to be known to find and sort it.
+/// A stream with the data needed to filter and sort it.
 struct Judged<'a> {
     connector: &'a Connector,
     condition: Condition<'a>,
@@ -106,7 +106,7 @@ impl Judged<'_> {
         }
     }
 
-    /// What the owner says; 0 where there is none.
+    /// Returns the numeric sort key from the owner's report, or 0 if there is no report.
     fn number(&self, sort: Sort) -> f64 {
         let Some(owner) = self.condition.owner else { return 0.0 };
         match sort {
@@ -115,7 +115,7 @@ impl Judged<'_> {
             Sort::Copies => owner.frames_deduplicated as f64 / owner.frames_received.max(1) as f64,
             Sort::Skew => owner.lines.skew_ms as f64,
             Sort::Waiting => owner.unacked_records as f64,
-            // The longer ago, the longer the silence.
+            // Negated: an older last message means a longer silence.
             Sort::Silence => -(self.last_message_ms() as f64),
         }
     }
@@ -156,7 +156,7 @@ impl Overview {
     pub(super) fn of(scene: &Scene, head: Head, caller: &Principal, wanted: &Wanted) -> Self {
         let reached = scene.state.connectors().values().filter(|connector| caller.reaches(&connector.name));
         let judge = |connector| Judged { condition: Condition::of(scene, connector), connector };
-        // By name: what compares equal stays in that order.
+        // Connectors come in name order, which the stable sort keeps for ties.
         let mut streams: Vec<Judged<'_>> = reached.map(|connector| judge(connector)).collect();
         let totals = totals(&streams);
         let search = wanted.search.trim().to_lowercase();

@@ -1,4 +1,4 @@
-//! The last takeovers, as the new owners told of them in their events. Pure.
+//! Recent takeovers, derived from the new owners' events. Pure.
 
 use serde::Serialize;
 use twinfeed_proto::admin::Event;
@@ -6,23 +6,23 @@ use twinfeed_proto::admin::Event;
 use super::answers::millis;
 
 const SHOWN_MAX: usize = 10;
-/// A node that dies is replaced in all its streams at once: one line of the list.
+/// Takeovers within this interval form one row, because all streams of a failed node move at once.
 const TOGETHER_MS: u64 = 5_000;
 
-/// What one node took over at one time.
+/// The streams that one node took over at one time.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Takeover {
     at_ms: u64,
     node: String,
     reason: String,
-    /// How many streams, and one of them.
+    /// The number of streams; `stream` names one of them.
     streams: u64,
     stream: String,
-    /// From applying the assignment to the first delivery, of the slowest.
+    /// The longest time from applying the assignment to the first delivery.
     longest_ms: u64,
 }
 
-/// The latest ones, the last first. `events` are in the order of time.
+/// Returns the latest takeovers, newest first. `events` must be in chronological order.
 pub(super) fn latest(events: &[Event]) -> Vec<Takeover> {
     let mut takeovers: Vec<Takeover> = Vec::new();
     for event in events.iter().rev() {
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_takes_over_at_once_is_one_line() {
+    fn simultaneous_takeovers_by_one_node_form_one_row() {
         let events = [
             event(1_000, "n1", "a", "40"),
             event(60_000, "n2", "a", "30"),
