@@ -1,6 +1,6 @@
-//! The node's configuration: one TOML file, over it the environment, under it the defaults. The only reader of
-//! configuration files and environment variables; everything else gets values. `load` reports every problem at once,
-//! before a port is bound. Rooms have options of their own; `node.rs` makes them from this.
+//! The node's configuration: defaults, overridden by one TOML file, overridden by the environment. No other module reads
+//! configuration files or environment variables. `load` reports every problem at once, before any port is bound. Other
+//! modules have their own option types, which `node.rs` builds from this configuration.
 
 mod check;
 mod command;
@@ -35,13 +35,13 @@ pub use reference::{document, paths, variables};
 pub use source::Problem;
 use source::{Origin, Raw, Values};
 
-/// Exit code of a process whose configuration cannot be used (EX_CONFIG of sysexits.h): a restart will not help.
+/// Exit code for an invalid configuration (EX_CONFIG in sysexits.h). A restart will not help.
 pub const EXIT_CODE: u8 = 78;
 
-/// Largest configuration file, in bytes; a larger one is not a configuration.
+/// Maximum size of a configuration file, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// A checked configuration.
+/// A validated configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeConfig {
     pub name: String,
@@ -56,29 +56,29 @@ pub struct NodeConfig {
     pub feeds: Feeds,
     pub secrets: Secrets,
     pub log: logging::Options,
-    /// How often the log says how the streams fare; zero: never.
+    /// Interval of the stream summary in the log. Zero disables it.
     pub summary: Duration,
-    /// Whose names the metrics have beside their own.
+    /// Compatibility metric names that are exposed in addition to Twinfeed's own.
     pub dialects: Vec<Dialect>,
     pub limits: Limits,
 }
 
-/// The cluster as this node knows it before it has met it.
+/// Cluster settings that the node needs before it has joined.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
     pub name: String,
-    /// Empty: a cluster of this node alone.
+    /// Empty for a single-node cluster.
     pub members: Vec<Member>,
     pub epoch_floor: u64,
     pub heartbeat: Duration,
     pub election_min: Duration,
     pub election_max: Duration,
     pub dead_after: Duration,
-    /// Whether this node, while it leads, moves writers for balance.
+    /// Whether this node, while it is the leader, moves writers to balance the load.
     pub rebalance: bool,
 }
 
-/// A node of the first start.
+/// An initial member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     pub name: String,
@@ -86,21 +86,21 @@ pub struct Member {
     pub address: String,
 }
 
-/// Where the node listens, and where it says that it does.
+/// The node's listen and advertised addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listen {
     pub internal: String,
     pub admin: String,
     pub http: String,
-    /// Empty: the usual port of Connect, if it is free.
+    /// Empty selects Connect's default port, if it is free.
     pub connect: String,
     pub advertise_internal: String,
     pub advertise_admin: String,
-    /// Other hosts may reach listeners without TLS.
+    /// Whether listeners without TLS may be reachable from other hosts.
     pub allow_unprotected: bool,
 }
 
-/// Whom the node shows what, and where it speaks TLS.
+/// The node's TLS files, and the TLS mode of each listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tls {
     pub files: Files,
@@ -109,19 +109,19 @@ pub struct Tls {
     pub http: TlsMode,
 }
 
-/// Whether a listener speaks TLS.
+/// Whether a listener uses TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TlsMode {
     Off,
-    /// With whoever speaks it.
+    /// TLS with peers that support it, plain text with the others.
     Optional,
     Required,
 }
 
-/// Whom the node lets in, beside holders of the cluster's tokens.
+/// The node's authentication methods, in addition to the cluster's tokens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Access {
-    /// Empty: none. A reference is not resolved yet.
+    /// Empty if unset. A reference is not resolved yet.
     pub root_token: Secret,
     pub certificates: Vec<CertificateRule>,
     pub issuer: Option<IssuerAt>,
@@ -129,7 +129,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// Whether this node knows nobody by itself.
+    /// Whether this node has no authentication method configured.
     fn is_empty(&self) -> bool {
         self.root_token.is_empty() && self.certificates.is_empty() && self.issuer.is_none()
     }
@@ -141,7 +141,7 @@ pub struct IssuerAt {
     pub url: String,
     /// A file, or an `https` URL.
     pub keys: String,
-    /// A file of authorities that the URL's server may be known by, beside the public ones.
+    /// A file of CA certificates to trust for the URL, in addition to the public ones.
     pub authority: Option<String>,
     pub audience: String,
     pub rules: Vec<ClaimRule>,
@@ -151,11 +151,11 @@ pub struct IssuerAt {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetricsFor {
     Everybody,
-    /// Whoever has the role for it, once anybody is asked who he is.
+    /// Callers with the read role, if authentication is on.
     Readers,
 }
 
-/// How Kafka is reached.
+/// Kafka connection settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kafka {
     pub bootstrap: String,
@@ -163,26 +163,26 @@ pub struct Kafka {
     pub properties: Config,
 }
 
-/// What the node connects to for connectors.
+/// The policy for outbound connections on behalf of connectors.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Feeds {
     pub allow: Vec<Network>,
     pub deny: Vec<Network>,
     pub ports: Vec<RangeInclusive<u16>>,
-    /// Without TLS, too.
+    /// Whether connections without TLS are allowed.
     pub plain: bool,
 }
 
-/// What references may name.
+/// Limits on secret references, and the storage encryption key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Secrets {
     pub env_prefix: String,
     pub file_root: PathBuf,
-    /// Empty: none. A reference is not resolved yet.
+    /// Empty if unset. A reference is not resolved yet.
     pub store_key: Secret,
 }
 
-/// Bounds of the node as a whole.
+/// Node-wide limits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
     pub internal_message_bytes_max: usize,
@@ -191,25 +191,25 @@ pub struct Limits {
     pub shutdown_grace: Duration,
 }
 
-/// A configuration with what is worth saying about it.
+/// A loaded configuration and its warnings.
 #[derive(Debug, Clone)]
 pub struct Loaded {
     pub config: NodeConfig,
-    /// Allowed, and probably not meant; to be logged at the start.
+    /// Settings that are valid but probably unintended. They are logged at startup.
     pub warnings: Vec<String>,
-    /// None: no traces are sent.
+    /// `None` if trace export is off.
     pub traces: Option<otlp::Options>,
     values: Values,
 }
 
 impl Loaded {
-    /// The effective values as a configuration file, each with where it was set; secrets are hidden.
+    /// Renders the effective values as a configuration file, with the origin of each and with secrets redacted.
     pub fn effective(&self) -> String {
         reference::effective(&self.values)
     }
 }
 
-/// Why there is no usable configuration. The process ends with `EXIT_CODE`.
+/// A configuration error. The process exits with `EXIT_CODE`.
 #[derive(Debug, Error)]
 pub enum ConfigError {
     #[error("cannot read the configuration `{}`", path.display())]
@@ -218,7 +218,7 @@ pub enum ConfigError {
         #[source]
         source: io::Error,
     },
-    #[error("the configuration {place} cannot be used:{}", lines(problems))]
+    #[error("the configuration {place} is invalid:{}", lines(problems))]
     Invalid { place: String, problems: Vec<Problem> },
 }
 
@@ -226,10 +226,10 @@ fn lines(problems: &[Problem]) -> String {
     problems.iter().map(|problem| format!("\n  {problem}")).collect()
 }
 
-/// Reads the file, if one is named, and the environment, and checks everything.
+/// Reads the file, if one is given, and the environment, and validates the result.
 ///
 /// # Errors
-/// When the file cannot be read, or with every key that is unknown or whose value does not fit.
+/// When the file cannot be read, or with every unknown key and invalid value.
 pub fn load(path: Option<&Path>) -> Result<Loaded, ConfigError> {
     let text = path.map(read).transpose()?.unwrap_or_default();
     // Variables that are not Unicode cannot be ours: our names and values are ASCII or UTF-8.
@@ -245,13 +245,13 @@ fn read(path: &Path) -> Result<String, ConfigError> {
     let unreadable = |source| ConfigError::Unreadable { path: path.to_owned(), source };
     let bytes = fs::metadata(path).map_err(unreadable)?.len();
     if bytes > FILE_BYTES_MAX {
-        let what = format!("{bytes} bytes are more than the {FILE_BYTES_MAX} allowed");
+        let what = format!("its size of {bytes} bytes exceeds the limit of {FILE_BYTES_MAX}");
         return Err(unreadable(io::Error::new(io::ErrorKind::FileTooLarge, what)));
     }
     fs::read_to_string(path).map_err(unreadable)
 }
 
-/// The host's name as a node name, or `node` where it has none.
+/// Returns the host name as a valid node name, or `node` if there is none.
 fn hostname() -> String {
     // A hardened service does not see /proc/sys.
     let read = |path| fs::read_to_string(path).ok();
@@ -261,7 +261,7 @@ fn hostname() -> String {
     if name.is_empty() { "node".to_owned() } else { name }
 }
 
-/// Checks a configuration text under an environment. Pure; `load` is the reader.
+/// Parses and validates a configuration text together with an environment. Pure: `load` does the I/O.
 fn parse(text: &str, environment: &[(String, String)], hostname: &str) -> Result<Loaded, Vec<Problem>> {
     let (mut values, problems) = source::collect(text, environment);
     open_feeds(&mut values);
@@ -356,7 +356,8 @@ fn tls(checker: &mut Checker<'_>) -> Tls {
         ("tls.authority", authority.is_none() && internal != TlsMode::Off),
     ] {
         if is_missing {
-            checker.problem(path, "or `tls.directory` must be set for TLS: `twinfeed tls init` makes the files");
+            checker
+                .problem(path, "must be set for TLS unless `tls.directory` is: `twinfeed tls init` creates the files");
         }
     }
     Tls { files: Files { own: certificate.zip(key), authority }, internal, admin, http }
@@ -393,19 +394,19 @@ fn issuer(checker: &mut Checker<'_>) -> Option<IssuerAt> {
         return None;
     }
     for (path, _) in set.iter().filter(|(_, is_set)| !is_set) {
-        checker.problem(path, "must be set, too, for signed tokens to be taken");
+        checker.problem(path, "must also be set for signed tokens to be accepted");
     }
     if keys.starts_with("http://") {
         checker.problem(
             "access.issuer_keys",
-            "must be an https URL, or a file: whoever changes the keys on their way is let in",
+            "must be an https URL or a file: over plain http an attacker could replace the keys",
         );
     }
     Some(IssuerAt { url, keys, authority: Some(authority).filter(|file| !file.is_empty()), audience, rules })
 }
 
-/// Whoever reaches an admin API on loopback reaches what else is there without us; others do not. Networks of one's own have most
-/// feeds that are not public, and are open to whoever is in them.
+/// Sets the default of `feeds.allow`. Private networks are allowed: most non-public feeds are there, open to any host in
+/// them. Loopback is allowed only if the admin API is on loopback, as its callers can then reach loopback anyway.
 fn open_feeds(values: &mut Values) {
     let is_local = matches!(&values["listen.admin"], (Raw::Text(address), _) if is_loopback(address));
     if let Some((Raw::List(allow), Origin::Default)) = values.get_mut("feeds.allow") {
@@ -417,7 +418,7 @@ fn feeds(checker: &mut Checker<'_>) -> Feeds {
     let scheme = |text: &str| match text {
         "ws" => Ok(vec![true]),
         "wss" => Ok(vec![false]),
-        _ => Err(format!("`{text}` is no scheme of a feed: write ws or wss")),
+        _ => Err(format!("`{text}` is not a feed scheme: use ws or wss")),
     };
     let schemes = checker.list("feeds.schemes", scheme);
     let feeds = Feeds {
@@ -434,7 +435,7 @@ fn feeds(checker: &mut Checker<'_>) -> Feeds {
     feeds
 }
 
-/// A reference that nobody resolves would be sent to Kafka as it stands.
+/// Rejects invalid references, which would otherwise be sent to Kafka literally.
 fn kafka_properties(checker: &mut Checker<'_>) -> Config {
     let properties = Config::from(checker.properties("kafka.properties"));
     for (name, value) in &properties {
@@ -445,7 +446,7 @@ fn kafka_properties(checker: &mut Checker<'_>) -> Config {
     properties
 }
 
-/// Other nodes must be able to call an advertised address: it is the member list's, or a listener's that is not a wildcard.
+/// Defaults the advertised addresses from the member list or the listeners, and rejects wildcards, which are unreachable.
 fn complete_addresses(checker: &mut Checker<'_>, config: &mut NodeConfig) {
     let listed = config.cluster.members.iter().find(|member| member.name == config.name);
     let listen = &mut config.listen;
@@ -455,7 +456,7 @@ fn complete_addresses(checker: &mut Checker<'_>, config: &mut NodeConfig) {
         let (own, theirs) = (&listen.advertise_internal, &member.address);
         checker.problem(
             "listen.advertise_internal",
-            format!("is `{own}`, but `cluster.members` says `{theirs}`: the others would call a wrong address"),
+            format!("is `{own}`, but `cluster.members` has `{theirs}`: other nodes would connect to the wrong address"),
         );
     }
     if listen.advertise_admin.is_empty() {
@@ -465,7 +466,7 @@ fn complete_addresses(checker: &mut Checker<'_>, config: &mut NodeConfig) {
         [("listen.advertise_internal", &listen.advertise_internal), ("listen.advertise_admin", &listen.advertise_admin)]
     {
         if is_wildcard(address) {
-            checker.problem(path, format!("must be set: nobody can call `{address}`"));
+            checker.problem(path, format!("must be set, because `{address}` is a wildcard address"));
         }
     }
 }
@@ -476,7 +477,8 @@ fn check_cluster(checker: &mut Checker<'_>, config: &NodeConfig) {
         checker.problem("cluster.election_min", "must be at least three times cluster.heartbeat");
     }
     if election_max <= election_min {
-        checker.problem("cluster.election_max", "must be more than cluster.election_min, or elections tie for ever");
+        checker
+            .problem("cluster.election_max", "must be greater than cluster.election_min, or elections can tie forever");
     }
     if dead_after < heartbeat * 3 {
         checker.problem("cluster.dead_after", "must be at least three times cluster.heartbeat");
@@ -486,17 +488,17 @@ fn check_cluster(checker: &mut Checker<'_>, config: &NodeConfig) {
 fn check_listeners(checker: &mut Checker<'_>, listen: &Listen) {
     let taken = |a: &String, b: &String| a == b && !a.ends_with(":0");
     if taken(&listen.admin, &listen.internal) {
-        checker.problem("listen.admin", "is the address of listen.internal, too");
+        checker.problem("listen.admin", "is the same address as listen.internal");
     }
     if taken(&listen.http, &listen.internal) || taken(&listen.http, &listen.admin) {
-        checker.problem("listen.http", "is the address of another listener, too");
+        checker.problem("listen.http", "is the same address as another listener");
     }
     if [&listen.internal, &listen.admin, &listen.http].into_iter().any(|other| taken(&listen.connect, other)) {
-        checker.problem("listen.connect", "is the address of another listener, too");
+        checker.problem("listen.connect", "is the same address as another listener");
     }
 }
 
-/// Nobody opens a cluster to strangers without having said so.
+/// Rejects unprotected listeners that other hosts can reach, unless `listen.allow_unprotected` is set.
 fn check_protection(checker: &mut Checker<'_>, config: &NodeConfig) {
     check_admin(checker, config);
     let NodeConfig { listen, tls, .. } = config;
@@ -504,15 +506,15 @@ fn check_protection(checker: &mut Checker<'_>, config: &NodeConfig) {
         checker.problem(
             "listen.internal",
             format!(
-                "other hosts can reach `{}`, and whoever does can change the cluster: set up TLS (`twinfeed tls init`, \
-                 `tls.internal`), or say `listen.allow_unprotected = true` where every host is trusted",
+                "other hosts can reach `{}` and change the cluster without authentication: set up TLS (`twinfeed tls init`, \
+                 `tls.internal`), or set `listen.allow_unprotected = true` if every host is trusted",
                 listen.internal
             ),
         );
     }
 }
 
-/// What people and tools speak to needs both: secrets are no secrets in plain text, and TLS alone lets everybody in.
+/// The admin listeners need both TLS and authentication: plain text exposes tokens, and TLS alone admits any client.
 fn check_admin(checker: &mut Checker<'_>, config: &NodeConfig) {
     let NodeConfig { listen, tls, access, .. } = config;
     let has_keys = !access.is_empty();
@@ -525,8 +527,8 @@ fn check_admin(checker: &mut Checker<'_>, config: &NodeConfig) {
     for (path, address) in [("listen.admin", &listen.admin), ("listen.connect", &listen.connect)] {
         if !lacks.is_empty() && others_reach(address) && !listen.allow_unprotected {
             let what = format!(
-                "other hosts can reach `{address}`, and whoever does can delete every connector: {lacks}, or say \
-                 `listen.allow_unprotected = true` where every host is trusted"
+                "other hosts can reach `{address}` and could delete every connector: {lacks}, or set \
+                 `listen.allow_unprotected = true` if every host is trusted"
             );
             checker.problem(path, what);
         }
@@ -534,7 +536,7 @@ fn check_admin(checker: &mut Checker<'_>, config: &NodeConfig) {
     let is_told = access.metrics == MetricsFor::Everybody || (tls.http != TlsMode::Off && has_keys);
     if !is_told && others_reach(&listen.http) && !listen.allow_unprotected {
         let what = format!(
-            "other hosts can reach `{}`: say `access.metrics = \"open\"` if they may read the metrics, or set `tls.http` and \
+            "other hosts can reach `{}`: set `access.metrics = \"open\"` if they may read the metrics, or set `tls.http` and \
              `access.root_token`",
             listen.http
         );
@@ -550,7 +552,7 @@ fn warnings(config: &NodeConfig) -> Vec<String> {
         warnings.extend(match tls.internal {
             TlsMode::Off => Some(format!("listen.internal = {address} is open: let only trusted hosts reach it")),
             TlsMode::Optional => Some(format!(
-                "listen.internal = {address} is open while tls.internal = \"optional\": set \"required\" once every node speaks TLS"
+                "listen.internal = {address} is open while tls.internal = \"optional\": set \"required\" once every node uses TLS"
             )),
             TlsMode::Required => None,
         });
@@ -562,7 +564,7 @@ fn warnings(config: &NodeConfig) -> Vec<String> {
         }
     }
     if config.cluster.members.len() == 2 {
-        let what = "cluster.members names two nodes: with either gone, nothing can be reassigned; take three";
+        let what = "cluster.members lists two nodes: if either fails there is no quorum and no takeover; use three";
         warnings.push(what.to_owned());
     }
     warnings
@@ -576,7 +578,7 @@ fn is_wildcard(address: &str) -> bool {
     matches!(host(address), "0.0.0.0" | "[::]" | "*")
 }
 
-/// Of what is no address, something else is told.
+/// Whether other hosts can reach the address. False for a malformed address, which is reported separately.
 fn others_reach(address: &str) -> bool {
     address.contains(':') && !is_loopback(address)
 }

@@ -1,4 +1,4 @@
-//! Tests of `config.rs`: sources and their order, every problem at once, documentation that cannot drift.
+//! Tests of `config.rs`: sources and their precedence, reporting all problems at once, and the generated documentation.
 
 use super::*;
 use crate::model::network::{LOOPBACK, PRIVATE};
@@ -17,7 +17,7 @@ fn problems(text: &str, pairs: &[(&str, &str)]) -> Vec<String> {
 }
 
 #[test]
-fn nothing_at_all_is_a_cluster_of_one_on_loopback() {
+fn an_empty_configuration_is_a_single_node_cluster_on_loopback() {
     let Loaded { config, warnings, .. } = fine("", &[]);
     assert_eq!(config.name, "host-1");
     assert_eq!(config.data_dir, PathBuf::from("./twinfeed-data"));
@@ -32,7 +32,7 @@ fn nothing_at_all_is_a_cluster_of_one_on_loopback() {
 }
 
 #[test]
-fn the_environment_is_stronger_than_the_file_and_the_file_than_the_default() {
+fn the_environment_overrides_the_file_and_the_file_the_default() {
     let file = "zone = \"a\"\n[cluster]\nname = \"prod\"\nheartbeat = \"50ms\"\n";
     let config = fine(file, &[("TWINFEED_CLUSTER__NAME", "test"), ("TWINFEED_ZONE", "b")]).config;
     assert_eq!((config.zone.as_str(), config.cluster.name.as_str()), ("b", "test"));
@@ -41,7 +41,7 @@ fn the_environment_is_stronger_than_the_file_and_the_file_than_the_default() {
 }
 
 #[test]
-fn log_variables_beat_the_file_in_their_order() {
+fn log_variables_override_the_file_in_order_of_precedence() {
     let file = "[log]\nfilter = \"warn\"\n";
     let filter = |pairs: &[(&str, &str)]| fine(file, pairs).config.log.filter;
     assert_eq!(filter(&[]), "warn");
@@ -52,14 +52,14 @@ fn log_variables_beat_the_file_in_their_order() {
 }
 
 #[test]
-fn what_the_log_and_the_metrics_say_can_be_chosen() {
+fn the_log_summary_and_compatibility_metrics_are_configurable() {
     let config = fine("", &[]).config;
     assert_eq!((config.summary, config.dialects.as_slice()), (Duration::from_secs(30), &[][..]));
     let file = "[log]\nsummary = \"0s\"\n[metrics]\ncompat = [\"strimzi\"]\n";
     let config = fine(file, &[]).config;
     assert_eq!((config.summary, config.dialects.as_slice()), (Duration::ZERO, &[Dialect::Strimzi][..]));
     let problems = problems(file, &[("TWINFEED_METRICS__COMPAT", "strimzi,jmx")]);
-    let expected = "`jmx` is unknown: write conduktor-readme, conduktor-runbook or strimzi";
+    let expected = "`jmx` is unknown: use conduktor-readme, conduktor-runbook or strimzi";
     assert_eq!(problems, [format!("TWINFEED_METRICS__COMPAT: metrics.compat: {expected}")]);
 }
 
@@ -72,11 +72,11 @@ fn every_problem_is_reported_at_once_with_its_line() {
         "line 6: cluster.member: unknown key, did you mean `cluster.members`?",
         "line 2: zonee: unknown key, did you mean `zone`?",
         "TWINFEED_CLUSTER__MEMBER: sets no known key, did you mean `TWINFEED_CLUSTER__MEMBERS`?",
-        "line 1: name: `a b` is no name: 1 to 63 letters, digits, dots, dashes or underscores",
-        "line 5: cluster.heartbeat: `5` is no duration: write a number with a unit, such as 250ms or 5s",
-        "TWINFEED_LISTEN__HTTP: listen.http: `nowhere` is no address: write host:port, IPv6 as [::1]:port",
+        "line 1: name: `a b` is not a valid name: use 1 to 63 letters, digits, dots, dashes or underscores",
+        "line 5: cluster.heartbeat: `5` is not a duration: use a number with a unit, such as 250ms or 5s",
+        "TWINFEED_LISTEN__HTTP: listen.http: `nowhere` is not an address: use host:port, or [::1]:port for IPv6",
         "line 10: log.format: must be one of auto, text, json",
-        "line 8: limits.admin_message_bytes_max: 1073741824 is out of bounds: 1048576 to 67108864",
+        "line 8: limits.admin_message_bytes_max: 1073741824 is out of range: 1048576 to 67108864",
     ];
     assert_eq!(problems, expected);
 }
@@ -93,7 +93,7 @@ fn variables_of_a_service_called_twinfeed_are_not_ours() {
 }
 
 #[test]
-fn members_come_from_a_list_or_a_variable_and_give_the_own_address() {
+fn members_come_from_a_list_or_a_variable_and_set_the_advertised_address() {
     let file = "name = \"n2\"\n[cluster]\nmembers = [\"n1=a:1\", \"n2=b:2\"]\n[listen]\ninternal = \"0.0.0.0:2\"\n\
                 allow_unprotected = true\n";
     let loaded = fine(file, &[]);
@@ -111,7 +111,7 @@ fn member_lists_that_cannot_work_are_refused() {
     assert!(members("[\"n1\"]")[0].contains("name=host:port"));
     assert!(members("\"n1=a:1\"")[0].contains("expects a list"));
     let moved = problems("name = \"n1\"\ncluster.members = [\"n1=a:1\"]\nlisten.advertise_internal = \"b:1\"\n", &[]);
-    assert!(moved[0].contains("`cluster.members` says `a:1`"), "{moved:?}");
+    assert!(moved[0].contains("`cluster.members` has `a:1`"), "{moved:?}");
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn timings_must_fit_each_other_and_listeners_differ() {
 }
 
 #[test]
-fn kafka_properties_are_texts_with_or_without_quotes_and_passwords_stay_hidden() {
+fn kafka_properties_parse_with_or_without_quotes_and_passwords_stay_hidden() {
     let text = "[kafka.properties]\n\"security.protocol\" = \"sasl_ssl\"\nsasl.password = \"hunter2\"\nlinger.ms = 1\n";
     let loaded = fine(text, &[]);
     let properties = &loaded.config.kafka.properties;
@@ -149,7 +149,7 @@ fn kafka_properties_are_texts_with_or_without_quotes_and_passwords_stay_hidden()
 }
 
 #[test]
-fn security_of_kafka_is_hidden_unless_it_is_known_to_be_harmless() {
+fn kafka_security_properties_are_hidden_unless_known_to_be_harmless() {
     let text = "[kafka.properties]\n\"security.protocol\" = \"ssl\"\n\"ssl.key.pem\" = \"hunter2\"\n\
                 \"ssl.keystore.key\" = \"hunter2\"\n\"sasl.username\" = \"hunter2\"\n\"ssl.ca.location\" = \"/ca\"\n\
                 \"sasl.password\" = \"${file:/etc/twinfeed/secrets/kafka}\"\n";
@@ -169,7 +169,7 @@ fn references_of_providers_that_do_not_exist_are_refused() {
 }
 
 #[test]
-fn what_feeds_and_references_may_reach_is_configured() {
+fn the_limits_on_feeds_and_references_are_configurable() {
     let text = "[feeds]\nallow = [\"10.1.0.0/16\"]\ndeny = [\"::/0\"]\nports = [443, \"8000-8999\"]\nschemes = [\"wss\"]\n\
                 [secrets]\nenv_prefix = \"FEEDS_\"\nfile_root = \"/run/secrets\"\n";
     let config = fine(text, &[]).config;
@@ -185,7 +185,7 @@ fn what_feeds_and_references_may_reach_is_configured() {
     );
     let wrong = "secrets.env_prefix = \"\"\n[feeds]\nallow = [\"10.0.0.1/8\"]\nports = []\nschemes = [\"http\"]\n";
     let wrong = problems(wrong, &[]);
-    for what in ["must not be empty", "write 10.0.0.0/8", "no feed could be read", "`http` is no scheme"] {
+    for what in ["must not be empty", "write 10.0.0.0/8", "no feed could be read", "`http` is not a feed scheme"] {
         assert!(wrong.iter().any(|problem| problem.contains(what)), "{what}: {wrong:?}");
     }
     assert_eq!(wrong.len(), 4);
@@ -204,14 +204,14 @@ fn loopback_is_open_to_feeds_as_long_as_the_admin_api_is_on_loopback() {
 }
 
 #[test]
-fn variables_that_hold_secrets_of_connectors_are_no_keys() {
+fn variables_that_hold_connector_secrets_are_not_keys() {
     fine("", &[("TWINFEED_SECRET_FEED__KEY", "x")]);
     fine("", &[("TWINFEED_SECRETS__ENV_PREFIX", "TWINFEED_FEEDS_"), ("TWINFEED_FEEDS__KEY", "x")]);
     assert_eq!(problems("", &[("TWINFEED_FEEDS__KEY", "x")]).len(), 1);
 }
 
 #[test]
-fn effective_values_are_a_configuration_that_means_the_same() {
+fn the_effective_values_parse_to_the_same_configuration() {
     let loaded = fine("zone = \"a \\\"b\\\"\"\ncluster.members = [\"host-1=h:1\"]\n", &[("TWINFEED_LOG", "debug")]);
     let effective = loaded.effective();
     assert!(effective.contains("zone = \"a \\\"b\\\"\"  # line 1"), "{effective}");
@@ -219,14 +219,14 @@ fn effective_values_are_a_configuration_that_means_the_same() {
     assert_eq!(fine(&effective, &[]).config, loaded.config);
 }
 
-/// `just docs` sets the variable to write the part instead of comparing it.
+/// `just docs` sets `TWINFEED_WRITE_DOCS` to write the generated part instead of comparing it.
 #[test]
 fn the_document_has_not_drifted() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/configuration.md");
     let on_disk = fs::read_to_string(path).unwrap();
     let (begin, end) = ("<!-- begin: twinfeed config docs -->\n", "<!-- end: twinfeed config docs -->");
-    let (before, rest) = on_disk.split_once(begin).expect("the generated part has a first mark");
-    let (part, after) = rest.split_once(end).expect("the generated part has a last mark");
+    let (before, rest) = on_disk.split_once(begin).expect("the generated part has a begin marker");
+    let (part, after) = rest.split_once(end).expect("the generated part has an end marker");
     if env::var_os("TWINFEED_WRITE_DOCS").is_some() {
         fs::write(path, format!("{before}{begin}{}{end}{after}", document())).unwrap();
     } else {
@@ -235,7 +235,7 @@ fn the_document_has_not_drifted() {
 }
 
 #[test]
-fn nobody_opens_a_cluster_to_strangers_without_a_word() {
+fn an_unprotected_internal_listener_needs_an_explicit_opt_in() {
     let open = "listen.internal = \"10.0.0.1:7400\"\n";
     let refused = problems(open, &[]);
     assert!(refused.len() == 1 && refused[0].contains("twinfeed tls init"), "{refused:?}");
@@ -244,7 +244,7 @@ fn nobody_opens_a_cluster_to_strangers_without_a_word() {
     let files = "tls.certificate = \"c\"\ntls.key = \"k\"\ntls.authority = \"a\"\n";
     assert!(fine(&format!("{open}{files}tls.internal = \"required\"\n"), &[]).warnings.is_empty());
     let changing = fine(&format!("{open}{files}tls.internal = \"optional\"\n"), &[]).warnings;
-    assert!(changing[0].contains("once every node speaks TLS"), "{changing:?}");
+    assert!(changing[0].contains("once every node uses TLS"), "{changing:?}");
 }
 
 #[test]
@@ -265,7 +265,7 @@ fn tls_without_its_files_names_them() {
 }
 
 #[test]
-fn signed_tokens_need_all_that_belongs_to_them() {
+fn signed_tokens_need_all_issuer_keys_to_be_set() {
     let issuer = "access.issuer = \"https://login.example\"\n";
     let claims = "access.claims = [\"groups:ops=admin\"]\n";
     let refused = problems(issuer, &[]);

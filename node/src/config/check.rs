@@ -1,5 +1,5 @@
-//! From raw values to checked ones, one shape at a time. Collects every problem instead of stopping at the first.
-//! Pure; `config.rs` builds the configuration through it.
+//! Validates raw values according to their shape, and collects every problem instead of stopping at the first.
+//! Pure. `config.rs` uses it to build the configuration.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,20 +12,20 @@ use super::{
 };
 use crate::telemetry::logging;
 
-/// Reads checked values and keeps what is wrong.
+/// Reads validated values and collects the problems.
 pub(super) struct Checker<'a> {
     pub(super) values: &'a Values,
     pub(super) problems: Vec<Problem>,
 }
 
 impl Checker<'_> {
-    /// Notes a problem of a key.
+    /// Records a problem with a key.
     pub(super) fn problem(&mut self, path: &str, what: impl Into<String>) {
         let origin = self.values.get(path).map_or(Origin::Default, |(_, origin)| origin.clone());
         self.problems.push(Problem { origin, key: path.to_owned(), what: what.into() });
     }
 
-    /// A text that fits its shape; empty stays empty where the default is made from others.
+    /// Returns a string, validated against its shape. A key without a default of its own may stay empty.
     pub(super) fn text(&mut self, path: &str) -> String {
         let text = self.raw_text(path);
         let key = keys::find(path).expect("only keys of the table are read");
@@ -49,7 +49,7 @@ impl Checker<'_> {
         text
     }
 
-    /// A duration within the key's bounds.
+    /// Returns a duration within the key's bounds.
     pub(super) fn duration(&mut self, path: &str) -> Duration {
         let text = self.raw_text(path);
         let Some(Shape::Duration { min, max }) = keys::find(path).map(|key| key.shape) else {
@@ -59,35 +59,38 @@ impl Checker<'_> {
             Ok(value) if (min..=max).contains(&value) => value,
             Ok(_) => {
                 let (min, max) = (humantime::format_duration(min), humantime::format_duration(max));
-                self.problem(path, format!("`{text}` is out of bounds: {min} to {max}"));
+                self.problem(path, format!("`{text}` is out of range: {min} to {max}"));
                 min_of(path)
             }
             Err(_) => {
-                self.problem(path, format!("`{text}` is no duration: write a number with a unit, such as 250ms or 5s"));
+                self.problem(
+                    path,
+                    format!("`{text}` is not a duration: use a number with a unit, such as 250ms or 5s"),
+                );
                 min_of(path)
             }
         }
     }
 
-    /// A size or a count within the key's bounds.
+    /// Returns a size or a count within the key's bounds.
     pub(super) fn number(&mut self, path: &str) -> u64 {
         let text = self.raw_text(path);
         let (value, min, max) = match keys::find(path).map(|key| key.shape) {
             Some(Shape::Bytes { min, max }) => (parse_bytes(&text), min, max),
             Some(Shape::Count { min, max }) => {
-                (text.parse().map_err(|_| format!("`{text}` is no whole number")), min, max)
+                (text.parse().map_err(|_| format!("`{text}` is not a whole number")), min, max)
             }
             _ => unreachable!("`{path}` is a number in the table"),
         };
         match value {
             Ok(value) if (min..=max).contains(&value) => return value,
-            Ok(value) => self.problem(path, format!("{value} is out of bounds: {min} to {max}")),
+            Ok(value) => self.problem(path, format!("{value} is out of range: {min} to {max}")),
             Err(what) => self.problem(path, what),
         }
         min
     }
 
-    /// The members of the first start.
+    /// Returns the initial members.
     pub(super) fn members(&mut self, path: &str) -> Vec<Member> {
         let Some((Raw::List(items), _)) = self.values.get(path) else { return Vec::new() };
         let mut members: Vec<Member> = Vec::new();
@@ -107,7 +110,7 @@ impl Checker<'_> {
         members
     }
 
-    /// A list whose elements `read` makes something of.
+    /// Returns a list, with each element parsed by `read`.
     pub(super) fn list<T>(&mut self, path: &str, read: impl Fn(&str) -> Result<Vec<T>, String>) -> Vec<T> {
         let Some((Raw::List(items), _)) = self.values.get(path) else { return Vec::new() };
         let mut all = Vec::new();
@@ -120,7 +123,7 @@ impl Checker<'_> {
         all
     }
 
-    /// A table of texts.
+    /// Returns a table of strings.
     pub(super) fn properties(&self, path: &str) -> BTreeMap<String, String> {
         match self.values.get(path) {
             Some((Raw::Table(table), _)) => table.clone(),
@@ -136,7 +139,7 @@ impl Checker<'_> {
     }
 }
 
-/// Stands in for a value that is reported as wrong, so that the remaining checks can go on.
+/// A placeholder for an invalid value, so that the remaining checks can run.
 fn min_of(path: &str) -> Duration {
     match keys::find(path).map(|key| key.shape) {
         Some(Shape::Duration { min, .. }) => min,
@@ -148,7 +151,7 @@ fn check_name(name: &str) -> Result<(), String> {
     if is_name(name) {
         Ok(())
     } else {
-        Err(format!("`{name}` is no name: 1 to 63 letters, digits, dots, dashes or underscores"))
+        Err(format!("`{name}` is not a valid name: use 1 to 63 letters, digits, dots, dashes or underscores"))
     }
 }
 
@@ -158,7 +161,7 @@ fn check_address(address: &str) -> Result<(), String> {
         let bare = !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));
         !host.is_empty() && bare && !host.contains(['/', ' ', '@']) && port.parse::<u16>().is_ok()
     });
-    if fits { Ok(()) } else { Err(format!("`{address}` is no address: write host:port, IPv6 as [::1]:port")) }
+    if fits { Ok(()) } else { Err(format!("`{address}` is not an address: use host:port, or [::1]:port for IPv6")) }
 }
 
 fn parse_bytes(text: &str) -> Result<u64, String> {
@@ -169,9 +172,9 @@ fn parse_bytes(text: &str) -> Result<u64, String> {
         "KiB" => 1 << 10,
         "MiB" => 1 << 20,
         "GiB" => 1 << 30,
-        _ => return Err(format!("`{text}` is no size: write a number with B, KiB, MiB or GiB")),
+        _ => return Err(format!("`{text}` is not a size: use a number with B, KiB, MiB or GiB")),
     };
-    let number: u64 = number.parse().map_err(|_| format!("`{text}` is no size: it does not start with a number"))?;
+    let number: u64 = number.parse().map_err(|_| format!("`{text}` is not a size: it must start with a number"))?;
     number.checked_mul(factor).ok_or_else(|| format!("`{text}` is too large"))
 }
 

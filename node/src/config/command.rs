@@ -1,5 +1,5 @@
-//! `twinfeed config …`: looks at a configuration without starting a node. Answers go to stdout, problems to stderr;
-//! the exit code is 0 or `EXIT_CODE`.
+//! `twinfeed config …`: inspects a configuration without starting a node. Results go to stdout and problems to stderr.
+//! The exit code is 0 or `EXIT_CODE`.
 
 use std::{
     io::{self, Write},
@@ -11,10 +11,10 @@ use clap::Subcommand;
 
 use super::{EXIT_CODE, document, load};
 
-/// What to do with a configuration.
+/// The subcommands of `twinfeed config`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Check file and environment and name every problem; exit code 78 if there is one
+    /// Validate the file and the environment and list every problem; exit with code 78 if there is any
     #[command(after_help = "Examples:\n  twinfeed config check --config node.toml")]
     Check {
         /// The node's TOML file
@@ -57,7 +57,7 @@ pub fn run(command: Command) -> io::Result<ExitCode> {
     for warning in &loaded.warnings {
         writeln!(io::stderr(), "warning: {warning}")?;
     }
-    let answer = if effective { loaded.effective() } else { "the configuration is fine\n".to_owned() };
+    let answer = if effective { loaded.effective() } else { "the configuration is valid\n".to_owned() };
     io::stdout().write_all(answer.as_bytes())?;
     Ok(ExitCode::SUCCESS)
 }

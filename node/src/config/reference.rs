@@ -1,5 +1,5 @@
-//! Texts made from the key tables: the generated part of docs/configuration.md (keys of a node, keys of a connector),
-//! and the effective values with their origin. A test compares the file with `document`, so the two cannot drift.
+//! Text generated from the key tables: the node and connector keys in docs/configuration.md, and the effective values
+//! with their origin. A test compares that file with `document`, so the two cannot drift apart.
 
 use std::fmt::Write;
 
@@ -15,7 +15,7 @@ use crate::model::{
     spec_keys::{CONNECTOR_KEYS, FRAMEWORK_KEYS, KeyDefinition, Kind, TWINFEED_KEYS},
 };
 
-/// The documentation of all keys, in Markdown.
+/// Renders the documentation of all keys as Markdown.
 pub fn document() -> String {
     let mut text = "\n## Keys of a node\n".to_owned();
     let mut section = "";
@@ -23,7 +23,7 @@ pub fn document() -> String {
         let table = key.path.split_once('.').map_or("", |(table, _)| table);
         if table != section {
             section = table;
-            write!(text, "\n### `[{table}]`\n").expect("a String takes all");
+            write!(text, "\n### `[{table}]`\n").expect("writing to a String cannot fail");
         }
         let default = match key.default {
             "" => String::new(),
@@ -32,29 +32,31 @@ pub fn document() -> String {
         };
         let (path, variable, doc) = (key.path, key.variable(), key.doc);
         let shape = describe(key.shape);
-        write!(text, "\n**`{path}`** · {shape} · `{variable}`\n\n{doc}{default}\n").expect("a String takes all");
+        write!(text, "\n**`{path}`** · {shape} · `{variable}`\n\n{doc}{default}\n")
+            .expect("writing to a String cannot fail");
     }
     text.push_str("\n## Keys of a connector\n");
     let tables = [
-        ("Of the Conduktor connector", CONNECTOR_KEYS),
+        ("Conduktor connector keys", CONNECTOR_KEYS),
         ("Added by Twinfeed", TWINFEED_KEYS),
-        ("Added by Twinfeed: how a server wants to be spoken to", FEED_KEYS),
-        ("Of the Kafka Connect framework", FRAMEWORK_KEYS),
+        ("Added by Twinfeed: feed connection and protocol", FEED_KEYS),
+        ("Kafka Connect framework keys", FRAMEWORK_KEYS),
     ];
     for (title, keys) in tables {
-        write!(text, "\n### {title}\n\n| key | type | default | |\n|---|---|---|---|\n").expect("a String takes all");
+        write!(text, "\n### {title}\n\n| key | type | default | |\n|---|---|---|---|\n")
+            .expect("writing to a String cannot fail");
         text.extend(keys.iter().map(row));
     }
     text.push('\n');
     text
 }
 
-/// The variables that set a key of a node.
+/// Returns the environment variables of all node keys.
 pub fn variables() -> impl Iterator<Item = String> {
     KEYS.iter().map(Key::variable)
 }
 
-/// The keys of a node by their dotted paths.
+/// Returns the dotted paths of all node keys.
 pub fn paths() -> impl Iterator<Item = &'static str> {
     KEYS.iter().map(|key| key.path)
 }
@@ -74,7 +76,7 @@ fn row(key: &KeyDefinition) -> String {
     format!("| `{name}` | {kind}{bounds} | {default} | {doc} |\n")
 }
 
-/// The effective values as a configuration file, each with where it was set. Secrets are hidden.
+/// Renders the effective values as a configuration file, with the origin of each and with secrets redacted.
 pub(super) fn effective(values: &Values) -> String {
     let mut text = String::new();
     let mut section = "";
@@ -100,12 +102,12 @@ pub(super) fn effective(values: &Values) -> String {
                 format!("{{ {} }}", pairs.join(", "))
             }
         };
-        writeln!(text, "{name} = {value}  # {origin}").expect("a String takes all");
+        writeln!(text, "{name} = {value}  # {origin}").expect("writing to a String cannot fail");
     }
     text
 }
 
-/// A list of the key table as it would be written in the file.
+/// Formats a list default from the key table as TOML.
 fn listed(default: &str) -> String {
     let elements = default.trim_matches(['[', ']']).split(", ").filter(|element| !element.is_empty());
     format!("[{}]", elements.map(quote).collect::<Vec<_>>().join(", "))
@@ -140,7 +142,7 @@ fn size(bytes: u64) -> String {
     }
 }
 
-/// A TOML basic string.
+/// Quotes text as a TOML basic string.
 fn quote(text: &str) -> String {
     let mut quoted = String::from("\"");
     for letter in text.chars() {

@@ -1,5 +1,5 @@
-//! Where values come from: defaults, the file with its lines, the environment, each stronger than the one before.
-//! Finds keys nobody knows and says which was meant. Pure: `config.rs` hands it the texts.
+//! Configuration sources in increasing precedence: defaults, the file (with line numbers) and the environment.
+//! Reports unknown keys and suggests the closest known one. Pure: `config.rs` passes in the texts.
 
 use std::{collections::BTreeMap, fmt, ops::Range};
 
@@ -7,14 +7,14 @@ use toml::de::{DeTable, DeValue};
 
 use super::keys::{self, KEYS, Key, Shape};
 
-/// How alike two names must be, of 1, for one to be offered in place of the other.
+/// Minimum similarity, from 0 to 1, for a known name to be suggested.
 const ALIKE_MIN: f64 = 0.8;
 
 /// Where a value was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Origin {
     Default,
-    /// Line of the file, from 1.
+    /// A one-based line of the file.
     File {
         line: usize,
     },
@@ -41,7 +41,7 @@ pub(super) enum Raw {
     Table(BTreeMap<String, String>),
 }
 
-/// Something wrong with a value or a key.
+/// A problem with a key or its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
     pub(super) origin: Origin,
@@ -61,7 +61,7 @@ impl fmt::Display for Problem {
 /// Values by key path, with where they were set.
 pub(super) type Values = BTreeMap<&'static str, (Raw, Origin)>;
 
-/// Values of all sources and what is wrong with the sources themselves.
+/// Merges the values of all sources, and reports syntax errors and unknown keys.
 pub(super) fn collect(file: &str, environment: &[(String, String)]) -> (Values, Vec<Problem>) {
     let mut values = Values::new();
     let mut problems = Vec::new();
@@ -89,7 +89,7 @@ fn read_file(text: &str, values: &mut Values, problems: &mut Vec<Problem>) {
     }
 }
 
-/// A TOML document; knows on which line a byte is.
+/// A TOML document, for mapping byte offsets to lines.
 struct File<'a> {
     text: &'a str,
 }
@@ -127,7 +127,7 @@ fn join(above: &str, name: &str) -> String {
 fn raw(key: &Key, value: &DeValue<'_>) -> Result<Raw, String> {
     match (key.shape, value) {
         (Shape::Members | Shape::List | Shape::Rules, DeValue::Array(items)) => {
-            let items = items.iter().map(|item| scalar(item.get_ref()).ok_or("expects a list of texts"));
+            let items = items.iter().map(|item| scalar(item.get_ref()).ok_or("expects a list of strings"));
             Ok(Raw::List(items.collect::<Result<_, _>>()?))
         }
         (Shape::Properties, DeValue::Table(table)) => {
@@ -137,13 +137,13 @@ fn raw(key: &Key, value: &DeValue<'_>) -> Result<Raw, String> {
         }
         (Shape::Members, _) => Err("expects a list such as [\"n1=host:7400\"]".to_owned()),
         (Shape::Rules, _) => Err("expects a list such as [\"alice=admin\"]".to_owned()),
-        (Shape::List, _) => Err("expects a list of texts".to_owned()),
+        (Shape::List, _) => Err("expects a list of strings".to_owned()),
         (Shape::Properties, _) => Err("expects a table".to_owned()),
         (_, value) => scalar(value).map(Raw::Text).ok_or_else(|| "expects one value".to_owned()),
     }
 }
 
-/// Dotted property names come as nested tables unless they are quoted; both mean the same.
+/// Flattens nested tables: TOML parses an unquoted dotted name as nested tables, and it must equal the quoted form.
 fn flatten(above: &str, table: &DeTable<'_>, properties: &mut BTreeMap<String, String>) -> Result<(), String> {
     for (name, value) in table {
         let path = join(above, name.get_ref());
@@ -171,7 +171,7 @@ fn scalar(value: &DeValue<'_>) -> Option<String> {
 fn unknown(path: &str) -> String {
     match closest(path, KEYS.iter().map(|key| key.path)) {
         Some(key) => format!("unknown key, did you mean `{key}`?"),
-        None => "unknown key; docs/configuration.md lists all".to_owned(),
+        None => "unknown key; see docs/configuration.md".to_owned(),
     }
 }
 
@@ -191,17 +191,17 @@ fn read_environment(environment: &[(String, String)], values: &mut Values, probl
                 Err(what) => problems.push(Problem { origin, key: key.path.to_owned(), what }),
             }
         } else if variable.starts_with("TWINFEED_") && variable.contains("__") && !variable.starts_with(&secrets) {
-            // Only names with `__` are surely meant for us: Kubernetes sets TWINFEED_PORT and the like in every pod
-            // beside a service called `twinfeed`.
+            // Only names with `__` are certainly meant for us: Kubernetes sets TWINFEED_PORT and the like in every pod
+            // that shares a namespace with a service called `twinfeed`.
             let variables: Vec<String> = KEYS.iter().map(Key::variable).collect();
             let what = match closest(variable, variables.iter().map(String::as_str)) {
                 Some(meant) => format!("sets no known key, did you mean `{meant}`?"),
-                None => "sets no known key; docs/configuration.md lists all".to_owned(),
+                None => "sets no known key; see docs/configuration.md".to_owned(),
             };
             problems.push(Problem { origin, key: String::new(), what });
         }
     }
-    // The usual variables of log filters, the stronger one last.
+    // The conventional log filter variables. The later one takes precedence.
     for name in ["RUST_LOG", "TWINFEED_LOG"] {
         if let Some((variable, value)) =
             environment.iter().find(|(variable, value)| variable == name && !value.is_empty())
@@ -212,7 +212,7 @@ fn read_environment(environment: &[(String, String)], values: &mut Values, probl
     }
 }
 
-/// Variables that begin with this hold secrets of connectors: they are no keys, whatever their names look like.
+/// Returns the prefix of the variables that hold connector secrets. They are never keys, whatever their names.
 fn secrets_prefix(environment: &[(String, String)], values: &Values) -> String {
     let (raw, _) = &values["secrets.env_prefix"];
     let variable = keys::find("secrets.env_prefix").map(Key::variable);
@@ -234,12 +234,12 @@ fn split(list: &str, separator: char) -> Vec<String> {
 fn from_variable(key: &Key, value: &str) -> Result<Raw, String> {
     match key.shape {
         Shape::Members | Shape::List => Ok(Raw::List(elements(value))),
-        // Its patterns may hold commas.
+        // Rules are separated by semicolons, because their patterns may contain commas.
         Shape::Rules => Ok(Raw::List(split(value, ';'))),
         Shape::Properties => {
             let pair = |part: &str| match part.split_once('=') {
                 Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
-                None => Err("expects name=value pairs joined by semicolons".to_owned()),
+                None => Err("expects name=value pairs separated by semicolons".to_owned()),
             };
             let parts = value.split(';').map(str::trim).filter(|part| !part.is_empty());
             Ok(Raw::Table(parts.map(pair).collect::<Result<_, _>>()?))

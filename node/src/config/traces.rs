@@ -1,5 +1,5 @@
-//! OpenTelemetry's standard variables: whether traces are sent, and where. Also checks those that its SDK reads by itself, which would
-//! pass over a wrong value in silence. Pure. It never quotes a value: headers and URLs may hold secrets.
+//! Reads OpenTelemetry's standard variables, which enable and configure trace export. Also validates those that the SDK
+//! reads itself, because it silently ignores invalid values. Pure. Errors never quote a value, which may hold a secret.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -12,11 +12,11 @@ use crate::telemetry::otlp::Options;
 
 /// OpenTelemetry's default.
 const TIMEOUT_MS: u64 = 10_000;
-/// Of milliseconds and of spans: the queue is allocated whole, at some hundred bytes a span.
+/// Upper bound for milliseconds and span counts. The queue is allocated up front, at a few hundred bytes per span.
 const NUMBER_MAX: u64 = 1_000_000;
 const SAMPLERS: [&str; 3] = ["always_on", "always_off", "traceidratio"];
 
-/// None where no collector is named or traces are turned off; nothing else is looked at then.
+/// Returns `None` if no collector is set or tracing is off. The other variables are not validated in that case.
 pub(super) fn read(environment: &[(String, String)], problems: &mut Vec<Problem>) -> Option<Options> {
     let mut variables = Variables { environment, problems };
     let says = |name, word: &str| variables.find(name).is_some_and(|(_, value)| value.eq_ignore_ascii_case(word));
@@ -24,7 +24,7 @@ pub(super) fn read(environment: &[(String, String)], problems: &mut Vec<Problem>
         return None;
     }
     variables.find("OTEL_EXPORTER_OTLP_ENDPOINT")?;
-    let wanted = "must be http://host:port or https://host:port, of a collector's gRPC receiver (usually port 4317)";
+    let wanted = "must be the http://host:port or https://host:port of a collector's gRPC receiver (usually port 4317)";
     let endpoint = variables.parsed("OTEL_EXPORTER_OTLP_ENDPOINT", wanted, endpoint);
     let timeout = Duration::from_millis(variables.number("OTEL_EXPORTER_OTLP_TIMEOUT").unwrap_or(TIMEOUT_MS));
     variables.check_those_of_the_sdk();
@@ -39,7 +39,7 @@ struct Variables<'a> {
 }
 
 impl<'a> Variables<'a> {
-    /// Name and value. An exporter's variable for traces alone comes before the one for everything; an empty one is not set.
+    /// Returns a variable's name and value. The trace-specific form takes precedence, and an empty value counts as unset.
     fn find(&self, name: &str) -> Option<&'a (String, String)> {
         let set = |name: &str| self.environment.iter().find(|(other, value)| other == name && !value.is_empty());
         set(&name.replace("_OTLP_", "_OTLP_TRACES_")).or_else(|| set(name))
@@ -68,25 +68,27 @@ impl<'a> Variables<'a> {
         let names = ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"].map(|end| format!("OTEL_EXPORTER_OTLP_{end}"));
         let [authority, certificate, key] =
             names.each_ref().map(|name| self.find(name).map(|(_, path)| PathBuf::from(path)));
-        self.check(&names[1], &format!("needs {}, too", names[2]), |_| key.is_some());
-        self.check(&names[2], &format!("needs {}, too", names[1]), |_| certificate.is_some());
+        self.check(&names[1], &format!("also requires {}", names[2]), |_| key.is_some());
+        self.check(&names[2], &format!("also requires {}", names[1]), |_| certificate.is_some());
         Files { own: certificate.zip(key), authority }
     }
 
     fn check_those_of_the_sdk(&mut self) {
         self.check("OTEL_TRACES_EXPORTER", "must be otlp or none", |value| value == "otlp");
-        self.check("OTEL_EXPORTER_OTLP_PROTOCOL", "must be grpc: a node speaks no other", |value| value == "grpc");
+        self.check("OTEL_EXPORTER_OTLP_PROTOCOL", "must be grpc: no other protocol is supported", |value| {
+            value == "grpc"
+        });
         self.check("OTEL_EXPORTER_OTLP_COMPRESSION", "must be none: a node does not compress spans", |value| {
             value == "none"
         });
-        let wanted = format!("must be one of {}, with or without parentbased_ before it", SAMPLERS.join(", "));
+        let wanted = format!("must be one of {}, optionally prefixed with parentbased_", SAMPLERS.join(", "));
         self.check("OTEL_TRACES_SAMPLER", &wanted, |value| {
             SAMPLERS.contains(&value.strip_prefix("parentbased_").unwrap_or(value))
         });
         self.check("OTEL_TRACES_SAMPLER_ARG", "must be a number from 0 to 1", |value| {
             value.parse().is_ok_and(|ratio: f64| (0.0..=1.0).contains(&ratio))
         });
-        let pairs = "must be written name=value,name=value";
+        let pairs = "must have the form name=value,name=value";
         self.check("OTEL_EXPORTER_OTLP_HEADERS", pairs, |value| value.split_terminator(',').all(is_header));
         self.check("OTEL_RESOURCE_ATTRIBUTES", pairs, |value| {
             value.split_terminator(',').all(|pair| pair.contains('='))
@@ -97,7 +99,7 @@ impl<'a> Variables<'a> {
     }
 }
 
-/// What is dialled, and whether with TLS.
+/// Parses an endpoint into the address to connect to and whether to use TLS.
 fn endpoint(text: &str) -> Option<(Uri, bool)> {
     let url: Uri = text.parse().ok()?;
     let (is_protected, usual_port) = match url.scheme_str()? {
@@ -106,7 +108,7 @@ fn endpoint(text: &str) -> Option<(Uri, bool)> {
         _ => return None,
     };
     let host = url.host().filter(|host| !host.is_empty() && url.path() == "/" && url.query().is_none())?;
-    // `Uri` takes a password before the host, and a port that is none.
+    // `Uri` accepts user info before the host and an invalid port, so both are checked here.
     let port: u16 = match url.authority()?.as_str().strip_prefix(host)? {
         "" => usual_port,
         rest => rest.strip_prefix(':')?.parse().ok()?,
@@ -147,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variable_for_traces_comes_first() {
+    fn the_trace_specific_variable_takes_precedence() {
         let options = of(&[COLLECTOR, ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "https://[::1]")]).0.expect("on");
         assert_eq!((options.address.to_string().as_str(), options.tls.is_some()), ("http://[::1]:443/", true));
     }
