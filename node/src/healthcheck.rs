@@ -1,6 +1,6 @@
-//! `twinfeed healthcheck`: asks the probe of a node on the same machine and says its answer in one line and an exit code,
-//! for container engines and scripts that have no HTTP client. It reads the configuration as the node does, sends one
-//! request to `listen.http`, by TLS where nothing else is spoken there, and starts nothing.
+//! `twinfeed healthcheck`: queries the probe of a local node and reports the result as one line and an exit code, for
+//! container engines and scripts without an HTTP client. It reads the configuration as the node does, sends one request
+//! to `listen.http`, over TLS if that is required there, and starts nothing.
 
 use std::{
     io::{self, Read as _, Write as _},
@@ -18,7 +18,7 @@ use twinfeed_wire::{Credentials, Dialer, Protection, Whom};
 
 use crate::config::{self, ConfigError, NodeConfig, TlsMode};
 
-/// Longest answer that is read; a probe's is a line for each check.
+/// Maximum response size to read. A probe returns one line per check.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
 
 /// `twinfeed healthcheck`.
@@ -27,37 +27,37 @@ const ANSWER_BYTES_MAX: u64 = 64 * 1024;
     after_help = "Examples:\n  twinfeed healthcheck --config node.toml\n  twinfeed healthcheck --http 10.0.0.2:9464 --live"
 )]
 pub struct Args {
-    /// Address of the node's HTTP listener; by default what the configuration says
+    /// Address of the node's HTTP listener. Default: `listen.http` from the configuration
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
-    /// The node's TOML file; without one, defaults and TWINFEED_… variables
+    /// The node's TOML file. Without it, the defaults and TWINFEED_… variables apply
     #[arg(long, value_name = "FILE", conflicts_with = "http")]
     config: Option<PathBuf>,
-    /// Ask whether the process works at all (/livez), not whether it may take work (/readyz)
+    /// Check liveness (/livez) instead of readiness (/readyz)
     #[arg(long)]
     live: bool,
-    /// Longest wait for the answer
+    /// Timeout for the response
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = humantime::parse_duration)]
     timeout: Duration,
 }
 
-/// Why a node cannot be called healthy.
+/// A failed health check.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(transparent)]
     Config(#[from] ConfigError),
-    #[error("{url} does not answer within {}", humantime::format_duration(*timeout))]
+    #[error("no response from {url} within {}", humantime::format_duration(*timeout))]
     Silent {
         url: String,
         timeout: Duration,
         #[source]
         source: io::Error,
     },
-    #[error("{url} says: {said}")]
+    #[error("{url} returned: {said}")]
     Unhealthy { url: String, said: String },
 }
 
-/// Asks, and prints `ok: …` on stdout or the reason on stderr; exit code 0 if the probe passes, else 1.
+/// Runs the check. Prints `ok: …` on stdout and returns exit code 0, or prints the reason on stderr and returns 1.
 pub fn run(args: &Args) -> ExitCode {
     match check(args) {
         Ok(url) => {
@@ -89,7 +89,7 @@ fn check(args: &Args) -> Result<String, Error> {
     if is_ok(&answer) { Ok(url) } else { Err(Error::Unhealthy { url, said: reasons(&answer) }) }
 }
 
-/// A wildcard is an address to listen on, not to call.
+/// Replaces a wildcard listen address, which cannot be connected to, with loopback.
 fn callable(address: &str) -> String {
     match address.rsplit_once(':') {
         Some(("0.0.0.0", port)) => format!("127.0.0.1:{port}"),
@@ -98,12 +98,12 @@ fn callable(address: &str) -> String {
     }
 }
 
-/// One request, one answer; each step gets what is left of the time.
+/// Sends one request and reads the response. Each step gets the remaining time.
 fn ask(address: &str, path: &str, timeout: Duration) -> io::Result<String> {
     let deadline = Instant::now() + timeout;
     // A timeout of zero would mean none.
     let left = || deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
-    let mut refused = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut refused = io::Error::new(io::ErrorKind::NotFound, "the host name resolves to no address");
     for resolved in address.to_socket_addrs()? {
         match TcpStream::connect_timeout(&resolved, left()) {
             Ok(mut stream) => {
@@ -121,7 +121,7 @@ fn ask(address: &str, path: &str, timeout: Duration) -> io::Result<String> {
     Err(refused)
 }
 
-/// The same over TLS, to this very node: its certificate counts, not the address at which it is called.
+/// Like [`ask`], over TLS. The certificate is verified against the node's identity, not against the address.
 fn ask_protected(config: &NodeConfig, address: &str, path: &str, timeout: Duration) -> io::Result<String> {
     let credentials = Credentials::load(config.tls.files.clone()).map_err(io::Error::other)?;
     let name = config.name.clone();
@@ -145,7 +145,7 @@ fn is_ok(answer: &str) -> bool {
     answer.split(' ').nth(1) == Some("200")
 }
 
-/// The failed checks of a probe on one line, or whatever else was said.
+/// Returns the probe's failed checks on one line, or else the HTTP status line.
 fn reasons(answer: &str) -> String {
     let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
     let failed: Vec<&str> = body.lines().filter_map(|line| line.strip_prefix("[-]")).collect();
@@ -161,14 +161,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wildcard_is_called_on_loopback() {
+    fn a_wildcard_address_is_replaced_with_loopback() {
         assert_eq!(callable("0.0.0.0:9464"), "127.0.0.1:9464");
         assert_eq!(callable("[::]:1"), "[::1]:1");
         assert_eq!(callable("10.0.0.1:9464"), "10.0.0.1:9464");
     }
 
     #[test]
-    fn only_200_is_healthy_and_the_failed_checks_are_told() {
+    fn only_200_is_healthy_and_the_failed_checks_are_reported() {
         assert!(is_ok("HTTP/1.1 200 OK\r\n\r\nok\n"));
         let answer =
             "HTTP/1.1 503 Service Unavailable\r\nx: y\r\n\r\n[+]log ok\n[-]leader failed: none\n[-]drain failed: yes\n";

@@ -1,5 +1,5 @@
-//! The composition root of a node: makes the rooms, wires their handles, owns the order of start and stop. Every
-//! decision is in a room; here is only who knows whom.
+//! The composition root of a node: creates the components, wires their handles, and orders startup and shutdown. All
+//! decisions are made in the components.
 
 mod certificates;
 mod gate;
@@ -55,24 +55,24 @@ use crate::{
 };
 
 const SUSPECTS_MAX: usize = 64;
-/// Of each runtime but that of the streams. One may be busy with a snapshot, with what a standby relays, or with a round of decisions.
+/// Threads per runtime, except the streams' runtime. One may be busy with a snapshot, relayed frames or a placement round.
 const NARROW_THREADS: usize = 2;
-/// Somebody waits for the page that names Kafka's cluster.
+/// Timeout for fetching the Kafka cluster id. It is short because a REST client is waiting.
 const CLUSTER_ID_MAX: Duration = Duration::from_secs(2);
 
 /// `twinfeed node`.
 #[derive(Debug, ClapArgs)]
 #[command(after_help = "Examples:\n  twinfeed node --config node.toml")]
 pub struct Args {
-    /// The node's TOML file; without one, defaults and TWINFEED_… variables
+    /// The node's TOML file. Without it, the defaults and TWINFEED_… variables apply
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Stop when standard input ends: for parents that must not leave nodes behind
+    /// Stop when standard input closes, so that the node does not outlive its parent process
     #[arg(long, hide = true)]
     exit_with_stdin: bool,
 }
 
-/// Runs a node until a signal; exit code 0, 1 after a failure, 78 for an unusable configuration.
+/// Runs a node until it receives a signal. The exit code is 0, 1 after a failure, or 78 for an invalid configuration.
 pub fn run(args: &Args) -> ExitCode {
     let loaded = match config::load(args.config.as_deref()) {
         Ok(loaded) => loaded,
@@ -139,7 +139,7 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// Those of [`Lanes`].
+/// Builds the runtimes for [`Lanes`].
 fn runtimes() -> std::io::Result<[Runtime; 4]> {
     let runtime = |name: &str| {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
@@ -150,7 +150,7 @@ fn runtimes() -> std::io::Result<[Runtime; 4]> {
     Ok([narrow("raft")?, narrow("control")?, narrow("opening")?, runtime("work").build()?])
 }
 
-/// Prints an error with its causes, for people.
+/// Prints an error and its causes to stderr.
 pub fn complain(error: &dyn std::error::Error) {
     let mut text = error.to_string();
     let mut source = error.source();
@@ -161,7 +161,7 @@ pub fn complain(error: &dyn std::error::Error) {
     eprintln!("error: {text}");
 }
 
-/// What is left to be told when the node leaves.
+/// The handles needed for shutdown.
 struct Running {
     raft: RaftHandle,
     leaving: coordinator::Leaving,
@@ -194,7 +194,7 @@ async fn live(
         ended = supervisor.fatal() => Some(ended),
     };
     running.ready.fail("stopping");
-    // A second signal does not wait.
+    // A second signal skips the graceful shutdown.
     let grace = config.limits.shutdown_grace;
     let cause = failed.as_ref().and_then(|_| running.raft.failure());
     let stopping = async {
@@ -211,7 +211,7 @@ async fn live(
     tokio::select! { () = stopping => {}, () = asked_to_stop() => tracing::warn!("node.stopped_at_once") }
     match (cause, failed) {
         (Some(cause), _) => Err(cause.into()),
-        (None, Some(ended)) => Err(format!("{ended}; the log says more").into()),
+        (None, Some(ended)) => Err(format!("{ended}; see the log for details").into()),
         (None, None) => Ok(()),
     }
 }
@@ -294,7 +294,7 @@ fn be_present(local: Local, spawner: &Spawner) {
     });
 }
 
-/// The admin API, in gRPC's words and in Kafka Connect's.
+/// Serves the admin API over gRPC and as the Kafka Connect REST API.
 fn serve_admin(
     (admin, connect, guard): (Admin, Connect, Guard),
     (listener, for_connect): (Listener, Option<Listener>),
@@ -308,7 +308,7 @@ fn serve_admin(
     spawner.spawn(TaskKind::AdminServer, "admin listener", |stop| admin.serve(listener, guard, stop));
 }
 
-/// Says in the log how the streams fare, if it is to.
+/// Starts the periodic stream summary in the log, if it is enabled.
 fn summarize(every: Duration, metrics: &Metrics, spawner: &Spawner) {
     if every.is_zero() {
         return;
@@ -320,7 +320,7 @@ fn summarize(every: Duration, metrics: &Metrics, spawner: &Spawner) {
     });
 }
 
-/// Keeps what the node shows, and what it believes, as new as their sources.
+/// Starts the tasks that reload the node's certificates and the issuer's keys.
 fn keep_credentials(
     (config, credentials): (&NodeConfig, Option<&Credentials>),
     emit: &coordinator::Emit,
@@ -344,7 +344,7 @@ fn keep_credentials(
     keys
 }
 
-/// Through the clients that all writers share.
+/// Fetches the Kafka cluster id through the metadata clients that all writers share.
 fn ask_cluster_id(settings: &Settings) -> AskClusterId {
     let mut options = kafka::Options::new(ClusterId::default(), &settings.bootstrap);
     options.properties.clone_from(&settings.kafka_properties);
@@ -371,7 +371,7 @@ fn admin_limits(config: &NodeConfig) -> api::Limits {
     }
 }
 
-/// What the node decides about the feeds of its connectors.
+/// Builds the node's policy for feed connections and secret references.
 fn dial_options(config: &NodeConfig) -> feed::DialOptions {
     feed::DialOptions {
         policy: feed::Policy {
@@ -404,7 +404,7 @@ fn settings(config: &NodeConfig, emit: coordinator::Emit, spills: Spills) -> Set
     }
 }
 
-/// Metrics and probes; returns the check that fails once the node stops.
+/// Serves metrics and probes. Returns the readiness check that must fail when the node stops.
 fn serve_http(
     (listener, guard): (Listener, Option<Guard>),
     metrics: &Metrics,
@@ -448,7 +448,7 @@ fn raft_options(config: &NodeConfig, credentials: Option<&Credentials>) -> raft:
     }
 }
 
-/// The data directory is this node's alone once Raft has opened it.
+/// Opens the event journal and the spills. Raft must have opened the data directory first, which locks it.
 async fn open_data(config: &NodeConfig, raft: &RaftHandle) -> Result<(EventLog, Journal, Spills), TaskError> {
     let (data_dir, me) = (config.data_dir.clone(), raft.node_id());
     let open = move || (events::open(&data_dir, me, wall_ms()), Spills::open(&data_dir));
@@ -466,7 +466,7 @@ fn accepts(raft: RaftHandle) -> relay::Accepts {
     Arc::new(move |peer: Option<&Peer>, envelope: &Envelope| raft.check(peer, Some(envelope)))
 }
 
-/// What a scrape is made of: the present reports of this node's writers, and at the leader what it knows of all.
+/// Returns the source of metric data: the reports of this node's writers and, on the leader, its view of the cluster.
 fn facts(
     raft: RaftHandle,
     worker: &Worker,
@@ -507,7 +507,7 @@ fn certificate_ends_s(credentials: Option<&Credentials>) -> Option<f64> {
     ends.duration_since(SystemTime::UNIX_EPOCH).ok().map(|since| since.as_secs_f64())
 }
 
-/// Keeps readiness true and counts the changes of leader.
+/// Keeps the leader readiness check up to date, and counts leader changes.
 async fn follow_raft(raft: &RaftHandle, leader_known: &http::Check, metrics: &Metrics) -> Result<(), TaskError> {
     let mut status = raft.status();
     let mut last_leader = None;
@@ -599,7 +599,7 @@ mod tests {
     async fn every_key_of_kafka_and_the_feeds_reaches_the_writers() {
         let mut config = loaded(FILE);
         let sources = dial_options(&config).secrets;
-        settle::settle(&mut config, &sources).await.expect("what is referred to exists");
+        settle::settle(&mut config, &sources).await.expect("the references resolve");
         let spills = Spills::open(tempfile::tempdir().expect("a directory").path()).expect("empty");
         let settings = settings(&config, Arc::new(|_| {}), spills);
         assert_eq!(settings.bootstrap, "k1:9092,k2:9092");

@@ -1,6 +1,6 @@
-//! The journal: events that say that messages may be missing, on disk, so that they are there after a restart of the node or
-//! of all nodes. One file of JSON lines, `<data_dir>/events.jsonl`, bounded like the log itself; appended and synced by a task
-//! of its own, never by whoever reports an event. A line that cannot be read is left out and counted.
+//! The event journal: keeps loss events, which report possibly missing messages, on disk so that they survive a restart
+//! of one node or all. It is one file of JSON lines, `<data_dir>/events.jsonl`, bounded like the event log. A dedicated
+//! task appends and syncs, never the code that reports an event. Unreadable lines are skipped and counted.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -24,16 +24,16 @@ use crate::{
 };
 
 const FILE: &str = "events.jsonl";
-/// The file is written anew once it is this large: JSON is larger than what the log counts, and twice as much spares
-/// rewriting it for every event.
+/// The size at which the file is rewritten. JSON is larger than the log's own byte count, and the further margin avoids
+/// a rewrite for every event.
 const FILE_BYTES_MAX: u64 = 4 * LOSSES_BYTES_MAX as u64;
-/// After a failed write, a full disk for example.
+/// Delay before retrying a failed write, for example on a full disk.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// One line. Persisted: never rename a field.
+/// One line of the file. Persisted: never rename a field.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Line {
-    /// A process began, or the file was written anew.
+    /// Marks the start of a process, or of a rewritten file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     begins: Option<Begins>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -46,22 +46,22 @@ struct Begins {
     forgotten: Forgotten,
 }
 
-/// The writer of the journal; to be run as a supervised task.
+/// The journal's writer. Run it as a supervised task.
 #[derive(Debug)]
 pub struct Journal {
     log: EventLog,
     file: JournalFile,
 }
 
-/// Reads what the former lives of this node kept, and begins a new life, whose number is larger than theirs. Blocks. A
-/// journal that cannot be used costs no stream its node: it is reported and tried again.
+/// Restores the events of this node's earlier incarnations, and starts a new one with a higher number. Blocks. An
+/// unusable journal never stops the node: the error is logged and the write is retried.
 pub fn open(data_dir: &Path, me: NodeId, now_ms: u64) -> (EventLog, Journal) {
     let path = data_dir.join(FILE);
     let mut read = Contents::default();
     match tail(&path) {
         Ok(bytes) => read = Contents::of(&bytes),
         Err(error) => {
-            // It is put aside and not written over: somebody may be able to read it.
+            // Move the file aside instead of overwriting it: an operator may still be able to read it.
             let aside = fs::rename(&path, path.with_extension("unreadable"));
             tracing::error!(path = %path.display(), %error, put_aside = aside.is_ok(), "events.unreadable");
             read.damaged = 1;
@@ -71,10 +71,10 @@ pub fn open(data_dir: &Path, me: NodeId, now_ms: u64) -> (EventLog, Journal) {
         tracing::error!(path = %path.display(), lines = read.damaged, "events.damaged");
         read.forgotten.losses += read.damaged;
     }
-    // A file that somebody has removed must not make old numbers new again.
+    // Using the clock keeps incarnation numbers increasing even if the file was deleted.
     let log = EventLog::new(me, now_ms.max(read.life.saturating_add(1)));
     log.restore(read.events, read.forgotten);
-    // Damage is not to be read twice, and the new life must be known to the next one.
+    // Rewrite now, so that damage is not counted twice and the next incarnation sees this one's number.
     log.want_rewrite();
     let mut journal = Journal { log: log.clone(), file: JournalFile { path, open: None, bytes: 0 } };
     journal.file.write_all_of(&log);
@@ -82,10 +82,10 @@ pub fn open(data_dir: &Path, me: NodeId, now_ms: u64) -> (EventLog, Journal) {
 }
 
 impl Journal {
-    /// Writes what is added until `stop`, and then what is left.
+    /// Writes new events until `stop`, and then the remaining ones.
     ///
     /// # Errors
-    /// None today; a task returns a result.
+    /// When the blocking write task panics or is cancelled. Write errors are logged and retried.
     pub async fn run(self, stop: CancellationToken) -> Result<(), TaskError> {
         let Self { log, mut file } = self;
         let mut added = log.added();
@@ -105,7 +105,7 @@ impl Journal {
             tokio::select! {
                 () = stop.cancelled() => {}
                 () = tokio::time::sleep(RETRY), if !written => {}
-                // The log lives as long as this task.
+                // Cannot fail: this task keeps the log alive.
                 _ = added.changed(), if written => {}
             }
         }
@@ -120,7 +120,7 @@ struct JournalFile {
 }
 
 impl JournalFile {
-    /// Writes what the log has for it; false when that failed, and then the log has it still.
+    /// Writes the log's unwritten events. Returns false on failure, in which case the next call writes them again.
     fn write_all_of(&mut self, log: &EventLog) -> bool {
         let outcome = match log.unwritten() {
             Unwritten::Lines(lines) if lines.is_empty() => Ok(()),
@@ -128,9 +128,9 @@ impl JournalFile {
             Unwritten::All { all, forgotten } => self.replace(Begins { life: log.life(), forgotten }, &all),
         };
         if let Err(error) = &outcome {
-            tracing::error!(path = %self.path.display(), %error, "events.unwritten: a restart would forget them");
+            tracing::error!(path = %self.path.display(), %error, "events.unwritten: a restart would lose these events");
         }
-        // After a failure the file may end in half a line.
+        // After a failure the file may end in a partial line.
         if outcome.is_err() || self.bytes > FILE_BYTES_MAX {
             log.want_rewrite();
         }
@@ -145,13 +145,13 @@ impl JournalFile {
         file.sync_data()
     }
 
-    /// A power cut leaves the old file or the new one, whole.
+    /// Replaces the file atomically: a power failure leaves either the old or the new file intact.
     fn replace(&mut self, begins: Begins, events: &[Arc<Numbered>]) -> io::Result<()> {
         self.open = None;
         let mut text = line(&Line { begins: Some(begins), event: None })?;
         text.extend(lines(events)?);
         let beside = self.path.with_extension("tmp");
-        // Messages name servers and topics: for the owner of the data directory alone.
+        // Events name servers and topics, so only the owner of the data directory may read them.
         let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
         file.write_all(&text)?;
         file.sync_all()?;
@@ -177,7 +177,7 @@ fn lines(events: &[Arc<Numbered>]) -> io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// The end of the file, as much as this node would ever have written; nothing when there is none.
+/// Reads the end of the file, up to the most that this node could have written. A missing file is empty.
 fn tail(path: &Path) -> io::Result<Vec<u8>> {
     let mut file = match File::open(path) {
         Ok(file) => file,
@@ -192,7 +192,7 @@ fn tail(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// What a file holds.
+/// The parsed contents of a journal file.
 #[derive(Debug, Default)]
 struct Contents {
     events: Vec<Numbered>,

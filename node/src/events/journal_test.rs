@@ -1,4 +1,4 @@
-//! The journal over restarts, damage, full disks and storms.
+//! Tests of the journal across restarts, corruption, failed writes and event storms.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -26,12 +26,12 @@ fn gaps(times: &[u64]) -> Vec<(String, u64)> {
 }
 
 #[test]
-fn what_may_be_missing_is_there_after_a_restart_in_its_order() {
+fn loss_events_survive_a_restart_in_order() {
     let dir = tempfile::tempdir().unwrap();
     let (log, mut journal) = open(dir.path(), 1, 1_000);
     log.record(event("gap", "btc", 20));
     log.record(event("subscription.lost", "btc", 25));
-    // Another node's, of earlier.
+    // An earlier event from another node.
     log.hear(Numbered { id: EventId { node: 2, life: 3, number: 1 }, event: event("gap", "eth", 10) });
     assert!(write(&mut journal));
     drop(journal);
@@ -47,7 +47,7 @@ fn what_may_be_missing_is_there_after_a_restart_in_its_order() {
 }
 
 #[test]
-fn a_damaged_file_costs_the_damaged_lines_and_says_how_many() {
+fn damaged_lines_are_skipped_and_counted() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join(FILE);
     let (log, mut journal) = open(dir.path(), 1, 1_000);
@@ -60,7 +60,7 @@ fn a_damaged_file_costs_the_damaged_lines_and_says_how_many() {
     assert_eq!(lines.len(), 5);
     lines[2] = "\u{0}\u{0}not json";
     let mut text = lines.join("\n");
-    // The last one was cut off by a power cut.
+    // A power failure truncated the last line.
     text.truncate(text.len() - 10);
     fs::write(&path, text).unwrap();
     let (log, mut journal) = open(dir.path(), 1, 1_000);
@@ -70,11 +70,11 @@ fn a_damaged_file_costs_the_damaged_lines_and_says_how_many() {
     assert!(write(&mut journal));
     let (log, _) = open(dir.path(), 1, 1_000);
     assert_eq!(shown(&log), gaps(&[1, 3, 5]));
-    assert_eq!(log.forgotten().losses, 2, "it stays known, and is not counted again");
+    assert_eq!(log.forgotten().losses, 2, "the count is kept and not increased again");
 }
 
 #[test]
-fn a_file_of_any_bytes_is_read_without_panic_and_written_anew() {
+fn a_file_of_arbitrary_bytes_is_read_without_panic_and_rewritten() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join(FILE), [0_u8, 159, 146, 150, b'\n', b'{', b'}', b'\n', b'"', b'\n']).unwrap();
     let (log, mut journal) = open(dir.path(), 1, 1_000);
@@ -85,7 +85,7 @@ fn a_file_of_any_bytes_is_read_without_panic_and_written_anew() {
 }
 
 #[test]
-fn a_storm_leaves_a_bounded_file_and_the_count_of_what_it_lacks() {
+fn a_storm_leaves_a_bounded_file_and_a_count_of_evicted_events() {
     let dir = tempfile::tempdir().unwrap();
     let (log, mut journal) = open(dir.path(), 1, 1_000);
     for round in 0..20_u64 {
@@ -106,12 +106,12 @@ fn a_storm_leaves_a_bounded_file_and_the_count_of_what_it_lacks() {
 }
 
 #[test]
-fn what_a_failed_write_left_out_is_written_by_the_next() {
+fn events_of_a_failed_write_are_written_by_the_next() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     fs::create_dir(&data).unwrap();
     let (log, mut journal) = open(&data, 1, 1_000);
-    // The disk goes away, and comes back.
+    // The disk disappears and later returns.
     fs::remove_dir_all(&data).unwrap();
     journal.file.open = None;
     log.record(event("gap", "btc", 1));
@@ -124,7 +124,7 @@ fn what_a_failed_write_left_out_is_written_by_the_next() {
 }
 
 #[tokio::test]
-async fn the_task_writes_what_is_left_when_it_is_told_to_stop() {
+async fn the_task_writes_the_remaining_events_when_stopped() {
     let dir = tempfile::tempdir().unwrap();
     let (log, journal) = open(dir.path(), 1, 1_000);
     let supervisor = Supervisor::default();
@@ -134,7 +134,7 @@ async fn the_task_writes_what_is_left_when_it_is_told_to_stop() {
     assert_eq!(open(dir.path(), 1, 1_000).0.follow().0.len(), PASSING_MAX);
 }
 
-/// A format that is on disks: a change of it must read this still.
+/// The format is on disk in existing installations: any change must still read this.
 #[test]
 fn the_format_is_golden() {
     let golden = concat!(

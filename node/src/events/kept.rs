@@ -1,5 +1,5 @@
-//! The events that are kept: two shelves, each bounded in entries and bytes, so that a storm of everyday events cannot push
-//! out one that says that messages are missing. Pure.
+//! In-memory event storage: one buffer for routine events and one for loss events, each bounded in entries and bytes, so
+//! that a storm of routine events cannot evict a report of missing messages. Pure.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -10,33 +10,33 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::event::{EventId, Numbered, Through};
 
-/// Everyday events: as many as the admin API gives at once.
+/// Maximum number of routine events: as many as the admin API returns at once.
 pub(super) const PASSING_MAX: usize = 1_000;
 const PASSING_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// Events that say that messages may be missing: a thousand streams that fail at once, four times.
+/// Maximum number of loss events: enough for a thousand streams to fail four times each.
 pub(super) const LOSSES_MAX: usize = 4_000;
 pub(super) const LOSSES_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// How many events are not kept any more. Persisted in the journal: never rename a field.
+/// Counts of evicted events. Persisted in the journal: never rename a field.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forgotten {
-    /// Everyday ones, since this process started.
+    /// Routine events evicted since this process started.
     #[serde(skip)]
     pub passing: u64,
-    /// Ones that said that messages may be missing.
+    /// Evicted events that reported possibly missing messages.
     pub losses: u64,
-    /// When the latest of them happened, milliseconds since 1970.
+    /// The time of the latest evicted event, in Unix milliseconds.
     pub until_ms: u64,
 }
 
-/// What is kept, and what has been heard.
+/// The retained events, and how far each node's events have been received.
 #[derive(Debug)]
 pub(super) struct Kept {
     passing: Shelf,
     losses: Shelf,
     ids: BTreeSet<EventId>,
     through: Through,
-    /// The latest of each node, kept still or not.
+    /// The latest event id of each node, whether or not the event is still retained.
     latest: Through,
     forgotten: Forgotten,
     arrivals: u64,
@@ -57,7 +57,7 @@ impl Default for Kept {
 }
 
 impl Kept {
-    /// Adds an event that is new here.
+    /// Adds an event, unless it is already retained.
     pub(super) fn add(&mut self, event: Arc<Numbered>) {
         if !self.ids.insert(event.id) {
             return;
@@ -73,7 +73,7 @@ impl Kept {
         }
     }
 
-    /// Another node tells of this one. False: it is known.
+    /// Notes an event id received from another node. Returns false if it was already known.
     pub(super) fn is_news(&mut self, id: EventId) -> bool {
         let known = self.through.covers(id) || self.ids.contains(&id);
         self.through.note(id);
@@ -92,18 +92,18 @@ impl Kept {
         self.forgotten
     }
 
-    /// What a former life knew of.
+    /// Adds the eviction counts of an earlier incarnation.
     pub(super) fn forgot_before(&mut self, before: Forgotten) {
         self.forgotten.losses += before.losses;
         self.forgotten.until_ms = self.forgotten.until_ms.max(before.until_ms);
     }
 
-    /// All, as they came.
+    /// Returns the loss events and then the routine events, each in arrival order.
     pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Numbered>> {
         self.losses.entries.values().chain(self.passing.entries.values())
     }
 
-    /// Those that say that messages may be missing, as they came.
+    /// Returns the loss events in arrival order.
     pub(super) fn losses(&self) -> impl Iterator<Item = &Arc<Numbered>> {
         self.losses.entries.values()
     }
@@ -111,9 +111,9 @@ impl Kept {
 
 #[derive(Debug)]
 struct Shelf {
-    /// By arrival here: clocks differ.
+    /// Keyed by local arrival order, because the nodes' clocks differ.
     entries: BTreeMap<u64, Arc<Numbered>>,
-    /// The arrivals of each connector, and the connectors by how many they have.
+    /// The arrival numbers of each connector's events. `by_count` orders the connectors by their number of events.
     by_connector: BTreeMap<String, VecDeque<u64>>,
     by_count: BTreeSet<(usize, String)>,
     bytes: usize,
@@ -133,7 +133,7 @@ impl Shelf {
         }
     }
 
-    /// Returns what had to go.
+    /// Inserts an event and returns the events that it evicts.
     fn put(&mut self, arrival: u64, event: Arc<Numbered>) -> Vec<Arc<Numbered>> {
         self.bytes += event.event.bytes();
         let arrivals = self.by_connector.entry(event.event.connector.clone()).or_default();
@@ -149,8 +149,8 @@ impl Shelf {
         gone
     }
 
-    /// The oldest one of the connector that has most: one stream that fails again and again must not push out the only
-    /// word of another.
+    /// Evicts the oldest event of the connector that has the most, so that a stream that fails repeatedly cannot evict
+    /// the only event of another.
     fn evict(&mut self) -> Option<Arc<Numbered>> {
         let (count, most) = self.by_count.pop_last()?;
         let gone = self.entries.remove(&self.by_connector.get_mut(&most)?.pop_front()?)?;
@@ -175,18 +175,18 @@ mod tests {
     }
 
     #[test]
-    fn a_storm_of_everyday_events_pushes_out_no_gap() {
+    fn a_storm_of_routine_events_evicts_no_gap() {
         let mut kept = Kept::default();
         kept.add(numbered(1, "gap", "btc"));
         (2..10_000).for_each(|number| kept.add(numbered(number, "subscription.lost", "btc")));
         assert_eq!(kept.losses().count(), 1);
         assert_eq!(kept.all().count(), PASSING_MAX + 1);
         assert_eq!(kept.forgotten(), Forgotten { passing: 8_998, losses: 0, until_ms: 8_999 });
-        assert_eq!(kept.ids.len(), PASSING_MAX + 1, "what is forgotten costs nothing");
+        assert_eq!(kept.ids.len(), PASSING_MAX + 1, "the ids of evicted events are released");
     }
 
     #[test]
-    fn a_stream_that_fails_again_and_again_pushes_out_its_own_words_first() {
+    fn a_stream_that_fails_repeatedly_evicts_its_own_events_first() {
         let mut kept = Kept::default();
         (1..=10).for_each(|number| kept.add(numbered(number, "gap", &format!("quiet{number}"))));
         (11..10_011).for_each(|number| kept.add(numbered(number, "gap", "loud")));
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thousand_long_events_stay_within_the_bytes() {
+    fn long_events_stay_within_the_byte_limit() {
         let mut kept = Kept::default();
         for number in 1..5_000 {
             let mut event = Arc::unwrap_or_clone(numbered(number, "gap", "btc"));

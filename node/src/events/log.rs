@@ -1,5 +1,5 @@
-//! The last events of the cluster, as this node has heard of them, and a way to hear the next ones. `node.rs` records
-//! what happens here, `coordinator` what others tell. Each event is in it once, however often it is told.
+//! The cluster's recent events as known to this node, and a subscription to new ones. `node.rs` records local events, and
+//! `coordinator` those from other nodes. Each event is stored once, however often it is received.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -11,7 +11,7 @@ use crate::model::{
     ids::NodeId,
 };
 
-/// Events that a listener may be behind.
+/// Maximum number of events by which a subscriber may lag.
 const BEHIND_MAX: usize = 1_000;
 
 /// A bounded log of events. Cheap to clone; clones share it.
@@ -22,12 +22,12 @@ pub struct EventLog {
 
 #[derive(Debug)]
 struct Shared {
-    /// This node and its present life, for the events that happen here.
+    /// This node's id and current incarnation, for the ids of local events.
     me: NodeId,
     life: u64,
     inside: Mutex<Inside>,
     live: broadcast::Sender<Arc<Numbered>>,
-    /// Counts what is added.
+    /// The number of events added so far.
     added: watch::Sender<u64>,
 }
 
@@ -35,28 +35,28 @@ struct Shared {
 struct Inside {
     kept: Kept,
     last_number: u64,
-    /// Not in the journal yet.
+    /// Loss events that are not in the journal yet.
     unwritten: Vec<Arc<Numbered>>,
-    /// The journal has to be written anew: it lacks some, or holds too much.
+    /// Whether the journal must be rewritten, because it lacks events or is too large.
     rewrite: bool,
 }
 
 impl Default for EventLog {
-    /// Of a node that is nobody yet: for tests and tools.
+    /// A log without a node identity, for tests and tools.
     fn default() -> Self {
         Self::new(0, 0)
     }
 }
 
 impl EventLog {
-    /// An empty log of the node `me`, whose former lives all have smaller numbers.
+    /// Creates an empty log for node `me`. `life` must be greater than the numbers of its earlier incarnations.
     pub fn new(me: NodeId, life: u64) -> Self {
         let (live, _) = broadcast::channel(BEHIND_MAX);
         let shared = Shared { me, life, inside: Mutex::default(), live, added: watch::Sender::new(0) };
         Self { shared: Arc::new(shared) }
     }
 
-    /// Something happened here.
+    /// Records a local event.
     pub fn record(&self, event: Event) {
         let mut inside = self.lock();
         inside.last_number += 1;
@@ -64,7 +64,7 @@ impl EventLog {
         self.add(inside, Arc::new(Numbered { id, event: event.bounded() }));
     }
 
-    /// Another node tells of an event, perhaps not for the first time.
+    /// Adds an event received from another node. Duplicates are ignored.
     pub fn hear(&self, told: Numbered) {
         let mut inside = self.lock();
         let own = (told.id.node, told.id.life) == (self.shared.me, self.shared.life);
@@ -82,13 +82,13 @@ impl EventLog {
                 inside.want_rewrite();
             }
         }
-        // Sent under the lock, so that `follow` neither misses nor repeats one. Nobody listening is nobody to tell.
+        // Sent under the lock, so that `follow` neither misses nor repeats an event. Having no subscriber is not an error.
         let _ = self.shared.live.send(event);
         self.shared.added.send_modify(|count| *count += 1);
     }
 
-    /// Returns all kept events by their time, and a receiver of every later one. A receiver that falls 1000 behind
-    /// misses the oldest and is told so.
+    /// Returns all retained events in time order, and a receiver for all later ones. A receiver that lags by 1000 events
+    /// misses the oldest and gets a lag error.
     pub fn follow(&self) -> (Vec<Arc<Numbered>>, broadcast::Receiver<Arc<Numbered>>) {
         let inside = self.lock();
         let mut events: Vec<_> = inside.kept.all().cloned().collect();
@@ -96,26 +96,26 @@ impl EventLog {
         (events, self.shared.live.subscribe())
     }
 
-    /// Changes with every event that is added.
+    /// Returns a watch that changes with every added event.
     pub fn added(&self) -> watch::Receiver<u64> {
         self.shared.added.subscribe()
     }
 
-    /// Up to where this node has heard, from others, what happened at each.
+    /// Returns, for each node, the position up to which its events have been received from other nodes.
     pub fn through(&self) -> Through {
         self.lock().kept.through().clone()
     }
 
-    /// What is not kept any more.
+    /// Returns the counts of evicted events.
     pub fn forgotten(&self) -> Forgotten {
         self.lock().kept.forgotten()
     }
 
-    /// Kept events that `told` does not cover, each node's in their order, about `bytes_max` of them and at least one;
-    /// `told` covers them then.
+    /// Returns retained events that `told` does not cover, in order per node, and advances `told` past them. The batch
+    /// holds about `bytes_max` bytes, and at least one event if there is any.
     pub fn tell(&self, told: &mut Through, bytes_max: usize) -> Vec<Arc<Numbered>> {
         let inside = self.lock();
-        // Asked many times a second.
+        // Fast path: this is called many times a second.
         if told.covers_all(inside.kept.latest()) {
             return Vec::new();
         }
@@ -138,14 +138,14 @@ impl EventLog {
         news
     }
 
-    /// Takes back what a former life kept.
+    /// Restores the events that an earlier incarnation retained.
     pub(super) fn restore(&self, events: Vec<Numbered>, forgotten: Forgotten) {
         let mut inside = self.lock();
         inside.kept.forgot_before(forgotten);
         events.into_iter().for_each(|event| inside.kept.add(Arc::new(event)));
     }
 
-    /// What the journal is to be given: more lines, or everything anew.
+    /// Takes the journal's pending work: lines to append, or a full rewrite.
     pub(super) fn unwritten(&self) -> Unwritten {
         let mut inside = self.lock();
         let lines = std::mem::take(&mut inside.unwritten);
@@ -156,7 +156,7 @@ impl EventLog {
         Unwritten::Lines(lines)
     }
 
-    /// What `unwritten` returned did not get to the disk, or the file is too large.
+    /// Requests a full rewrite, because the result of `unwritten` did not reach the disk or the file is too large.
     pub(super) fn want_rewrite(&self) {
         self.lock().want_rewrite();
     }
@@ -177,7 +177,7 @@ impl Inside {
     }
 }
 
-/// What the journal lacks.
+/// Pending work for the journal.
 pub(super) enum Unwritten {
     Lines(Vec<Arc<Numbered>>),
     All { all: Vec<Arc<Numbered>>, forgotten: Forgotten },
@@ -206,7 +206,7 @@ pub(super) mod tests {
         log.follow().0.iter().map(|event| event.event.at_ms).collect()
     }
 
-    /// Tells `to` all that it lacks, as often as it takes.
+    /// Sends `to` all events that it lacks, in as many batches as needed.
     fn tell_all(from: &EventLog, to: &EventLog, told: &mut Through) {
         loop {
             let events = from.tell(told, 1_000);
@@ -229,7 +229,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_a_leader_heard_and_died_with_is_told_to_the_next() {
+    fn events_sent_to_a_dead_leader_are_sent_to_the_next() {
         let (node, first, second) = (EventLog::new(1, 7), EventLog::new(2, 1), EventLog::new(3, 1));
         let (mut to_first, mut to_second) = (first.through(), second.through());
         node.record(event("gap", "btc", 1));
@@ -237,13 +237,13 @@ pub(super) mod tests {
         node.record(event("gap", "btc", 2));
         tell_all(&node, &first, &mut to_first);
         assert_eq!(times(&first), [1, 2]);
-        // The first is gone with both; whatever it confirmed, the second says what it has itself.
+        // The first leader dies with both events. The second reports its own position, whatever the first confirmed.
         tell_all(&node, &second, &mut to_second);
         assert_eq!(times(&second), [1, 2]);
     }
 
     #[test]
-    fn an_event_that_is_told_by_many_is_there_once_and_in_the_order_of_time() {
+    fn an_event_received_from_many_nodes_is_stored_once_in_time_order() {
         let (a, b, leader) = (EventLog::new(1, 7), EventLog::new(2, 3), EventLog::new(3, 1));
         a.record(event("gap", "btc", 10));
         b.record(event("gap", "eth", 5));
@@ -262,7 +262,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn an_own_event_that_comes_back_after_it_was_forgotten_is_not_told_again() {
+    fn a_local_event_that_returns_after_eviction_is_not_added_again() {
         let (node, leader) = (EventLog::new(1, 7), EventLog::new(2, 1));
         node.record(event("at_risk", "btc", 1));
         tell_all(&node, &leader, &mut Through::default());
@@ -273,14 +273,14 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_node_that_lost_its_memory_gets_the_history_back() {
+    fn a_restarted_node_gets_the_history_back() {
         let (mut node, leader) = (EventLog::new(1, 7), EventLog::new(2, 1));
         for (at_ms, kind) in [(1, "gap"), (2, "at_risk"), (3, "gap")] {
             node.record(event(kind, "btc", at_ms));
         }
         tell_all(&node, &leader, &mut leader.through());
         node = EventLog::new(1, 8);
-        // Its journal had the first.
+        // Its journal had the first event.
         let first = leader.follow().0[0].clone();
         node.restore(vec![Arc::unwrap_or_clone(first)], Forgotten::default());
         node.record(event("gap", "btc", 4));

@@ -1,8 +1,8 @@
-//! The event log: what happened in the cluster, as far as this node has heard, and what of it outlives the process.
+//! The event log: the cluster's events as far as this node has received them, and their persistence.
 //!
-//! Every room's events come in through `EventLog::record` and are numbered there; `coordinator` carries them from node to
-//! node, which `EventLog` makes repeatable; `api` shows them; `Journal` keeps on disk those that say that messages may be
-//! missing. Nothing here decides anything, and nothing of it is Raft's: it must work while the cluster has no leader.
+//! Every module reports events through `EventLog::record`, which numbers them. `coordinator` replicates them between
+//! nodes, and `EventLog` drops duplicates. `api` serves them, and `Journal` keeps loss events on disk. This module makes
+//! no decisions and does not use Raft: it must work while the cluster has no leader.
 
 mod journal;
 mod kept;

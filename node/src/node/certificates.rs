@@ -1,5 +1,5 @@
-//! Keeps the node's certificates what their files say, and tells in time when one ends. New files count for new connections; files that
-//! cannot be used change nothing and are told once.
+//! Reloads the node's certificates when their files change, and warns before the certificate expires. New files apply to
+//! new connections. Invalid files are ignored and reported once.
 
 use std::{
     collections::BTreeMap,
@@ -12,10 +12,10 @@ use crate::{clock::wall_ms, coordinator::Emit, model::event::Event};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// From then on the end of a certificate is told, once a day. The alert `CertificateExpires` begins as early.
+/// Expiry is reported once a day from this long before it. The `CertificateExpires` alert has the same threshold.
 const TELL_BEFORE: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
-/// Runs as long as it is polled.
+/// Runs until it is dropped.
 pub(super) async fn keep(credentials: Credentials, node: String, emit: Emit) {
     let event = |kind: &str, message: String| {
         let (kind, node, attributes) = (kind.to_owned(), node.clone(), BTreeMap::new());
@@ -31,19 +31,19 @@ pub(super) async fn keep(credentials: Credentials, node: String, emit: Emit) {
             Ok(true) => {
                 notices = Notices::default();
                 let now = credentials.certificate().map(|certificate| certificate.to_string()).unwrap_or_default();
-                event("certificate.taken", format!("new certificates count for new connections; this node is {now}"));
+                event("certificate.taken", format!("certificates reloaded for new connections; this node is {now}"));
             }
             Err(why) => {
                 if notices.is_new(&why) {
-                    event("certificate.refused", format!("{why}; the certificates from before stay in use"));
+                    event("certificate.refused", format!("{why}; the previous certificates stay in use"));
                 }
             }
         }
         let ends = credentials.certificate().map(|certificate| certificate.not_after);
         if let Some(left) = ends.and_then(|ends| notices.ends_soon(ends, SystemTime::now())) {
             let days = left.as_secs() / DAY.as_secs();
-            let what = "`twinfeed tls renew` makes a new one; without it other nodes refuse new connections";
-            event("certificate.expires", format!("the certificate of this node ends in {days} days: {what}"));
+            let what = "renew it with `twinfeed tls renew`, or other nodes will refuse new connections";
+            event("certificate.expires", format!("this node's certificate expires in {days} days: {what}"));
         }
     }
 }
@@ -52,17 +52,17 @@ fn chain(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), |source| format!("{error}: {source}"))
 }
 
-/// What has been told.
+/// The warnings that have already been reported.
 #[derive(Debug, Default)]
 struct Notices {
-    /// The last refusal, and whether it was told.
+    /// The last reload error, and whether it was reported.
     refused: Option<(String, bool)>,
     ends_told_at: Option<SystemTime>,
 }
 
 impl Notices {
-    /// Once per reason, and only when it is there for the second time: between two writes of an exchange, certificate and key do
-    /// not fit.
+    /// Whether to report this error: once per reason, and only on its second occurrence, because certificate and key
+    /// do not match between the two writes of a rotation.
     fn is_new(&mut self, why: &str) -> bool {
         match &mut self.refused {
             Some((before, told)) if before == why => !std::mem::replace(told, true),
@@ -73,7 +73,7 @@ impl Notices {
         }
     }
 
-    /// The time that is left, where it is to be told now.
+    /// Returns the remaining validity if an expiry warning is due.
     fn ends_soon(&mut self, ends: SystemTime, now: SystemTime) -> Option<Duration> {
         let left = ends.duration_since(now).unwrap_or_default();
         let told = self.ends_told_at.is_some_and(|at| now.duration_since(at).unwrap_or_default() < DAY);
@@ -90,14 +90,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_told_once_and_not_between_two_writes() {
+    fn a_reload_error_is_reported_once_and_not_between_two_writes() {
         let mut notices = Notices::default();
         let told = ["a", "a", "a", "b", "a", "a"].map(|why| notices.is_new(why));
         assert_eq!(told, [false, true, false, false, false, true]);
     }
 
     #[test]
-    fn the_end_is_told_daily_in_the_last_two_weeks() {
+    fn expiry_is_reported_daily_in_the_last_two_weeks() {
         let mut notices = Notices::default();
         let ends = SystemTime::UNIX_EPOCH + 100 * DAY;
         let mut told = |at: Duration| notices.ends_soon(ends, SystemTime::UNIX_EPOCH + at);
@@ -105,6 +105,6 @@ mod tests {
         assert_eq!(told(90 * DAY), Some(10 * DAY));
         assert_eq!(told(90 * DAY + LOOK_EVERY), None);
         assert_eq!(told(91 * DAY), Some(9 * DAY));
-        assert_eq!(told(101 * DAY), Some(Duration::ZERO), "and after it");
+        assert_eq!(told(101 * DAY), Some(Duration::ZERO), "also after expiry");
     }
 }

@@ -1,11 +1,11 @@
-//! Whom the node's own configuration lets in: what `[access]` says, as the guard of the listeners takes it.
+//! Builds the authentication settings for the listeners' guard from `[access]`.
 
 use crate::{
     access::{Gate, Issuer, IssuerKeys, hash_of},
     config::NodeConfig,
 };
 
-/// What this node knows callers by, beside the tokens of the cluster. Somebody else reads the issuer's keys.
+/// Builds this node's authentication settings. The issuer's keys are loaded by a separate task.
 pub(super) fn gate(config: &NodeConfig, keys: &IssuerKeys) -> Gate {
     let root = &config.access.root_token;
     Gate {
@@ -29,7 +29,7 @@ mod tests {
     use crate::{access::Shown, config};
 
     #[test]
-    fn what_the_configuration_says_lets_in() {
+    fn the_configured_credentials_authenticate() {
         let file = tempfile::NamedTempFile::new().expect("a file");
         let text = "cluster.name = \"prod\"\naccess.root_token = \"0123456789abcdef\"\naccess.certificates = [\"al*=operate:btc-*\"]\n\
                     access.issuer = \"https://login.example\"\naccess.issuer_keys = \"keys.json\"\naccess.audience = \"ops\"\n\

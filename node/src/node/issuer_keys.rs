@@ -1,4 +1,4 @@
-//! Keeps the keys of an OpenID Connect provider what it publishes. As long as they cannot be read, those from before count.
+//! Keeps the signing keys of an OpenID Connect provider up to date. While they cannot be read, the previous keys stay in use.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use tokio::time::Instant;
 use crate::{access::IssuerKeys, config::IssuerAt, feed};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A page is asked for so often, as providers announce new keys before they sign with them; and sooner when somebody shows a token of a key that
-/// is not here.
+/// Refresh interval for a URL: providers publish new keys before they sign with them. A token with an unknown key
+/// shortens it to `FETCH_SOONEST`.
 const FETCH_EVERY: Duration = Duration::from_secs(10 * 60);
 const FETCH_SOONEST: Duration = Duration::from_secs(30);
 
-/// Runs as long as it is polled. The keys are in a file or at an `https` URL.
+/// Runs until it is dropped. The keys are in a file or at an `https` URL.
 pub(super) async fn keep(keys: IssuerKeys, at: IssuerAt, options: feed::DialOptions) {
     let IssuerAt { keys: source, authority, .. } = at;
     let is_url = source.starts_with("https://");
@@ -44,7 +44,7 @@ pub(super) async fn keep(keys: IssuerKeys, at: IssuerAt, options: feed::DialOpti
                 tracing::info!(%source, count, "issuer.keys_taken");
             }
             Err(why) if why != told => {
-                tracing::warn!(%source, "issuer.keys_unusable: it {why}; those from before stay in use");
+                tracing::warn!(%source, "issuer.keys_unusable: the source {why}; the previous keys stay in use");
                 told = why;
             }
             Err(_) => {}

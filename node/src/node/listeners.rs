@@ -1,5 +1,5 @@
-//! The node's three listeners, bound before anything else: a port in use must not cost a start. What they ask of their clients comes
-//! from `[tls]`; what is said over them is the business of `raft`, `relay`, `coordinator` and `api`.
+//! The node's listeners. They are bound first, so that a port in use fails before anything starts. Their TLS requirements
+//! come from `[tls]`; `raft`, `relay`, `coordinator` and `api` implement the protocols.
 
 use std::time::Duration;
 
@@ -13,26 +13,26 @@ use crate::{
     supervise::TaskError,
 };
 
-/// Calls that peers gave up while this node was frozen lie in its sockets when it wakes. More than this end the connection,
-/// and with it the calls behind them that would bring its log up to date. A silent connection is closed after 8 s.
+/// Calls that peers cancelled while this node was frozen are still in its sockets when it resumes. More than this many
+/// close the connection, and with it the later calls that would update its log. A silent connection is closed after 8 s.
 const RESET_WHILE_FROZEN_MAX: usize = 1_000;
-/// Half-open connections of other nodes are noticed by pings.
+/// Ping interval and timeout, to detect half-open connections from other nodes.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// Connections of one gRPC listener. Another node needs one for Raft, one for its presence and one for the relay,
-/// and a cluster has at most 64 nodes.
+/// Maximum number of connections per gRPC listener. Each other node needs one for Raft, one for presence and one for the
+/// relay, and a cluster has at most 64 nodes.
 const CONNECTIONS_MAX: usize = 2_000;
 
-/// Where tools look for Connect.
+/// Kafka Connect's default address, where tools expect it.
 const CONNECT_ADDRESS: &str = "127.0.0.1:8083";
 
-/// All of them, bound.
+/// The bound listeners.
 pub(super) struct Listeners {
     pub(super) internal: Listener,
     pub(super) admin: Listener,
     pub(super) http: Listener,
-    /// Of Kafka Connect's REST API and the status page.
+    /// The listener of the Kafka Connect REST API and the status page.
     pub(super) connect: Option<Listener>,
-    /// URL of the status page; empty where none is served.
+    /// The URL of the status page; empty if it is not served.
     pub(super) page: String,
 }
 
@@ -41,7 +41,9 @@ impl Listeners {
         let (listen, tls) = (&config.listen, &config.tls);
         let bind = async |name: &'static str, address: &str, mode, clients, connections_max| {
             let tcp = TcpListener::bind(address).await.map_err(|error| {
-                format!("cannot listen on listen.{name} = \"{address}\": {error}; free the port or set another")
+                format!(
+                    "cannot listen on listen.{name} = \"{address}\": {error}; free the port or choose another address"
+                )
             })?;
             let protocols: &[&str] = if matches!(name, "http" | "connect") { &["http/1.1"] } else { &["h2"] };
             let protection = protection(mode, credentials);
@@ -51,7 +53,7 @@ impl Listeners {
             async |address: &str| bind("connect", address, tls.admin, Clients::Anybody, CONNECTIONS_MAX).await;
         let http_max = config.limits.http_connections_max;
         let connect = match listen.connect.as_str() {
-            // Several nodes on one machine cannot all have it, and nobody has asked for it.
+            // The default port is optional: it was not requested, and only one node per machine can have it.
             "" => connect(CONNECT_ADDRESS).await.inspect_err(|_| tracing::info!("connect.not_served")).ok(),
             address => Some(connect(address).await?),
         };
@@ -65,7 +67,7 @@ impl Listeners {
     }
 }
 
-/// Where a browser finds the status page. A listener at all addresses is at the one by which the admin API is known, too.
+/// Returns the URL of the status page. A wildcard listener uses the host of the advertised admin address.
 fn page(config: &NodeConfig, listener: &Listener) -> Option<String> {
     let scheme = if config.tls.admin == TlsMode::Required { "https" } else { "http" };
     let bound = listener.local_addr().ok()?;
@@ -76,7 +78,7 @@ fn page(config: &NodeConfig, listener: &Listener) -> Option<String> {
     Some(format!("{scheme}://{host}:{}/ui/", bound.port()))
 }
 
-/// What a key of `[tls]` means for connections. The configuration has checked that there are credentials where they are needed.
+/// Converts a `[tls]` mode. Configuration validation has ensured that credentials exist where they are needed.
 pub(super) fn protection(mode: TlsMode, credentials: Option<&Credentials>) -> Protection {
     match (mode, credentials) {
         (TlsMode::Optional, Some(credentials)) => Protection::Optional(credentials.clone()),
@@ -118,7 +120,7 @@ mod tests {
         std::fs::write(file.path(), text).expect("written");
         let mut config = config::load(Some(file.path())).expect("valid").config;
         let taken = Listeners::bind(&config, None).await.expect("four free ports");
-        let connect = taken.connect.as_ref().expect("it was asked for");
+        let connect = taken.connect.as_ref().expect("it is configured");
         assert_eq!(taken.page, format!("http://{}/ui/", connect.local_addr().expect("bound")));
         let all = [("internal", &taken.internal), ("admin", &taken.admin), ("http", &taken.http), ("connect", connect)];
         for (key, listener) in all {
@@ -137,7 +139,7 @@ mod tests {
         }
     }
 
-    /// Whether a listener takes somebody who speaks plain text.
+    /// Whether a listener accepts a plain-text client.
     async fn takes_plain_text(listener: &mut Listener) -> bool {
         let address = listener.local_addr().expect("bound");
         let mut client = tokio::net::TcpStream::connect(address).await.expect("it listens");
@@ -150,12 +152,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_listener_speaks_as_its_key_says() {
+    async fn each_listener_uses_tls_as_configured() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = |name: &str| directory.path().join(name);
-        let own = Authority::make("twinfeed").expect("an authority");
+        let own = Authority::make("twinfeed").expect("a CA");
         let node = "twinfeed://twinfeed/node/n1".parse().expect("an identity");
-        let issued = Authority::load(&own).expect("as made").issue(&node, &[], 1).expect("a certificate");
+        let issued = Authority::load(&own).expect("a valid CA").issue(&node, &[], 1).expect("a certificate");
         for (name, text) in
             [("certificate.pem", issued.certificate), ("key.pem", issued.key), ("authority.pem", own.certificate)]
         {

@@ -1,4 +1,4 @@
-//! A node as a process of its system: its limits, its memory, its parent.
+//! Operating system settings of the node's process: resource limits, core dumps, and exiting with its parent.
 
 use rustix::process::{DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit};
 use tokio_util::sync::CancellationToken;
@@ -8,15 +8,15 @@ pub(super) fn prepare() {
     raise_descriptor_limit();
 }
 
-/// Secrets are in it, and a core dump would put them on a disk. Nor can another process of the same user read it.
+/// Disables core dumps, which would write secrets to disk. It also stops the user's other processes from reading the memory.
 fn keep_memory_private() {
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
         tracing::warn!(%error, "node.dumpable");
     }
 }
 
-/// Each subscription is a socket, and the usual soft limit of 1,024 files is there for programs that cannot count further. What the
-/// host allows at most is its owner's word.
+/// Raises the soft limit on open files to the hard limit, which the administrator sets. Each subscription needs a socket,
+/// and the usual soft limit of 1,024 exists only for programs that cannot handle more.
 fn raise_descriptor_limit() {
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum
@@ -28,7 +28,7 @@ fn raise_descriptor_limit() {
 
 pub(super) fn stop_with_stdin(stop: CancellationToken) {
     std::thread::spawn(move || {
-        // Whatever ends the input, the parent is gone.
+        // End of input and a read error both mean that the parent is gone.
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         stop.cancel();
     });

@@ -1,4 +1,4 @@
-//! Puts what references name into the place of the node's own secrets, once and before anything starts.
+//! Resolves the references in the node's own secrets, once, before anything starts.
 
 use crate::{
     config::NodeConfig,
@@ -7,19 +7,19 @@ use crate::{
     model::{connector::Config, ids::ClusterId, secret::Secret},
 };
 
-/// Of what nobody may guess: 96 random bits, written as densely as people do.
+/// Minimum length of a secret: 96 random bits in base64.
 const SECRET_BYTES_MIN: usize = 16;
 
-/// Resolves and checks them.
+/// Resolves and validates the secrets in the configuration.
 ///
 /// # Errors
-/// Which key is unusable, why, and what to do.
+/// Which key is invalid, why, and what to do.
 pub(super) async fn settle(config: &mut NodeConfig, sources: &SecretSources) -> Result<(), String> {
     settle_kafka(config, sources).await?;
     let token = resolved("access.root_token", &config.access.root_token, sources).await?;
-    check("access.root_token", token.expose(), "has the cluster")?;
+    check("access.root_token", token.expose(), "control the cluster")?;
     let store_key = resolved("secrets.store_key", &config.secrets.store_key, sources).await?;
-    store_key.expose().lines().try_for_each(|key| check("secrets.store_key", key, "reads the store"))?;
+    store_key.expose().lines().try_for_each(|key| check("secrets.store_key", key, "read the store"))?;
     (config.access.root_token, config.secrets.store_key) = (token, store_key);
     Ok(())
 }
@@ -32,7 +32,7 @@ async fn settle_kafka(config: &mut NodeConfig, sources: &SecretSources) -> Resul
     options.check().map_err(|error| error.to_string())
 }
 
-/// What is not set stays empty; what is set is not, whatever its file says.
+/// Resolves one secret. An unset key stays empty; a key that is set must not resolve to an empty value.
 async fn resolved(key: &str, written: &Secret, sources: &SecretSources) -> Result<Secret, String> {
     if written.is_empty() {
         return Ok(Secret::new(""));
@@ -40,7 +40,7 @@ async fn resolved(key: &str, written: &Secret, sources: &SecretSources) -> Resul
     let values = Config::from([(key.to_owned(), written.expose().to_owned())]);
     let value = sources.resolve_all(&values).await?.remove(key).unwrap_or_default();
     if value.is_empty() {
-        return Err(format!("{key} refers to nothing: make a secret with `openssl rand -hex 32`"));
+        return Err(format!("{key} resolves to an empty value: generate a secret with `openssl rand -hex 32`"));
     }
     Ok(Secret::new(value))
 }
@@ -50,7 +50,7 @@ fn check(key: &str, secret: &str, whoever_guesses: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "{key} has {} characters, and whoever guesses it {whoever_guesses}: make one with `openssl rand -hex 32`",
+        "{key} has {} characters, so an attacker could guess it and {whoever_guesses}: generate one with `openssl rand -hex 32`",
         secret.len()
     ))
 }
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
     use crate::config;
 
-    /// Settles a configuration whose key refers to a file with this text; returns what it has become.
+    /// Resolves a configuration whose key refers to a file with this text, and returns the result.
     async fn settled(section: &str, key: &str, text: &str) -> Result<NodeConfig, String> {
         let dir = tempfile::tempdir().expect("a directory");
         let sources = SecretSources { file_root: dir.path().to_owned(), ..SecretSources::default() };
@@ -72,16 +72,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_root_token_comes_from_its_file_and_is_none_that_can_be_guessed() {
+    async fn a_root_token_is_read_from_its_file_and_must_be_long_enough() {
         let config = settled("access", "root_token", "0123456789abcdef\n").await.expect("long enough");
         assert_eq!(config.access.root_token.expose(), "0123456789abcdef");
         let refused = settled("access", "root_token", "hunter2").await.expect_err("too short");
         assert!(refused.contains("7 characters") && !refused.contains("hunter2"), "{refused}");
-        assert!(settled("access", "root_token", "").await.is_err(), "an empty file is no open door");
+        assert!(settled("access", "root_token", "").await.is_err(), "an empty file does not turn authentication off");
     }
 
     #[tokio::test]
-    async fn keys_of_the_store_are_lines_that_nobody_guesses() {
+    async fn store_keys_are_one_per_line_and_must_be_long_enough() {
         let two = format!("{}\n{}\n", "a".repeat(64), "b".repeat(64));
         let config = settled("secrets", "store_key", &two).await.expect("long enough");
         assert_eq!(config.secrets.store_key.expose().lines().count(), 2);

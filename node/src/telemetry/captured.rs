@@ -1,4 +1,4 @@
-//! What the thread of a test logs.
+//! Captures the log output of a test's thread.
 
 use std::{
     io::{self, Write},
@@ -15,7 +15,7 @@ pub(super) struct Captured(Arc<Mutex<Vec<u8>>>);
 
 impl Write for Captured {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().expect("no panic holds it").write(bytes)
+        self.0.lock().expect("the lock is not poisoned").write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -24,7 +24,7 @@ impl Write for Captured {
 }
 
 impl Captured {
-    /// Everything that passes the filter, for as long as the guard lives.
+    /// Captures everything that passes the filter, until the guard is dropped.
     pub(super) fn begin(filter: &str, format: Format) -> (Self, DefaultGuard) {
         let captured = Self::default();
         let into = captured.clone();
@@ -34,6 +34,6 @@ impl Captured {
     }
 
     pub(super) fn text(&self) -> String {
-        String::from_utf8(self.0.lock().expect("no panic holds it").clone()).expect("text")
+        String::from_utf8(self.0.lock().expect("the lock is not poisoned").clone()).expect("UTF-8")
     }
 }

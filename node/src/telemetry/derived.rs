@@ -1,5 +1,5 @@
-//! The metrics of streams and of the cluster: rendered from the present reports at every scrape, so that a series lives exactly
-//! as long as the role it speaks of, and says what status says. Names are API: `tests/metrics.golden` holds them.
+//! Stream and cluster metrics, rendered from the current reports at every scrape. A series therefore exists exactly as long
+//! as the role that it describes, and has the same source as status. Metric names are API: `tests/metrics.golden` pins them.
 
 use std::{fmt::Error, sync::OnceLock};
 
@@ -16,12 +16,12 @@ use twinfeed_writer::{
 
 use super::facts::{Facts, StateLabel};
 
-/// Takeovers: from a warm standby to a human's patience.
+/// Histogram buckets for takeovers, from a warm standby's milliseconds up to 30 s.
 const FAILOVER_SECONDS: [f64; 12] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
 
 type Source = Box<dyn Fn() -> Facts + Send + Sync>;
 
-/// Renders what its source says; nothing before it has one.
+/// A collector that renders the facts from its source. It has no data until the source is set.
 #[derive(Default)]
 pub(super) struct Derived {
     pub(super) source: OnceLock<Source>,
@@ -46,14 +46,14 @@ enum Value<'a> {
     Count(u64),
     Gauge(f64),
     Histogram(&'a Histogram, &'static [f64]),
-    /// One observation.
+    /// A histogram with a single observation.
     Once(f64, &'static [f64]),
 }
 
-/// Series of one writer, under their labels besides `connector`.
+/// The series of one report, each with its labels other than `connector`.
 type Series<'a> = Vec<(Labels<'a>, Value<'a>)>;
 
-/// A family of series that writers have.
+/// A per-stream metric family.
 struct Family {
     name: &'static str,
     help: &'static str,
@@ -71,9 +71,12 @@ const fn family(
 }
 
 const FAMILIES: &[Family] = &[
-    family("feeds_configured", "Subscriptions the connector wants: 2 when dual", MetricType::Gauge, |report| {
-        one(Value::Gauge(f64::from(report.tally.feeds)))
-    }),
+    family(
+        "feeds_configured",
+        "Subscriptions configured for the connector: 2 when dual",
+        MetricType::Gauge,
+        |report| one(Value::Gauge(f64::from(report.tally.feeds))),
+    ),
     family("messages_received", "Frames read from the subscription", MetricType::Counter, |report| {
         each_line(report, Value::Count(report.tally.received), |_| Value::Count(report.tally.stand_in.received))
     }),
@@ -110,7 +113,7 @@ const FAMILIES: &[Family] = &[
     ),
     family(
         "feed_reconnects",
-        "Connections that ended or could not be made, by reason",
+        "Connections that ended or failed to connect, by reason",
         MetricType::Counter,
         |report| {
             let series = |why: EndKind| {
@@ -126,13 +129,13 @@ const FAMILIES: &[Family] = &[
     family("messages_accepted", "Frames that became a message: the first copy to arrive", MetricType::Counter, |r| {
         owner(r, || one(Value::Count(r.tally.accepted)))
     }),
-    family("messages_deduplicated", "Frames recognised as the other feed's copy", MetricType::Counter, |report| {
+    family("messages_deduplicated", "Frames that duplicate the other subscription's", MetricType::Counter, |report| {
         let [primary, secondary] = report.tally.deduplicated;
         let series = [("primary", primary), ("secondary", secondary)];
         owner(report, || series.map(|(feed, copies)| (vec![("feed", feed)], Value::Count(copies))).into())
     }),
-    family("messages_discarded", "Frames that were neither written nor a copy, by reason", MetricType::Counter, |r| {
-        // Most stay at zero, and a scrape of a thousand connectors has to stay small.
+    family("messages_discarded", "Frames neither written nor deduplicated, by reason", MetricType::Counter, |r| {
+        // Most reasons stay at zero. Omitting them keeps a scrape of a thousand connectors small.
         let occurred = r.discarded.iter().filter(|(_, frames)| *frames > 0);
         occurred.map(|(why, frames)| (vec![("reason", why)], Value::Count(frames))).collect()
     }),
@@ -151,16 +154,16 @@ const FAMILIES: &[Family] = &[
     family("queue_messages", "Messages waiting for a transaction", MetricType::Gauge, |report| {
         owner(report, || one(Value::Gauge(report.tally.ready_records as f64)))
     }),
-    family("queue_capacity_messages", "Messages of the present size that fill the buffer", MetricType::Gauge, |r| {
+    family("queue_capacity_messages", "Buffer capacity in messages of the current size", MetricType::Gauge, |r| {
         owner(r, || one(Value::Gauge(capacity(r) as f64)))
     }),
     family("queue_bytes", "Bytes held for messages that are not committed", MetricType::Gauge, |report| {
         owner(report, || one(Value::Gauge(report.tally.held_bytes as f64)))
     }),
-    family("spill_bytes", "Bytes on this node's disk of messages that wait for Kafka", MetricType::Gauge, |report| {
+    family("spill_bytes", "Bytes spilled to this node's disk that wait for Kafka", MetricType::Gauge, |report| {
         spilling(report, || one(Value::Gauge(report.spilled_bytes as f64)))
     }),
-    family("dedup_window_entries", "Remembered records in the window", MetricType::Gauge, |report| {
+    family("dedup_window_entries", "Entries in the deduplication window", MetricType::Gauge, |report| {
         owner(report, || one(Value::Gauge(report.tally.merge.entries as f64)))
     }),
     family("retained_frames", "Frames kept until Kafka has them", MetricType::Gauge, |report| {
@@ -169,21 +172,21 @@ const FAMILIES: &[Family] = &[
     family("retained_bytes", "Bytes held for frames that are kept until Kafka has them", MetricType::Gauge, |report| {
         standby(report, || one(Value::Gauge(report.tally.held_bytes as f64)))
     }),
-    family("aligned", "1 while the standby's subscription is matched to the owner's", MetricType::Gauge, |report| {
+    family("aligned", "1 while the standby's subscription is aligned with the owner's", MetricType::Gauge, |report| {
         owner(report, || dual(report, || one(flag(report.aligned))))
     }),
-    family("at_risk", "1 while a dual stream would lose data by a single fault", MetricType::Gauge, |report| {
+    family("at_risk", "1 while a single fault would lose data of a dual stream", MetricType::Gauge, |report| {
         owner(report, || dual(report, || one(flag(!report.covered && !report.lines.idle))))
     }),
     family(
         "idle",
-        "1 while both lines of a dual stream are up and neither has delivered",
+        "1 while both subscriptions of a dual stream are connected and neither has delivered a message",
         MetricType::Gauge,
         |report| owner(report, || dual(report, || one(flag(report.lines.idle)))),
     ),
     family(
         "line_behind_seconds",
-        "For how long the line has lacked what the other has delivered; 0 while it keeps up",
+        "How long the subscription has been behind the other; 0 while it keeps up",
         MetricType::Gauge,
         |report| {
             let Lines { own_behind_ms, standby_behind_ms, .. } = report.lines;
@@ -193,7 +196,7 @@ const FAMILIES: &[Family] = &[
     ),
     family(
         "feed_alone_ratio",
-        "Part of the messages of the last minute that only this line has delivered",
+        "Fraction of the last minute's messages that only this subscription delivered",
         MetricType::Gauge,
         |report| {
             let alone = [report.lines.own_alone, report.lines.standby_alone].map(|alone| report.lines.part(alone));
@@ -205,7 +208,7 @@ const FAMILIES: &[Family] = &[
     }),
     family(
         "gap_messages",
-        "Messages known to be missing; what cannot be counted is not in it",
+        "Messages known to be missing; gaps of unknown size are not included",
         MetricType::Counter,
         |report| one(Value::Count(report.tally.gap_messages)),
     ),
@@ -220,29 +223,29 @@ const FAMILIES: &[Family] = &[
     ),
     family(
         "end_to_end_latency_seconds",
-        "From the read of the first copy to its committed transaction",
+        "Time from reading the first copy of a message to its commit",
         MetricType::Histogram,
         |report| owner(report, || one(Value::Histogram(&report.tally.latency, &LATENCY_SECONDS))),
     ),
     family("produce_batch_messages", "Records per transaction", MetricType::Histogram, |report| {
         owner(report, || one(Value::Histogram(&report.tally.batch_records, &BATCH_RECORDS)))
     }),
-    family("commit_duration_seconds", "From begin to the committed transaction", MetricType::Histogram, |report| {
+    family("commit_duration_seconds", "Time from transaction begin to commit", MetricType::Histogram, |report| {
         owner(report, || one(Value::Histogram(&report.tally.commit, &LATENCY_SECONDS)))
     }),
     family("producer_epoch", "Epoch of the assignment the producer writes under", MetricType::Gauge, |report| {
         owner(report, || one(Value::Gauge(report.epoch.0 as f64)))
     }),
-    family("producer_fenced", "Times Kafka refused this producer for a newer one", MetricType::Counter, |report| {
+    family("producer_fenced", "Times this producer was fenced by a newer one", MetricType::Counter, |report| {
         one(Value::Count(report.tally.fenced))
     }),
-    family("failovers", "The takeover that made this node the owner, and why", MetricType::Counter, |report| {
+    family("failovers", "The takeover that made this node the owner, by reason", MetricType::Counter, |report| {
         let takeover = report.tally.takeover.iter().filter(|_| report.role == Role::Owner);
         takeover.map(|takeover| (vec![("reason", takeover.reason.as_str())], Value::Count(1))).collect()
     }),
     family(
         "failover_duration_seconds",
-        "From applying the assignment to the first delivery",
+        "Time from applying the assignment to the first delivery",
         MetricType::Histogram,
         |report| {
             let takeover = report.tally.takeover.iter().filter(|_| report.role == Role::Owner);
@@ -264,7 +267,7 @@ impl Collector for Derived {
                 }
             }
         }
-        let help = "1 at the node that holds the producer";
+        let help = "1 on the node that owns the stream";
         let mut metric = encoder.encode_descriptor("stream_owner", help, None, MetricType::Gauge)?;
         for report in facts.streams.iter().filter(|report| report.role == Role::Owner) {
             let labels = vec![("connector", &*report.tally.connector), ("node", self.node_name.as_str())];
@@ -275,7 +278,7 @@ impl Collector for Derived {
 }
 
 fn cluster(encoder: &mut DescriptorEncoder<'_>, facts: &Facts) -> Result<(), Error> {
-    let help = "Leader only: 1 for the connector's present state, 0 for all others";
+    let help = "Leader only: 1 for the connector's current state, 0 for all others";
     let mut metric = encoder.encode_descriptor("connector_state", help, None, MetricType::Gauge)?;
     for (connector, present) in &facts.states {
         for state in StateLabel::ALL {
@@ -286,15 +289,15 @@ fn cluster(encoder: &mut DescriptorEncoder<'_>, facts: &Facts) -> Result<(), Err
     let raft = &facts.raft;
     for (name, help, value) in [
         ("raft_has_leader", "1 while this node knows a leader", f64::from(u8::from(raft.has_leader))),
-        ("raft_is_leader", "1 at the leader", f64::from(u8::from(raft.is_leader))),
+        ("raft_is_leader", "1 on the leader", f64::from(u8::from(raft.is_leader))),
         ("raft_term", "Raft term", raft.term as f64),
-        ("raft_voters", "Voters of the present membership", raft.voters as f64),
+        ("raft_voters", "Voters in the current membership", raft.voters as f64),
         ("raft_last_log_index", "Index of the last log entry", raft.last_log_index as f64),
         ("raft_applied_index", "Index of the last applied entry", raft.applied_index as f64),
     ] {
         sample(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?, &Value::Gauge(value))?;
     }
-    let (name, help) = ("raft_peer_last_contact_seconds", "Leader only: seconds since the peer was heard");
+    let (name, help) = ("raft_peer_last_contact_seconds", "Leader only: seconds since the last contact with the peer");
     let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
     for (peer, seconds) in &facts.peers {
         sample(metric.encode_family(&vec![("peer", peer.as_str())])?, &Value::Gauge(*seconds))?;
@@ -305,7 +308,7 @@ fn cluster(encoder: &mut DescriptorEncoder<'_>, facts: &Facts) -> Result<(), Err
         sample(metric.encode_family(&vec![("direction", direction)])?, &Value::Count(bytes))?;
     }
     if let Some(ends) = facts.certificate_ends_s {
-        let help = "Unix time at which the certificate that this node shows ends";
+        let help = "Unix time at which this node's certificate expires";
         let metric =
             encoder.encode_descriptor("certificate_expiry_timestamp_seconds", help, None, MetricType::Gauge)?;
         sample(metric, &Value::Gauge(ends))?;
@@ -343,7 +346,7 @@ fn standby<'a>(report: &WriterReport, series: impl FnOnce() -> Series<'a>) -> Se
     if report.role == Role::Standby { series() } else { Vec::new() }
 }
 
-/// A single stream was never meant to survive a fault, and says nothing about it.
+/// Emits redundancy series only for streams with more than one subscription: the others are not meant to survive a fault.
 fn dual<'a>(report: &WriterReport, series: impl FnOnce() -> Series<'a>) -> Series<'a> {
     if report.tally.feeds > 1 { series() } else { Vec::new() }
 }
@@ -352,7 +355,7 @@ fn spilling<'a>(report: &WriterReport, series: impl FnOnce() -> Series<'a>) -> S
     if report.tally.spilled_bytes_max > 0 || report.spilled_bytes > 0 { series() } else { Vec::new() }
 }
 
-/// What a node says of its own connection, and an owner of its stand-in's: that is the secondary then.
+/// Emits a series for the node's own subscription and, as `secondary`, one for an owner's local secondary.
 fn each_line<'a>(
     report: &WriterReport,
     own: Value<'a>,
@@ -362,20 +365,20 @@ fn each_line<'a>(
     [(feed(report), own)].into_iter().chain(second).collect()
 }
 
-/// Without moments that have not come.
+/// Drops timestamps that are not set.
 fn after_zero(mut series: Series<'_>) -> Series<'_> {
     series.retain(|(_, value)| !matches!(value, Value::Gauge(at) if *at <= 0.0));
     series
 }
 
-/// What the owner says of its own line and of its twin.
+/// Emits the owner's values for the primary and the secondary subscription.
 fn lines(values: [f64; 2]) -> Series<'static> {
     let [primary, secondary] = values.map(Value::Gauge);
     vec![(vec![("feed", "primary")], primary), (vec![("feed", "secondary")], secondary)]
 }
 
-/// A change of roles does not make a silent feed a new one: what came before counts until the tenure has a message of its own.
-/// Never the later of the two: a clock that was set back would leave the feed in the future.
+/// Returns the time of the last message. Until one arrives in the current role, the earlier time applies, so that a role
+/// change does not hide a silent feed. Not the maximum of the two: after the clock steps back, that would be in the future.
 pub(super) fn last_message_seconds(report: &WriterReport) -> f64 {
     match report.tally.last_received_at_ns {
         0 => report.subscription.last_message_ms as f64 / 1e3,
@@ -426,11 +429,11 @@ const fn ended(why: EndKind) -> &'static str {
     }
 }
 
-/// The buffer's limit is in bytes: as many messages as fill it, if all are as large as those that wait now.
+/// Converts the buffer's byte limit into messages, using the average size of the pending messages.
 pub(super) fn capacity(report: &WriterReport) -> u64 {
     const USUAL_BYTES: u64 = 512;
     let tally = &report.tally;
-    // A spill has all that waits, also what is in memory.
+    // A spill holds all pending messages, including those that are also in memory.
     let spills = report.spilled_bytes > 0 && tally.spilled_bytes_max > 0;
     let (bytes, bytes_max) =
         if spills { (report.spilled_bytes, tally.spilled_bytes_max) } else { (tally.held_bytes, tally.held_bytes_max) };
@@ -442,7 +445,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_queue_is_full_when_its_bytes_are() {
+    fn the_capacity_in_messages_follows_from_the_byte_limit() {
         let mut report = WriterReport::default();
         report.tally.held_bytes_max = 512_000;
         assert_eq!(capacity(&report), 1_000);

@@ -1,5 +1,5 @@
-//! The two text formats of /metrics. The registry writes OpenMetrics 1.0; older scrapers get the Prometheus text
-//! format 0.0.4 made from it. Pure text work; `api/http.rs` calls it through `Metrics::render`.
+//! The two text formats of /metrics. The registry writes OpenMetrics 1.0, which is converted to the Prometheus text
+//! format 0.0.4 for older scrapers. Pure. `api/http.rs` calls it through `Metrics::render`.
 
 /// A text format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -11,7 +11,7 @@ pub enum Exposition {
 }
 
 impl Exposition {
-    /// The format for an HTTP `Accept` header: OpenMetrics for those that ask for it, else the Prometheus text format.
+    /// Chooses the format for an `Accept` header: OpenMetrics if it is requested, otherwise the Prometheus text format.
     pub fn negotiate(accept: &str) -> Self {
         let wants = |part: &str| {
             let mut words = part.split(';').map(str::trim);
@@ -21,7 +21,7 @@ impl Exposition {
         if accept.split(',').any(wants) { Self::OpenMetrics } else { Self::Prometheus }
     }
 
-    /// The answer's `Content-Type`.
+    /// Returns the `Content-Type` of the response.
     pub const fn content_type(self) -> &'static str {
         match self {
             Self::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
@@ -30,7 +30,7 @@ impl Exposition {
     }
 }
 
-/// Turns OpenMetrics text into the asked format.
+/// Converts OpenMetrics text to the requested format.
 pub(super) fn finish(open_metrics: String, exposition: Exposition) -> String {
     match exposition {
         Exposition::OpenMetrics => open_metrics,
@@ -38,7 +38,7 @@ pub(super) fn finish(open_metrics: String, exposition: Exposition) -> String {
     }
 }
 
-/// In 0.0.4 a family is named like its samples: `x_total` where OpenMetrics says `x`, and there are no infos.
+/// In 0.0.4 a family is named like its samples (`x_total` where OpenMetrics has `x`), and there is no info type.
 fn to_prometheus(open_metrics: &str) -> String {
     let mut text = String::with_capacity(open_metrics.len());
     let mut lines = open_metrics.lines().peekable();
@@ -50,7 +50,7 @@ fn to_prometheus(open_metrics: &str) -> String {
             }
             continue;
         };
-        // The type decides the family's name, and it comes one line later.
+        // The family's name depends on its type, which is on the next line.
         let kind = lines.next_if(|next| next.starts_with("# TYPE ")).and_then(|next| next.rsplit(' ').next());
         let (name, help) = help.split_once(' ').unwrap_or((help, ""));
         let (suffix, kind) = match kind {
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn open_metrics_is_for_those_who_ask() {
+    fn open_metrics_is_used_only_on_request() {
         let prometheus = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.4,*/*;q=0.1";
         assert_eq!(Exposition::negotiate(prometheus), Exposition::OpenMetrics);
         for accept in ["", "*/*", "text/plain;version=0.0.4", "application/openmetrics-text;q=0, text/plain"] {

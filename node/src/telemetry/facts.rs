@@ -1,26 +1,26 @@
-//! What the metrics are derived from at a scrape: the reports of the writers that run here, and what this node knows of the
-//! cluster. Whoever composes the node says where they come from.
+//! The input of a scrape: the reports of this node's writers, and its view of the cluster. The composition root supplies
+//! their source.
 
 use std::sync::Arc;
 
 use twinfeed_writer::report::WriterReport;
 
-/// Everything that a scrape shows besides what only counts up.
+/// The data of a scrape, apart from the counters in `Metrics`.
 #[derive(Debug, Clone, Default)]
 pub struct Facts {
     pub streams: Vec<Arc<WriterReport>>,
     /// Leader only: every connector's state, as `status` shows it.
     pub states: Vec<(String, StateLabel)>,
     pub raft: RaftFacts,
-    /// Leader only: seconds since each other node was heard, by its name.
+    /// Leader only: seconds since the last contact with each other node, by name.
     pub peers: Vec<(String, f64)>,
-    /// Between standbys and their owners, in sessions that this node has opened.
+    /// Traffic between standbys and owners, in the relay sessions that this node opened.
     pub relay: RelayFacts,
-    /// Unix time at which the node's certificate ends; None without one.
+    /// Unix time at which the node's certificate expires; `None` without a certificate.
     pub certificate_ends_s: Option<f64>,
 }
 
-/// Bytes of the relay, before TLS.
+/// Relay traffic in bytes, before TLS.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RelayFacts {
     pub sent: u64,

@@ -1,5 +1,5 @@
-//! Metrics under the names that dashboards and alerts for Kafka Connect query, for whoever had them before. The same reports say
-//! them. A name is there only where what we have means the same: docs/metrics-from-jmx.md names the others, with the reason.
+//! Compatibility metrics, under the names that existing Kafka Connect dashboards and alerts query, from the same reports.
+//! A name is exposed only if Twinfeed has an equivalent value. docs/metrics-from-jmx.md lists the others, with reasons.
 
 use std::{
     fmt::Error,
@@ -19,38 +19,38 @@ use super::{
     facts::{Facts, StateLabel},
 };
 
-/// Whose names.
+/// A set of compatibility metric names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
     /// The README of Conduktor's connector.
     ConduktorReadme,
-    /// Its runbook.
+    /// The runbook of Conduktor's connector.
     ConduktorRunbook,
     /// Strimzi's dashboard and alerts for Kafka Connect.
     Strimzi,
 }
 
 impl Dialect {
-    /// The one that a configuration calls so.
+    /// Parses a value of `metrics.compat`.
     ///
     /// # Errors
-    /// When there is none.
+    /// When the name is unknown.
     pub fn named(name: &str) -> Result<Self, String> {
         match name {
             "conduktor-readme" => Ok(Self::ConduktorReadme),
             "conduktor-runbook" => Ok(Self::ConduktorRunbook),
             "strimzi" => Ok(Self::Strimzi),
-            _ => Err(format!("`{name}` is unknown: write conduktor-readme, conduktor-runbook or strimzi")),
+            _ => Err(format!("`{name}` is unknown: use conduktor-readme, conduktor-runbook or strimzi")),
         }
     }
 }
 
-/// Every connector has one task, as the original's has.
+/// Every connector has one task, as in the original connector.
 const TASK: (&str, &str) = ("task", "0");
-/// Of the label `url`, as the original cuts it.
+/// Maximum length of the `url` label, as in the original connector.
 const URL_CHARS_MAX: usize = 50;
 
-/// Name, help, type, and what a stream has of it.
+/// A per-stream metric: name, help, type and value.
 type OfStream = (&'static str, &'static str, MetricType, fn(&WriterReport) -> Option<f64>);
 
 const OF_TASK: [OfStream; 4] = [
@@ -74,14 +74,14 @@ const OF_TASK: [OfStream; 4] = [
     ),
     (
         "kafka_connect_source_task_metrics_poll_batch_avg_time_ms",
-        "From the read of a message to its commit: median of the last minute",
+        "Median time from reading a message to its commit, over the last minute",
         MetricType::Gauge,
         |report| owner(report, report.latency_p50_ms),
     ),
 ];
 
-/// The attributes of the MBean, under the names that the runbook's alerts have for some of them. What counts has no name that a
-/// counter may have.
+/// The MBean's attributes, named like those in the runbook's alerts. Counters are exposed as gauges, because these names
+/// are not valid for a counter.
 const OF_LINE: [OfStream; 12] = [
     ("websocket_isConnected", "1 while the subscription is connected", MetricType::Gauge, |report| {
         Some(f64::from(u8::from(report.subscription.connected)))
@@ -92,17 +92,17 @@ const OF_LINE: [OfStream; 12] = [
     ("websocket_MessagesDropped", "Frames that will never be written", MetricType::Gauge, |report| {
         Some(dropped(report))
     }),
-    ("websocket_DropRate", "The same in percent", MetricType::Gauge, |report| {
+    ("websocket_DropRate", "Percentage of frames that will never be written", MetricType::Gauge, |report| {
         Some(100.0 * dropped(report) / report.tally.received.max(1) as f64)
     }),
-    ("websocket_TotalReconnects", "Connections that ended or could not be made", MetricType::Gauge, |report| {
+    ("websocket_TotalReconnects", "Connections that ended or failed to connect", MetricType::Gauge, |report| {
         Some(report.tally.reconnects.iter().sum::<u64>() as f64)
     }),
-    ("websocket_UptimeMillis", "Of the present connection; 0 without one", MetricType::Gauge, |report| {
+    ("websocket_UptimeMillis", "Age of the current connection; 0 without one", MetricType::Gauge, |report| {
         let SubscriptionReport { connected, connected_since_ms, .. } = report.subscription;
         Some(if connected { millis_since(connected_since_ms as f64) } else { 0.0 })
     }),
-    ("websocket_MillisSinceLastMessage", "-1 before the first", MetricType::Gauge, |report| {
+    ("websocket_MillisSinceLastMessage", "Age of the last message; -1 before the first", MetricType::Gauge, |report| {
         let last_ms = 1e3 * last_message_seconds(report);
         Some(if last_ms > 0.0 { millis_since(last_ms) } else { -1.0 })
     }),
@@ -115,10 +115,10 @@ const OF_LINE: [OfStream; 12] = [
     ("websocket_QueueSize", "Messages waiting for a transaction", MetricType::Gauge, |report| {
         owner(report, report.tally.ready_records as f64)
     }),
-    ("websocket_QueueCapacity", "Messages of the present size that fill the buffer", MetricType::Gauge, |report| {
+    ("websocket_QueueCapacity", "Buffer capacity in messages of the current size", MetricType::Gauge, |report| {
         owner(report, capacity(report) as f64)
     }),
-    ("websocket_QueueUtilizationPercent", "Part of the buffer that waits", MetricType::Gauge, |report| {
+    ("websocket_QueueUtilizationPercent", "Queue size as a percentage of its capacity", MetricType::Gauge, |report| {
         owner(report, 100.0 * report.tally.ready_records as f64 / capacity(report).max(1) as f64)
     }),
 ];
@@ -136,7 +136,7 @@ fn owner(report: &WriterReport, value: f64) -> Option<f64> {
     (report.role == Role::Owner).then_some(value)
 }
 
-/// Renders what the configured dialects ask for.
+/// A collector for the configured compatibility metrics.
 #[derive(Debug)]
 pub(super) struct Foreign {
     pub(super) derived: Arc<Derived>,
@@ -190,26 +190,26 @@ fn of_streams(
     Ok(())
 }
 
-/// As if the leader were Connect's only worker: whoever sums over all workers gets what there is.
+/// Presents the leader as Connect's only worker, so that a sum over all workers gives the cluster's totals.
 fn of_worker(encoder: &mut DescriptorEncoder<'_>, facts: &Facts) -> Result<(), Error> {
     let has_task = |state: &StateLabel| *state != StateLabel::Stopped;
     let tasks = facts.states.iter().filter(|(_, state)| has_task(state)).count();
     for (name, help, count) in [
         ("kafka_connect_worker_connector_count", "Leader only: connectors of the cluster", facts.states.len()),
-        ("kafka_connect_worker_task_count", "Leader only: those that are not stopped", tasks),
+        ("kafka_connect_worker_task_count", "Leader only: connectors that are not stopped", tasks),
     ] {
         encoder.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&(count as f64))?;
     }
     for state in ["running", "paused", "failed", "unassigned", "destroyed"] {
         let name = format!("kafka_connect_worker_connector_{state}_task_count");
-        let help = format!("Leader only: 1 where the connector is {state}");
+        let help = format!("Leader only: 1 if the connector is {state}");
         let mut metric = encoder.encode_descriptor(&name, &help, None, MetricType::Gauge)?;
         for (connector, present) in &facts.states {
             let is = f64::from(u8::from(status(*present) == state));
             metric.encode_family(&[("connector", connector.as_str())])?.encode_gauge(&is)?;
         }
     }
-    let help = "Leader only: 1 for the connector's present state";
+    let help = "Leader only: 1 for the connector's current state";
     let mut metric = encoder.encode_descriptor("kafka_connect_connector_status", help, None, MetricType::Gauge)?;
     for (connector, state) in &facts.states {
         let labels = [("connector", connector.as_str()), ("status", status(*state))];
@@ -223,7 +223,7 @@ fn of_worker(encoder: &mut DescriptorEncoder<'_>, facts: &Facts) -> Result<(), E
     Ok(())
 }
 
-/// As Connect's REST API says it, in the letters of its metrics.
+/// Returns the state under Connect's name, in lower case as in its metrics.
 const fn status(state: StateLabel) -> &'static str {
     match state {
         StateLabel::Running => "running",
@@ -235,7 +235,7 @@ const fn status(state: StateLabel) -> &'static str {
     }
 }
 
-/// What is left of a URL: paths and queries hold keys with some providers. Letters are replaced as the original does it.
+/// Reduces a URL to its host, because some providers put keys in the path or query. Sanitised as in the original connector.
 fn host(url: &str) -> String {
     let host = url.split_once("://").map_or(url, |(_, rest)| rest);
     let host = host.split(['/', '?', '#']).next().unwrap_or_default();
@@ -271,7 +271,7 @@ mod tests {
         })
     }
 
-    /// What the leader says beside its own names.
+    /// Renders the leader's compatibility metrics.
     fn said(dialects: &[&str]) -> String {
         let dialects: Vec<Dialect> = dialects.iter().map(|name| Dialect::named(name).expect(name)).collect();
         let metrics = Metrics::speaking("n1", "0.0.0", &dialects);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_others_are_those_that_were_asked_for() {
+    fn only_the_configured_compatibility_names_are_exposed() {
         let names = |dialects: &[&str]| -> BTreeSet<String> {
             said(dialects).lines().filter_map(|line| line.strip_prefix("# TYPE ")).map(str::to_owned).collect()
         };
@@ -323,16 +323,16 @@ mod tests {
             "kafka_connect_worker_task_count gauge",
         ];
         let set = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>();
-        assert!(names(&[]).is_empty(), "nobody asked");
+        assert!(names(&[]).is_empty(), "none are configured");
         assert_eq!(names(&["conduktor-readme"]), set(&readme));
         assert_eq!(names(&["conduktor-runbook"]), set(&runbook));
         assert_eq!(names(&["strimzi"]), set(&strimzi));
         assert_eq!(names(&["strimzi", "conduktor-readme"]), set(&[&strimzi[..], &readme].concat()));
-        assert!(Dialect::named("jmx").expect_err("there is none").contains("strimzi"));
+        assert!(Dialect::named("jmx").expect_err("an unknown name").contains("strimzi"));
     }
 
     #[test]
-    fn they_say_what_the_reports_say() {
+    fn compatibility_metrics_match_the_reports() {
         let text = said(&["conduktor-readme", "conduktor-runbook", "strimzi"]);
         for line in [
             r#"kafka_connect_source_task_metrics_source_record_poll_total{connector="trades",task="0"} 7.0"#,
@@ -350,11 +350,11 @@ mod tests {
             assert!(text.lines().any(|have| have == line), "{line} is missing in\n{text}");
         }
         let of_standby = r#"record_poll_total{connector="quotes""#;
-        assert!(!text.contains(of_standby), "a sum over the nodes would have each message twice");
+        assert!(!text.contains(of_standby), "a sum over the nodes would count each message twice");
     }
 
     #[test]
-    fn a_url_is_shown_without_what_may_be_a_key() {
+    fn a_url_is_reduced_to_its_host() {
         assert_eq!(host("wss://mainnet.example.io/ws/v3/0123456789abcdef"), "mainnet.example.io");
         assert_eq!(host("wss://me:secret@feed.example:9443?token=secret"), "feed.example_9443");
         assert_eq!(host(""), "");

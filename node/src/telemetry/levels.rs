@@ -1,5 +1,4 @@
-//! What the process logs, and how that changes while it runs. `logging` makes it at the start; who asks for a change is the
-//! admin side of the node.
+//! Log levels that can be changed at run time. `logging` creates them at startup, and the admin API changes them.
 
 use std::{
     collections::BTreeMap,
@@ -10,9 +9,9 @@ use std::{
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::{EnvFilter, Registry, reload::Handle};
 
-/// Stands for all that has no level of its own.
+/// The logger for every target that has no level of its own.
 const ROOT: &str = "root";
-/// What can be told apart, each with all below it. What Kafka's client says has a name of its own.
+/// The loggers that can be set, each including its descendants. The Kafka client's own log has a separate name.
 const LOGGERS: [&str; 14] = [
     ROOT,
     "openraft",
@@ -45,12 +44,12 @@ struct Change {
     at_ms: u64,
 }
 
-/// One logger as it is.
+/// A logger and its current level.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Logger {
     pub name: &'static str,
     pub level: LevelFilter,
-    /// None: as it was configured.
+    /// `None` if the level is still as configured.
     pub changed_at_ms: Option<u64>,
 }
 
@@ -59,7 +58,7 @@ impl Levels {
         Self { configured: configured.into(), changed: Arc::default(), filter }
     }
 
-    /// All loggers, by name.
+    /// Returns all loggers.
     pub fn loggers(&self) -> Vec<Logger> {
         let changed = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
         let directives = directives(&self.configured, &changed);
@@ -71,7 +70,7 @@ impl Levels {
         LOGGERS.iter().map(logger).collect()
     }
 
-    /// Sets a logger and all below it, and names them. None has a name that is not one of `loggers`.
+    /// Sets the level of a logger and its descendants, and returns their names. An unknown name changes nothing.
     pub fn set(&self, name: &str, level: LevelFilter, now_ms: u64) -> Vec<&'static str> {
         let is_meant = |logger: &&'static str| {
             *logger == name || logger.strip_prefix(name).is_some_and(|rest| rest.starts_with("::"))
@@ -80,7 +79,7 @@ impl Levels {
         let mut changed = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
         changed.extend(meant.iter().map(|logger| (*logger, Change { level, at_ms: now_ms })));
         let filter = EnvFilter::builder().parse_lossy(directives(&self.configured, &changed));
-        // Fails only when the log is gone, and with it whoever could read it.
+        // Fails only if the subscriber is gone, and then nothing is logged anyway.
         let _ = self.filter.reload(filter);
         meant
     }
@@ -92,7 +91,7 @@ impl fmt::Debug for Levels {
     }
 }
 
-/// Of two directives for the same target the later one counts.
+/// Appends the changes to the configured directives: for the same target, the later directive wins.
 fn directives(configured: &str, changed: &BTreeMap<&'static str, Change>) -> String {
     let directive = |(name, change): (&&'static str, &Change)| match *name {
         ROOT => format!(",{}", change.level),
@@ -102,7 +101,7 @@ fn directives(configured: &str, changed: &BTreeMap<&'static str, Change>) -> Str
     format!("{configured}{changed}")
 }
 
-/// The level of the directive that fits best. Those for spans and fields say nothing about a whole logger.
+/// Returns the level of the most specific directive. Span and field directives are ignored: they cover no whole logger.
 fn level(directives: &str, name: &str) -> LevelFilter {
     let mut best = (0, LevelFilter::ERROR);
     for directive in directives.split(',').map(str::trim).filter(|directive| !directive.contains(['[', '{'])) {
@@ -136,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_directive_counts_and_a_change_reaches_all_below() {
+    fn the_longest_directive_wins_and_a_change_applies_to_descendants() {
         let (levels, _layer) = levels("info,openraft=off,twinfeed_node::raft=debug");
         assert_eq!(level_of(&levels, "root"), LevelFilter::INFO);
         assert_eq!(level_of(&levels, "openraft"), LevelFilter::OFF);

@@ -1,5 +1,5 @@
-//! Sets the process's log up: lines to stderr, text on a terminal and JSON otherwise; a panic is a line, too.
-//! `main.rs` calls it once. Levels come from the configuration; one cap is above every filter, see `HARD_CAPS`.
+//! Sets up logging to stderr: text on a terminal and JSON otherwise. Panics are logged too. Called once per process.
+//! Levels come from the configuration, but no filter can exceed `HARD_CAPS`.
 
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
@@ -27,7 +27,7 @@ use super::{levels::Levels, repeats};
 const HARD_CAPS: [(&str, LevelFilter); 2] =
     [("tungstenite", LevelFilter::INFO), ("tokio_tungstenite", LevelFilter::INFO)];
 
-/// The shape of a log line.
+/// The format of a log line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Format {
     /// Text when stderr is a terminal, else JSON.
@@ -37,7 +37,7 @@ pub enum Format {
     Json,
 }
 
-/// What is logged, and how.
+/// Logging settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
     /// Filter directives such as `info,twinfeed_node::raft=debug`.
@@ -48,20 +48,20 @@ pub struct Options {
 /// Why logging could not be set up.
 #[derive(Debug, Error)]
 pub enum Error {
-    #[error("log filter `{filter}` is not valid: write directives such as `info,twinfeed_node=debug`")]
+    #[error("log filter `{filter}` is not valid: use directives such as `info,twinfeed_node=debug`")]
     Filter {
         filter: String,
         #[source]
         source: tracing_subscriber::filter::ParseError,
     },
-    #[error("the process has a log already")]
+    #[error("logging is already initialised")]
     Twice(#[source] tracing_subscriber::util::TryInitError),
 }
 
-/// Sets the log up for the whole process, writing to stderr, and makes panics log lines. Returns what changes its levels.
+/// Sets up logging to stderr for the whole process, including panics. Returns the handle that changes levels.
 ///
 /// # Errors
-/// When the filter is not valid, or the process has a log already.
+/// When the filter is not valid, or logging is already initialised.
 pub fn init(options: &Options) -> Result<Levels, Error> {
     let terminal = io::stderr().is_terminal();
     let format = match options.format {
@@ -127,7 +127,7 @@ fn log_panic(info: &PanicHookInfo<'_>) {
     } else {
         tracing::error!(event = "panic", thread, at, err = message, "panic");
     }
-    // The log may be what panicked, or be filtered: a second plain line costs nothing. Stderr gone is no reason to panic again.
+    // The logger may be what panicked, or may filter the line, so also print it plainly. A closed stderr must not panic again.
     let _ = writeln!(io::stderr(), "panic in thread `{thread}` at {at}: {message}");
 }
 

@@ -1,5 +1,5 @@
-//! The handle through which rooms count what only goes up, and through which a scrape is rendered. `Metrics` is made once by
-//! `node.rs` and cloned cheaply. What streams and the cluster are like is not counted here but derived; see `derived`.
+//! `Metrics`: the handle through which modules increment counters and a scrape is rendered. `node.rs` creates it once,
+//! and it is cheap to clone. Stream and cluster metrics are not counted here but derived from reports; see `derived`.
 
 use std::{
     fmt,
@@ -55,7 +55,7 @@ impl fmt::Debug for Metrics {
     }
 }
 
-/// The registry owns its collectors; this one is also told its source later.
+/// A shared collector: the registry owns its collectors, but this one's source is set later.
 #[derive(Debug)]
 struct Shared(Arc<Derived>);
 
@@ -66,12 +66,12 @@ impl Collector for Shared {
 }
 
 impl Metrics {
-    /// Metrics of the node named `node_name`, whose build is `version`.
+    /// Creates the metrics of the node `node_name`, which runs build `version`.
     pub fn new(node_name: &str, version: &str) -> Self {
         Self::speaking(node_name, version, &[])
     }
 
-    /// The same, with names of others beside our own.
+    /// Like [`Self::new`], with compatibility metrics in addition.
     pub fn speaking(node_name: &str, version: &str, dialects: &[Dialect]) -> Self {
         let mut registry = Registry::with_prefix("twinfeed");
         let build = Info::new([("version".to_owned(), version.to_owned())]);
@@ -79,7 +79,7 @@ impl Metrics {
         let derived = Arc::new(Derived { source: OnceLock::new(), node_name: node_name.to_owned() });
         registry.register_collector(Box::new(Shared(Arc::clone(&derived))));
         let leader_changes = add(&mut registry, "raft_leader_changes", "Leader changes this node saw");
-        let http_requests = add(&mut registry, "http_requests", "HTTP requests answered, by path and status code");
+        let http_requests = add(&mut registry, "http_requests", "HTTP requests served, by path and status code");
         let tasks_ended = add(&mut registry, "tasks_ended", "Supervised tasks that ended, by kind and outcome");
         let mut process = Registry::with_prefix("process");
         process.register_collector(Box::new(Process::started_now()));
@@ -92,12 +92,12 @@ impl Metrics {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Where the facts come from; asked once at every scrape. Said once, and the first time counts.
+    /// Sets the source of facts, which is called at every scrape. Only the first call has an effect.
     pub fn derive_from(&self, source: impl Fn() -> Facts + Send + Sync + 'static) {
         let _ = self.inner.derived.source.set(Box::new(source));
     }
 
-    /// What a scrape would be derived from now.
+    /// Returns the current facts.
     pub(super) fn facts(&self) -> Facts {
         self.inner.derived.facts()
     }
@@ -107,7 +107,7 @@ impl Metrics {
         self.inner.leader_changes.inc();
     }
 
-    /// Counts an answered HTTP request. `path` is the route, never what the client sent.
+    /// Counts a served HTTP request. `path` is the route, never client input.
     pub fn http_handled(&self, path: &'static str, code: u16) {
         self.inner.http_requests.get_or_create(&OfPath { path, code }).inc();
     }
@@ -117,7 +117,7 @@ impl Metrics {
         self.inner.tasks_ended.get_or_create(&OfTask { kind, outcome }).inc();
     }
 
-    /// Everything, as text in the asked format.
+    /// Renders all metrics in the requested format.
     pub fn render(&self, exposition: Exposition) -> String {
         let mut text = String::with_capacity(64 * 1024);
         let written = text::encode_registry(&mut text, &self.inner.registry)

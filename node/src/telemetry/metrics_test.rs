@@ -1,4 +1,4 @@
-//! Tests of the exposition: names against the golden file, series that live exactly as long as what they speak of.
+//! Tests of the exposition: names against the golden file, and series that exist exactly as long as their role.
 
 use std::{
     collections::BTreeSet,
@@ -37,11 +37,11 @@ fn metrics(facts: Facts) -> (Metrics, Arc<Mutex<Facts>>) {
     let metrics = Metrics::new("n1", "0.0.0");
     let facts = Arc::new(Mutex::new(facts));
     let source = Arc::clone(&facts);
-    metrics.derive_from(move || source.lock().expect("no test panics with it").clone());
+    metrics.derive_from(move || source.lock().expect("the lock is not poisoned").clone());
     (metrics, facts)
 }
 
-/// Every family has at least one series, so that every name shows.
+/// Returns facts that give every family at least one series.
 fn filled() -> Facts {
     Facts {
         streams: vec![report("trades", Role::Owner).into(), report("quotes", Role::Standby).into()],
@@ -69,7 +69,7 @@ fn names_and_types_are_the_golden_ones() {
             && !text.contains(&format!("{name}_count"))
     };
     let silent: Vec<_> = names.iter().filter(silent).collect();
-    assert!(silent.is_empty(), "named and never written: {silent:?}");
+    assert!(silent.is_empty(), "families without a series: {silent:?}");
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn series_carry_labels_and_values() {
         r#"twinfeed_failovers_total{connector="trades",reason="owner_dead"} 1"#,
         r#"twinfeed_failover_duration_seconds_bucket{le="0.05",connector="trades"} 1"#,
         r#"twinfeed_failover_duration_seconds_bucket{le="0.025",connector="trades"} 0"#,
-        // Without it no quantile can be computed.
+        // Quantiles cannot be computed without the +Inf bucket.
         r#"twinfeed_failover_duration_seconds_bucket{le="+Inf",connector="trades"} 1"#,
         r#"twinfeed_end_to_end_latency_seconds_bucket{le="+Inf",connector="trades"} 0"#,
         "twinfeed_raft_term 7.0",
@@ -97,12 +97,12 @@ fn series_carry_labels_and_values() {
     ] {
         assert!(text.lines().any(|have| have == line), "{line} is missing in\n{text}");
     }
-    assert!(!text.contains(r#"twinfeed_at_risk{connector="quotes"}"#), "a standby does not speak for the stream");
+    assert!(!text.contains(r#"twinfeed_at_risk{connector="quotes"}"#), "only the owner reports at_risk");
     assert!(text.ends_with("# EOF\n"));
 }
 
 fn change_first(facts: &Mutex<Facts>, change: fn(&mut WriterReport)) {
-    change(Arc::make_mut(&mut facts.lock().expect("no test panics with it").streams[0]));
+    change(Arc::make_mut(&mut facts.lock().expect("the lock is not poisoned").streams[0]));
 }
 
 #[test]
@@ -120,13 +120,13 @@ fn the_owner_counts_discarded_frames_by_reason() {
 }
 
 #[test]
-fn the_owner_says_what_its_lines_are_like() {
+fn the_owner_reports_the_state_of_both_subscriptions() {
     let (metrics, facts) = metrics(filled());
     let says = |series: &str| metrics.render(Exposition::OpenMetrics).lines().any(|line| line == series);
     assert!(says(r#"twinfeed_at_risk{connector="trades"} 1.0"#));
     let change = |change: fn(&mut WriterReport)| change_first(&facts, change);
     change(|owner| owner.lines.idle = true);
-    assert!(says(r#"twinfeed_at_risk{connector="trades"} 0.0"#), "nothing came, so nothing can be lost");
+    assert!(says(r#"twinfeed_at_risk{connector="trades"} 0.0"#), "nothing has arrived, so nothing can be lost");
     assert!(says(r#"twinfeed_idle{connector="trades"} 1.0"#));
     change(|owner| {
         owner.redundant = true;
@@ -152,7 +152,7 @@ fn the_owner_says_what_its_lines_are_like() {
 }
 
 #[test]
-fn an_owner_that_reads_twice_has_the_secondary_line_too_and_is_at_risk() {
+fn an_owner_with_a_local_secondary_reports_it_and_is_at_risk() {
     let (metrics, facts) = metrics(filled());
     let second = r#"connector="trades",feed="secondary""#;
     assert!(!metrics.render(Exposition::OpenMetrics).contains(&format!("twinfeed_feed_connected{{{second}}}")));
@@ -173,11 +173,11 @@ fn an_owner_that_reads_twice_has_the_secondary_line_too_and_is_at_risk() {
         assert!(text.lines().any(|line| line == series), "{series} is missing in\n{text}");
     }
     let never = format!("twinfeed_feed_connected_since_timestamp_seconds{{{second}}}");
-    assert!(!text.contains(&never), "a moment that nobody has told");
+    assert!(!text.contains(&never), "an unset timestamp has no series");
 }
 
 #[test]
-fn a_silent_feed_is_as_old_in_a_new_tenure() {
+fn a_role_change_keeps_the_time_of_the_last_message() {
     let (metrics, facts) = metrics(filled());
     change_first(&facts, |report| {
         report.tally.last_received_at_ns = 0;
@@ -196,15 +196,15 @@ fn a_series_ends_with_its_role() {
     let (metrics, facts) = metrics(filled());
     let owners = [r#"twinfeed_at_risk{connector="trades"}"#, r#"twinfeed_stream_owner{connector="trades""#];
     assert!(owners.iter().all(|series| metrics.render(Exposition::OpenMetrics).contains(series)));
-    facts.lock().expect("no test panics with it").streams = vec![report("trades", Role::Standby).into()];
+    facts.lock().expect("the lock is not poisoned").streams = vec![report("trades", Role::Standby).into()];
     let text = metrics.render(Exposition::OpenMetrics);
     assert!(!owners.iter().any(|series| text.contains(series)), "{text}");
     assert!(!text.contains(r#"connector="quotes""#), "{text}");
-    facts.lock().expect("no test panics with it").streams.clear();
+    facts.lock().expect("the lock is not poisoned").streams.clear();
     assert!(!metrics.render(Exposition::OpenMetrics).contains(r#"feed="#));
 }
 
-/// One that has worked for long: each of its series has many digits.
+/// Returns the report of a long-running stream, whose values have many digits.
 fn busy(connector: &str, role: Role) -> Arc<WriterReport> {
     const MANY: u64 = 1_234_567_890;
     let mut busy = report(connector, role);
@@ -218,7 +218,7 @@ fn busy(connector: &str, role: Role) -> Arc<WriterReport> {
     busy.into()
 }
 
-/// The leader of three nodes that share a thousand connectors. Names of others are not counted: who wants them knows why.
+/// The leader of three nodes that share a thousand connectors. Compatibility metrics are opt-in and not counted.
 #[test]
 fn a_scrape_of_a_thousand_connectors_stays_below_4_mb() {
     let name = |n: usize| format!("prices-{n:04}");

@@ -1,5 +1,6 @@
-//! Every metric name, every span and the log set-up. What only counts up is counted through handles from here; all else is derived at a scrape
-//! from the facts that the node hands in. No other room names a metric or touches a subscriber. Telemetry imports no other room.
+//! Metrics, traces and logging. Counters are incremented through handles from this module; everything else is derived at
+//! scrape time from the facts that the node supplies. No other module names a metric or touches a subscriber, and this
+//! module imports no other.
 
 #[cfg(test)]
 mod captured;

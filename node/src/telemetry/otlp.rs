@@ -1,7 +1,7 @@
-//! Takes the spans of `traces` to a collector of OpenTelemetry, by OTLP over gRPC. `node.rs` starts it where one is named. Nothing that
-//! makes a span ever waits for it: spans go through a bounded queue to a thread of the SDK, and what does not fit is dropped.
+//! Exports the spans of `traces` to an OpenTelemetry collector, by OTLP over gRPC. `node.rs` starts it if a collector is set.
+//! Creating a span never blocks: spans pass through a bounded queue to an SDK thread, and are dropped when it is full.
 //!
-//! The SDK reads the variables for headers, sampler, queue and resource by itself; `config` has checked them.
+//! The SDK reads the variables for headers, sampler, queue and resource itself; `config` has validated them.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -24,39 +24,39 @@ use twinfeed_wire::{Credentials, Dialer, Files, Protection, Whom};
 use super::traces;
 
 const SERVICE: &str = "twinfeed";
-/// What a collector that hangs may add to a node's stop; one that works needs milliseconds.
+/// Maximum delay that a hanging collector may add to shutdown. A healthy one needs milliseconds.
 const FLUSH_MAX: Duration = Duration::from_secs(2);
 
-/// Where spans go.
+/// Trace export settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
-    /// `http://host:port`, with TLS too: that is the dialer's.
+    /// Always `http://host:port`, even with TLS, which the dialer adds.
     pub address: Uri,
-    /// None: in plain text.
+    /// `None` for plain text.
     pub tls: Option<Files>,
-    /// For a connection, and for an answer.
+    /// Timeout for connecting, and for a response.
     pub timeout: Duration,
     pub service: Option<String>,
 }
 
-/// Why no traces can be sent.
+/// A failure to set up trace export.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("a certificate or key that an OTEL_EXPORTER_OTLP_… variable names cannot be used")]
+    #[error("cannot use a certificate or key named by an OTEL_EXPORTER_OTLP_… variable")]
     Tls(#[from] twinfeed_wire::Error),
-    #[error("the OTEL_… variables cannot be used")]
+    #[error("the OTEL_… variables are invalid")]
     Exporter(#[from] ExporterBuildError),
 }
 
-/// Sends spans until it is dropped, and then what is left: for that its runtime must still run.
+/// The running export. Dropping it flushes the remaining spans, so its runtime must still be running then.
 #[derive(Debug)]
 pub struct Export(SdkTracerProvider);
 
 impl Export {
-    /// Turns traces on for the process. The collector is dialled from `runtime`, once there is something to send.
+    /// Turns tracing on for the process. `runtime` connects to the collector when there is something to send.
     ///
     /// # Errors
-    /// When the settings cannot be used; never because of the collector.
+    /// When the settings are invalid; never because the collector is unreachable.
     pub fn start(options: &Options, node: &str, runtime: &Handle) -> Result<Self, Error> {
         let _inside = runtime.enter();
         let credentials = options.tls.clone().map(Credentials::load).transpose()?;
@@ -88,7 +88,7 @@ impl Drop for Export {
     }
 }
 
-/// Says in the log when the collector begins to fail and when it is back, once each.
+/// An exporter that logs once when the collector starts failing, and once when it recovers.
 #[derive(Debug)]
 struct Sender {
     otlp: opentelemetry_otlp::SpanExporter,
@@ -99,7 +99,7 @@ struct Sender {
 impl SpanExporter for Sender {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         if let Some(credentials) = &self.credentials {
-            // Renewed files count from the next connection on; half-written ones leave the old in use.
+            // Renewed files apply from the next connection; half-written ones leave the old ones in use.
             let _ = credentials.refresh();
         }
         let sent = self.otlp.export(batch).await;

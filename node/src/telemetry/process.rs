@@ -29,7 +29,12 @@ impl Process {
 
 impl Collector for Process {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        gauge(&mut encoder, "start_time_seconds", "Unix time of the start", Some(self.started_seconds))?;
+        gauge(
+            &mut encoder,
+            "start_time_seconds",
+            "Unix time at which the process started",
+            Some(self.started_seconds),
+        )?;
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         let resident = status_number(&status, "VmRSS:").map(|kibibytes| kibibytes * 1024.0);
         gauge(&mut encoder, "resident_memory_bytes", "Resident memory", resident)?;
@@ -37,7 +42,7 @@ impl Collector for Process {
         let open = fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as f64);
         gauge(&mut encoder, "open_fds", "Open file descriptors", open)?;
         let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
-        gauge(&mut encoder, "max_fds", "Most file descriptors allowed", fds_max(&limits))?;
+        gauge(&mut encoder, "max_fds", "Maximum number of open file descriptors", fds_max(&limits))?;
         let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
         if let Some(seconds) = cpu_seconds(&stat) {
             let counter = ConstCounter::new(seconds);
@@ -78,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_found_behind_their_keys() {
+    fn numbers_are_found_after_their_keys() {
         assert_eq!(status_number("Name:\tx\nVmRSS:\t  1234 kB\nThreads:\t7\n", "VmRSS:"), Some(1234.0));
         assert_eq!(status_number("Name:\tx\n", "VmRSS:"), None);
         assert_eq!(

@@ -1,7 +1,7 @@
-//! Keeps a line that is logged again and again from drowning the others. `logging` sets it up, the node has it tell what was left out.
+//! Rate-limits repeated log lines per call site. `logging` installs the filter, and the node logs the suppressed counts.
 //!
-//! Events always pass, as the log is their record and they are damped where they arise. So does what is below `info`: somebody has
-//! asked for it.
+//! Events always pass, because the log is their record and they are limited at their source. So do lines below `info`,
+//! which an operator has asked for explicitly.
 
 use std::{
     collections::HashMap,
@@ -11,11 +11,11 @@ use std::{
 
 use tracing::{Level, Metadata, callsite::Identifier};
 
-/// Of one place in the code, in each period: enough for every writer of a node to say the same a few times.
+/// Maximum lines per call site and period: enough for every writer of a node to log the same line a few times.
 const LINES_MAX: u32 = 100;
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// A process has one log. Bounded by the places in the code that log.
+/// Global, because a process has one log. Bounded by the number of call sites.
 static PLACES: LazyLock<Mutex<HashMap<Identifier, Place>>> = LazyLock::new(Mutex::default);
 
 struct Place {
@@ -25,8 +25,8 @@ struct Place {
     left_out: u64,
 }
 
-/// Whether a line is written; asked once for each. Not by a layer's filter: one that refuses in `event_enabled` trips an assertion on the
-/// state of filters (tracing-subscriber 0.3.23).
+/// Decides whether a line is written; called once per line. It is not a layer filter, because one that rejects in
+/// `event_enabled` trips an assertion on the filter state (tracing-subscriber 0.3.23).
 pub(super) fn passes(line: &Metadata<'_>) -> bool {
     if *line.level() > Level::INFO || line.fields().field("event").is_some() {
         return true;
@@ -42,7 +42,7 @@ pub(super) fn passes(line: &Metadata<'_>) -> bool {
     place.lines <= LINES_MAX
 }
 
-/// Logs again and again how many lines were left out since the last time.
+/// Periodically logs how many lines were suppressed since the last report.
 pub async fn keep(every: Duration) {
     loop {
         tokio::time::sleep(every).await;
@@ -54,7 +54,7 @@ fn tell() {
     let left_out: Vec<_> =
         places().values_mut().map(|place| (place.target.clone(), std::mem::take(&mut place.left_out))).collect();
     for (of, lines) in left_out.into_iter().filter(|(_, lines)| *lines > 0) {
-        tracing::warn!(event = "log.repeats", of, lines, "{lines} further lines of {of} were left out");
+        tracing::warn!(event = "log.repeats", of, lines, "{lines} further lines from {of} were suppressed");
     }
 }
 
@@ -71,7 +71,7 @@ mod tests {
     };
 
     #[test]
-    fn a_flood_is_cut_and_counted_and_events_pass() {
+    fn a_flood_is_limited_and_counted_and_events_pass() {
         let (log, _here) = Captured::begin("debug", Format::Json);
         for _ in 0..150 {
             tracing::warn!("flood");

@@ -1,5 +1,5 @@
-//! How the node's streams fare, as lines of the log, for whoever has nothing but the log. Bounded whatever runs: one line for all
-//! streams, and one for each of a few, those in trouble first.
+//! A periodic summary of the node's streams in the log, for operators without metrics. Its size is bounded: one line for
+//! all streams, and one each for a few of them, those with problems first.
 
 use std::{
     collections::HashMap,
@@ -16,12 +16,12 @@ use twinfeed_writer::{
 
 use super::metrics::Metrics;
 
-/// Streams with a line of their own.
+/// Maximum number of streams that get their own line.
 const STREAMS_MAX: usize = 10;
-/// A commit takes milliseconds.
+/// A longer wait for Kafka is a stall: a commit normally takes milliseconds.
 const STALLED_MS_MAX: u64 = 2_000;
 
-/// What is wrong with a stream, the worst first.
+/// A stream's problem, ordered from the most severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Trouble {
     Failed,
@@ -39,10 +39,10 @@ impl Display for Trouble {
             Self::Failed => "failed",
             Self::Drops => "messages were dropped",
             Self::Disconnected => "not connected",
-            Self::Stalled => "waits for Kafka",
+            Self::Stalled => "waiting for Kafka",
             Self::AtRisk => "a fault would lose messages",
-            Self::Reconnected => "connected anew",
-            Self::None => "well",
+            Self::Reconnected => "reconnected",
+            Self::None => "healthy",
         })
     }
 }
@@ -84,7 +84,7 @@ impl Counts {
     }
 }
 
-/// One stream since the last look.
+/// One stream's activity since the last summary.
 #[derive(Debug)]
 struct Line {
     trouble: Trouble,
@@ -92,17 +92,17 @@ struct Line {
     report: Arc<WriterReport>,
 }
 
-/// What the last look saw, by connector.
+/// The counts at the last summary, by connector.
 #[derive(Debug, Default)]
 struct Summary {
     before: HashMap<Arc<str>, (Tenure, Counts)>,
 }
 
-/// Counts begin anew with each.
+/// A stream's role and epoch. Counts restart when either changes.
 type Tenure = (Role, Epoch);
 
 impl Summary {
-    /// All streams, the worst first.
+    /// Summarises all streams, the worst first.
     fn look(&mut self, streams: Vec<Arc<WriterReport>>) -> Vec<Line> {
         let mut now = HashMap::with_capacity(streams.len());
         let line = |report: Arc<WriterReport>| {
@@ -139,18 +139,18 @@ fn trouble(report: &WriterReport, since: Counts) -> Trouble {
     }
 }
 
-/// Which of them get a line: owners where there are few, otherwise only those in trouble.
+/// Selects the streams that get a line: those with problems and, if there are few streams, all owned ones.
 fn told(lines: &[Line]) -> impl Iterator<Item = &Line> {
     let are_few = lines.len() <= STREAMS_MAX;
     let is_told = move |line: &&Line| line.trouble != Trouble::None || are_few && line.report.role == Role::Owner;
     lines.iter().filter(is_told).take(STREAMS_MAX)
 }
 
-/// Writes a summary so often, for as long as it is polled.
+/// Logs a summary at the interval `every`, until it is dropped.
 pub async fn keep(metrics: Metrics, every: Duration) {
     let (mut summary, mut tick) = (Summary::default(), tokio::time::interval(every));
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // At once there is nothing to tell.
+    // Skip the first tick, which fires immediately.
     tick.tick().await;
     loop {
         tick.tick().await;
@@ -188,11 +188,11 @@ fn log_all(lines: &[Line]) {
     let (streams, owned) = (lines.len(), lines.iter().filter(|line| line.report.role == Role::Owner).count());
     let in_trouble = lines.iter().filter(|line| line.trouble != Trouble::None).count();
     let text = match lines.first() {
-        None => "no streams here".to_owned(),
+        None => "no streams on this node".to_owned(),
         Some(worst) if in_trouble > 0 => {
-            format!("{in_trouble} of {streams} streams in trouble; the worst: {}", worst.trouble)
+            format!("{in_trouble} of {streams} streams have problems; the worst: {}", worst.trouble)
         }
-        Some(_) => "all streams are well".to_owned(),
+        Some(_) => "all streams are healthy".to_owned(),
     };
     tracing::info!(
         event = "node.summary",
@@ -228,7 +228,7 @@ mod tests {
         let many = |change: fn(&mut WriterReport)| -> Vec<Arc<WriterReport>> {
             (0..1_000).map(|n| stream(&format!("c{n}"), Role::Owner, change)).collect()
         };
-        assert!(connectors(&Summary::default().look(many(|_| ()))).is_empty(), "all is well");
+        assert!(connectors(&Summary::default().look(many(|_| ()))).is_empty(), "all are healthy");
         let mut streams = many(|report| report.subscription.connected = false);
         streams.push(stream("failed", Role::Owner, |report| report.failed = Some("no topic".to_owned())));
         let lines = Summary::default().look(streams);
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_streams_have_a_line_at_their_owner_and_elsewhere_if_something_is_wrong() {
+    fn with_few_streams_owners_get_a_line_and_standbys_only_with_a_problem() {
         let lines = Summary::default().look(vec![
             stream("well", Role::Owner, |_| ()),
             stream("kept", Role::Standby, |_| ()),
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_are_those_since_the_last_summary_and_of_a_new_tenure_all() {
+    fn counts_are_since_the_last_summary_and_restart_with_a_new_epoch() {
         let received = |change: fn(&mut WriterReport)| vec![stream("trades", Role::Owner, change)];
         let mut summary = Summary::default();
         let mut seen = |streams| summary.look(streams)[0].counts.received;
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_is_no_trouble_any_more() {
+    fn a_past_problem_is_not_reported_again() {
         let dropped = || vec![stream("trades", Role::Owner, |report| report.tally.dropped = [1, 0, 0])];
         let mut summary = Summary::default();
         assert_eq!(summary.look(dropped())[0].trouble, Trouble::Drops);
@@ -266,7 +266,7 @@ mod tests {
     const EVERY: Duration = Duration::from_secs(30);
 
     #[tokio::test(start_paused = true)]
-    async fn the_log_says_how_streams_fare_as_often_as_it_is_told() {
+    async fn the_summary_is_logged_at_the_configured_interval() {
         let metrics = Metrics::new("n1", "0.0.0");
         metrics.derive_from(|| {
             let well = stream("trades", Role::Owner, |report| report.tally.received = 5);
@@ -281,6 +281,6 @@ mod tests {
         assert_eq!(events, ["stream.summary", "node.summary", "stream.summary", "node.summary"]);
         assert_eq!((lines[0]["connector"].as_str(), lines[0]["received"].as_u64()), (Some("trades"), Some(5)));
         assert_eq!((lines[1]["streams"].as_u64(), lines[1]["owned"].as_u64()), (Some(2), Some(1)));
-        assert_eq!(lines[2]["received"], 0, "since the last time");
+        assert_eq!(lines[2]["received"], 0, "since the last summary");
     }
 }

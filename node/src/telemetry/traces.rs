@@ -1,6 +1,6 @@
-//! Every span that a node makes, and every name in one: takeovers, admin calls, batches. `otlp` turns them on for the whole process, as
-//! `logging` does the log; until then each costs one look at `TRACING`. A span takes names, numbers and fixed words, and never the
-//! text of an error: that may quote a configuration or a message.
+//! All spans that a node creates, and their attribute names: takeovers, admin calls and batches. `otlp` turns them on for
+//! the whole process; until then each costs one read of `TRACING`. A span holds names, numbers and fixed words, but never
+//! an error text, which may quote a configuration or a message.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -16,8 +16,8 @@ use opentelemetry::{
 };
 use opentelemetry_sdk::{propagation::TraceContextPropagator, trace::SdkTracer};
 
-/// Of batches, and of calls that change nothing, each. A busy node has a thousand of either, which would push a takeover out of the
-/// queue to the collector.
+/// Rate limit for batch spans, and separately for read-only calls. A busy node has a thousand of either, which would push
+/// a takeover out of the export queue.
 const SPANS_PER_SECOND_MAX: u32 = 10;
 const TRACEPARENT: &str = "traceparent";
 
@@ -29,7 +29,7 @@ struct Tracing {
     reads: Quota,
 }
 
-/// When its second began, and the spans since.
+/// The start of the current second, and the number of spans since then.
 struct Quota(Mutex<(Instant, u32)>);
 
 impl Quota {
@@ -47,23 +47,23 @@ impl Quota {
     }
 }
 
-/// The first tracer of a process stays.
+/// Sets the process's tracer. Only the first call has an effect.
 pub(super) fn turn_on(tracer: SdkTracer) {
     TRACING.get_or_init(|| Tracing { tracer, batches: Quota::new(), reads: Quota::new() });
 }
 
-/// Something that goes on. Dropped before its `end`, it has failed as `unfinished`.
+/// A traced operation. If it is dropped before `end`, it is recorded as failed with `unfinished`.
 #[derive(Debug)]
 #[must_use]
 pub struct Span(Option<Context>);
 
 impl Span {
-    /// Of what is not traced.
+    /// Returns a span that records nothing.
     pub const fn none() -> Self {
         Self(None)
     }
 
-    /// A node becomes the owner of a writer or, `is_again`, opens a new producer for one that it owns.
+    /// Starts the span of a takeover or, with `is_again`, of a new producer for a writer that the node already owns.
     pub fn opening(writer: &impl ToString, epoch: u64, streams: usize, is_again: bool) -> Self {
         let Some(tracing) = TRACING.get() else { return Self::none() };
         let span = SpanBuilder::from_name(if is_again { "reopening" } else { "takeover" }).with_attributes([
@@ -74,7 +74,7 @@ impl Span {
         Self::begin(tracing, span, &Context::new())
     }
 
-    /// One transaction, of so many messages for each of these topics.
+    /// Starts the span of one transaction. `parts` gives the message count per topic.
     pub fn batch<'a>(writer: &impl ToString, parts: impl Iterator<Item = (&'a str, usize)>) -> Self {
         let Some(tracing) = TRACING.get().filter(|tracing| tracing.batches.take()) else { return Self::none() };
         let (topics, messages): (BTreeSet<&str>, Vec<usize>) = parts.unzip();
@@ -85,14 +85,14 @@ impl Span {
             KeyValue::new("twinfeed.writer", writer.to_string()),
             number("twinfeed.topics", topics.len()),
         ];
-        // The conventions name a destination only where it is that of all messages.
+        // The semantic conventions name a destination only if all messages share it.
         let only = topics.first().filter(|_| topics.len() == 1);
         attributes.extend(only.map(|topic| KeyValue::new("messaging.destination.name", (*topic).to_owned())));
         let span = SpanBuilder::from_name("send").with_kind(SpanKind::Producer).with_attributes(attributes);
         Self::begin(tracing, span, &Context::new())
     }
 
-    /// A call of the method with this path, as a part of its caller's trace if the headers name one.
+    /// Starts the span of a call to the method at `path`, as part of the caller's trace if the headers name one.
     pub fn call(path: &'static str, changes: bool, headers: &HeaderMap) -> Self {
         let Some(tracing) = TRACING.get().filter(|tracing| changes || tracing.reads.take()) else {
             return Self::none();
@@ -104,12 +104,12 @@ impl Span {
             KeyValue::new("rpc.method", method),
             KeyValue::new("twinfeed.api", if is_grpc { "grpc" } else { "rest" }),
         ]);
-        // Not `tracestate`, which is any text that a caller likes.
+        // `tracestate` is not propagated, because it is arbitrary caller input.
         let parent = HashMap::from([(TRACEPARENT.to_owned(), text(TRACEPARENT).to_owned())]);
         Self::begin(tracing, span, &TraceContextPropagator::new().extract(&parent))
     }
 
-    /// A part of this one.
+    /// Starts a child span.
     pub fn step(&self, name: &'static str) -> Self {
         match (&self.0, TRACING.get()) {
             (Some(parent), Some(tracing)) => Self::begin(tracing, SpanBuilder::from_name(name), parent),
@@ -124,7 +124,7 @@ impl Span {
         }
     }
 
-    /// It is over, and has failed if there is a word for how. The first end counts.
+    /// Ends the span, as failed if `failure` is given. Only the first call has an effect.
     pub fn end(&self, failure: Option<&'static str>) {
         let Some(span) = self.0.as_ref().map(Context::span).filter(|span| span.is_recording()) else { return };
         if let Some(failure) = failure {
