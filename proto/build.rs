@@ -7,7 +7,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let files = ["twinfeed/admin/v1/admin.proto", "twinfeed/internal/v1/internal.proto"];
     let set = protox::compile(files, ["."])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
-    // The reflection service answers from this set.
+    // The reflection service serves this descriptor set.
     std::fs::write(out.join("descriptor.bin"), protox::prost::Message::encode_to_vec(&set))?;
     tonic_prost_build::configure().bytes(".twinfeed.internal.v1").compile_fds(set)?;
     Ok(())
