@@ -50,7 +50,7 @@ function tell(text) {
 }
 
 export function pause(stream) {
-  const content = h("p", {}, "Its subscriptions end and its producer is closed. ", h("b", {}, "What the feed sends until you resume it is missed."), " Its nodes stay the same.");
+  const content = h("p", {}, "The subscriptions and the producer are closed. ", h("b", {}, "Messages that the feed sends until you resume are lost."), " The connector stays assigned to its nodes.");
   const act = async () => {
     await ask(`../connectors/${name(stream.name)}/pause`, { method: "PUT" });
     return `${stream.name} is paused.`;
@@ -59,7 +59,7 @@ export function pause(stream) {
 }
 
 export function resume(stream) {
-  const content = h("p", {}, "Its subscriptions are opened again, and what the feed sends from then on is written.");
+  const content = h("p", {}, "The subscriptions reconnect, and messages are written from then on.");
   const act = async () => {
     await ask(`../connectors/${name(stream.name)}/resume`, { method: "PUT" });
     return `${stream.name} is resumed.`;
@@ -69,19 +69,19 @@ export function resume(stream) {
 
 export function restart(stream) {
   const content = [
-    h("p", {}, "It has given up: ", h("b", {}, stream.message || "its nodes say why"), "."),
-    h("p", {}, "Both subscriptions and the producer begin anew. Where the cause is still there, it fails again."),
+    h("p", {}, "The connector has failed: ", h("b", {}, stream.message || "see the logs of its nodes"), "."),
+    h("p", {}, "Both subscriptions and the producer restart. If the cause persists, the connector fails again."),
   ];
   const act = async () => {
     await ask(`../connectors/${name(stream.name)}/restart`, { method: "POST" });
-    return `${stream.name} begins anew.`;
+    return `${stream.name} is restarting.`;
   };
   return open({ title: `Restart ${stream.name}?`, action: "Restart", content, act });
 }
 
 export function failover(stream) {
   const content = [
-    h("p", {}, `${stream.standby}, which stands by, becomes the owner in the place of ${stream.owner}. ${stream.owner} goes on until it is ready. Streams that share the writer move, too.`),
+    h("p", {}, `The standby ${stream.standby} replaces ${stream.owner} as the owner. ${stream.owner} continues until the standby is ready. Streams that share the writer move, too.`),
     stream.at_risk && h("p", {}, h("b", {}, "The stream is at risk now"), `: ${stream.message || "wait until it is redundant, if you can"}.`),
   ];
   const act = async () => {
@@ -96,7 +96,7 @@ export function failover(stream) {
 export async function drill(stream) {
   const progress = h("p", { role: "status" });
   const content = [
-    h("p", {}, "It moves to its standby twice, each time once it is redundant. That should cost no message. Streams that share the writer move, too."),
+    h("p", {}, "The stream fails over to its standby twice, each time after it has become redundant. No message should be lost. Streams that share the writer move, too."),
     progress,
   ];
   const closed = new AbortController();
@@ -111,7 +111,7 @@ export async function drill(stream) {
       await redundant(stream, moved.to, closed.signal);
     }
     const told = `${stream.name} moved twice, the longer move took ${millis(longestMs)}`;
-    if ((await gaps(stream)).some((gap) => !before.includes(gap))) throw new Error(`${told}. Messages may be missing: see the gap among its events.`);
+    if ((await gaps(stream)).some((gap) => !before.includes(gap))) throw new Error(`${told}. Messages may be missing: see the stream's gap event.`);
     return `${told}; no message was reported missing.`;
   };
   await open({ title: `Drill ${stream.name}?`, action: "Drill", content, act });
@@ -132,14 +132,14 @@ async function redundant(stream, owner, signal) {
     if (now.state === "running" && now.standby && !now.at_risk && (!owner || now.owner === owner)) return;
     await new Promise((resolve) => setTimeout(resolve, ASK_EVERY_MS));
   }
-  throw new Error(`${stream.name} has not become redundant, so the drill ends here`);
+  throw new Error(`${stream.name} did not become redundant in time, so the drill was stopped`);
 }
 
 export function drain(node, members) {
   const left = members.filter((member) => member.up && !member.draining && member.name !== node.name);
   const content = [
-    h("p", {}, `It owns ${some(node.owned, "stream")} and stands by for ${count(node)}. All of them move to other nodes, which take over before it lets go, and it gets nothing new until you undrain it. The node itself goes on running.`),
-    left.length < 2 && h("p", {}, h("b", {}, left.length ? `Only ${left[0].name} takes work then: its streams are at risk.` : "No other node takes work: this will be refused.")),
+    h("p", {}, `The node owns ${some(node.owned, "stream")} and is the standby for ${count(node)}. Other nodes take them over before it releases them. It keeps running, but gets no new work until you undrain it.`),
+    left.length < 2 && h("p", {}, h("b", {}, left.length ? `Only ${left[0].name} will accept work, so its streams will be at risk.` : "No other node accepts work, so the drain will be rejected.")),
   ];
   const act = async () => {
     const { moved } = await ask(`api/nodes/${name(node.name)}/drain`, { method: "POST" });
@@ -151,10 +151,10 @@ export function drain(node, members) {
 const count = (node) => some(node.standing_by, "other");
 
 export function undrain(node) {
-  const content = h("p", {}, "It takes work again: streams that need a standby get it there first, others move later, one after the other.");
+  const content = h("p", {}, "The node accepts work again. Streams that need a standby are assigned to it first; others move later, one at a time.");
   const act = async () => {
     await ask(`api/nodes/${name(node.name)}/undrain`, { method: "POST" });
-    return `${node.name} takes work again.`;
+    return `${node.name} accepts work again.`;
   };
   return open({ title: `Undrain ${node.name}?`, action: "Undrain", content, act });
 }
@@ -175,10 +175,10 @@ export function create() {
     h("p", {}, "Two nodes will subscribe to the feed, and one of them will write each of its messages once to the topic."),
     field("Name", "name", { required: true }),
     field("WebSocket URL", "websocket.url", { required: true, placeholder: "wss://feed.example/ws" }),
-    field("Second URL", "twinfeed.websocket.secondary.url", {}, "If the other subscription should read another endpoint of the same feed."),
+    field("Second URL", "twinfeed.websocket.secondary.url", {}, "Optional: another endpoint of the same feed, for the secondary subscription."),
     field("Topic", "kafka.topic", { required: true }),
-    field("Subscription message", "websocket.subscription.message", {}, "What the server wants to hear first, if anything."),
-    field("Other keys", "others", { rows: 3, placeholder: "key=value" }, "One a line, as for Kafka Connect."),
+    field("Subscription message", "websocket.subscription.message", {}, "Optional: the message to send after connecting."),
+    field("Other keys", "others", { rows: 3, placeholder: "key=value" }, "One per line, as in Kafka Connect."),
   ];
   const act = async (form) => {
     const config = { "connector.class": CONNECTOR_CLASS };
@@ -200,7 +200,7 @@ export async function enter(why) {
   if (document.querySelector("dialog")) return;
   const content = [
     h("p", {}, why),
-    field("Token", "token", { type: "password", required: true }, "It is kept in this tab alone, until you close it. wsctl token create makes one."),
+    field("Token", "token", { type: "password", required: true }, "Kept only in this tab, until you close it. Create one with wsctl token create."),
   ];
   const act = async (form) => {
     keepToken(form.get("token").trim());
@@ -210,7 +210,7 @@ export async function enter(why) {
       if (error.status === 401) keepToken(null);
       throw error;
     }
-    return "The token is taken.";
+    return "Token accepted.";
   };
-  await open({ title: "Who are you?", action: "Enter", content, act });
+  await open({ title: "Authentication required", action: "Enter", content, act });
 }

@@ -6,7 +6,7 @@ import { millis, some, time } from "./words.js";
 
 const BAD = ["gap", "writer.failed", "record.rejected", "subscription.gave_up", "node.down", "events.forgotten"];
 const WARN = ["at_risk", "subscription.lost", "subscription.refused", "writer.trouble", "writer.interrupted", "line.behind", "line.excluded", "feeds.differ", "stream.apart", "audit.denied", "certificate.refused", "certificate.expires"];
-const REASONS = { owner_dead: "the owner did not answer", cannot_deliver: "the owner could not write", requested: "a planned move" };
+const REASONS = { owner_dead: "the owner did not respond", cannot_deliver: "the owner could not write", requested: "a planned move" };
 
 /** Events of one stream, or of everything, in a list that is kept up to date. */
 export class Events {
@@ -29,8 +29,8 @@ export class Events {
     try {
       const { events, takeovers } = await ask(`api/events?connector=${name(stream)}`);
       if (this.#stream !== stream) return;
-      show(this.#list, events.length ? h("ol", { class: "events" }, events.map((event) => line(event, stream))) : "Nothing has happened yet.");
-      if (this.#takeovers) show(this.#takeovers, takeovers.length ? h("ol", { class: "events" }, takeovers.map(takeover)) : "None that is remembered.");
+      show(this.#list, events.length ? h("ol", { class: "events" }, events.map((event) => line(event, stream))) : "No events yet.");
+      if (this.#takeovers) show(this.#takeovers, takeovers.length ? h("ol", { class: "events" }, takeovers.map(takeover)) : "No recent takeovers.");
     } catch {
       // Whoever watches the node says what is the matter with it.
       this.#heard = undefined;
@@ -47,6 +47,6 @@ function line(event, stream) {
 function takeover({ at_ms, node, streams, stream, reason, longest_ms }) {
   const what = streams === 1 ? h("a", { href: `#/streams/${name(stream)}` }, stream) : some(streams, "stream");
   const took = streams === 1 ? " in " : ", the slowest in ";
-  const title = "From the moment when the new owner was chosen to its first delivery";
+  const title = "Time from assigning the new owner to its first delivery";
   return h("li", {}, time(at_ms), " ", h("b", {}, node), " took over ", what, took, h("b", { title }, millis(longest_ms)), ": ", REASONS[reason] ?? reason);
 }

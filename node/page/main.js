@@ -35,23 +35,23 @@ function told(page, inner) {
 function headline({ head, totals, problems, stream }) {
   const { cluster, leader, term, node, version, caller, members, confirmed } = head;
   const up = members.filter((member) => member.up).length;
-  show(at("cluster"), h("b", {}, cluster), ` ${up}/${some(members.length, "node")} up, `, leader ? `${leader} leads (term ${term})` : "nobody leads");
+  show(at("cluster"), h("b", {}, cluster), ` ${up}/${some(members.length, "node")} up, `, leader ? `leader ${leader} (term ${term})` : "no leader");
   if (totals) {
     const wrong = problems.length + totals.troubled;
-    show(at("health"), wrong ? marked("bad", some(wrong, "problem")) : marked("good", "all is well"));
+    show(at("health"), wrong ? marked("bad", some(wrong, "problem")) : marked("good", "healthy"));
     document.title = wrong ? `${some(wrong, "problem")}: ${cluster}` : `${cluster}: Twinfeed`;
   } else {
     show(at("health"));
     document.title = `${stream.name}: ${cluster}`;
   }
-  const who = caller.known_by === "nothing" ? "open to everybody" : `${caller.name} (${caller.role}${caller.connectors && ` of ${caller.connectors}`})`;
+  const who = caller.known_by === "nothing" ? "authentication off" : `${caller.name} (${caller.role}${caller.connectors && ` for ${caller.connectors}`})`;
   const leave = () => {
     keepToken(null);
     look();
   };
   show(at("caller"), `${who} at ${node}, v${version}`, hasToken() && [" ", h("button", { class: "link", type: "button", onclick: leave }, "forget token")]);
   if (confirmed) say("");
-  else say("warn", `Most nodes do not answer ${node}: this is what it knows itself, and may be old.`);
+  else say("warn", `${node} cannot reach a quorum: this is its local view, which may be stale.`);
 }
 
 /** Above the page, until something else or nothing is to be said. */
@@ -64,10 +64,10 @@ function failed(error) {
   if (error.status === 401) return askWho(error.message);
   if (error.status === 403 && !known) return say("bad", error.message, ...elsewhere());
   if (error.status) return say("bad", error.message, ".");
-  if (!known) return say("bad", "The node does not answer. This page goes on when it is back.");
+  if (!known) return say("bad", "The node is not responding. This page resumes when it is back.");
   const others = known.head.members.filter(({ name, page }) => name !== known.head.node && page && new URL(page).host !== location.host);
   const links = others.map(({ name, page }) => [" ", h("a", { href: page }, name)]).flat();
-  say("bad", `${known.head.node} does not answer. What you see is from `, time(known.at), "; this page goes on when it is back.", links.length > 0 && " Other nodes:", ...links);
+  say("bad", `${known.head.node} is not responding. The data shown is from `, time(known.at), "; this page resumes when the node is back.", links.length > 0 && " Other nodes:", ...links);
 }
 
 function askWho(why) {
@@ -80,7 +80,7 @@ function askWho(why) {
 /** A cluster that asks nobody who he is refuses pages that were found by a name: its owner could be anybody. */
 function elsewhere() {
   const isName = !/^[\d.]+$|^\[|^localhost$/.test(location.hostname);
-  return isName ? [". Where there are no tokens, open this page by the node's address, such as http://127.0.0.1:8083/ui/, not by a name."] : [];
+  return isName ? [". While authentication is off, open this page by the node's IP address, such as http://127.0.0.1:8083/ui/, not by a host name."] : [];
 }
 
 addEventListener("hashchange", route);

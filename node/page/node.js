@@ -22,7 +22,7 @@ export async function ask(path, { method = "GET", body, signal } = {}) {
   const [response, text] = await read(path, { ...options, body: body && JSON.stringify(body) });
   const isJson = response.headers.get("content-type")?.startsWith("application/json");
   const answer = isJson ? JSON.parse(text) : {};
-  if (!response.ok) throw new Refused(response.status, answer.message ?? `the node answers ${response.status}`);
+  if (!response.ok) throw new Refused(response.status, answer.message ?? `the node returned HTTP ${response.status}`);
   return answer;
 }
 
@@ -32,7 +32,7 @@ async function read(path, options) {
     const response = await fetch(path, options);
     return [response, await response.text()];
   } catch {
-    throw new Error("the node does not answer");
+    throw new Error("the node is not responding");
   }
 }
 

@@ -21,10 +21,10 @@ const COLUMNS = [
   { title: "Primary", wide: true },
   { title: "Secondary", wide: true },
   { sort: "rate", title: "Rate/s", number: true },
-  { sort: "copies", title: "Copies", number: true, wide: true, hint: "Part of the received frames that were copies of another" },
-  { sort: "skew", title: "Skew", number: true, wide: true, hint: "By how much the later copy usually comes later" },
-  { sort: "waiting", title: "Waiting", number: true, hint: "Records that wait for Kafka" },
-  { sort: "silence", title: "Silent", number: true, wide: true, hint: "Since the last message on any subscription" },
+  { sort: "copies", title: "Copies", number: true, wide: true, hint: "Share of the received frames that were duplicates" },
+  { sort: "skew", title: "Skew", number: true, wide: true, hint: "Usual delay between the two copies of a message" },
+  { sort: "waiting", title: "Waiting", number: true, hint: "Records waiting for Kafka" },
+  { sort: "silence", title: "Silent", number: true, wide: true, hint: "Time since the last message on any subscription" },
 ];
 
 let charts;
@@ -68,7 +68,7 @@ function nodes({ members, leader, caller }) {
     return h("tr", { "data-key": node.name }, [
       h("th", { scope: "row" }, node.name),
       h("td", {}, said),
-      h("td", { class: "number", title: "Entries of the log that the leader has and this node has not applied" }, node.up && leader ? count(node.lag) : "–"),
+      h("td", { class: "number", title: "Raft log entries that the leader has and this node has not applied" }, node.up && leader ? count(node.lag) : "–"),
       h("td", { class: "number" }, count(node.owned)),
       h("td", { class: "number" }, count(node.standing_by)),
       mayMove && h("td", { class: "actions" }, action(node)),
@@ -83,13 +83,13 @@ function found({ found, totals }) {
   const trouble = () => want({ page: 0 }, "trouble");
   return [
     found === totals.streams ? count(found) : `${count(found)} of ${count(totals.streams)}`,
-    totals.troubled > 0 && [", ", h("button", { class: "link", type: "button", onclick: trouble }, `${count(totals.troubled)} with trouble`)],
+    totals.troubled > 0 && [", ", h("button", { class: "link", type: "button", onclick: trouble }, `${count(totals.troubled)} with problems`)],
   ];
 }
 
 function streams({ streams, head, totals }) {
-  if (totals.streams === 0) return h("p", { class: "empty" }, "There is no connector yet.");
-  if (streams.length === 0) return h("p", { class: "empty" }, "No stream fits.");
+  if (totals.streams === 0) return h("p", { class: "empty" }, "No connectors yet.");
+  if (streams.length === 0) return h("p", { class: "empty" }, "No matching streams.");
   const rows = streams.map((stream) => row(stream, head.now_ms));
   return h("table", { class: "streams" }, h("thead", {}, h("tr", {}, COLUMNS.map(heading))), h("tbody", {}, rows));
 }

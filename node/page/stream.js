@@ -53,7 +53,7 @@ function title(stream, caller) {
 }
 
 function lines(stream, nowMs) {
-  if (stream.subscriptions.length === 0) return h("p", { class: "empty" }, "No node has it.");
+  if (stream.subscriptions.length === 0) return h("p", { class: "empty" }, "Not assigned to a node.");
   const row = (line) =>
     h("tr", { "data-key": line.role }, [
       h("th", { scope: "row" }, line.role),
@@ -75,11 +75,11 @@ function facts(stream) {
     ["Topic", stream.topic],
     ["Owner", stream.owner || "–"],
     ["Standby", stream.standby || "–"],
-    stream.reserve && ["Reserve", stream.reserve],
+    stream.reserve && ["Second standby", stream.reserve],
     ["Epoch", stream.epoch],
     ["Written by this owner", count(stream.committed)],
-    ["Copies recognised", copies],
-    ["Skew of the lines", `${stream.skew_ms} ms`],
+    ["Duplicates recognised", copies],
+    ["Subscription skew", `${stream.skew_ms} ms`],
     ["Waiting for Kafka", count(stream.waiting)],
     ["Retained at the standby", count(stream.retained)],
     ["Created", time(stream.created_ms)],

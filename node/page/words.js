@@ -54,14 +54,14 @@ export function state(stream) {
 /** Whether a fault would lose something, in a word, in a sentence, and how bad that is. */
 export function redundancy(stream) {
   const alone = Math.max(0, ...stream.subscriptions.map((line) => line.alone));
-  if (stream.redundancy === "single") return { level: "off", word: "single", text: "It has one subscription, as configured: losing its node loses messages." };
-  if (["paused", "stopped"].includes(stream.state)) return { level: "off", word: stream.state, text: "It reads nothing." };
+  if (stream.redundancy === "single") return { level: "off", word: "single", text: "Configured with one subscription: a failure of its node loses messages." };
+  if (["paused", "stopped"].includes(stream.state)) return { level: "off", word: stream.state, text: "The feed is not being read." };
   if (stream.at_risk) return { level: "warn", word: "at risk", text: "One more fault would lose messages." };
-  if (stream.idle) return { level: "good", word: "idle", text: "Both subscriptions are connected, and nothing has come yet." };
-  if (stream.redundancy === "triple" && stream.faults_covered < 2) return { level: "warn", word: "one fault", text: "One node may fail without a loss, two may not." };
-  if (alone > 0) return { level: "warn", word: `differs ${percent(alone)}`, text: "The subscriptions differ: losing one would cost what it alone delivers." };
+  if (stream.idle) return { level: "good", word: "idle", text: "Both subscriptions are connected, and no message has arrived yet." };
+  if (stream.redundancy === "triple" && stream.faults_covered < 2) return { level: "warn", word: "one fault", text: "One node may fail without data loss, but not two." };
+  if (alone > 0) return { level: "warn", word: `differs ${percent(alone)}`, text: "The subscriptions differ: losing one would lose the messages that only it delivers." };
   const nodes = stream.faults_covered > 1 ? "Two nodes" : "One node";
-  return { level: "good", word: "redundant", text: `${nodes} may fail without a loss.` };
+  return { level: "good", word: "redundant", text: `${nodes} may fail without data loss.` };
 }
 
 /** For how long no subscription has brought a message; null before the first. */
