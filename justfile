@@ -1,18 +1,18 @@
-# Recipes of the project; `just` alone lists them. `verify` never writes to the tree, `fix` does.
+# Project recipes. `just` without arguments lists them. `verify` never modifies the tree; `fix` does.
 
 _default:
     @just --list --unsorted
 
-# Everything a change must pass
+# Runs every check that a change must pass
 verify:
     ./dev test ci
 
-# Formats, and applies what clippy can fix by itself
+# Formats the code and applies clippy's automatic fixes
 fix:
     cargo fmt --all
     cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-# Writes what is generated: docs/wsctl.md, docs/twinfeed.md, and parts of docs/configuration.md, docs/testing.md, README.md
+# Regenerates docs/wsctl.md, docs/twinfeed.md, and parts of docs/configuration.md, docs/testing.md and README.md
 docs:
     TWINFEED_WRITE_DOCS=1 cargo test -q -p twinfeed-ctl --bin wsctl the_document_has_not_drifted
     TWINFEED_WRITE_DOCS=1 cargo test -q -p twinfeed-node --bin twinfeed the_document_has_not_drifted
@@ -26,77 +26,77 @@ clippy:
     cargo clippy --workspace --all-targets -- -D warnings
     cargo clippy --workspace --features twinfeed-node/faults --all-targets -- -D warnings
 
-# The tests of a tier: default, ci or full; see docs/testing.md
+# Runs one tier of tests: default, ci or full; see docs/testing.md
 test TIER="default":
     ./dev test {{TIER}}
 
-# Only the rules of the house: levels, sizes, the single spawner
+# Checks only the code conventions: layering, size limits and the single task spawner
 layering:
     cargo test -q -p twinfeed-node --test layering
 
 doc:
     RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
 
-# Licences, bans and sources of all dependencies
+# Checks the licences, bans and sources of all dependencies
 deny:
     cargo deny check bans licenses sources
 
-# The same for known holes; the database is fetched
+# Checks the dependencies for known vulnerabilities; downloads the advisory database
 advisories:
     cargo deny check advisories
 
-# What each binary is made of, as CycloneDX beside its Cargo.toml; needs cargo-cyclonedx
+# Writes a CycloneDX SBOM for each binary next to its Cargo.toml; needs cargo-cyclonedx
 sbom:
     cargo cyclonedx --format json --describe binaries
 
-# Alert rules and their tests; needs promtool
+# Checks and tests the alert rules; needs promtool
 alerts:
     cd deploy/alerts && promtool check rules alert-rules.yml && promtool test rules alert-rules-test.yml
 
-# The systemd unit, Dockerfiles and shell scripts of deploy/; needs systemd-analyze, hadolint and shellcheck
+# Lints the systemd unit, Dockerfiles and shell scripts of deploy/; needs systemd-analyze, hadolint and shellcheck
 scripts:
     systemd-analyze security --offline=yes --threshold=20 deploy/systemd/twinfeed.service
     hadolint deploy/Dockerfile deploy/kafka/Dockerfile
     shellcheck -x deploy/*.sh deploy/kafka/start-kafka node/fuzz/*.sh
 
-# A cluster, a feed and a takeover on this machine
+# Runs a cluster, a feed and a takeover on this machine
 demo:
     ./dev demo
 
-# One failover story against a real broker, such as `just chaos kill-owner --runs 20`; `just chaos list` names them
+# Runs one failover scenario against a real broker, such as `just chaos kill-owner --runs 20`; `just chaos list` lists them
 chaos STORY *ARGS:
     cargo build --release --workspace --bins
     target/release/chaos {{STORY}} {{ARGS}}
 
-# What this machine can do and what Twinfeed makes of it, in some five minutes; `--write` puts it into docs/performance.md
+# Benchmarks this machine and Twinfeed, in about five minutes; `--write` puts the results in docs/performance.md
 bench *ARGS:
     cargo build --release --workspace --bins
     target/release/chaos bench {{ARGS}}
 
-# The drills of docs/drills.md in a container engine, such as `just drills kill-owner`; all of them without a name
+# Runs the drills of docs/drills.md in a container engine, such as `just drills kill-owner`; all of them by default
 drills *SCENARIOS="all":
     cargo build --release -p twinfeed-node --bin twinfeed -p twinfeed-ctl --bin wsctl
     deploy/images.sh --binaries target/release
     deploy/drill.sh {{SCENARIOS}}
 
-# Random faults, two or three at once, for so long; each stage with the next seed
+# Runs a soak test with two or three random faults at a time; each round uses the next seed
 soak *ARGS:
     cargo build --release --workspace --bins
     target/release/chaos soak {{ARGS}}
 
-# Asks Kafka Connect again what it makes of the cases in node/transform/tests/connect; needs Maven, and a JDK from 19 on in JAVA_HOME or first in PATH
+# Re-records Kafka Connect's results for the cases in node/transform/tests/connect; needs Maven, and JDK 19 or later in JAVA_HOME or first in PATH
 record-connect:
     mvn -q -B -f chaos-tests/connect/pom.xml dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$PWD/target/connect"
     "${JAVA_HOME:+$JAVA_HOME/bin/}java" -Duser.timezone=UTC -Duser.language=en -Duser.country=US -cp 'target/connect/*' chaos-tests/connect/Record.java node/transform/tests/connect/*.json
 
-# Lets libFuzzer look for bytes that break what reads them, so many seconds for each target: `just fuzz 60 websocket relay`
+# Fuzzes the parsers with libFuzzer, for SECONDS per target: `just fuzz 60 websocket relay`
 fuzz SECONDS="60" *TARGETS:
     node/fuzz/run.sh {{SECONDS}} {{TARGETS}}
 
-# Plays the cases of Autobahn's fuzzing server to a feed session; PYTHON is a Python 2.7 with pip
+# Runs the cases of Autobahn's fuzzing server against a feed session; PYTHON is a Python 2.7 with pip
 autobahn PYTHON="python2.7":
     TWINFEED_PYTHON2={{PYTHON}} cargo test --workspace --test autobahn
 
-# The takeover simulation with more seeds
+# Runs the takeover simulation with more seeds
 simulate SEEDS="10000":
     TWINFEED_SEEDS={{SEEDS}} cargo test -p twinfeed-dedup --test takeover_simulation -- --nocapture

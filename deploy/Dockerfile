@@ -1,8 +1,8 @@
-# The image of Twinfeed: a node, its tools and `wsctl`. Built from source:
+# The Twinfeed image: the node, its tools and `wsctl`. To build from source:
 #   docker build -f deploy/Dockerfile -t twinfeed:local .
-# or around binaries that are there already, from a directory with `twinfeed` and `wsctl` in it; nothing is compiled:
+# To package existing binaries without compiling, from a directory that contains `twinfeed` and `wsctl`:
 #   docker build -f deploy/Dockerfile -t twinfeed:local --target prebuilt DIR
-# Without a configuration it is a cluster of one node; TWINFEED_... variables or a mounted file say otherwise.
+# By default it runs a single-node cluster. Configure it with TWINFEED_... variables or a mounted file.
 ARG DEBIAN=debian:bookworm-slim
 ARG RUST=rust:1.95-bookworm
 
@@ -10,11 +10,11 @@ FROM ${DEBIAN} AS runtime
 ARG VERSION=0.1.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="Twinfeed" \
-      org.opencontainers.image.description="WebSocket feeds into Kafka, twice read and once written" \
+      org.opencontainers.image.description="Streams WebSocket feeds into Kafka, reading each twice and writing each message once" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
-# A new volume takes owner and mode of the directory it is mounted on. Everything else may be read-only.
+# A new volume inherits the owner and mode of its mount point. Everything else may be read-only.
 RUN groupadd --gid 65532 twinfeed \
  && useradd --no-log-init --uid 65532 --gid twinfeed --home-dir /var/lib/twinfeed --no-create-home --shell /usr/sbin/nologin twinfeed \
  && install --directory --owner=twinfeed --group=twinfeed --mode=0700 /var/lib/twinfeed
@@ -33,11 +33,11 @@ FROM runtime AS prebuilt
 COPY twinfeed wsctl /usr/bin/
 
 FROM ${RUST} AS build
-# For librdkafka, which is compiled.
+# Needed to compile librdkafka.
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install --yes --no-install-recommends cmake && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
-# Not rust-toolchain.toml: it would have rustup fetch another tool chain than the image's.
+# rust-toolchain.toml is excluded: it would make rustup download a toolchain other than the image's.
 COPY . .
 ENV CARGO_PROFILE_RELEASE_STRIP=symbols
 RUN cargo build --locked --release --package twinfeed-node --package twinfeed-ctl --bin twinfeed --bin wsctl

@@ -1,15 +1,15 @@
-# A cluster to try out and to break: Kafka, three nodes, a numbered feed with two sides, a connector, a verifier.
+# A cluster for trials and fault injection: Kafka, three nodes, a numbered A/B feed, a connector and a verifier.
 #
 #   docker compose -f deploy/compose.yaml up          (or docker-compose, from 1.29 on)
 #   wsctl status                                      any node: --endpoints 127.0.0.1:9090, :9190 or :9290
-#   docker compose -f deploy/compose.yaml --profile observability up       the same with Prometheus and Grafana
+#   docker compose -f deploy/compose.yaml --profile observability up       adds Prometheus and Grafana
 #   http://127.0.0.1:8083/ui/                         the status page, also at :8183 and :8283
-#   deploy/drill.sh --list                            breaks it on purpose; see docs/drills.md
-#   docker compose -f deploy/compose.yaml down -v     forgets everything
+#   deploy/drill.sh --list                            fault drills; see docs/drills.md
+#   docker compose -f deploy/compose.yaml down -v     removes everything, including the data
 #
-# Each kind of traffic has a network of its own, so that a node can be cut off from its peers, from Kafka or from the
-# feeds alone; addresses are fixed, so that it comes back as the one it was. TWINFEED_NET moves all subnets,
-# TWINFEED_HOST all host ports, TWINFEED_IMAGE names another image.
+# Each kind of traffic has its own network, so that a node can be disconnected separately from its peers, from Kafka or
+# from the feeds. Addresses are fixed, so a node reconnects with the same one. TWINFEED_NET sets the prefix of all
+# subnets, TWINFEED_HOST the address of all host ports, and TWINFEED_IMAGE the image.
 
 x-node: &node
   image: ${TWINFEED_IMAGE:-twinfeed:local}
@@ -21,7 +21,7 @@ x-node: &node
     kafka:
       condition: service_healthy
   restart: unless-stopped
-  # Above limits.shutdown_grace, 20 s.
+  # Longer than limits.shutdown_grace (20 s).
   stop_grace_period: 30s
   read_only: true
   tmpfs: [/tmp]
@@ -33,16 +33,16 @@ x-environment: &environment
   TWINFEED_CLUSTER__MEMBERS: n1=${TWINFEED_NET:-10.214}.1.11:7400,n2=${TWINFEED_NET:-10.214}.1.12:7400,n3=${TWINFEED_NET:-10.214}.1.13:7400
   TWINFEED_LISTEN__ADMIN: 0.0.0.0:9090
   TWINFEED_LISTEN__CONNECT: 0.0.0.0:8083
-  # Networks of containers on one machine, made for drills. docs/security.md closes a cluster that others can reach.
+  # These are container networks on one machine, for drills. To secure a reachable cluster, see docs/security.md.
   TWINFEED_LISTEN__ALLOW_UNPROTECTED: "true"
   TWINFEED_KAFKA__BOOTSTRAP: ${TWINFEED_NET:-10.214}.2.10:9092
-  # As in the caller's environment, or unset. The second is read by the tests' own build of the node only.
+  # Passed through from the caller's environment, if set. Only the test build of the node reads TWINFEED_SEEDED_BUG.
   TWINFEED_LOG:
   TWINFEED_SEEDED_BUG:
 
 x-tool: &tool
   image: ${TWINFEED_IMAGE:-twinfeed:local}
-  # The tools end with Ctrl-C.
+  # The tools stop on Ctrl-C.
   stop_signal: SIGINT
   read_only: true
   cap_drop: [ALL]
@@ -61,7 +61,7 @@ services:
       KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
       KAFKA_INTER_BROKER_LISTENER_NAME: PLAINTEXT
       KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT,CONTROLLER:PLAINTEXT
-      # Nodes come by their own network only; HOST is for clients on the host.
+      # Nodes connect only through the kafka network. HOST is for clients on the host.
       KAFKA_LISTENERS: PLAINTEXT://${TWINFEED_NET:-10.214}.2.10:9092,HOST://${TWINFEED_NET:-10.214}.0.10:19092,CONTROLLER://127.0.0.1:9093
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://${TWINFEED_NET:-10.214}.2.10:9092,HOST://${TWINFEED_HOST:-127.0.0.1}:9092
       KAFKA_LOG_DIRS: /var/lib/kafka/data
@@ -77,7 +77,7 @@ services:
       KAFKA_SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR: 1
       KAFKA_SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR: 1
       KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS: 0
-      # A restarted broker is let in when the session of its predecessor has expired.
+      # A restarted broker can register only after its previous session has expired.
       KAFKA_BROKER_SESSION_TIMEOUT_MS: 2000
       KAFKA_BROKER_HEARTBEAT_INTERVAL_MS: 400
       KAFKA_HEAP_OPTS: -Xms64m -Xmx512m
@@ -151,7 +151,7 @@ services:
       - "${TWINFEED_HOST:-127.0.0.1}:9664:9464"
     volumes: ["n3:/var/lib/twinfeed"]
 
-  # Feeds A and B: one numbered sequence with repeats on two paths, B a little late. Begins when both are subscribed.
+  # Feeds A and B: one numbered sequence with repeats on two paths, B slightly delayed. Starts once both are subscribed.
   feed:
     <<: *tool
     command: [feed, --listen, "0.0.0.0:8000", --rate, "1000", --repeats, "0.3", --skew-ms, "20", --jitter-ms, "3", --wait-subscribers, "2"]
@@ -160,7 +160,7 @@ services:
         ipv4_address: ${TWINFEED_NET:-10.214}.3.20
         aliases: [feed-a, feed-b]
 
-  # Makes the connector, once.
+  # Creates the connector if it does not exist.
   connector:
     <<: *tool
     depends_on:
@@ -176,12 +176,12 @@ services:
         wsctl connector create prices --topic prices --url ws://feed-a:8000/a --secondary-url ws://feed-b:8000/b --wait
     networks: [front]
 
-  # Reads the topic like any consumer and holds it against what the feed sent; Ctrl-C or `stop` prints the verdict.
+  # Reads the topic as an ordinary consumer and compares it with what the feed sent. Ctrl-C or `stop` prints the verdict.
   verifier:
     <<: *tool
     depends_on:
       kafka: {condition: service_healthy}
-    # It asks the feed and reads for seconds after the order to stop.
+    # After the stop signal, it queries the feed and keeps reading for a few seconds.
     stop_grace_period: 30s
     command: [verify, --bootstrap, "${TWINFEED_NET:-10.214}.2.10:9092", --topic, prices, --feed, "http://feed:8000", --follow, --topic-wait-ms, "120000"]
     networks: [kafka, feeds]
@@ -196,7 +196,7 @@ services:
     networks: [front]
     ports: ["${TWINFEED_HOST:-127.0.0.1}:9091:9090"]
 
-  # The dashboard, for everybody who reaches the port: http://127.0.0.1:3000/d/twinfeed
+  # The dashboard, without authentication: http://127.0.0.1:3000/d/twinfeed
   grafana:
     profiles: [observability]
     image: ${TWINFEED_GRAFANA_IMAGE:-grafana/grafana:12.1.1}
@@ -209,7 +209,7 @@ services:
     networks: [front]
     ports: ["${TWINFEED_HOST:-127.0.0.1}:3000:3000"]
 
-# Static addresses are below .128, so that nothing else gets them.
+# Static addresses are below .128, outside the range that is assigned dynamically.
 networks:
   front:
     ipam:

@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
-# Breaks a cluster of deploy/compose.yaml on purpose, under traffic, and says whether the promise held.
+# Injects faults into the cluster of deploy/compose.yaml under traffic, and reports whether the delivery guarantee held.
 #
 #   deploy/drill.sh [OPTION]... SCENARIO... | all
-#   deploy/drill.sh --list             one scenario a line
+#   deploy/drill.sh --list             list the scenarios, one per line
 #
-#   --rate N     messages a second on each side of the feed (1000)
-#   --runs N     each scenario so many times (1)
-#   --lenient    do not judge how long the topic was silent: for debug builds and busy machines
-#   --keep       leave the cluster running that was started for the drills
+#   --rate N     messages per second on each of the feeds A and B (1000)
+#   --runs N     number of runs of each scenario (1)
+#   --lenient    do not check how long the topic was silent; for debug builds and busy machines
+#   --keep       keep the cluster running if it was started for the drills
 #
-# Each run ends with the verifier's line and `PASS|FAIL|INVALID scenario: reason`. INVALID: the fault or the traffic was
-# not proven, so the run says nothing. Exit code 0: all PASS; 1: a FAIL; 2: no FAIL, but an INVALID, or no run at all.
-# A running cluster of the project is used and left running; otherwise one is started, and removed with its volumes.
-# COMPOSE_PROJECT_NAME, TWINFEED_IMAGE, TWINFEED_NET and TWINFEED_HOST mean what they mean to Compose. docs/drills.md
-# explains each scenario. Needs a Docker engine with the images (deploy/images.sh), Compose, and bash 5.
+# Each run ends with the verifier's line and `PASS|FAIL|INVALID scenario: reason`. INVALID means that the fault or the
+# traffic was not confirmed, so the run is inconclusive. Exit code 0: all PASS; 1: a FAIL; 2: an INVALID without a FAIL,
+# or no run at all. If the project's cluster is running, it is used and left running. Otherwise one is started, and removed
+# afterwards with its volumes. COMPOSE_PROJECT_NAME, TWINFEED_IMAGE, TWINFEED_NET and TWINFEED_HOST are passed to Compose.
+# docs/drills.md explains each scenario. Requires a Docker engine with the images (deploy/images.sh), Compose, and bash 5.
 set -euo pipefail
 export LC_ALL=C TZ=UTC
 
@@ -42,7 +42,7 @@ give_up() {
 # shellcheck source=deploy/drill/scenarios.sh
 . "$HERE/drill/scenarios.sh"
 
-# Undoes everything, however the drill ends; a second Ctrl-C does not stop it from doing so.
+# Undoes everything, however the drill ends. A second Ctrl-C does not interrupt it.
 clean_up() {
   trap '' INT TERM
   heal || true
@@ -51,14 +51,14 @@ clean_up() {
   rm -rf "$WORK"
 }
 
-# Plays one scenario; leaves VERDICT, REASON and BOOKS.
+# Runs one scenario. Sets VERDICT, REASON and BOOKS (the verifier's line).
 play() {
   local scenario=$1
   VERDICT=PASS REASON='' BOOKS='' FAULT_AT=''
   say
   say "== $scenario: ${TELLS[$scenario]}"
   if set_stage "$scenario"; then
-    # A fault that went wrong has said why; the books are closed all the same, to be looked at.
+    # A failed step has already recorded its reason. Verify anyway, so that the counts can be inspected.
     "story_${scenario//-/_}" || true
     heal || invalid "the fault could not be undone" || true
     recover || true
@@ -89,13 +89,13 @@ main() {
       ;;
     all) scenarios+=("${SCENARIOS[@]}") ;;
     *)
-      [[ -n ${TELLS[$1]:-} ]] || give_up "no scenario is called $1; see --list"
+      [[ -n ${TELLS[$1]:-} ]] || give_up "unknown scenario $1; see --list"
       scenarios+=("$1")
       ;;
     esac
     shift
   done
-  ((${#scenarios[@]})) || give_up "which scenario? See --list and --help"
+  ((${#scenarios[@]})) || give_up "no scenario given; see --list and --help"
 
   find_engine
   WORK=$(mktemp -d "${TMPDIR:-/tmp}/twinfeed-drill.XXXXXX")
@@ -122,5 +122,5 @@ main() {
   return "$worst"
 }
 
-# Read whole before anything runs: the file may be edited meanwhile.
+# Everything runs from main, so bash parses the whole file first and it can be edited during a run.
 main "$@"

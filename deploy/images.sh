@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Sees to it that the images of deploy/compose.yaml are there. What the engine has is left alone, what can be pulled is
-# pulled; otherwise a base image is made with debootstrap and Kafka's from its Maven jars, under the official names.
+# Provides the images for deploy/compose.yaml. Existing images are kept, and missing ones are pulled. If that fails, the
+# base image is built with debootstrap and the Kafka image from its Maven jars, under the official names.
 #
-#   deploy/images.sh                    Twinfeed itself is compiled in a container
-#   deploy/images.sh --binaries DIR     Twinfeed is the `twinfeed` and `wsctl` in DIR, stripped on the way
+#   deploy/images.sh                    compile Twinfeed in a container
+#   deploy/images.sh --binaries DIR     use stripped copies of `twinfeed` and `wsctl` from DIR
 #
-# DEBIAN_MIRROR names the mirror for debootstrap; by default it is the first one of this machine's apt. Proxies are taken
-# from the usual variables. Making the base image needs root and debootstrap; Kafka's needs mvn, or jars in JARS. Exit
-# code 69: this machine has no way to an image.
+# DEBIAN_MIRROR sets the mirror for debootstrap; the default is the first one in this machine's apt sources. The usual
+# proxy variables apply. Building the base image needs root and debootstrap; the Kafka image needs mvn, or jars in JARS.
+# Exit code 69: an image can be neither pulled nor built on this machine.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
@@ -22,7 +22,7 @@ fail() {
   printf 'images: %s\n' "$*" >&2
   exit 1
 }
-# This machine has no way to an image.
+# Exits because an image can be neither pulled nor built on this machine.
 unavailable() {
   printf 'images: %s\n' "$*" >&2
   exit 69
@@ -38,19 +38,19 @@ new_work() {
   mkdir "$work"
 }
 
-# Whether the engine has the image, or has it after this.
+# Succeeds if the engine has the image or can pull it.
 present() {
   if docker image inspect "$1" >/dev/null 2>&1; then
-    say "$1 is there"
+    say "$1 is present"
   elif docker pull --quiet "$1" >/dev/null 2>&1; then
     say "$1 was pulled"
   else
-    say "$1 cannot be pulled and is built here"
+    say "$1 cannot be pulled; building it locally"
     return 1
   fi
 }
 
-# Builds with the network and the proxies of this machine: a bridge may have no way out.
+# Builds with the host's network and proxies, because a bridge network may have no outside access.
 build() {
   local arguments=(--network host) name
   for name in http_proxy https_proxy no_proxy HTTP_PROXY HTTPS_PROXY NO_PROXY; do
@@ -63,7 +63,7 @@ mirror() {
   if [[ -n ${DEBIAN_MIRROR:-} ]]; then
     printf '%s\n' "$DEBIAN_MIRROR"
   elif command -v apt-get >/dev/null; then
-    # The first one that has the release; on other Debians and Ubuntus there is none.
+    # The first mirror that has bookworm. Other Debian releases and Ubuntu have none.
     # shellcheck disable=SC2016
     apt-get indextargets --format '$(REPO_URI)' 'Codename: bookworm' 'Created-By: Packages' | sed -n '1s|/$||p'
   fi
@@ -71,7 +71,7 @@ mirror() {
 
 build_debian() {
   local from
-  ((EUID == 0)) || unavailable "debootstrap needs root to make $debian"
+  ((EUID == 0)) || unavailable "debootstrap needs root to build $debian"
   command -v debootstrap >/dev/null || unavailable "debootstrap is not installed: apt-get install debootstrap"
   from=$(mirror)
   new_work
@@ -94,7 +94,7 @@ build_kafka() {
       unavailable "mvn could not fetch Kafka"
   fi
   cp "$here/kafka/start-kafka" "$work/"
-  # It installs a Java runtime from the mirror, which may be out of reach.
+  # The build installs a Java runtime from the mirror, which may be unreachable.
   build --file "$here/kafka/Dockerfile" --tag "$kafka" "$work" || unavailable "$kafka cannot be built: $(tail -n 1 "$log")"
 }
 
@@ -132,10 +132,10 @@ while (($#)); do
   esac
 done
 
-docker version >/dev/null 2>&1 || unavailable "no Docker engine answers"
+docker version >/dev/null 2>&1 || unavailable "cannot connect to a Docker engine"
 present "$debian" || build_debian
 present "$kafka" || build_kafka
 build_twinfeed "$binaries"
 size() { docker image inspect --format '{{.Size}}' "$1"; }
 above=$(($(size "$image") - $(size "$debian")))
-say "$image is built: $((above / 1000000)) MB above $debian"
+say "built $image: $((above / 1000000)) MB larger than $debian"

@@ -13,14 +13,14 @@ tests:
   - {eval_time: 5m, alertname: WebSocketDisconnected, exp_alerts: []}
   - {eval_time: 9m, alertname: WebSocketDisconnected, exp_alerts: [{exp_labels: {connector: c, severity: critical}}]}
   - {eval_time: 3m, alertname: QueueNearlyFull, exp_alerts: [{exp_labels: {connector: c, severity: critical}}]}
-# A planned move: at risk for a minute is no alert, for ten it is.
+# Being at risk for a minute, as in a planned move, does not alert. Ten minutes does.
 - interval: 30s
   input_series:
   - {series: 'twinfeed_at_risk{connector="moved"}', values: '0x4 1x2 0x20'}
   - {series: 'twinfeed_at_risk{connector="alone"}', values: '0x4 1x22'}
   alert_rule_test:
   - {eval_time: 10m, alertname: StreamAtRisk, exp_alerts: [{exp_labels: {connector: alone, severity: warning}}]}
-# A reported gap alerts at once, and a paused connector not at all.
+# A reported gap alerts immediately. A paused connector does not alert.
 - interval: 30s
   input_series:
   - {series: 'twinfeed_last_gap_timestamp_seconds{connector="c"}', values: '120x24'}
@@ -31,8 +31,8 @@ tests:
   alert_rule_test:
   - {eval_time: 3m, alertname: GapReported, exp_alerts: [{exp_labels: {connector: c, severity: critical}}]}
   - {eval_time: 5m, alertname: ConnectorNotRunning, exp_alerts: [{exp_labels: {connector: f, severity: critical}}]}
-# Beside the scenes of chaos-tests/tests/alerts: refusals count at all nodes together; a cluster of one or two nodes
-# that are all up has nothing to bring back; a feed that never had a message a second is not slow.
+# In addition to the scenarios in chaos-tests/tests/alerts: fencing is counted across all nodes; a cluster of one or two
+# nodes that are all up does not alert on quorum; a feed that never reached one message per second is not slow.
 - interval: 30s
   input_series:
   - {series: 'twinfeed_producer_fenced_total{cluster="p",connector="c",instance="n1"}', values: '0x4 1x40'}
@@ -51,14 +51,14 @@ tests:
   - {eval_time: 9m, alertname: RaftQuorumAtRisk, exp_alerts: []}
   - {eval_time: 14m, alertname: RaftQuorumAtRisk, exp_alerts: [{exp_labels: {cluster: pair, severity: warning}}]}
   - {eval_time: 21m, alertname: LowThroughput, exp_alerts: [{exp_labels: {cluster: p, connector: slower, severity: warning}}]}
-# One refusal is none too many, evaluated between two scrapes.
+# A single fenced producer does not alert, even when the rule is evaluated between two scrapes.
 - interval: 20s
   input_series:
   - {series: 'twinfeed_producer_fenced_total{cluster="p",connector="once",instance="n1"}', values: '0x12 1x60'}
   - {series: 'twinfeed_producer_fenced_total{cluster="p",connector="twice",instance="n1"}', values: '0x12 2x60'}
   alert_rule_test:
   - {eval_time: 330s, alertname: ProducerFenced, exp_alerts: [{exp_labels: {cluster: p, connector: twice, severity: warning}}]}
-# The same name in another cluster hides nothing.
+# A healthy connector of the same name in another cluster does not mask the alert.
 - interval: 30s
   input_series:
   - {series: 'twinfeed_feed_connected{cluster="a",connector="c",feed="primary"}', values: '0x20'}

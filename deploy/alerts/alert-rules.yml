@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. The scrape job is called `twinfeed` and gives every target a `cluster` label.
+# Prometheus alert rules. They need a scrape job named `twinfeed` that gives every target a `cluster` label.
 # Each alert is explained in docs/operations.md; a test checks that every metric named here exists.
 groups:
 - name: twinfeed-recording
@@ -14,7 +14,8 @@ groups:
   - {alert: WebSocketDisconnected, expr: 'max by (cluster, connector)(twinfeed_feed_connected) == 0', for: 2m, labels: {severity: critical}}
   - {alert: FeedRedundancyLost, expr: 'sum by (cluster, connector)(twinfeed_feed_connected) < on(cluster, connector) max by (cluster, connector)(twinfeed_feeds_configured)', for: 2m, labels: {severity: warning}}
   - {alert: StreamAtRisk, expr: 'max by (cluster, connector)(twinfeed_at_risk) == 1', for: 5m, labels: {severity: warning}}
-  # A line that is behind is connected anew within seconds; one that stays silent is then not behind but has brought nothing.
+  # A subscription that falls behind reconnects within seconds. If it stays silent, it no longer counts as behind,
+  # so the second condition looks for a connected subscription that receives nothing.
   - {alert: LineBehind, expr: 'max by (cluster, connector, feed)(twinfeed_line_behind_seconds) > 0 or (sum by (cluster, connector, feed)(increase(twinfeed_messages_received_total[2m])) == 0 and on(cluster, connector, feed) max by (cluster, connector, feed)(twinfeed_feed_connected) == 1 and on(cluster, connector) sum by (cluster, connector)(increase(twinfeed_messages_received_total[2m])) > 0)', for: 1m, labels: {severity: warning}}
   - {alert: FeedLinesDiffer, expr: 'max by (cluster, connector, feed)(twinfeed_feed_alone_ratio) > 0.01', for: 10m, labels: {severity: warning}}
   - {alert: GapReported, expr: 'time() - max by (cluster, connector)(twinfeed_last_gap_timestamp_seconds) < 600', labels: {severity: critical}}
@@ -31,5 +32,5 @@ groups:
   - {alert: RaftQuorumAtRisk, expr: 'sum by (cluster)(up{job="twinfeed"}) <= floor(max by (cluster)(twinfeed_raft_voters) / 2) + 1 and sum by (cluster)(up{job="twinfeed"}) < max by (cluster)(twinfeed_raft_voters)', for: 2m, labels: {severity: warning}}
   - {alert: RaftLeaderFlapping, expr: 'increase(twinfeed_raft_leader_changes_total[1h]) > 3', labels: {severity: warning}}
   - {alert: CertificateExpires, expr: 'twinfeed_certificate_expiry_timestamp_seconds - time() < 14 * 86400', labels: {severity: warning}}
-  # Between two scrapes `increase` makes a little more than one of one refusal, which is normal beside a takeover.
+  # Between scrapes, `increase` extrapolates one fenced producer, which is normal in a takeover, to slightly more than 1.
   - {alert: ProducerFenced, expr: 'sum by (cluster, connector)(increase(twinfeed_producer_fenced_total[10m])) > 1.5', labels: {severity: warning}}

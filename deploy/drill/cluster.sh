@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# What the cluster says of itself: roles, states, events, asked by `wsctl` from a container of its own.
+# Queries for the cluster's roles, states and events, run with `wsctl` in a separate container.
 
 CONSOLE=$PROJECT-drill-console
-# Nodes not to ask, because they are down, frozen or cut off.
+# Nodes that must not be queried, because they are down, frozen or partitioned.
 UNASKED=
 
 console_up() {
@@ -24,11 +24,10 @@ endpoints() {
 
 ctl() { docker exec --env WSCTL_ENDPOINTS="$(endpoints)" "$CONSOLE" wsctl --quiet --no-input "$@"; }
 
-# field NAME: its value in JSON on one line; the last one where there are several.
+# field NAME: prints the field's value from one line of JSON; the last value if there are several.
 field() { sed -n "s/.*\"$1\":\"\{0,1\}\([^\",}]*\).*/\1/p"; }
 
-# Reads the roles of the connector into OWNER, STANDBY, EPOCH, STATE, WRITTEN and FLOW
-# (records so far, and a second).
+# Reads the connector's status into OWNER, STANDBY, EPOCH, STATE, WRITTEN (records so far) and FLOW (records per second).
 look() {
   local status
   status=$(ctl connector describe "$CONNECTOR" --output jsonl 2>/dev/null) || return 1
@@ -50,7 +49,7 @@ is_up() {
   [[ $member == *"\"up\":$2"* ]]
 }
 
-# One leader, all nodes up.
+# Succeeds if there is a leader and all nodes are up.
 is_settled() {
   local node
   [[ -n $(leader) ]] || return 1
@@ -59,7 +58,7 @@ is_settled() {
   done
 }
 
-# is_noticed NODE: the others know that it is down, under a leader of theirs.
+# is_noticed NODE: succeeds if the other nodes report NODE as down and one of them is the leader.
 is_noticed() {
   local leads
   is_up "$1" false || return 1
@@ -67,16 +66,16 @@ is_noticed() {
   [[ -n $leads && $leads != "$1" ]]
 }
 
-# has_new_owner EPOCH: an owner of a later epoch delivers.
+# has_new_owner EPOCH: succeeds if the connector is running in a later epoch.
 has_new_owner() { look && ((EPOCH > $1)) && [[ $STATE == CONNECTOR_STATE_RUNNING ]]; }
 
 is_redundant() { ctl wait "connector/$CONNECTOR" --for=redundant --timeout 5s 2>/dev/null; }
 
-# Milliseconds since 1970, and the same moment as in events.
+# The current time in milliseconds since 1970, and the conversion of such a time to the format of events.
 now_ms() { printf '%s' $((${EPOCHREALTIME/./} / 1000)); }
 moment() { printf '%(%FT%T)T.%03dZ' $(($1 / 1000)) $(($1 % 1000)); }
 
-# Everything that happened, to a file, as all nodes together remember it: a node that was restarted has forgotten.
+# Saves the events of all reachable nodes to one file. They are merged because a restarted node loses its events.
 save_events() {
   local node
   for node in "${NODES[@]}"; do
@@ -86,7 +85,7 @@ save_events() {
   done 2>/dev/null | sed 's/.*"time":"\([^"]*\)".*/\1 &/' | sort -u | cut -d ' ' -f 2- >"$WORK/events.jsonl"
 }
 
-# The events from the fault on, with their distance from it.
+# Prints the events since the fault, with their time relative to it.
 print_events() {
   awk -v since="$(moment $((FAULT_AT - 50)))" -v fault="$(moment "$FAULT_AT")" -v connector="$CONNECTOR" '
     function get(key,   at, rest) {

@@ -1,10 +1,10 @@
 # shellcheck shell=bash
-# Faults of containers and networks, each with the proof that it happened, and the way back from all of them. A fault is
-# written down before it is made, so that `heal` undoes it whenever the drill ends.
+# Container and network faults, each with a check that it took effect and a way to undo it. A fault is recorded before
+# it is injected, so that `heal` can undo it whenever the drill ends.
 
 declare -A STOPPED=() FROZEN=() CUT=() FEED_DOWN=()
 
-# Where a node finds its peers.
+# Prints the addresses of a node's peers.
 peers_of() {
   local node
   for node in "${NODES[@]}"; do
@@ -18,11 +18,11 @@ kill_node() {
   wait_until 10 has_died "$1" 137 || invalid "$1 was not killed: $(state "$1" '{{.State.Status}}')"
 }
 
-# SIGTERM, and an end with code 0.
+# Sends SIGTERM and expects exit code 0.
 stop_node() {
   STOPPED[$1]=yes UNASKED+=" $1"
   docker stop --time 30 "${CONTAINER[$1]}" >/dev/null
-  has_died "$1" 0 || broken "$1 ended with $(state "$1" '{{.State.ExitCode}}') after SIGTERM"
+  has_died "$1" 0 || broken "$1 exited with $(state "$1" '{{.State.ExitCode}}') after SIGTERM"
 }
 
 # has_died SERVICE CODE
@@ -46,7 +46,7 @@ thaw_node() {
   UNASKED=${UNASKED/ $1/}
 }
 
-# cut_node NODE NETWORK: takes its interface away; its connections stay open and hear nothing.
+# cut_node NODE NETWORK: removes the node's interface. Its connections stay open but receive nothing.
 cut_node() {
   CUT["$1 $2"]=yes
   docker network disconnect "${PROJECT}_$2" "${CONTAINER[$1]}"
@@ -57,7 +57,7 @@ join_node() {
   unset "CUT[$1 $2]"
 }
 
-# What a node uses in a network, as address:port.
+# Prints what a node connects to in a network, as address:port.
 targets() {
   case $2 in
   cluster) peers_of "$1" ;;
@@ -66,10 +66,10 @@ targets() {
   esac
 }
 
-# reaches NODE ADDRESS:PORT: whether it can connect, within a second.
+# reaches NODE ADDRESS:PORT: succeeds if the node can connect within a second.
 reaches() { docker exec "${CONTAINER[$1]}" timeout 1 bash -c ": >/dev/tcp/${2%:*}/${2##*:}" 2>/dev/null; }
 
-# prove_cut NODE NETWORK: nothing there is reached, and everything elsewhere is.
+# prove_cut NODE NETWORK: checks that the node reaches nothing in NETWORK and everything in the other networks.
 prove_cut() {
   local network target
   for network in cluster kafka feeds; do
@@ -77,14 +77,14 @@ prove_cut() {
       if [[ $network == "$2" ]]; then
         ! reaches "$1" "$target" || invalid "$1 still reaches $target" || return
       else
-        reaches "$1" "$target" || invalid "$1 does not reach $target any more, which was not cut" || return
+        reaches "$1" "$target" || invalid "$1 no longer reaches $target, which was not disconnected" || return
       fi
     done
   done
-  step "proven: $1 reaches $(targets "$1" "$2")no more, and all others"
+  step "confirmed: $1 cannot reach $(targets "$1" "$2")but reaches all other targets"
 }
 
-# feed_down PATH...: closes its connections and accepts none. Proven by the feed's own ledger.
+# feeds_down PATH...: closes the paths' connections and rejects new ones. Confirmed by the feed's ledger.
 feeds_down() {
   local before path
   before=$(ended_connections)
@@ -92,7 +92,7 @@ feeds_down() {
     FEED_DOWN[$path]=yes
     order "down/$path" || invalid "the feed did not go down" || return
   done
-  wait_until 5 have_ended $((before + $#)) || invalid "a subscription outlived its feed"
+  wait_until 5 have_ended $((before + $#)) || invalid "a subscription stayed open after its feed went down"
 }
 
 have_ended() { (($(ended_connections) >= $1)); }
@@ -105,7 +105,7 @@ feeds_up() {
   done
 }
 
-# Undoes whatever is still broken.
+# Undoes all remaining faults.
 heal() {
   local key well=0
   for key in "${!FEED_DOWN[@]}"; do feeds_up "$key" || well=1; done

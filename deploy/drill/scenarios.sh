@@ -1,11 +1,11 @@
 # shellcheck shell=bash
-# The stories: what each breaks, how it proves it, and how long the topic may be silent. The frame around a story (stage,
-# recovery, books) is drill.sh's; docs/drills.md tells them at length.
+# The scenarios: each one's fault, how it is confirmed, and how long the topic may be silent. drill.sh handles set-up,
+# recovery and verification. docs/drills.md describes the scenarios in detail.
 
 SCENARIOS=()
 declare -A TELLS=() SILENCE_MS_MAX=() CONNECTOR_KEYS=() JUDGE_GAPS=()
 
-# scenario NAME SILENCE_MS_MAX TELLS; `-` where the silence is as long as the fault.
+# scenario NAME SILENCE_MS_MAX DESCRIPTION; SILENCE_MS_MAX is `-` if the silence lasts as long as the fault.
 scenario() {
   SCENARIOS+=("$1")
   TELLS[$1]=$3
@@ -21,12 +21,12 @@ scenario cut-owner-from-kafka 4000 "the owner loses Kafka for 12 s, and keeps it
 scenario cut-owner-from-feeds 4000 "the owner loses both feeds for 12 s, and keeps its peers and Kafka"
 scenario restart-broker - "Kafka's only broker is restarted"
 scenario rolling-restart 500 "SIGTERM and start of every node, one after the other"
-scenario lose-quorum 1500 "SIGKILL of both nodes that do not own the stream: no quorum; then they come back"
+scenario lose-quorum 1500 "SIGKILL of both nodes that do not own the stream, so that quorum is lost until they restart"
 scenario cut-feed-a 4000 "feed A is down for 10 s"
 scenario cut-both-feeds - "both feeds are down for 5 s: what is lost must be reported as a gap, with bounds"
 
-# A dead connection of a feed is found by pings and the new one not awaited for 30 s; a doubled pause between attempts
-# must not outlast the outage.
+# Pings detect the dead feed connection, and a short timeout avoids waiting 30 s for the new one. The reconnect backoff
+# is capped so that it does not outlast the outage.
 CONNECTOR_KEYS[cut-owner-from-feeds]="twinfeed.websocket.ping.interval.ms=1500 twinfeed.websocket.pong.timeout.ms=1500
   websocket.connection.timeout.ms=2000"
 CONNECTOR_KEYS[cut-both-feeds]="websocket.reconnect.backoff.max.ms=500"
@@ -39,7 +39,7 @@ list() {
   done
 }
 
-# Moves the stream until its owner leads Raft, or does not.
+# arrange owner-leads|owner-follows: moves the stream so that its owner is, or is not, the Raft leader.
 arrange() {
   local leads node
   leads=$(leader)
@@ -51,18 +51,18 @@ arrange() {
     esac
     ctl connector failover "$CONNECTOR" --to-node "$node" >/dev/null &&
       wait_until "$RECOVERY_S_MAX" is_redundant && look || invalid "the stream could not be moved to $node" || return
-    step "moved to $node, so that the roles are as the scenario wants them"
+    step "moved to $node, to get the roles that the scenario needs"
     return 0
   done
 }
 
-# On a small machine, asking every moment would delay what it asks for.
+# Waits before polling: on a small machine, constant polling would delay the takeover.
 look_away() { sleep 2; }
 
-# Seconds of a fault that lasts.
+# Keeps a fault in place for a number of seconds.
 lasting() { step "for $1 s" && sleep "$1"; }
 
-# replaced NODE EPOCH: another one owns the stream.
+# replaced NODE EPOCH: waits until another node owns the stream.
 replaced() {
   look_away
   wait_until 30 has_new_owner "$2" || broken "$1 was not replaced as owner" || return
@@ -91,24 +91,24 @@ story_kill_owner_and_leader() {
   kill_node "$victim" && replaced "$victim" "$epoch" && noticed "$victim"
 }
 
-# Down until the others have noticed: a process that is back at once is a lesser fault.
+# Waits until the other nodes detect the failure. An immediate restart would be a milder fault.
 noticed() {
   look_away
-  wait_until 30 is_noticed "$1" || broken "nobody noticed that $1 is down"
+  wait_until 30 is_noticed "$1" || broken "the cluster did not detect that $1 is down"
 }
 
 story_pause_owner() {
   local victim=$OWNER epoch=$EPOCH
   fault "freeze $victim, the owner"
   freeze_node "$victim" && lasting 30 && replaced "$victim" "$epoch" || return
-  thaw_node "$victim" && step "$victim goes on, a zombie"
+  thaw_node "$victim" && step "$victim resumes as a zombie"
 }
 
-# Cuts the owner off one network; it must be replaced where it cannot do its work without it.
+# Disconnects the owner from one network. It must be replaced if it cannot work without that network.
 story_cut() {
   local network=$1 victim=$OWNER epoch=$EPOCH
   fault "disconnect $victim, the owner, from the network $network"
-  # It would answer from a state of its own.
+  # It would answer from its own, possibly stale, state.
   UNASKED+=" $victim"
   cut_node "$victim" "$network" && prove_cut "$victim" "$network" && lasting 10 || return
   case $network in
@@ -132,7 +132,7 @@ story_restart_broker() {
   fault "restart of Kafka's broker"
   docker restart --time 30 "${CONTAINER[kafka]}" >/dev/null
   [[ $(state kafka '{{.State.StartedAt}}') != "$before" ]] || invalid "the broker was not restarted" || return
-  step "the broker's process is new; it was stopped and started in $(($(now_ms) - FAULT_AT)) ms"
+  step "the broker was restarted in $(($(now_ms) - FAULT_AT)) ms"
   look || true
   wait_until 60 has_written $((WRITTEN + 5 * RATE)) || broken "nothing is written 60 s after the restart of the broker"
 }
@@ -142,7 +142,7 @@ has_written() { look && ((WRITTEN >= $1)); }
 story_rolling_restart() {
   local node
   for node in "${NODES[@]}"; do
-    look || invalid "no roles" || return
+    look || invalid "the connector's status cannot be read" || return
     if [[ -z $FAULT_AT ]]; then
       fault "SIGTERM of $node, $OWNER owns the stream, $(leader) leads"
     else
@@ -164,7 +164,7 @@ story_lose_quorum() {
     ctl connector delete "$CONNECTOR-ghost" --yes >/dev/null 2>&1 || true
     invalid "a change was accepted: there is a quorum" || return
   fi
-  step "proven: a change is refused, there is no quorum"
+  step "confirmed: there is no quorum, as a change was refused"
   lasting 5
   for node in "${NODES[@]}"; do
     [[ $node == "$owner" ]] || start_node "$node" || return

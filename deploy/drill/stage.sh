@@ -1,16 +1,16 @@
 # shellcheck shell=bash
-# What a scenario plays on: a feed, a connector and a verifier of its own; then recovery, the books and the verdict.
+# A scenario's fixture (its own feed, connector and verifier), and the recovery, verification and verdict that follow.
 
 FEED=$PROJECT-drill-feed
 VERIFIER=$PROJECT-drill-verifier
 FEED_ADDRESS=$NET.${SUBNET[feeds]}.21
-PROMISE="nothing lost, doubled or out of order"
-# Fewer records a second before a fault prove nothing.
+PROMISE="nothing lost, duplicated or out of order"
+# Minimum records per second before a fault. With fewer, the run proves nothing.
 FLOW_MIN=100
 RECOVERY_S_MAX=90
-# Traffic after a recovery: what a late writer would still do shows in the books.
+# Seconds of traffic after recovery, so that the verifier sees any late writes of a former owner.
 AFTERMATH_S=4
-# Findings of the verifier that are shown.
+# Maximum number of verifier findings shown.
 FINDINGS_MAX=5
 CONNECTOR=
 VERDICT=
@@ -18,13 +18,13 @@ REASON=
 BOOKS=
 FAULT_AT=
 
-# The run says nothing. A FAIL stays one.
+# Marks the run as inconclusive. An earlier FAIL is kept.
 invalid() {
   [[ $VERDICT == FAIL || $VERDICT == INVALID ]] || VERDICT=INVALID REASON=$*
   return 1
 }
 
-# The promise is broken.
+# Marks the run as failed: the guarantee was violated.
 broken() {
   [[ $VERDICT == FAIL ]] || REASON=
   VERDICT=FAIL
@@ -32,26 +32,26 @@ broken() {
   return 1
 }
 
-# book NAME: a figure of the verifier's line.
+# book NAME: prints one count from the verifier's line.
 book() {
   [[ $BOOKS =~ (^| )$1=([0-9]+) ]] && printf '%s' "${BASH_REMATCH[2]}" || printf -- '-'
 }
 
-# feed METHOD PATH: a request to the feed; its answer.
+# feed METHOD PATH: sends an HTTP request to the feed and prints the response.
 feed() {
   docker exec "$CONSOLE" bash -c 'exec 3<>"/dev/tcp/$1/8000"
     printf "%s /%s HTTP/1.1\r\nHost: feed\r\nConnection: close\r\n\r\n" "$2" "$3" >&3; cat <&3' _ "$FEED_ADDRESS" "$1" "$2"
 }
 
-# Tells the feed to do something.
+# Sends a command to the feed.
 order() { [[ $(feed POST "$1") == "HTTP/1.1 200 "* ]]; }
 
-# Connections of the feed that have ended so far.
+# Prints the number of feed connections that have ended so far.
 ended_connections() { feed GET ledger | grep -o '"ended":"' | wc -l; }
 
 is_flowing() { look && ((${FLOW:-0} >= FLOW_MIN)); }
 
-# Feed, connector and verifier, redundant and with traffic.
+# Starts the feed, connector and verifier, and waits for a redundant stream with traffic.
 set_stage() {
   local scenario=$1 pair options=()
   UNASKED=
@@ -62,27 +62,27 @@ set_stage() {
   step "feed A and B: $RATE messages a second each, 30 % repeats; connector and topic $CONNECTOR"
   docker run --detach --name "$FEED" --no-healthcheck --network "${PROJECT}_feeds" --ip "$FEED_ADDRESS" "$IMAGE" \
     feed --listen 0.0.0.0:8000 --rate "$RATE" --repeats 0.3 --skew-ms 20 --jitter-ms 3 --wait-subscribers 2 \
-    >/dev/null || invalid "the feed does not start" || return
+    >/dev/null || invalid "the feed failed to start" || return
   docker create --name "$VERIFIER" --no-healthcheck --network "${PROJECT}_kafka" "$IMAGE" verify --follow --quiet \
     --bootstrap "$(address kafka kafka):9092" --topic "$CONNECTOR" --feed "http://$FEED_ADDRESS:8000" \
     --topic-wait-ms 60000 ${JUDGE_GAPS[$scenario]:+--gaps /tmp/events.jsonl} >/dev/null &&
     docker network connect "${PROJECT}_feeds" "$VERIFIER" && docker start "$VERIFIER" >/dev/null ||
-    invalid "the verifier does not start" || return
+    invalid "the verifier failed to start" || return
   ctl connector create "$CONNECTOR" --topic "$CONNECTOR" --url "ws://$FEED_ADDRESS:8000/a" \
     --secondary-url "ws://$FEED_ADDRESS:8000/b" "${options[@]}" >/dev/null ||
     invalid "the connector could not be created" || return
   wait_until "$RECOVERY_S_MAX" is_redundant || invalid "the stream did not become redundant before the fault" || return
   wait_until 30 is_flowing || invalid "fewer than $FLOW_MIN records a second before the fault" || return
-  step "$OWNER owns it at epoch $EPOCH, $STANDBY stands by, $(leader) leads; $FLOW records a second"
+  step "$OWNER owns it at epoch $EPOCH, $STANDBY is the standby, $(leader) leads; $FLOW records a second"
 }
 
-# fault TEXT: it begins now.
+# fault TEXT: records and prints the start of the fault.
 fault() {
   FAULT_AT=$(now_ms)
   step "$(moment "$FAULT_AT" | cut -c 12-23) fault: $*"
 }
 
-# One leader, three nodes, a redundant stream, without an operator.
+# Waits for the cluster to recover without intervention: a leader, three nodes and a redundant stream.
 recover() {
   [[ -n $FAULT_AT ]] || return 0
   UNASKED=
@@ -93,7 +93,7 @@ recover() {
   sleep "$AFTERMATH_S"
 }
 
-# Ends the feed, has the verifier judge, and judges the verifier's figures.
+# Ends the feed, waits for the verifier, and evaluates its counts.
 close_books() {
   local scenario=$1 code silence
   [[ -n $FAULT_AT ]] || invalid "there was no fault" || return
@@ -115,13 +115,13 @@ close_books() {
   fi
   if [[ -n ${JUDGE_GAPS[$scenario]:-} && $VERDICT == PASS ]]; then
     (($(book missing_runs) > 0)) || invalid "no message is missing: the feeds were not both down" || return
-    REASON="all that is missing lies in $(book reported_gaps) reported gaps; nothing doubled or out of order"
+    REASON="all missing messages lie within $(book reported_gaps) reported gaps; nothing duplicated or out of order"
   fi
 }
 
 has_ended() { [[ $(docker inspect --format '{{.State.Status}}' "$1") == exited ]]; }
 
-# The verifier's figures that should be 0, or its first finding.
+# Prints the verifier's counts that should be 0 but are not, or else its first finding.
 what_is_wrong() {
   local name value wrong=
   for name in lost duplicated reordered zombies sequence_breaks; do
@@ -132,7 +132,7 @@ what_is_wrong() {
   printf '%s' "${wrong#, }"
 }
 
-# Removes what `set_stage` made; the topic stays, as Kafka's clean-up is nobody's here.
+# Removes what `set_stage` created, except the topic: the drills do not clean up Kafka.
 strike_stage() {
   docker rm --force --volumes "$FEED" "$VERIFIER" >/dev/null 2>&1 || true
   [[ -z $CONNECTOR ]] || ctl connector delete "$CONNECTOR" --yes >/dev/null 2>&1 || true

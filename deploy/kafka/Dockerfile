@@ -1,9 +1,9 @@
-# A stand-in for apache/kafka where that cannot be pulled: the same version from its Maven jars, configured by the same
-# KAFKA_... variables. deploy/images.sh builds it, from a directory with the jars in `jars/` and this directory's
-# start-kafka. Not published, not for production.
+# A substitute for apache/kafka where that cannot be pulled: the same version from its Maven jars, configured by the same
+# KAFKA_... variables. deploy/images.sh builds it from a directory that contains `jars/` and this directory's
+# start-kafka. Not published, and not for production.
 ARG DEBIAN=debian:bookworm-slim
 FROM ${DEBIAN}
-# Whatever patch release the mirror has.
+# Not pinned: use the mirror's current patch release.
 # hadolint ignore=DL3008
 RUN apt-get update \
  && apt-get install --yes --no-install-recommends openjdk-17-jre-headless \
