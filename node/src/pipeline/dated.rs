@@ -15,8 +15,8 @@ const EARLIER_MAX: usize = 2;
 pub(super) struct Dated {
     /// Topics that may hold copies of the frames on this node.
     pub(super) read: BTreeSet<String>,
-    /// Topics whose end offsets are fetched and sent with every ack. They cover more time than any successor reads: in a
-    /// topic that no ack has named, it would mistake old records for new ones, and repeats for their copies.
+    /// Topics whose end offsets are fetched and sent with every ack. They cover more time than any successor reads: in
+    /// a topic that no ack has named, it would mistake old records for new ones, and repeats for their copies.
     pub(super) known: BTreeSet<String>,
 }
 

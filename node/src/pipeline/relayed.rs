@@ -23,8 +23,8 @@ pub(super) enum Relay {
 /// This node's end of a session.
 pub(super) struct Open<In, Out> {
     session: Session<In, Out>,
-    /// A message that did not fit; no more are taken from the writer until it is sent. Like messages in flight, it is lost
-    /// if the session ends.
+    /// A message that did not fit; no more are taken from the writer until it is sent. Like messages in flight, it is
+    /// lost if the session ends.
     held: Option<Out>,
 }
 

@@ -274,8 +274,8 @@ impl Unknown {
         if !ends.keys().any(|partition| acked.contains_key(partition)) {
             return Self::Last;
         }
-        // The owner's ack named every partition that existed then. Records written since to a new partition (for example,
-        // the first dead letter) are at its end.
+        // The owner's ack named every partition that existed then. Records written since to a new partition (for
+        // example, the first dead letter) are at its end.
         let recent = |end: i64| (end - RECENT_RECORDS as i64).max(0);
         let from = ends
             .iter()

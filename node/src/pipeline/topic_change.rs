@@ -1,14 +1,14 @@
-//! Which topic a stream's offsets belong to, so that a takeover or a recovery reads the right one after `kafka.topic` has changed
-//! (docs/adr/0014). `tails` labels the offsets that it finds; they travel to the standby with every ack; `members` translates them
-//! before they are used. Pure.
+//! Which topic a stream's offsets belong to, so that a takeover or a recovery reads the right one after `kafka.topic`
+//! has changed (docs/adr/0014). `tails` labels the offsets that it finds; they travel to the standby with every ack;
+//! `members` translates them before they are used. Pure.
 
 use twinfeed_writer::{Offsets, TailFrom};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::kafka::Target;
 
-/// The entry of [`Offsets`] that holds a hash of the stream's own topic. No partition has this number, so a node that does not know
-/// the label never reads from it. Sent between nodes: never change the number or the hash.
+/// The entry of [`Offsets`] that holds a hash of the stream's own topic. No partition has this number, so a node that
+/// does not know the label never reads from it. Sent between nodes: never change the number or the hash.
 const LABEL: i32 = i32::MAX;
 
 fn hash(topic: &str) -> i64 {
@@ -24,8 +24,8 @@ pub(super) fn is_labelled(offsets: &Offsets, topic: &str) -> bool {
     offsets.get(&LABEL) == Some(&hash(topic))
 }
 
-/// Removes the label from `tail_from`, and makes its offsets valid for the target to read. That is `target`, unless the stream's last
-/// records may be in the topics of `former`: then the returned one, which includes both.
+/// Removes the label from `tail_from`, and makes its offsets valid for the target to read. That is `target`, unless the
+/// stream's last records may be in the topics of `former`: then the returned one, which includes both.
 pub(super) fn translate(tail_from: &mut TailFrom, target: &Target, former: Option<&Target>) -> Option<Target> {
     let (TailFrom::Offsets(known) | TailFrom::Recent(known)) = tail_from else { return None };
     let label = known.remove(&LABEL);

@@ -1,5 +1,6 @@
-//! Spill files, in which streams keep their Kafka backlog: `spill/STREAM/SEGMENT` in the data directory (docs/adr/0031).
-//! `pipeline` forwards its writers' requests, and `worker` triggers the removal of unused files. Contents are opaque here.
+//! Spill files, in which streams keep their Kafka backlog: `spill/STREAM/SEGMENT` in the data directory
+//! (docs/adr/0031). `pipeline` forwards its writers' requests, and `worker` triggers the removal of unused files.
+//! Contents are opaque here.
 //!
 //! One thread runs all requests in order, so a read sees earlier appends, and a hanging disk blocks no writer.
 

@@ -1,4 +1,4 @@
-//! What a writer tells of itself: its report, and one event for every transition that an operator would ask about later.
+//! Reporting for one stream: its status report, and an event for every transition that matters to an operator.
 //!
 //! Events have stable kinds (docs/operations.md). Metrics, status and pages are derived from the report; nothing else is.
 
@@ -32,11 +32,11 @@ use crate::{
     words::{self, between, describe, same_but_for_figures, subscription},
 };
 
-/// A refusal that lasts this long is a failure. librdkafka itself waits 3 s for a topic that it has known.
+/// Time after which a continuous refusal by Kafka is a failure. librdkafka itself waits 3 s for a known topic.
 const REFUSED_MS_MAX: u64 = 3_000;
 const QUANTILES_EVERY_MS: u64 = 500;
-/// A feed that has spoken is idle after so long a silence. Any feed is silent between two messages, and an idle stream is moved without
-/// waiting for its lines to be matched.
+/// Silence after which a feed that has delivered counts as idle. It must exceed the usual pause between messages,
+/// because an idle stream is moved without waiting for its subscriptions to be aligned.
 const IDLE_AFTER_MS: u64 = 2_000;
 
 #[derive(Debug)]
@@ -50,33 +50,33 @@ pub(crate) struct Account {
     rate: Rate,
     stall: Stall,
     was_live: bool,
-    /// When the own line last brought something, in whatever role.
+    /// When this node's subscription last delivered a frame, in any role.
     heard_at_ms: Option<u64>,
-    /// Since when Kafka has refused, without a pause, what only an operator can change.
+    /// Since when Kafka has continuously returned errors that only an operator can fix.
     refused_since_ms: Option<u64>,
     apart: Apart,
     kafka_failed: Option<String>,
     feed_failed: Option<String>,
     dropped: Summed,
-    /// What a standby had no room for and its owner has yet to write, for one event after the other; and when all that is still open was
-    /// read, milliseconds since 1970.
+    /// Messages that a standby dropped from its full buffer before the owner wrote them, summed per event; and the
+    /// receive times (Unix ms) spanned by all those that are still unconfirmed.
     let_go: Summed,
     let_go_ms: (u64, u64),
     spilling: Spilling,
     oversize: Summed,
-    /// Messages that transforms or converters failed with, and what was wrong with the first.
+    /// Messages that failed in a transform or converter, with the first error.
     failed: Summed,
-    /// Why a takeover was begun, and when; until it is done.
+    /// The reason and start time of a takeover in progress.
     takeover: Option<(FailoverReason, u64)>,
-    /// How every tenure's counts begin.
+    /// The initial counters for each new role or epoch.
     untouched: Tally,
 }
 
-/// Whether Kafka refuses the stream, so that it writes nothing with others.
+/// Quarantine state: a stream that Kafka refuses is not written together with others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Apart {
     No,
-    /// It has no others.
+    /// Quarantined, and the writer has no other streams.
     Alone,
     FromOthers,
 }
@@ -120,8 +120,8 @@ impl Account {
         }
     }
 
-    /// Counts go on under the new texts and limits. Nothing is said under the new revision that was true of the former connection
-    /// alone: whoever reads it would count on a standby that begins anew.
+    /// Applies new settings and keeps the counters. State that described the former connection is reset: under the new
+    /// revision, a reader of the report would otherwise rely on a standby that is reconnecting.
     pub(crate) fn configure(&mut self, settings: &Settings) {
         self.report.subscription = SubscriptionReport::default();
         (self.report.redundant, self.report.covered) = (false, false);
@@ -157,7 +157,7 @@ impl Account {
 
     // --- roles -----------------------------------------------------------------------------------------------------
 
-    /// Counts, rate and latency are of one tenure: a standby's frames are no owner's.
+    /// Sets the role and epoch. A change resets counters, rate and latency: a standby's frames are not an owner's.
     pub(crate) fn role(&mut self, (role, epoch): (Role, Epoch)) {
         if (self.report.role, self.report.epoch) != (role, epoch) {
             self.report = WriterReport {
@@ -193,8 +193,8 @@ impl Account {
         self.report.revision = revision;
     }
 
-    /// What is of the stream at this node, whatever its role: a gap is mostly reported where a tenure begins, and one that ends with
-    /// it would be seen by no scrape.
+    /// Returns the counters that survive a change of role or epoch. Gaps are mostly reported around such a change, and
+    /// a counter that was reset with it could be missed by every scrape.
     fn lasting(&self) -> Tally {
         let Tally { gap_events, gap_messages, last_gap_at_ms, fenced, .. } = *self.report.tally;
         Tally { gap_events, gap_messages, last_gap_at_ms, fenced, ..self.untouched.clone() }
@@ -204,9 +204,9 @@ impl Account {
         self.takeover = Some((reason, now.us));
         self.report.epoch = epoch;
         let message = if redundant {
-            "taking over; everything the former owner had is here or in the topic".to_owned()
+            "taking over; every message that the former owner had is on this node or in the topic".to_owned()
         } else {
-            "taking over before the subscriptions were aligned: messages around this moment may be lost or doubled"
+            "taking over before the subscriptions were aligned: messages around this time may be lost or duplicated"
                 .to_owned()
         };
         self.event("takeover.started", message, &[("redundant", redundant.to_string())], now);
@@ -238,7 +238,7 @@ impl Account {
 
     pub(crate) fn live(&mut self, epoch: Epoch, (tail_records, replayed): (usize, usize), now: Now) {
         if self.is_apart() {
-            // Its topic can be read: whether it can be written, the next commit says.
+            // The topic is readable; only the next commit shows whether it is writable.
             return;
         }
         let is_takeover = self.takeover.is_some();
@@ -246,7 +246,7 @@ impl Account {
         let kind = if self.was_live { "writer.recovered" } else { "writer.live" };
         self.was_live = true;
         let text =
-            format!("producer open at epoch {epoch}; {tail_records} records read back, {replayed} frames to write");
+            format!("producer ready at epoch {epoch}; {tail_records} records read back, {replayed} frames to write");
         let mut attributes = vec![("tail_records", tail_records.to_string()), ("replayed", replayed.to_string())];
         if let Some(Takeover { reason, seconds }) = self.report.tally.takeover.filter(|_| is_takeover) {
             attributes.push(("takeover_ms", format!("{:.0}", seconds * 1e3)));
@@ -267,7 +267,7 @@ impl Account {
         }
     }
 
-    /// Something of it is in the topic, or could be: whatever was the matter with that is over.
+    /// Ends any trouble or quarantine, once the stream's records have been committed or could be.
     pub(crate) fn delivers_again(&mut self, now: Now) {
         let was_apart = std::mem::replace(&mut self.apart, Apart::No);
         if was_apart == Apart::No && self.report.trouble.is_none() {
@@ -276,8 +276,8 @@ impl Account {
         self.delivers(now);
         self.was_live = true;
         let (kind, text) = match was_apart {
-            Apart::FromOthers => ("stream.back", "Kafka takes it again: it is written with its writer's other streams"),
-            Apart::Alone | Apart::No => ("writer.recovered", "Kafka takes it again"),
+            Apart::FromOthers => ("stream.back", "Kafka accepts the stream again; its quarantine has ended"),
+            Apart::Alone | Apart::No => ("writer.recovered", "Kafka accepts the stream again"),
         };
         self.event(kind, text.to_owned(), &[], now);
     }
@@ -290,14 +290,14 @@ impl Account {
         self.apart != Apart::No
     }
 
-    /// Kafka refuses this stream, or does not let its topic be read.
+    /// Quarantines the stream: Kafka refuses its records, or its topic cannot be read.
     pub(crate) fn set_apart(&mut self, failure: &Failure, has_others: bool, now: Now) {
         self.report.delivering = false;
         let apart = if has_others { Apart::FromOthers } else { Apart::Alone };
         if std::mem::replace(&mut self.apart, apart) != apart && has_others {
             let text = format!(
-                "{}; it is set apart, so that its writer's other streams go on, and tried again alone; what the feed sends is kept up to \
-                 the buffer's limit",
+                "{}; the stream is quarantined and retried separately, so that the writer's other streams continue; incoming \
+                 messages are kept up to the buffer limit",
                 failure.text
             );
             self.event("stream.apart", text, &[], now);
@@ -308,32 +308,32 @@ impl Account {
 
     pub(crate) fn fenced(&mut self, epoch: Epoch, now: Now) {
         self.report.delivering = false;
-        self.event("fenced", format!("epoch {epoch} is not this node's any more; nothing more is written"), &[], now);
+        self.event("fenced", format!("this node no longer owns epoch {epoch} and has stopped writing"), &[], now);
     }
 
     pub(crate) fn write_failed(&mut self, epoch: Epoch, failure: &Failure, now: Now) {
         self.report.delivering = false;
         self.report.tally.fenced += u64::from(failure.remedy == Remedy::Fenced);
         self.cannot_write(failure, now);
-        let next = if failure.undone { "it is written again" } else { "the producer is opened anew" };
+        let next = if failure.undone { "retrying the write" } else { "reinitialising the producer" };
         let text = format!("epoch {epoch}: {}; {next}", failure.text);
         self.event("writer.interrupted", text, &[], now);
     }
 
     pub(crate) fn timestamps_refused(&mut self, now: Now) {
-        let text = "Kafka refuses the time at which messages were read: a clock is wrong, of a node or of Kafka's; records \
-                    get a timestamp that it takes, their header keeps what the node's clock said";
+        let text = "Kafka rejects the receive time as a timestamp: the clock of a node or a broker is wrong; records \
+                    get a timestamp that Kafka accepts, and their header keeps the receive time";
         self.event("timestamps.refused", text.to_owned(), &[], now);
     }
 
-    /// A record that Kafka will never take is left out, so that one message cannot stop a stream.
+    /// Counts a record that Kafka will never accept. It is skipped, so that one message cannot stop a stream.
     pub(crate) fn left_out(&mut self, record: &OutRecord) {
         self.report.tally.gap_messages += 1;
         self.report.tally.dropped[DropReason::Oversize as usize] += 1;
         self.oversize.add_one(record.received_at_ns);
     }
 
-    /// Some of these became no record. They are not lost: the configuration asks for it.
+    /// Counts messages that produced no record. They are not a gap: the configuration asks for this.
     pub(crate) fn unwritten(&mut self, unwritten: &Unwritten) {
         let Unwritten { filtered, failed, set_aside, read_ms, why } = unwritten;
         self.report.records_committed -= filtered + failed;
@@ -345,8 +345,8 @@ impl Account {
         }
     }
 
-    /// A write or an opening failed. What Kafka goes on refusing (a deleted topic, a right taken away) is a failure for
-    /// an operator; a moment of it is not, as a broker that has just started may not know a topic yet.
+    /// Reports a failed write or producer initialisation. A lasting refusal (a deleted topic, a revoked ACL) marks the
+    /// stream as failed; a brief one does not, as a broker that has just started may not know a topic yet.
     pub(crate) fn cannot_write(&mut self, failure: &Failure, now: Now) {
         self.trouble(&failure.text, now);
         if failure.remedy != Remedy::Operator {
@@ -355,7 +355,7 @@ impl Account {
         }
         let since_ms = *self.refused_since_ms.get_or_insert(now.ms());
         if self.kafka_failed.is_none() && now.ms().saturating_sub(since_ms) >= REFUSED_MS_MAX {
-            let text = format!("{}; what the feed sends is kept up to the buffer's limit", failure.text);
+            let text = format!("{}; incoming messages are kept up to the buffer limit", failure.text);
             self.event("writer.failed", text, &[], now);
             self.kafka_failed = Some(failure.text.clone());
             self.settle_failure();
@@ -366,7 +366,7 @@ impl Account {
         self.report.failed = self.kafka_failed.clone().or_else(|| self.feed_failed.clone());
     }
 
-    /// Present trouble that may pass. The same again with other figures is no news.
+    /// Reports a problem that may be transient. A text that differs only in its numbers emits no new event.
     pub(crate) fn trouble(&mut self, text: &str, now: Now) {
         if !self.report.trouble.as_ref().is_some_and(|known| same_but_for_figures(known, text)) {
             self.event("writer.trouble", text.to_owned(), &[], now);
@@ -389,38 +389,33 @@ impl Account {
 
     pub(crate) fn connect_failed(&mut self, kind: EndKind, (reason, attempt): (&str, u32), retry_in_ms: u64, now: Now) {
         self.report.tally.reconnects[kind as usize] += 1;
-        // The first and every tenth: a feed that is down for an hour must not flood the log.
+        // Only the first and every tenth attempt: a feed that is down for an hour must not flood the log.
         if attempt == 1 || attempt.is_multiple_of(10) {
             let text = format!("attempt {attempt}: {reason}; next in {retry_in_ms} ms");
             self.event("subscription.refused", text, &[], now);
         }
     }
 
-    /// The session is over: the connector has failed, whatever its twin does.
+    /// Marks the connector as failed: this subscription has stopped reconnecting, whatever the other one does.
     pub(crate) fn gave_up(&mut self, reason: &str, now: Now) {
         self.event("subscription.gave_up", reason.to_owned(), &[], now);
         self.feed_failed = Some(format!("the subscription gave up: {reason}"));
         self.settle_failure();
     }
 
-    /// Whether the server lets both lines in.
+    /// Reports whether the feed server allows both subscriptions at once.
     pub(crate) fn judged(&mut self, verdict: Verdict, now: Now) {
         let (kind, text) = words::judged(verdict);
         self.event(kind, text.to_owned(), &[], now);
     }
 
     pub(crate) fn standby_joined(&mut self, now: Now) {
-        self.event("standby.joined", "a standby relays its subscription".to_owned(), &[], now);
+        self.event("standby.joined", "a standby is relaying its subscription".to_owned(), &[], now);
     }
 
-    /// A relay session is over. One that never stood is no event: an owner that is still opening refuses a few.
+    /// Reports the end of an established relay session. Refusals by an owner that is still initialising are no event.
     pub(crate) fn relay_broken(&mut self, why: &str, now: Now) {
-        self.event(
-            "relay.broken",
-            format!("the relay between owner and standby ended: {why}; it is reopened"),
-            &[],
-            now,
-        );
+        self.event("relay.broken", format!("the relay between owner and standby ended: {why}; reconnecting"), &[], now);
     }
 
     fn say_sums(&mut self, now: Now) {
@@ -429,8 +424,8 @@ impl Account {
             self.count_gap(now);
             let when = between(from_ms, to_ms);
             let text = format!(
-                "{records} messages read {when} are larger than Kafka takes and \
-                 were left out: raise max.message.bytes of the topic, or lower twinfeed.websocket.message.bytes.max"
+                "{records} messages read {when} exceed Kafka's size limit and \
+                 were skipped: raise max.message.bytes of the topic, or lower twinfeed.websocket.message.bytes.max"
             );
             let [from, to] = bounds(from_ms, to_ms);
             self.event("record.rejected", text, &[("records", records.to_string()), from, to], now);
@@ -470,7 +465,7 @@ impl Account {
             let (kind, text) = if covered {
                 (
                     "redundant",
-                    "both subscriptions aligned and committed: a fault of either loses nothing that both deliver"
+                    "both subscriptions are aligned and committed: if either fails, no message that both deliver is lost"
                         .to_owned(),
                 )
             } else {
@@ -491,7 +486,7 @@ impl Account {
         self.report.tally.merge = status;
     }
 
-    /// What differs is kept in the report; its messages never are in events, as those are logged.
+    /// Puts the comparison in the report. Events never include sample messages, because events are logged.
     pub(crate) fn differing(&mut self, differences: &mut Differences, now: Now) {
         self.report.comparison = differences.comparison().cloned();
         if let Some(news) = differences.news(self.report.lines.unmatched_ms, now.ms()) {
@@ -504,20 +499,21 @@ impl Account {
 
     fn risk(&self, status: &MergeStatus) -> String {
         let lacks = match (status.own_behind_since_ms, status.standby_behind_since_ms) {
-            (Some(_), _) => "the owner's line lacks what the standby's delivers",
-            (None, Some(_)) => "the standby's line lacks what the owner's delivers",
+            (Some(_), _) => "the owner's subscription is behind the standby's",
+            (None, Some(_)) => "the standby's subscription is behind the owner's",
             (None, None) if status.own_aligned && status.standby_aligned && self.report.standby.is_some() => {
                 "each subscription has messages that the other lacks, or the standby's are not committed yet"
             }
-            (None, None) if !status.own_aligned => "the owner's line is down or not matched yet",
-            (None, None) if self.report.standby.is_none() => "no standby relays its line",
-            (None, None) => "the standby's line is down or not matched yet",
+            (None, None) if !status.own_aligned => "the owner's subscription is down or not aligned yet",
+            (None, None) if self.report.standby.is_none() => "no standby is relaying its subscription",
+            (None, None) => "the standby's subscription is down or not aligned yet",
         };
-        format!("{lacks}: a fault of the other would lose data until both keep up again")
+        format!("{lacks}: another fault would lose data until both subscriptions keep up again")
     }
 
-    /// A stream that is refused, or has failed, does not count as stalled: another node would be refused too, and the takeover would
-    /// leave only one copy of the backlog. Neither does one that is set apart from others, which would have to move with it.
+    /// A stream that is refused, or has failed, does not count as stalled: another node would be refused too, and the
+    /// takeover would leave only one copy of the backlog. Neither does one that is quarantined from others, which would
+    /// have to move with it.
     fn stalled(&mut self, waiting: bool, now: Now) {
         let is_refused = self.is_apart() && self.refused_since_ms.is_some();
         let is_own_fault = is_refused || self.report.failed.is_some() || self.apart == Apart::FromOthers;
@@ -541,13 +537,13 @@ impl Account {
         self.report.tally.held_bytes = retention.bytes() as u64;
     }
 
-    /// Some twenty times a second, after the phase has been looked at.
+    /// Updates the report on each tick (about 20 per second), after the phase has been checked.
     pub(crate) fn look(&mut self, subscription: &SubscriptionReport, kafka_connected: bool, now: Now) {
         self.say_sums(now);
         self.rate.sample(now.ms(), self.report.records_committed);
         self.report.records_per_second = self.rate.per_second();
         self.latency.turn(now.ms());
-        // To work them out costs more than all the rest here.
+        // Computing quantiles costs more than the rest of this function.
         if self.report.latency_p50_ms == 0.0 || now.ms().saturating_sub(self.quantiles_at_ms) >= QUANTILES_EVERY_MS {
             self.quantiles_at_ms = now.ms();
             [self.report.latency_p50_ms, self.report.latency_p99_ms] = self.latency.quantiles_ms([0.5, 0.99]);

@@ -1,7 +1,8 @@
-//! What differs between two lines that should carry the same messages: pairs of messages that are most alike, the places at
-//! which they differ, and what would make them equal.
+//! Compares two subscriptions that should carry the same messages: finds the most similar pairs of messages, the fields
+//! in which they differ, and the setting that would make them equal.
 //!
-//! Pure, and for people only: nothing that is written rests on it. `lines` chooses the messages; the admin API shows the result.
+//! Pure, and only a diagnostic: nothing that is written depends on it. `differences` chooses the messages; the admin
+//! API shows the result.
 
 mod leaves;
 
@@ -11,84 +12,83 @@ use twinfeed_dedup::{Fingerprint, FrameKind, Identity};
 
 use leaves::Leaves;
 
-/// Pairs that are shown, and bytes of each message.
+/// Maximum number of pairs shown, and bytes shown of each message.
 const PAIRS_MAX: usize = 5;
 const SHOWN_BYTES_MAX: usize = 400;
-/// Places that are named, bytes of each, and how many of them the advice repeats.
+/// Maximum number of JSON pointers reported, bytes of each, and number of them repeated in the advice.
 const POINTERS_MAX: usize = 32;
 const POINTER_BYTES_MAX: usize = 100;
 const POINTERS_ADVISED: usize = 3;
-/// Messages looked at: each of a few is held against many, as the other line may be ahead or late.
+/// Sample sizes. A few messages of one subscription are each compared with many of the other, which may be ahead or behind.
 pub(crate) const FEW_MAX: usize = 8;
 pub(crate) const MANY_MAX: usize = 256;
-/// Bytes of one message, and of all of one line, that are looked at: a comparison is made between two batches, and takes a
-/// millisecond or two.
+/// Bytes examined per message and per subscription. A comparison runs between two batches, and these limits keep it to
+/// a millisecond or two.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 * 1024;
 const LINE_BYTES_MAX: usize = 128 * 1024;
-/// Texts are of one kind from this part of equal bytes at their ends on, in percent.
+/// Non-JSON messages are of one kind if their common prefix and suffix make up at least this percentage.
 const ALIKE_PERCENT_MIN: usize = 50;
 
-/// How the messages that are compared were chosen.
+/// How the compared messages were chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Chosen {
-    /// The newest of two lines that could not be matched: the same message may be among those of either.
+    /// The newest messages of two subscriptions that could not be aligned. Both samples may hold the same message.
     Newest,
-    /// Those that one line alone has delivered, of two that are matched.
+    /// The unmatched messages of two aligned subscriptions.
     Alone,
 }
 
-/// What differs between two lines.
+/// The differences between two subscriptions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 pub struct Comparison {
-    /// Whether there is something that differs.
+    /// True if a difference was found.
     pub differs: bool,
     /// JSON pointers at which the messages of every pair differ.
     pub pointers: Vec<String>,
-    /// Messages of the owner's and of the standby's line, most alike first; one of them is empty where nothing is alike.
+    /// Pairs of an owner's and a standby's message, most similar first. One half is empty if there is no counterpart.
     pub pairs: Vec<(String, String)>,
-    /// What was found, and what to do about it.
+    /// The finding and the suggested remedy.
     pub advice: String,
 }
 
 impl Comparison {
-    /// What was found, without the messages that show it.
+    /// Returns a copy without the sample messages.
     pub fn without_samples(&self) -> Self {
         Self { pairs: Vec::new(), ..self.clone() }
     }
 }
 
-/// Two messages that are most alike, by their places in the two lists.
+/// Two most similar messages, by their indices in the two lists.
 #[derive(Debug, Clone)]
 struct Pair {
     few: usize,
     many: usize,
-    /// Where they differ; empty for what is not JSON, too.
+    /// JSON pointers at which they differ. Empty for messages that are not JSON.
     differing: Vec<String>,
-    /// Equal places, in percent of all; of texts, equal bytes.
+    /// Percentage of equal values, or of equal bytes for messages that are not JSON.
     alike_percent: usize,
-    /// Both have something that no other message has: these are two copies of one message.
+    /// Both have a value that no other message has, so they are copies of one message.
     is_same_message: bool,
 }
 
-/// What to do about fields that differ and should not matter.
-const LEAVE_OUT: &str =
-    "twinfeed.dedup.mode=fields leaves out of the comparison what twinfeed.dedup.fields.exclude names";
+/// Advice for fields that differ but should not matter.
+const LEAVE_OUT: &str = "set twinfeed.dedup.mode=fields and list these fields in twinfeed.dedup.fields.exclude";
 
-/// One message, as far as it is looked at.
+/// One message, truncated to the examined length.
 struct Sample<'a> {
     bytes: &'a [u8],
     fingerprint: Fingerprint,
     leaves: Option<Leaves<'a>>,
 }
 
-/// Compares messages of the owner's line with messages of the standby's, oldest first. What the identity does not regard makes no
-/// difference.
+/// Compares messages of the owner's subscription with messages of the standby's, both oldest first. Fields that
+/// `identity` excludes are ignored.
 pub fn compare((own, standby): (&[Bytes], &[Bytes]), identity: &Identity, chosen: Chosen) -> Comparison {
     let swapped = standby.len() < own.len();
     let (few, many) = if swapped { (standby, own) } else { (own, standby) };
     let (few, many) = (samples(few, identity, FEW_MAX), samples(many, identity, MANY_MAX));
     if many.is_empty() {
-        return agreeing("neither line has delivered anything that could be compared");
+        return agreeing("neither subscription has delivered any messages to compare");
     }
     if few.is_empty() {
         let whose = if swapped { "primary" } else { "secondary" };
@@ -98,14 +98,14 @@ pub fn compare((own, standby): (&[Bytes], &[Bytes]), identity: &Identity, chosen
     let same = pairs.iter().filter(|pair| few[pair.few].fingerprint == many[pair.many].fingerprint).count();
     if chosen == Chosen::Newest && same > 0 && same == pairs.len() && same * 2 > few.len() {
         return agreeing(
-            "the newest messages of the one line are the same on the other, only their places are not matched yet: a feed that \
-             repeats itself takes long, one without any unique message is never matched, and a line that leaves messages out is \
-             only found to do so once it is",
+            "the newest messages are the same on both subscriptions, which are not aligned yet: a repetitive feed aligns \
+             slowly, one without any unique message never aligns, and skipped messages are only detected after \
+             alignment",
         );
     }
     pairs.retain(|pair| few[pair.few].fingerprint != many[pair.many].fingerprint);
     pairs.sort_by_key(|pair| (!pair.is_same_message, std::cmp::Reverse(pair.alike_percent)));
-    // Copies of one message say what differs; what only looks like them says less.
+    // Copies of one message show the real differences; merely similar messages are less informative.
     if pairs.first().is_some_and(|pair| pair.is_same_message) {
         pairs.retain(|pair| pair.is_same_message);
     }
@@ -139,9 +139,8 @@ fn one_sided(whose: &str, many: &[Sample<'_>], owners: bool) -> Comparison {
         if owners { (text, String::new()) } else { (String::new(), text) }
     };
     let advice = format!(
-        "only the {whose} line has delivered messages that the other lacks: the other one leaves some out (conflation, \
-         losses, a subscription that lacks a channel), or these are said to this connection alone; the topic holds all of \
-         them"
+        "only the {whose} subscription has delivered messages that the other lacks: either the other skips some (conflation, \
+         losses, a missing channel), or they are sent to this connection only; the topic holds all of them"
     );
     Comparison {
         differs: true,
@@ -153,21 +152,21 @@ fn one_sided(whose: &str, many: &[Sample<'_>], owners: bool) -> Comparison {
 
 fn partly(same: usize, of: usize) -> String {
     format!(
-        "of the {of} messages that were held against the other line's {same} are the same there: one line leaves some out \
-         (conflation, losses, a subscription that lacks a channel), has not delivered them yet, or gets messages for itself \
-         alone; do both URLs carry the same channels?"
+        "{same} of {of} compared messages are the same on the other subscription: one subscription skips some \
+         (conflation, losses, a missing channel), has not delivered them yet, or receives connection-specific \
+         messages; check that both URLs carry the same channels"
     )
 }
 
 fn strangers(chosen: Chosen) -> &'static str {
     match chosen {
         Chosen::Newest => {
-            "the two URLs seem to carry different feeds: no message of one line is built like one of the other; compare \
-             websocket.url, twinfeed.websocket.secondary.url and what each server makes of the subscription messages"
+            "the two URLs seem to carry different feeds: no message of one subscription has the structure of one of the other; \
+             compare websocket.url, twinfeed.websocket.secondary.url and how each server handles the subscription messages"
         }
         Chosen::Alone => {
-            "each line delivers messages of its own that have nothing like them on the other: do both URLs carry the same \
-             channels? The topic holds all of them"
+            "each subscription delivers messages with no counterpart on the other; the topic holds all of them; check that \
+             both URLs carry the same channels"
         }
     }
 }
@@ -176,32 +175,32 @@ fn advice(pairs: &[Pair], pointers: &[String], (is_json, is_by_bytes, chosen): (
     let places = places(pointers);
     match chosen {
         _ if !is_json => {
-            "the lines carry messages of one kind that differ as the samples show, and are not JSON, so that no \
-             part of them can be left out of the comparison: ask the feed for messages that are equal on every \
-             connection, or run one line: twinfeed.redundancy=single"
+            "the subscriptions carry messages of one kind that differ as the samples show, and are not JSON, so no field \
+             can be excluded from the comparison: request messages that are equal on every connection, or use one \
+             subscription: twinfeed.redundancy=single"
                 .to_owned()
         }
         _ if is_by_bytes && pairs.iter().all(|pair| pair.differing.is_empty()) => {
-            "the lines carry the same values, written differently (order of members, spaces): \
-             twinfeed.dedup.mode=fields compares values"
+            "the subscriptions carry the same values, formatted differently (member order, whitespace): \
+             set twinfeed.dedup.mode=fields to compare values"
                 .to_owned()
         }
         _ if pointers.is_empty() => {
-            "the lines carry messages of one kind, and no place differs in all of them: do both URLs \
-                                     carry the same feed, neither conflated?"
+            "the subscriptions carry messages of one kind, but no field differs in all of them: check that both URLs \
+             carry the same feed, and that neither is conflated"
                 .to_owned()
         }
         Chosen::Newest if pairs[0].is_same_message => {
-            format!("the lines carry the same messages but for {places}: {LEAVE_OUT}")
+            format!("the subscriptions carry the same messages except for {places}: {LEAVE_OUT}")
         }
         Chosen::Newest => format!(
-            "the lines carry messages of one kind that differ at {places}, and none that is surely the same: do both URLs \
-             carry the same feed? If each connection gets its own {places}: {LEAVE_OUT}"
+            "the subscriptions carry messages of one kind that differ at {places}, and no pair is certainly the same message: \
+             check that both URLs carry the same feed; if each connection gets its own {places}, {LEAVE_OUT}"
         ),
         Chosen::Alone => format!(
-            "each line has messages of its own, which differ at {places}: heartbeats and answers that each connection gets \
-             for itself do no harm, though those of both are in the topic; anything else means that the lines do not carry \
-             the same (conflation?); if nothing else differs, {LEAVE_OUT}"
+            "each subscription has unmatched messages, which differ at {places}: per-connection heartbeats and replies do no \
+             harm, though those of both are in the topic; anything else means that the subscriptions carry different data \
+             (perhaps conflated); if nothing else differs, {LEAVE_OUT}"
         ),
     }
 }
@@ -215,7 +214,7 @@ fn places(pointers: &[String]) -> String {
     }
 }
 
-/// The newest messages within the bounds, oldest first.
+/// Returns the newest messages within the limits, oldest first.
 fn samples<'a>(payloads: &'a [Bytes], identity: &Identity, messages_max: usize) -> Vec<Sample<'a>> {
     let mut bytes = 0;
     let newest =
@@ -233,7 +232,7 @@ fn samples<'a>(payloads: &'a [Bytes], identity: &Identity, messages_max: usize) 
     samples
 }
 
-/// Finds for each of the few the one of the many that is most like it; each is in one pair only.
+/// Pairs each of `few` with the most similar of `many`. No message is used twice.
 fn pairs(few: &[Sample<'_>], many: &[Sample<'_>], identity: &Identity) -> Vec<Pair> {
     let mut is_taken = vec![false; many.len()];
     let mut pairs = Vec::new();
@@ -241,7 +240,7 @@ fn pairs(few: &[Sample<'_>], many: &[Sample<'_>], identity: &Identity) -> Vec<Pa
     for (i, sample) in few.iter().enumerate() {
         let free = many.iter().enumerate().filter(|(j, _)| !is_taken[*j]);
         let alike = free.filter_map(|(j, other)| Some((alike_percent(sample, other)?, j)));
-        // Of equally good ones the first, so that what is in order stays so.
+        // Ties go to the first, which preserves the order of the messages.
         let Some((alike_percent, j)) = alike.max_by_key(|(percent, j)| (*percent, std::cmp::Reverse(*j))) else {
             continue;
         };
@@ -260,7 +259,7 @@ fn pairs(few: &[Sample<'_>], many: &[Sample<'_>], identity: &Identity) -> Vec<Pa
     pairs
 }
 
-/// How much of two messages is equal; `None` for two that are not of one kind.
+/// Returns the similarity of two messages in percent, or `None` if they are of different kinds.
 fn alike_percent(a: &Sample<'_>, b: &Sample<'_>) -> Option<usize> {
     match (&a.leaves, &b.leaves) {
         (Some(a), Some(b)) => a.is_like(b).then(|| a.equal_percent(b)),
@@ -276,7 +275,7 @@ fn equal_ends_percent(a: &[u8], b: &[u8]) -> usize {
     (start + end) * 100 / longer
 }
 
-/// Where all pairs differ.
+/// Returns the JSON pointers at which all pairs differ.
 fn common(pairs: &[Pair]) -> Vec<String> {
     let differing: Vec<_> =
         pairs.iter().map(|pair| &pair.differing).filter(|differing| !differing.is_empty()).collect();
@@ -288,12 +287,12 @@ fn oriented(few: String, many: String, swapped: bool) -> (String, String) {
     if swapped { (many, few) } else { (few, many) }
 }
 
-/// A message as it may stand in a terminal: what is no text in hexadecimal.
+/// Formats a message for a terminal; data that is not UTF-8 is shown in hexadecimal.
 fn show(bytes: &[u8]) -> String {
     let head = &bytes[..bytes.len().min(SHOWN_BYTES_MAX)];
     match std::str::from_utf8(bytes) {
         Ok(text) => printable(text, SHOWN_BYTES_MAX),
-        // A character that the bound has cut is no reason to take a text for something else.
+        // A character split by the length limit does not make the message binary.
         Err(error) if error.error_len().is_none() => {
             printable(&String::from_utf8_lossy(&bytes[..error.valid_up_to()]), SHOWN_BYTES_MAX)
         }
@@ -337,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_of_each_connection_is_named_however_far_the_lines_are_apart() {
+    fn a_per_connection_number_is_named_whatever_the_skew() {
         let found = compare_bytes(&trades(7, 100..116), &trades(8, 0..200), Chosen::Newest);
         assert!(found.differs);
         assert_eq!(found.pointers, ["/connection"]);
@@ -346,42 +345,44 @@ mod tests {
             assert_eq!(own.replace(r#""connection":7"#, r#""connection":8"#), *standby);
         }
         assert!(
-            found.advice.starts_with("the lines carry the same messages but for /connection: twinfeed.dedup.mode"),
+            found.advice.starts_with(
+                "the subscriptions carry the same messages except for /connection: set twinfeed.dedup.mode"
+            ),
             "{found:?}"
         );
         let reversed = compare_bytes(&trades(8, 0..200), &trades(7, 100..116), Chosen::Newest);
         assert_eq!(reversed.pointers, ["/connection"]);
-        assert!(reversed.pairs[0].0.contains(r#""connection":8"#), "the owner's stands first");
+        assert!(reversed.pairs[0].0.contains(r#""connection":8"#), "the owner's message comes first");
     }
 
     #[test]
-    fn what_is_left_out_already_is_no_difference() {
+    fn excluded_fields_are_not_differences() {
         let fields = |pointers: &[&str]| Identity::Fields(Fields::all_but(pointers).expect("pointers").into());
         let (own, standby) = (trades(7, 100..116), trades(8, 0..200));
         let found = compare((&own, &standby), &fields(&["/connection"]), Chosen::Newest);
-        assert!(!found.differs && found.advice.contains("the same on the other"), "{found:?}");
+        assert!(!found.differs && found.advice.contains("the same on both subscriptions"), "{found:?}");
         let found = compare((&own, &standby), &fields(&["/else"]), Chosen::Newest);
         assert_eq!(found.pointers, ["/connection"]);
     }
 
     #[test]
-    fn lines_too_far_apart_are_not_said_to_carry_the_same_messages() {
+    fn samples_that_do_not_overlap_are_not_reported_as_the_same_messages() {
         let found = compare_bytes(&trades(7, 1_000..1_016), &trades(8, 0..200), Chosen::Newest);
         assert!(found.differs && found.pointers.contains(&"/connection".to_owned()), "{found:?}");
-        assert!(found.advice.contains("none that is surely the same"), "an equal price is no proof: {found:?}");
+        assert!(found.advice.contains("no pair is certainly the same"), "an equal price is no proof: {found:?}");
     }
 
     #[test]
-    fn of_a_line_that_lacks_a_channel_some_messages_are_surely_the_same() {
+    fn a_subscription_that_lacks_a_channel_is_reported_as_partly_the_same() {
         let message = |n: u64| format!(r#"{{"channel":"c{}","n":{n}}}"#, n % 3);
         let lacking = line((0..24).filter(|n| n % 3 > 0).map(message));
         let found = compare_bytes(&line((16..24).map(message)), &lacking, Chosen::Newest);
         assert!(found.differs && found.pointers.is_empty(), "{found:?}");
-        assert!(found.advice.contains("are the same there: one line leaves some out"), "{found:?}");
+        assert!(found.advice.contains("the same on the other subscription: one subscription skips some"), "{found:?}");
     }
 
     #[test]
-    fn a_number_that_each_connection_counts_by_itself_is_named_too() {
+    fn a_per_connection_counter_is_named_too() {
         let of = |from: u64| {
             let message = |n: u64| format!(r#"{{"n":{},"id":{n},"text":"the same"}}"#, from + n);
             line((0..16).map(message))
@@ -405,16 +406,16 @@ mod tests {
     }
 
     #[test]
-    fn the_same_values_written_otherwise_are_called_that() {
+    fn equal_values_with_different_formatting_are_reported_as_such() {
         let own = line((0..4).map(|n| format!(r#"{{"a":{n},"b":2}}"#)));
         let standby = line((0..4).map(|n| format!(r#"{{"b": 2, "a": {n}}}"#)));
         let found = compare_bytes(&own, &standby, Chosen::Newest);
         assert!(found.differs && found.pointers.is_empty(), "{found:?}");
-        assert!(found.advice.contains("written differently"), "{found:?}");
+        assert!(found.advice.contains("formatted differently"), "{found:?}");
     }
 
     #[test]
-    fn messages_of_another_build_come_from_another_feed() {
+    fn messages_of_another_structure_are_reported_as_another_feed() {
         let book = line((0..4).map(|n| format!(r#"{{"bids":[[{n},1]],"asks":[]}}"#)));
         let found = compare_bytes(&trades(7, 0..4), &book, Chosen::Newest);
         assert!(found.differs && found.pointers.is_empty() && found.pairs.len() == 2, "{found:?}");
@@ -422,20 +423,20 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_agree_are_not_said_to_differ() {
+    fn subscriptions_that_agree_are_not_reported_as_different() {
         let found = compare_bytes(&trades(7, 3..11), &trades(7, 0..16), Chosen::Newest);
         assert_eq!((found.differs, found.pairs.len(), found.pointers.len()), (false, 0, 0), "{found:?}");
-        assert!(found.advice.contains("the same on the other"));
+        assert!(found.advice.contains("the same on both subscriptions"));
         assert!(!compare_bytes(&[], &[], Chosen::Alone).differs);
     }
 
     #[test]
-    fn what_one_line_alone_has_is_shown_on_its_side() {
+    fn unmatched_messages_are_shown_on_their_own_side() {
         let found = compare_bytes(&[], &trades(8, 0..3), Chosen::Alone);
-        assert!(found.differs && found.advice.starts_with("only the secondary line"), "{found:?}");
+        assert!(found.differs && found.advice.starts_with("only the secondary subscription"), "{found:?}");
         assert!(found.pairs.iter().all(|(own, standby)| own.is_empty() && standby.contains("BTC-USD")));
         let found = compare_bytes(&trades(7, 0..3), &[], Chosen::Alone);
-        assert!(found.advice.starts_with("only the primary line"), "{found:?}");
+        assert!(found.advice.starts_with("only the primary subscription"), "{found:?}");
         assert!(found.pairs.iter().all(|(own, standby)| standby.is_empty() && own.contains("BTC-USD")));
     }
 
@@ -448,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_paired_by_their_ends() {
+    fn non_json_messages_are_paired_by_prefix_and_suffix() {
         let of = |who: &str| line((0..4).map(|n| format!("T|{who}|BTC-USD|{n}|100.5|buy")));
         let found = compare_bytes(&of("17"), &of("18"), Chosen::Newest);
         assert!(found.differs && found.pointers.is_empty(), "{found:?}");
@@ -457,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_comes_the_result_is_small_and_printable() {
+    fn the_result_is_small_and_printable_for_any_input() {
         let deep = |who: u64| format!("{}{who}{}", "[".repeat(5_000), "]".repeat(5_000));
         let wide = |who: u64| {
             let members: Vec<_> = (0..3_000).map(|n| format!(r#""{}\n{n}":{who}"#, "k".repeat(200))).collect();

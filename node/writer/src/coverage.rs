@@ -1,8 +1,8 @@
 //! Gap bounds (rule 3): a gap lasts from the end of coverage until the subscription that is written next is known to be live.
 //!
-//! A preamble is not coverage: a connection may send a welcome seconds before its subscription takes effect. The gap is reported as soon
-//! as anything is known, ahead of the records that follow it, and extended by further events if the subscription turns out to have gone
-//! live later. Times are milliseconds since 1970. Pure.
+//! A preamble is not coverage: a connection may send a welcome seconds before its subscription takes effect. The gap is
+//! reported as soon as anything is known, ahead of the records that follow it, and extended by further events if the
+//! subscription turns out to have gone live later. Times are milliseconds since 1970. Pure.
 
 use twinfeed_dedup::{Frame, Shape, Side, SubscriptionId};
 
@@ -10,29 +10,29 @@ use crate::payload::Payload;
 
 /// A subscription that has delivered this many frames is live.
 pub(crate) const STARTUP_FRAMES: u64 = 32;
-/// One that has delivered fewer is assumed to be live after this time, unless a new kind of message comes before the second limit.
+/// One with fewer frames is assumed live after this time, unless a new kind of message arrives within `STARTUP_MS_MAX`.
 const SUBSCRIBE_MS: u64 = 4_000;
 const STARTUP_MS_MAX: u64 = 30_000;
-/// More frames than this within the first limit, all of one kind, are no heartbeats.
+/// More frames than this within `SUBSCRIBE_MS`, all of one kind, are data rather than heartbeats.
 const CONTROL_FRAMES_MAX: u64 = 5;
-/// A relay that is away for longer is given up.
+/// Maximum relay delay that is considered; a relay that is down for longer is given up.
 const RELAY_MS_MAX: u64 = 10_000;
-/// A second extension, and every later one, reaches this far beyond its frame, so that many new kinds make few events.
+/// Margin added to the second and later extensions of a gap, so that many new kinds of message cause few events.
 const EXTENSION_MS: u64 = 1_000;
 
-/// A time in which messages may be missing.
+/// A period in which messages may be missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Gap {
     pub(crate) from_ms: u64,
     pub(crate) to_ms: u64,
-    /// At most so many messages around it are written twice, where the subscriptions overlapped without being aligned.
+    /// Maximum number of messages duplicated around the gap, if the subscriptions overlapped without being aligned.
     pub(crate) duplicates_max: u64,
-    /// The subscription that is written after it, if it is known.
+    /// The subscription that is written after the gap, if known.
     pub(crate) subscription: Option<SubscriptionId>,
 }
 
 impl Gap {
-    /// Starts earlier by the time that a preamble may last.
+    /// Moves the start back by the maximum duration of a preamble.
     pub(crate) fn with_preamble(self) -> Self {
         Self { from_ms: self.from_ms.saturating_sub(SUBSCRIBE_MS), ..self }
     }
@@ -47,7 +47,7 @@ struct Startup {
     /// The index of the latest frame.
     frames: u64,
     kinds: Vec<Shape>,
-    /// When the latest new kind of message came. The live stream is one of the kinds, so it began no later.
+    /// When the latest new kind of message arrived. Live data is one of the kinds, so it began no later.
     live_ms: u64,
 }
 
@@ -56,13 +56,13 @@ struct Startup {
 struct OpenGap {
     /// The part that has not been reported; empty if it ends where it begins.
     rest: Gap,
-    /// Lacks what the former owner's subscription delivered, so its frames end nothing.
+    /// A subscription that lacks messages which the former owner's delivered; its frames do not end the gap.
     lacking: Option<SubscriptionId>,
     /// Some subscription has delivered a frame.
     is_answered: bool,
     /// The subscription that is written is past its preamble. If it ends before that, it has covered nothing.
     is_live: bool,
-    /// When a second subscription was aligned with it, by a silence. It counts as subscribed from then on.
+    /// When a second subscription was aligned with the written one by silence. That counts as subscribed from then on.
     aligned_ms: u64,
     /// A second subscription has delivered the same live messages, so the gap cannot grow.
     is_confirmed: bool,
@@ -73,13 +73,13 @@ struct OpenGap {
 pub(crate) struct Coverage {
     /// The latest subscription of each side.
     startups: [Option<Startup>; 2],
-    /// When the subscription before it received its last frame.
+    /// When each side's previous subscription received its last frame.
     ended_ms: [u64; 2],
     gap: Option<OpenGap>,
 }
 
 impl Coverage {
-    /// Coverage ended at `gap.from_ms`, and has not resumed before `gap.to_ms`.
+    /// Opens a gap: coverage ended at `gap.from_ms`, and has not resumed before `gap.to_ms`.
     pub(crate) fn open(&mut self, mut gap: Gap, lacking: Option<SubscriptionId>) {
         let mut events = 0;
         let goes_on = |open: &OpenGap| {
@@ -104,7 +104,7 @@ impl Coverage {
         subscription.into_iter().for_each(|id| self.written(id, gap.to_ms));
     }
 
-    /// When the last frame was received that reached the merge by `merged_ms`: a relayed frame reaches it later.
+    /// Returns the receive time of the last frame that reached the merge by `merged_ms`; relayed frames arrive with a delay.
     pub(crate) fn received_by(&self, merged_ms: u64) -> u64 {
         let last = self.startups.iter().flatten().map(|startup| startup.last_ms).chain(self.ended_ms);
         last.filter(|at_ms| (merged_ms.saturating_sub(RELAY_MS_MAX).max(1)..=merged_ms).contains(at_ms))
@@ -141,7 +141,7 @@ impl Coverage {
         }
     }
 
-    /// This subscription is being written. If it has delivered nothing, it is known to be subscribed at `now_ms`.
+    /// Notes that this subscription is being written. If it has delivered nothing, it is known to be subscribed at `now_ms`.
     #[inline]
     pub(crate) fn written(&mut self, id: SubscriptionId, now_ms: u64) {
         let Some(gap) = self.gap.as_mut().filter(|gap| gap.rest.subscription.is_none() && gap.lacking != Some(id))
@@ -154,8 +154,8 @@ impl Coverage {
         }
     }
 
-    /// Both subscriptions are aligned, `by_messages` or by a silence. The stream is about to be redundant, and a takeover then reports no
-    /// gap, so what is known of this one must be reported now.
+    /// Notes that both subscriptions are aligned, `by_messages` or by silence. The stream is about to be redundant, and
+    /// a takeover then reports no gap, so the known part of this gap must be reported now.
     pub(crate) fn aligned(&mut self, by_messages: bool, now_ms: u64) {
         if let Some(gap) = &mut self.gap {
             gap.is_confirmed |= by_messages;
@@ -163,7 +163,7 @@ impl Coverage {
         }
     }
 
-    /// The part of the gap that has become known since the last call.
+    /// Returns the part of the gap that has become known since the last call.
     pub(crate) fn take_gap(&mut self, now_ms: u64) -> Option<Gap> {
         let open = self.gap.as_mut()?;
         let startup = self.startups.iter().flatten().find(|startup| Some(startup.id) == open.rest.subscription);

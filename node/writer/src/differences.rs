@@ -1,7 +1,8 @@
-//! Watches what the two lines of an owner deliver, for as long as they are not matched or one of them has messages alone, so that
-//! an operator can be shown what differs. Nothing that is written rests on it.
+//! Samples an owner's two subscriptions while they are not aligned or have unmatched messages, to show an operator how
+//! they differ. Only a diagnostic: nothing that is written depends on it.
 //!
-//! Frames pass by here before the merge takes them. While the lines agree none is kept; else some hundred KiB at most.
+//! Frames pass through here before the merge. None is kept while the subscriptions agree; otherwise a few hundred KiB
+//! at most.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -13,29 +14,29 @@ use crate::{
     payload::Payload,
 };
 
-/// Joining lasts a second or two on most feeds; sooner there is nothing to explain.
+/// Time before sampling starts. Alignment takes a second or two on most feeds, so a shorter difference is normal.
 const STRANGE_MS_MIN: u64 = 5_000;
-/// The other line may be late by so much, and is given the time.
+/// Time allowed for the other subscription to deliver the sampled messages.
 const LATE_MS_MAX: u64 = 2_000;
-/// A slow feed is compared with what there is by then.
+/// Time after which a slow feed is compared with an incomplete sample.
 const PATIENCE_MS: u64 = 10_000;
-/// Between two comparisons.
+/// Minimum interval between comparisons.
 const COMPARED_EVERY_MS: u64 = 30_000;
-/// Lines that could not be matched for so long, or of which one has so much alone for so long, are told of. What one alone has
-/// counts for a minute, so a line that was silent once, for less than another, is not among them.
+/// Thresholds for an event: the time without alignment, or the share of unmatched messages and how long it has lasted.
+/// Unmatched messages count for a minute, so one silence of less than a minute stays below `ALONE_MS_MIN`.
 const UNMATCHED_MS_MIN: u64 = 30_000;
 const ALONE_PERCENT_MIN: u64 = 5;
 const ALONE_MS_MIN: u64 = 120_000;
-/// Between two events about the same.
+/// Minimum interval between events.
 const TOLD_EVERY_MS: u64 = 600_000;
-/// Messages of one line that may turn out to be its own, and bytes of what is kept in one list.
+/// Maximum number of messages per subscription that are kept as possibly unmatched, and maximum bytes per list.
 const CANDIDATES_MAX: usize = 64;
 const KEPT_BYTES_MAX: usize = 64 * 1024;
-/// By then the merge has said whether a message was alone.
+/// Time within which the merge has decided whether a message is unmatched.
 const CANDIDATE_MS_MAX: u64 = 15_000;
 const ALONE_MAX: usize = 16;
 
-/// What is known of the differences of two lines.
+/// The sampling state and the latest comparison of two subscriptions.
 #[derive(Debug, Default)]
 pub(crate) struct Differences {
     state: State,
@@ -49,19 +50,19 @@ pub(crate) struct Differences {
 enum State {
     #[default]
     Agreeing,
-    /// Too short a time for a question.
+    /// The subscriptions differ, but not yet for long enough to sample them.
     Strange { since_ms: u64 },
-    /// Some messages of the line that the other should be matched to.
+    /// Not aligned. Holds a sample of the side to which the other should align.
     Unmatched { reference: Side, recent: Recent },
-    /// By side: what one line alone has, or may have.
+    /// Aligned. Holds each side's unmatched and possibly unmatched messages.
     Differing(Box<[Lonely; 2]>),
 }
 
-/// Messages in a row, until there are enough.
+/// Consecutive messages, collected until the sample is full.
 #[derive(Debug, Default)]
 struct Recent {
     payloads: Vec<Bytes>,
-    /// When the first and the last were read, nanoseconds since 1970.
+    /// Receive times of the first and the last message, in Unix ns.
     read_ns: (u64, u64),
     first_ms: u64,
     last_ms: u64,
@@ -83,7 +84,7 @@ struct Candidate {
 }
 
 impl Differences {
-    /// A frame that the merge is about to take in.
+    /// Samples a frame that is about to enter the merge.
     #[inline]
     pub(crate) fn take_in(&mut self, side: Side, frame: &Frame<Payload>, now_ms: u64) {
         match &mut self.state {
@@ -101,7 +102,7 @@ impl Differences {
         }
     }
 
-    /// Some twenty times a second: looks whether the lines differ, and compares what was kept when it is time.
+    /// Checks on each tick whether the subscriptions differ, and compares the samples when that is due.
     pub(crate) fn look(&mut self, merge: &Merge<Payload>, identity: &Identity, now_ms: u64) {
         let status = merge.status();
         self.settle(&status, now_ms);
@@ -142,12 +143,12 @@ impl Differences {
         }
     }
 
-    /// What differs, if something does and it has been looked at.
+    /// Returns the latest comparison, if there is one.
     pub(crate) fn comparison(&self) -> Option<&Arc<Comparison>> {
         self.comparison.as_ref()
     }
 
-    /// What an operator should hear of now, if it has lasted.
+    /// Returns the comparison if the difference has lasted long enough for an event, and one is due.
     pub(crate) fn news(&mut self, unmatched_ms: u64, now_ms: u64) -> Option<Arc<Comparison>> {
         let comparison = self.comparison.as_ref().filter(|comparison| comparison.differs)?;
         let lasts = unmatched_ms >= UNMATCHED_MS_MIN
@@ -171,7 +172,7 @@ impl Differences {
             self.much_alone_since_ms = None;
         }
         if !own_joins && !standby_joins && alone.iter().all(|share| share.messages == 0) {
-            // When it was last told stays: lines that differ every other minute are one story.
+            // Keep the time of the last event: a difference that recurs every other minute is one problem.
             let told_at_ms = self.told_at_ms;
             *self = Self { told_at_ms, ..Self::default() };
             return;
@@ -185,7 +186,7 @@ impl Differences {
             self.state = State::Strange { since_ms };
             return;
         }
-        // Where both join, either is as good as the other.
+        // If both are joining, either can be the reference.
         let reference = if standby_joins { Side::Own } else { Side::Standby };
         match &self.state {
             State::Unmatched { reference: known, .. } if (own_joins || standby_joins) && *known == reference => {}
@@ -223,10 +224,10 @@ impl Recent {
 }
 
 impl Lonely {
-    /// A full list takes nothing: what leaves it makes room, so that it is a sample of some seconds, however quick the feed.
+    /// Keeps a candidate unless the list is full. Entries expire, so the sample spans some seconds at any message rate.
     fn take_in(&mut self, frame: &Frame<Payload>, now_ms: u64) {
         if !frame.payload.is_here() {
-            return; // a copy, so nobody has it alone
+            return; // a copy, so it cannot be unmatched
         }
         let bytes = frame.payload.bytes.len().min(MESSAGE_BYTES_MAX);
         if self.candidates.len() < CANDIDATES_MAX && self.candidate_bytes + bytes <= KEPT_BYTES_MAX {
@@ -236,7 +237,7 @@ impl Lonely {
         }
     }
 
-    /// The twin has delivered it: whether it was known here.
+    /// Removes a candidate that the other subscription has delivered too. Returns whether there was one.
     fn has_met(&mut self, fingerprint: Fingerprint) -> bool {
         self.take(fingerprint).is_some()
     }
@@ -248,7 +249,7 @@ impl Lonely {
         Some(payload)
     }
 
-    /// The merge says so.
+    /// Marks a candidate as unmatched, as decided by the merge.
     fn is_alone(&mut self, fingerprint: Fingerprint) {
         let Some(payload) = self.take(fingerprint) else { return };
         self.alone_bytes += payload.len();
@@ -264,12 +265,12 @@ impl Lonely {
     }
 }
 
-/// A copy: the original is a part of what was read from a socket at once, which would stay as a whole.
+/// Copies a payload. The original is a slice of a socket read buffer, and would keep all of that alive.
 fn kept(payload: &Bytes) -> Bytes {
     Bytes::copy_from_slice(&payload[..payload.len().min(MESSAGE_BYTES_MAX)])
 }
 
-/// The frames of a side that is joining that were read at about that time, oldest first.
+/// Returns the frames of a joining side that were received around the given time, oldest first.
 fn nearest(merge: &Merge<Payload>, side: Side, (from_ns, to_ns): (u64, u64)) -> Vec<Bytes> {
     let middle_ns = from_ns / 2 + to_ns / 2;
     let mut frames: Vec<_> = merge.samples(side, usize::MAX).map(|(_, payload)| payload).collect();
@@ -324,7 +325,7 @@ mod tests {
             self.merge.frame(frame, self.now_ms);
         }
 
-        /// A message each 50 ms, and what each line makes of it, the standby's 200 ms late.
+        /// Delivers a message every 50 ms, as `says` renders it for each side; the standby's side is 200 ms late.
         fn run(&mut self, seconds: u64, says: impl Fn(Side, u64) -> Vec<String>) {
             for _ in 0..seconds * 20 {
                 self.now_ms += 50;
@@ -352,13 +353,13 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_are_never_matched_are_compared_and_told_of_every_ten_minutes() {
+    fn subscriptions_that_never_align_are_compared_and_reported_every_ten_minutes() {
         let mut scene = Scene::new();
         let numbered = |side: Side, n: u64| vec![format!(r#"{{"connection":{},"seq":{n}}}"#, side as u64)];
         scene.run(29, numbered);
-        let comparison = scene.differences.comparison().expect("compared before anybody is told").clone();
+        let comparison = scene.differences.comparison().expect("compared before the first event").clone();
         assert_eq!((comparison.differs, comparison.pointers.as_slice()), (true, &["/connection".to_owned()][..]));
-        assert!(scene.told.is_empty(), "a slow join is no news");
+        assert!(scene.told.is_empty(), "slow alignment is not reported");
         scene.run(600, numbered);
         assert_eq!(scene.told.len(), 1);
         scene.run(60, numbered);
@@ -368,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn what_each_line_alone_has_is_found_among_what_both_have() {
+    fn unmatched_messages_of_each_side_are_found_among_the_shared_ones() {
         let mut scene = Scene::new();
         let beats = |side: Side, n: u64| {
             let mut texts = vec![trade(n)];
@@ -378,7 +379,7 @@ mod tests {
         };
         scene.run(70, beats);
         assert!(scene.merge.status().standby_aligned);
-        let comparison = scene.differences.comparison().expect("a tenth of the messages is alone");
+        let comparison = scene.differences.comparison().expect("a tenth of the messages are unmatched");
         assert!(comparison.pairs.iter().all(|(own, standby)| own.contains("beat") && standby.contains("beat")));
         assert_eq!(comparison.pointers, ["/who"], "{comparison:?}");
         scene.run(60, beats);
@@ -388,17 +389,17 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_leaves_messages_out_is_shown_one_sided_and_a_small_share_is_no_news() {
+    fn a_subscription_that_skips_messages_is_shown_one_sided_and_a_small_share_is_not_reported() {
         let mut scene = Scene::new();
         scene.run(150, |side, n| (side == Side::Own || !n.is_multiple_of(50)).then(|| trade(n)).into_iter().collect());
-        let comparison = scene.differences.comparison().expect("2 % are alone");
+        let comparison = scene.differences.comparison().expect("2 % are unmatched");
         assert!(!comparison.pairs.is_empty());
         assert!(comparison.pairs.iter().all(|(own, standby)| !own.is_empty() && standby.is_empty()), "{comparison:?}");
         assert!(scene.told.is_empty());
     }
 
     #[test]
-    fn a_line_that_was_silent_once_is_no_news() {
+    fn a_subscription_that_was_silent_once_is_not_reported() {
         let mut scene = Scene::new();
         scene.run(20, |_, n| vec![trade(n)]);
         scene.run(45, |side, n| if side == Side::Own { vec![trade(n)] } else { Vec::new() });
@@ -407,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_kept_of_lines_that_agree() {
+    fn nothing_is_kept_while_the_subscriptions_agree() {
         let mut scene = Scene::new();
         scene.run(30, |_, n| vec![trade(n)]);
         assert!(scene.merge.status().standby_aligned && scene.is_empty());
@@ -418,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_has_a_bound() {
+    fn the_samples_are_bounded() {
         let mut scene = Scene::new();
         let long = "x".repeat(40_000);
         scene.run(40, |side, n| {

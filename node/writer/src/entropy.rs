@@ -1,6 +1,6 @@
-//! The writer's own randomness: seeded by whoever makes it, so that a simulation repeats every run.
+//! The writer's random number generator. The caller seeds it, so that simulation runs are reproducible.
 
-/// SplitMix64: passes through every value once, which is all that names and jitter need.
+/// SplitMix64: yields every value once per period, which is enough for ids and jitter.
 #[derive(Debug, Clone)]
 pub(crate) struct Entropy(u64);
 
@@ -9,7 +9,7 @@ impl Entropy {
         Self(seed)
     }
 
-    /// A name that nothing else has; never 0, which stands for none on the wire.
+    /// Returns a random id. Never 0, which means "none" on the wire.
     pub(crate) fn name(&mut self) -> u64 {
         self.next() | 1
     }

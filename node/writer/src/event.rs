@@ -1,20 +1,20 @@
-//! Events: what an operator would want to read afterwards, one line each.
+//! Events: one-line records of what happened, for operators.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Longest message, and longest value of an attribute, in bytes: a few samples of messages side by side fit, and a
-/// thousand such events are a few megabytes.
+/// Maximum bytes of a message or an attribute value. A few sample messages fit, and a thousand such events take a few
+/// megabytes.
 const TEXT_BYTES_MAX: usize = 8 * 1024;
-/// Most attributes of one event.
+/// Maximum number of attributes of one event.
 const ATTRIBUTES_MAX: usize = 32;
 
-/// Kinds that say that messages are, or may be, missing: kept longest, and over restarts.
+/// Event kinds that report actual or possible message loss. They are kept longest, and across restarts.
 const LOSSES: [&str; 4] = ["gap", "record.rejected", "subscription.gave_up", "writer.failed"];
 
-/// Something that happened, with a stable dotted `kind` such as `takeover.done`, `gap` or `at_risk`. Persisted: never
-/// rename a field.
+/// An event, with a stable dotted `kind` such as `takeover.started`, `gap` or `at_risk`. Persisted: never rename a
+/// field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     pub at_ms: u64,
@@ -27,17 +27,17 @@ pub struct Event {
 }
 
 impl Event {
-    /// Whether it says that messages are or may be missing.
+    /// Returns whether the event reports actual or possible message loss.
     pub fn says_loss(&self) -> bool {
         LOSSES.contains(&self.kind.as_str())
     }
 
-    /// Whether those who read the records should hear it: messages are missing, or have come after all.
+    /// Returns whether the event concerns consumers of the topic: messages are missing, or have arrived late.
     pub fn is_of_missing(&self) -> bool {
         self.says_loss() || self.kind == "gap.filled"
     }
 
-    /// Cuts what is longer than an event may be.
+    /// Truncates the texts and the attributes to their limits.
     pub fn bounded(mut self) -> Self {
         cut(&mut self.message);
         self.attributes.values_mut().for_each(cut);
@@ -47,7 +47,7 @@ impl Event {
         self
     }
 
-    /// About what it takes in memory and on disk.
+    /// Returns the approximate size in memory and on disk.
     pub fn bytes(&self) -> usize {
         let attributes: usize = self.attributes.iter().map(|(name, value)| name.len() + value.len() + 8).sum();
         128 + self.kind.len() + self.node.len() + self.connector.len() + self.message.len() + attributes
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_without_end_is_cut_between_two_letters() {
+    fn an_oversized_text_is_truncated_at_a_character_boundary() {
         let mut event = Event {
             at_ms: 1,
             kind: "gap".into(),

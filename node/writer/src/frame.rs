@@ -1,4 +1,4 @@
-//! A frame: what one WebSocket subscription delivered, as it came off the wire; and what a session tells of itself.
+//! WebSocket frames as received from a feed, and the events of a feed session.
 
 use bytes::Bytes;
 
@@ -9,7 +9,7 @@ pub enum FrameKind {
     Binary,
 }
 
-/// One data frame with the moment it was read.
+/// One data frame with its receive time.
 #[derive(Debug, Clone)]
 pub struct Frame {
     pub kind: FrameKind,
@@ -19,8 +19,8 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// Whether it carries nothing: servers send empty messages, or text of nothing but white space, to keep a connection
-    /// open. Such a message is never a record, and no sign that the feed itself goes on.
+    /// Returns whether the frame is empty or only whitespace, which servers send to keep a connection open. Such a
+    /// frame never becomes a record, and does not show that the feed is still delivering.
     pub fn is_keep_alive(&self) -> bool {
         match self.kind {
             FrameKind::Text => self.payload.iter().all(u8::is_ascii_whitespace),
@@ -28,28 +28,28 @@ impl Frame {
         }
     }
 
-    /// What it takes of memory.
+    /// Returns its size in memory.
     pub fn bytes(&self) -> usize {
         self.payload.len() + size_of::<Self>()
     }
 }
 
-/// Why a connection ended or was not made, as far as somebody who counts it must know.
+/// The reason why a connection ended or failed, at the granularity used for counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum EndKind {
     /// No connection: configuration, name, address, TCP or TLS.
     Connect,
-    /// The server did not answer the upgrade as it should.
+    /// The server's response to the upgrade request was invalid.
     Handshake,
     /// The server closed or reset the connection.
     Closed,
-    /// Nothing came for longer than the idle or pong timeout.
+    /// Nothing arrived within the idle or pong timeout.
     Idle,
-    /// The server broke the protocol, or made work without delivering.
+    /// The server violated the protocol, or caused work without delivering messages.
     Protocol,
-    /// A message was larger than the bound.
+    /// A message exceeded the size limit.
     Oversize,
-    /// Asked for by this node.
+    /// This node requested the reconnect.
     Restart,
     /// The server refused the subscription, or did not acknowledge it in time.
     Rejected,
@@ -68,23 +68,23 @@ impl EndKind {
     ];
 }
 
-/// What a feed session tells its writer, in order. `subscription` is random and new for every connection.
+/// An event of a feed session, delivered to its writer in order. `subscription` is a new random id per connection.
 #[derive(Debug)]
 pub enum FeedEvent {
-    /// Connected and subscribed, or the first message has come before all was said; `connect_ms` after the dial began.
+    /// Connected and subscribed, or data arrived before all subscription messages were sent; `connect_ms` after dialling.
     Opened { subscription: u64, connect_ms: u64 },
     /// Frames of the live subscription in order; never empty, and no keep-alive among them.
     Frames { subscription: u64, frames: Vec<Frame> },
-    /// The connection is gone; a reconnect or `GaveUp` follows by itself unless the session was stopped.
+    /// The connection has ended. A reconnect or `GaveUp` follows unless the session was stopped.
     Closed { subscription: u64, kind: EndKind, reason: String },
     /// A connect attempt failed; the next one comes after `retry_in_ms`.
     ConnectFailed { kind: EndKind, reason: String, attempt: u32, retry_in_ms: u64 },
-    /// The last event of all: reconnecting is disabled or its attempts are used up. The connector has failed.
+    /// The final event: reconnecting is disabled or its attempts are used up. The connector has failed.
     GaveUp { reason: String },
 }
 
 impl FeedEvent {
-    /// What it takes of memory.
+    /// Returns its size in memory.
     pub fn bytes(&self) -> usize {
         size_of::<Self>()
             + match self {
@@ -96,7 +96,7 @@ impl FeedEvent {
             }
     }
 
-    /// The frames in it; any other event counts as one.
+    /// Returns the number of frames; any other event counts as one.
     pub fn frames(&self) -> usize {
         match self {
             Self::Frames { frames, .. } => frames.len(),
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_carries_nothing_is_a_keep_alive() {
+    fn an_empty_or_whitespace_frame_is_a_keep_alive() {
         for payload in [&b""[..], b" ", b"\n", b"\r\n\t "] {
             assert!(frame(FrameKind::Text, payload).is_keep_alive(), "{payload:?}");
         }
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_weighs_what_it_holds() {
+    fn the_size_of_an_event_includes_its_contents() {
         let frames = vec![frame(FrameKind::Text, b"four"), frame(FrameKind::Text, b"six666")];
         let event = FeedEvent::Frames { subscription: 1, frames };
         assert_eq!((event.frames(), event.bytes()), (2, size_of::<FeedEvent>() + 10 + 2 * size_of::<Frame>()));

@@ -1,7 +1,8 @@
-//! The hold-back queue of an owner: what its standby has said after a message whose content is not here yet.
+//! The owner's hold-back queue: relay items that wait behind a fingerprint whose payload is not here yet.
 //!
-//! A standby sends fingerprints where its line is aligned (docs/adr/0016): the own line has brought the message mostly, or is about to.
-//! What it does not bring is asked for. Until then all that follows waits, as order is part of what a standby says. Pure.
+//! An aligned standby sends only fingerprints (docs/adr/0016), as the owner's subscription has usually delivered the
+//! message or is about to. Otherwise the owner requests the payload. Until it arrives all later items wait, because
+//! their order is significant. Pure.
 
 use std::collections::VecDeque;
 
@@ -9,16 +10,16 @@ use twinfeed_dedup::{Fingerprint, Frame, Merge, SubscriptionId};
 
 use crate::payload::Payload;
 
-/// The own line may be later than the standby's by so much before the content is asked for: then the standby's is the quicker one, or
-/// the only one. Where nothing else happens it is noticed with the next look.
+/// Time to wait for the owner's subscription before requesting a payload; after that the standby's is evidently the
+/// faster or the only one. Without other traffic, the timeout is noticed on the next tick.
 const PATIENCE_MS: u64 = 25;
-/// Frames that are asked for at once.
+/// Maximum number of frames per request.
 const WANTED_MAX: usize = 256;
-/// Contents that may wait, as frames weigh. They are merged all at once, so they must be fewer than the window holds by default: the own
-/// line would lose its place.
+/// Maximum size of the queued frames that have payloads. They are merged all at once, so they must fit the default
+/// window, or the owner's subscription would lose its position.
 const CONTENT_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// What waits its turn.
+/// An item received from the standby.
 #[derive(Debug)]
 pub(crate) enum Said {
     Frame(Frame<Payload>),
@@ -35,7 +36,7 @@ impl Said {
     }
 }
 
-/// Frames whose content the standby is to send.
+/// A request for the payloads of consecutive frames.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Wanted {
     pub(crate) subscription: SubscriptionId,
@@ -45,17 +46,17 @@ pub(crate) struct Wanted {
 
 #[derive(Debug, Default)]
 pub(crate) struct HoldBack {
-    /// With the moment at which it was heard.
+    /// Queued items, each with its arrival time.
     waiting: VecDeque<(u64, Said)>,
     content_bytes: usize,
-    /// The subscription that was heard last, and its next index, while anything waits.
+    /// The subscription of the latest queued item, and its next index. Set while the queue is not empty.
     next: Option<(SubscriptionId, u64)>,
-    /// Of this subscription everything before the index has been asked for.
+    /// This subscription's payloads before this index have been requested.
     asked: Option<(SubscriptionId, u64)>,
 }
 
 impl HoldBack {
-    /// Whether the merge can take it in now.
+    /// Returns whether the merge can accept the item now.
     pub(crate) fn is_complete(said: &Said, merge: &mut Merge<Payload>) -> bool {
         match said {
             Said::Frame(frame) => frame.payload.is_here() || merge.is_copy(frame.subscription, frame.fingerprint),
@@ -67,12 +68,12 @@ impl HoldBack {
         self.waiting.is_empty()
     }
 
-    /// Fingerprints do not count: a standby sends them only until it is asked for a content, and would send them again.
+    /// Fingerprints do not count: a standby stops sending them once a payload is requested, and would resend them.
     pub(crate) fn is_full(&self) -> bool {
         self.content_bytes > CONTENT_BYTES_MAX
     }
 
-    /// For how long, how much, and its bytes.
+    /// Returns the age of the oldest item in milliseconds, the number of items, and their bytes.
     pub(crate) fn waiting(&self, now_ms: u64) -> (u64, usize, usize) {
         let ms = self.waiting.front().map_or(0, |(since_ms, _)| now_ms.saturating_sub(*since_ms));
         let bytes = |(_, said): &(u64, Said)| if let Said::Frame(frame) = said { frame.bytes } else { 0 };
@@ -89,7 +90,7 @@ impl HoldBack {
         self.waiting.push_back((now_ms, said));
     }
 
-    /// The next in order, if it has all that the merge needs.
+    /// Removes the first item if the merge can accept it.
     pub(crate) fn pop(&mut self, merge: &mut Merge<Payload>) -> Option<Said> {
         let (_, said) = self.waiting.pop_front_if(|(_, said)| Self::is_complete(said, merge))?;
         self.content_bytes -= said.content_bytes();
@@ -99,25 +100,25 @@ impl HoldBack {
         Some(said)
     }
 
-    /// The next index of a subscription of which something waits.
+    /// Returns the next index of a subscription that has queued items.
     pub(crate) fn next_index(&self, subscription: SubscriptionId) -> Option<u64> {
         self.next.filter(|(id, _)| *id == subscription).map(|(_, next)| next)
     }
 
-    /// The content of a frame that waits for it has come.
+    /// Adds the requested payload to its queued frame.
     pub(crate) fn fill(&mut self, frame: Frame<Payload>) {
         let place = self.waiting.iter_mut().find_map(|(_, said)| match said {
             Said::Frame(waits) if (waits.subscription, waits.index) == (frame.subscription, frame.index) => Some(waits),
             _ => None,
         });
-        // The own line has brought it meanwhile.
+        // The frame is no longer waiting if the owner's subscription has delivered it meanwhile.
         let Some(place) = place.filter(|place| !place.payload.is_here()) else { return };
         self.content_bytes += frame.bytes;
         *place = frame;
     }
 
-    /// The standby has let go of a frame whose content was asked for: mostly since the own line has brought it meanwhile, and it is in the
-    /// topic. What was asked for behind it is asked for again.
+    /// Handles a requested frame that the standby has already released, usually because the owner's subscription
+    /// delivered it and it is in the topic. Returns false if it is still needed. Later frames are requested again.
     pub(crate) fn can_do_without(&mut self, place: (SubscriptionId, u64), merge: &mut Merge<Payload>) -> bool {
         let is_it = |said: &Said| matches!(said, Said::Frame(frame) if (frame.subscription, frame.index) == place);
         let waits = self.waiting.iter().find(|(_, said)| is_it(said));
@@ -125,7 +126,8 @@ impl HoldBack {
         waits.is_none_or(|(_, said)| Self::is_complete(said, merge))
     }
 
-    /// What has to be asked for now, once. `is_expected`: the own line may still bring it. `is_here`: it has, and waits for its turn.
+    /// Returns the payloads to request now, each only once. `is_expected`: the owner's subscription may still deliver
+    /// the frame. `is_here`: it has, and the frame is waiting for its turn.
     pub(crate) fn wants(
         &mut self,
         is_expected: bool,
@@ -175,7 +177,7 @@ mod tests {
         Said::Frame(unsent(STANDBY, index, whole(STANDBY, index, text).fingerprint, 1))
     }
 
-    /// Both lines have delivered one message, and both count.
+    /// Returns a merge in which both subscriptions are aligned.
     fn merge() -> Merge<Payload> {
         let mut merge = Merge::new(Options::default(), 1);
         merge.standby_joined();
@@ -203,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_own_line_brings_needs_no_content_and_what_follows_waits_for_it() {
+    fn a_frame_that_the_owner_receives_needs_no_payload_and_later_frames_wait_for_it() {
         let (mut merge, mut held) = (merge(), HoldBack::default());
         for (index, text) in [(201, "x"), (202, "y"), (203, "z")] {
             held.push(digest(index, text), &merge, 10_000);
@@ -218,27 +220,27 @@ mod tests {
     }
 
     #[test]
-    fn what_it_does_not_bring_is_asked_for_once() {
+    fn a_payload_that_the_owner_does_not_receive_is_requested_once() {
         let (mut merge, mut held) = (merge(), HoldBack::default());
         held.push(digest(201, "x"), &merge, 10_000);
         held.push(digest(202, "y"), &merge, 10_010);
         assert_eq!(held.wants(true, |_| false, 10_000 + PATIENCE_MS - 1), None, "it may only be late");
         let wanted = Wanted { subscription: STANDBY, first_index: 201, frames: 2 };
         assert_eq!(held.wants(true, |_| false, 10_000 + PATIENCE_MS), Some(wanted));
-        assert_eq!(held.wants(false, |_| false, 10_100), None, "the answer is under way");
+        assert_eq!(held.wants(false, |_| false, 10_100), None, "the response is in flight");
         held.push(digest(203, "z"), &merge, 10_100);
         held.fill(whole(STANDBY, 201, "x"));
         held.fill(whole(STANDBY, 202, "y"));
         held.fill(whole(STANDBY, 7, "long ago"));
         assert_eq!(indices(&mut held, &mut merge), [201, 202]);
         let wanted = Wanted { subscription: STANDBY, first_index: 203, frames: 1 };
-        assert_eq!(held.wants(false, |_| false, 10_100), Some(wanted), "nobody else will bring it");
+        assert_eq!(held.wants(false, |_| false, 10_100), Some(wanted), "only the standby has it");
         assert!(merge.alone(Side::Standby).count() <= 3);
     }
 
-    /// Where both nodes are busy the own line brings it, it is written and let go, and only then the question is answered.
+    /// On busy nodes the owner may receive and write the frame, and the standby release it, before the request is served.
     #[test]
-    fn what_the_standby_has_let_go_of_matters_only_while_it_is_missing() {
+    fn a_frame_released_by_the_standby_matters_only_while_it_is_missing() {
         let (mut merge, mut held) = (merge(), HoldBack::default());
         held.push(digest(201, "x"), &merge, 10_000);
         held.push(digest(202, "y"), &merge, 10_000);
@@ -251,8 +253,8 @@ mod tests {
         assert_eq!(
             held.wants(false, |_| false, 10_030),
             Some(wanted),
-            "asked for again, as the answer had nothing of it"
+            "requested again, as the response did not include it"
         );
-        assert!(held.can_do_without((STANDBY, 201), &mut merge), "it is not waited for any more");
+        assert!(held.can_do_without((STANDBY, 201), &mut merge), "no longer awaited");
     }
 }

@@ -1,16 +1,16 @@
-//! Until when everything that the own connection had brought has been given to the writer: the clock of the line stands still while
-//! something older waits. A quick feed's inbox is hardly ever empty when somebody looks, so emptiness is no measure.
+//! Tracks the time up to which the writer has consumed a connection's events. The subscription's clock stands still
+//! while older events are queued. A busy feed's inbox is rarely empty at a tick, so emptiness is not a usable test.
 
 use std::collections::VecDeque;
 
-/// Looks that are remembered while the writer lags, some seconds; later ones are forgotten until it has caught up with these.
+/// Maximum number of ticks (some seconds) remembered while the writer lags. Later ones are skipped until it catches up.
 const LOOKS_MAX: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
-    /// Events that the writer has been given.
+    /// Number of events that the writer has consumed.
     given: u64,
-    /// When somebody looked, and how many events the connection had brought by then; oldest first.
+    /// The time of each tick and the number of events received by then, oldest first.
     looks: VecDeque<(u64, u64)>,
     through_ms: u64,
 }
@@ -20,7 +20,7 @@ impl Inbox {
         self.given += 1;
     }
 
-    /// So many events wait now. Returns the moment through which the writer has been given all that there was.
+    /// Notes that `waiting` events are queued now. Returns the time up to which the writer has consumed all events.
     pub(crate) fn look(&mut self, waiting: u64, now_ms: u64) -> u64 {
         if self.looks.len() < LOOKS_MAX {
             self.looks.push_back((now_ms, self.given + waiting));
@@ -37,10 +37,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_inbox_that_is_never_empty_is_read_as_late_as_its_events_wait() {
+    fn an_inbox_that_is_never_empty_lags_by_the_age_of_its_queued_events() {
         let mut inbox = Inbox::default();
         assert_eq!(inbox.look(0, 1_000), 1_000, "nothing waits");
-        // Fifty events between two looks, of which the last three wait.
+        // Fifty events between two ticks, of which the last three are still queued.
         let through: Vec<u64> = (1..=4)
             .map(|n| {
                 (0..50).for_each(|_| inbox.given());
@@ -48,13 +48,13 @@ mod tests {
             })
             .collect();
         assert_eq!(through, [1_000, 1_050, 1_100, 1_150]);
-        assert_eq!(inbox.look(3, 9_000), 1_150, "nothing was given meanwhile");
+        assert_eq!(inbox.look(3, 9_000), 1_150, "nothing was consumed meanwhile");
         (0..3).for_each(|_| inbox.given());
         assert_eq!(inbox.look(0, 9_050), 9_050);
     }
 
     #[test]
-    fn a_writer_that_lags_for_long_remembers_the_oldest() {
+    fn a_long_lag_keeps_the_oldest_ticks() {
         let mut inbox = Inbox::default();
         for n in 0..2 * LOOKS_MAX as u64 {
             assert_eq!(inbox.look(n + 1, n * 50), 0);

@@ -1,48 +1,49 @@
-//! How long a writer waits between two transactions where none of its streams asks for a time. Pure.
+//! The adaptive interval between a writer's transactions, used when none of its streams configures one. Pure.
 //!
-//! At ease the shortest interval is the best one. Where brokers are busy, mostly with the transactions of other writers, each
-//! further one makes all of them slower. So a writer whose transactions take much longer than they do at ease makes fewer and
-//! larger ones until they are quick again: one stream is as quick as Kafka allows, and a thousand cost what Kafka has.
+//! On unloaded brokers the shortest interval is best. On busy brokers, mostly busy with other writers' transactions,
+//! each extra transaction slows down all of them. So a writer whose transactions take much longer than the unloaded
+//! baseline makes fewer and larger ones until they are fast again. One stream then gets the lowest latency that Kafka
+//! allows, and a thousand stay within its capacity.
 
-/// Anything shorter would not save a reader time: a next transaction begins a moment after the last one's markers anyway.
+/// A shorter interval would not lower latency: a transaction starts only just after the previous one's markers anyway.
 const SHORTEST_US: u64 = 2_000;
-/// Many slow streams always have something between them, and would keep Kafka as busy as it can be with a few records each time.
+/// Many slow streams together always have something to write, and would saturate Kafka with tiny transactions.
 const SHORTEST_US_PER_STREAM: u64 = 750;
 const SHORTEST_US_MAX: u64 = 50_000;
 const LONGEST_US: u64 = 1_000_000;
-/// Beyond so many times what it takes at ease, a transaction has mostly waited for others. On a machine that does other things as well
-/// one takes twice as long as the best, and sometimes three times.
+/// Multiple of the baseline above which Kafka counts as congested. On a shared machine a transaction takes twice the
+/// best time, and sometimes three times, without congestion.
 const CROWDED: f64 = 4.0;
-/// No interval is longer than so many transactions take. Whoever has seen Kafka at its best for a moment would otherwise make records wait a
-/// second where Kafka takes 20 ms; and a writer that writes half of the time leaves the others enough.
+/// Maximum interval, as a multiple of the transaction time. Otherwise one very fast transaction could make records wait
+/// a second where Kafka takes 20 ms; and a writer that is idle half of the time leaves enough for the others.
 const PAUSE_MAX: f64 = 2.0;
 const GROWTH: f64 = 1.5;
 const SHRINKAGE: f64 = 0.85;
-/// What a transaction takes at ease is learned anew within twice this time: brokers move, and networks change.
+/// The baseline is relearned within twice this period: brokers move, and networks change.
 const EASE_US: u64 = 300_000_000;
-/// The latest transaction's part in the average, and how many times the average it may count as, so that one hiccup decides nothing: not even
-/// that of a process which was frozen for seconds.
+/// Weight of the latest transaction in the moving average, and its cap as a multiple of that average, so that one
+/// outlier has little effect, even from a process that was frozen for seconds.
 const SHARE: f64 = 0.25;
 const OUTLIER: f64 = 8.0;
-/// A transaction costs about the same for itself, for each partition, and for so many records.
+/// A transaction's fixed cost, each partition, and this many records each cost about one unit of load.
 const RECORDS_PER_UNIT: f64 = 500.0;
 
-/// What a committed transaction had to carry.
+/// The size of a committed transaction.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Load {
-    /// Those of the writer that have something each second, in this transaction or not.
+    /// Number of the writer's streams that have messages every second, whether or not in this transaction.
     pub(crate) streams: usize,
     pub(crate) partitions: usize,
     pub(crate) records: usize,
 }
 
-/// The interval of one writer, and what it has learned of Kafka.
+/// The interval of one writer, and its estimates of Kafka's commit time.
 #[derive(Debug, Clone)]
 pub(crate) struct Interval {
     us: u64,
-    /// Microseconds that a transaction takes usually.
+    /// Moving average of the transaction time, in microseconds.
     took: f64,
-    /// The same of a unit of load: usually, and at the best in this period and the one before.
+    /// Time per unit of load: the moving average, and the minimum in this period and the previous one.
     usual: f64,
     best: [f64; 2],
     period_began_us: u64,
@@ -59,7 +60,7 @@ impl Interval {
         self.us
     }
 
-    /// A transaction took so long, from its begin until readers could see it.
+    /// Adapts the interval to a transaction that took `took_us` from its begin until consumers could see it.
     pub(crate) fn committed(&mut self, load: Load, took_us: u64, now_us: u64) {
         let unit = took_us as f64 / (1.0 + load.partitions as f64 + load.records as f64 / RECORDS_PER_UNIT);
         if now_us.saturating_sub(self.period_began_us) >= EASE_US {
@@ -84,7 +85,7 @@ mod tests {
 
     const ONE: Load = Load { streams: 1, partitions: 1, records: 10 };
 
-    /// The interval after so many transactions that took so long.
+    /// Returns the interval after `times` transactions of `took_us` each.
     fn after(interval: &mut Interval, load: Load, took_us: u64, times: usize, now_us: &mut u64) -> u64 {
         for _ in 0..times {
             *now_us += interval.us() + took_us;
@@ -94,23 +95,27 @@ mod tests {
     }
 
     #[test]
-    fn at_ease_it_is_the_shortest_whatever_the_load() {
+    fn without_congestion_the_interval_is_the_shortest_at_any_load() {
         let (mut interval, mut now_us) = (Interval::default(), 0);
         assert_eq!(after(&mut interval, ONE, 5_000, 100, &mut now_us), SHORTEST_US);
         let many = Load { partitions: 40, records: 400, ..ONE };
-        assert_eq!(after(&mut interval, many, 120_000, 100, &mut now_us), SHORTEST_US, "they take their time");
+        assert_eq!(
+            after(&mut interval, many, 120_000, 100, &mut now_us),
+            SHORTEST_US,
+            "slow only because they are large"
+        );
         let full = Load { records: 10_000, ..ONE };
         assert_eq!(after(&mut interval, full, 60_000, 100, &mut now_us), SHORTEST_US);
     }
 
     #[test]
-    fn many_streams_are_written_less_often_but_never_seldom() {
+    fn the_interval_grows_with_the_number_of_streams_up_to_a_limit() {
         let at_ease = |streams| after(&mut Interval::default(), Load { streams, ..ONE }, 5_000, 10, &mut 0);
         assert_eq!([2, 40, 4_000].map(at_ease), [SHORTEST_US, 30_000, SHORTEST_US_MAX]);
     }
 
     #[test]
-    fn a_hiccup_is_forgotten_soon_and_a_crowd_is_given_room_until_it_is_gone() {
+    fn an_outlier_is_soon_forgotten_and_congestion_lengthens_the_interval_until_it_ends() {
         let (mut interval, mut now_us) = (Interval::default(), 0);
         after(&mut interval, ONE, 5_000, 10, &mut now_us);
         assert!(after(&mut interval, ONE, 60_000, 1, &mut now_us) <= 2 * SHORTEST_US);
@@ -120,11 +125,11 @@ mod tests {
     }
 
     #[test]
-    fn records_wait_no_longer_than_some_transactions_take() {
+    fn the_interval_is_capped_by_the_transaction_time() {
         let (mut interval, mut now_us) = (Interval::default(), 0);
         after(&mut interval, ONE, 3_000, 10, &mut now_us);
         assert!(after(&mut interval, ONE, 20_000, 60, &mut now_us).abs_diff(40_000) < 10);
-        // The process was frozen within one.
+        // The process was frozen during one transaction.
         after(&mut interval, ONE, 3_000_000, 1, &mut now_us);
         let thawed_us = now_us;
         after(&mut interval, ONE, 3_000, 40, &mut now_us);
@@ -132,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_that_has_become_slower_for_good_is_the_new_ease() {
+    fn a_permanently_slower_network_becomes_the_new_baseline() {
         let (mut interval, mut now_us) = (Interval::default(), 0);
         after(&mut interval, ONE, 5_000, 10, &mut now_us);
         assert!(after(&mut interval, ONE, 50_000, 30, &mut now_us) > 90_000);

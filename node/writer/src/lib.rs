@@ -1,10 +1,10 @@
-//! What a writer decides: its role, the merges of its streams, its batches, what owner and standby tell each other, and what it
-//! says of them.
+//! The decision logic of a writer: its role, the merges of its streams, its batches, the protocol between owner and
+//! standby, and its reports.
 //!
-//! A [`Writer`] is a pure state machine. [`Writer::step`] takes one [`Input`] at a moment and returns the [`Output`]s that it asks
-//! for; [`Writer::next_message`] hands out what the relay may carry, when there is room for it. No socket, no clock, no runtime, no
-//! Kafka: the node's `pipeline` runs it against real ones, `tests/fencing_simulation.rs` against a hostile model of them, and both
-//! run this very code.
+//! A [`Writer`] is a pure state machine. [`Writer::step`] takes one [`Input`] and the current time, and returns the
+//! [`Output`]s to execute; [`Writer::next_message`] returns relay messages when the session has capacity. It uses no
+//! socket, clock, runtime or Kafka client. The node's `pipeline` runs it against real ones, and
+//! `tests/fencing_simulation.rs` runs the same code against an adversarial model of them.
 #![forbid(unsafe_code)]
 
 mod account;
@@ -55,15 +55,15 @@ pub use port::{
 pub use settings::{OrderSettings, Settings, WhenFull};
 pub use writer::Writer;
 
-/// The Raft node id: random, made at the first start, stored beside the log. An empty disk never gets an old one back.
+/// The Raft node id: random, created at the first start and stored beside the log. An empty disk always gets a new one.
 pub type NodeId = u64;
 
-/// Names a stream in its records, on the relay and towards its writer.
+/// Identifies a stream in its records, on the relay and within its writer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, Default)]
 pub struct StreamId(pub u64);
 
-/// Number of the entry of the Raft log that made the present owner the owner, counted from the cluster's floor; strictly increasing per
-/// writer.
+/// Index of the Raft log entry that assigned the current owner, counted from the cluster's epoch floor. Strictly
+/// increasing per writer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, Default)]
 pub struct Epoch(pub u64);
 

@@ -1,4 +1,4 @@
-//! Rate, latency and distributions of one writer, for its report. Pure: the writer says when.
+//! Rate, latency and histograms for a writer's report. Pure: the caller supplies the time.
 
 use std::collections::VecDeque;
 
@@ -6,22 +6,22 @@ use std::collections::VecDeque;
 const BUCKET_RATIO: f64 = 1.05;
 /// Covers 1 us to about 20 minutes.
 const BUCKETS: usize = 432;
-/// Measurements are kept for six to seven turns: what a takeover cost says nothing a minute later.
+/// Measurements are kept for six to seven periods, so that a takeover's latency spike is gone a minute later.
 const LATENCY_TURN_MS: u64 = 10_000;
 const LATENCY_TURNS: usize = 6;
 /// The rate is taken over this many milliseconds.
 const RATE_SPAN_MS: u64 = 5_000;
 
-/// From the read of a frame to its commit, in seconds: the usual transaction takes 3 to 15 ms, a takeover a second.
+/// Buckets for the time from read to commit, in seconds. A typical transaction takes 3 to 15 ms, a takeover a second.
 pub const LATENCY_SECONDS: [f64; 16] =
     [0.001, 0.002, 0.003, 0.005, 0.0075, 0.01, 0.015, 0.02, 0.03, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
-/// Records of a transaction.
+/// Buckets for the number of records per transaction.
 pub const BATCH_RECORDS: [f64; 10] = [1.0, 2.0, 5.0, 10.0, 25.0, 50.0, 100.0, 500.0, 2_000.0, 10_000.0];
 
 /// Latency quantiles of the last minute, in bounded memory; none while nothing is measured.
 #[derive(Debug, Default)]
 pub(crate) struct Latency {
-    /// The present turn last; each has its buckets, or none if nothing was measured in it.
+    /// The buckets of each period, current one last. Empty for a period without measurements.
     turns: VecDeque<Vec<u32>>,
     turned_at_ms: u64,
 }
@@ -41,7 +41,7 @@ impl Latency {
         *count = count.saturating_add(times);
     }
 
-    /// Lets go of what is older than its turns.
+    /// Starts a new period when that is due, and drops the oldest.
     pub(crate) fn turn(&mut self, now_ms: u64) {
         if now_ms.saturating_sub(self.turned_at_ms) < LATENCY_TURN_MS {
             return;
@@ -75,7 +75,7 @@ impl Latency {
     }
 }
 
-/// A distribution over fixed bounds, as Prometheus has it: not cumulative, the last bucket is what exceeds every bound.
+/// A histogram with fixed bounds, for Prometheus. Counts are not cumulative; the last holds values above every bound.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Histogram {
     /// Empty before the first measurement; then one more than there are bounds.
@@ -119,14 +119,14 @@ impl Rate {
     }
 }
 
-/// For how long an owner has had something to write without a commit.
+/// Measures how long an owner has had pending records without a commit.
 #[derive(Debug, Default)]
 pub(crate) struct Stall {
     since_ms: Option<u64>,
 }
 
 impl Stall {
-    /// Something waits at `now_ms`, or nothing does. Returns the milliseconds since the first such moment.
+    /// Notes whether records are `waiting`. Returns for how many milliseconds they have been.
     pub(crate) fn look(&mut self, waiting: bool, now_ms: u64) -> u64 {
         if !waiting {
             self.since_ms = None;
@@ -135,7 +135,7 @@ impl Stall {
         now_ms.saturating_sub(*self.since_ms.get_or_insert(now_ms))
     }
 
-    /// A commit: what still waits has only just begun to.
+    /// Restarts the measurement after a commit.
     pub(crate) fn committed(&mut self) {
         self.since_ms = None;
     }
@@ -156,7 +156,7 @@ mod tests {
         (1..=turns).for_each(|turn| latency.turn(turn * LATENCY_TURN_MS));
         assert!(latency.quantiles_ms([0.5])[0] > 0.0, "a minute ago still counts");
         latency.turn((turns + 1) * LATENCY_TURN_MS);
-        assert_eq!(latency.quantiles_ms([0.5]), [0.0], "what came before does not");
+        assert_eq!(latency.quantiles_ms([0.5]), [0.0], "older measurements do not");
         assert_eq!(Latency::default().quantiles_ms([0.5]), [0.0]);
     }
 
@@ -170,19 +170,19 @@ mod tests {
     }
 
     #[test]
-    fn a_stall_lasts_from_the_first_thing_that_waits_to_a_commit() {
+    fn a_stall_lasts_from_the_first_pending_record_to_a_commit() {
         let mut stall = Stall::default();
         assert_eq!(stall.look(false, 1_000), 0);
         assert_eq!(stall.look(true, 2_000), 0);
         assert_eq!(stall.look(true, 5_500), 3_500);
         stall.committed();
-        assert_eq!(stall.look(true, 6_000), 0, "a commit is a sign of life, however much waits behind it");
+        assert_eq!(stall.look(true, 6_000), 0, "a commit is progress, however large the backlog");
         assert_eq!(stall.look(true, 6_100), 100);
         assert_eq!(stall.look(false, 6_200), 0);
     }
 
     #[test]
-    fn rate_forgets_what_is_older_than_its_span() {
+    fn rate_forgets_samples_older_than_its_span() {
         let mut rate = Rate::default();
         for second in 0..20 {
             rate.sample(second * 1_000, if second < 10 { second * 100 } else { 1_000 + (second - 10) * 7 });

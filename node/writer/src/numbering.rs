@@ -1,8 +1,8 @@
-//! The own subscription's identity towards the protocol.
+//! The id and frame indices of this node's subscription in the merge protocol.
 //!
-//! The protocol's subscription is a connection *during one tenure of a role*: when the role changes under a live
-//! connection, the frames that follow belong to a new subscription with indices from 1, because what the former role
-//! knew of the old one (rings, resolved frames) is gone.
+//! In the protocol, a subscription is a connection *within one role and epoch*. When the role changes while the
+//! connection stays open, later frames belong to a new subscription with indices from 1, because the former role's
+//! state for the old one (rings, resolved frames) is gone.
 
 use twinfeed_dedup::{Frame, Identity, SubscriptionId};
 
@@ -12,7 +12,7 @@ use crate::{
     payload::{self, Payload},
 };
 
-/// Names the own connection and numbers its frames densely from 1.
+/// Assigns an id to this node's connection, and consecutive indices from 1 to its frames.
 #[derive(Debug, Default)]
 pub(crate) struct Numbering {
     socket: Option<u64>,
@@ -21,13 +21,13 @@ pub(crate) struct Numbering {
 }
 
 impl Numbering {
-    /// A connection came up.
+    /// Starts a subscription for a new connection.
     pub(crate) fn opened(&mut self, socket: u64) -> SubscriptionId {
         *self = Self { socket: Some(socket), id: socket, last_index: 0 };
         SubscriptionId(self.id)
     }
 
-    /// The connection is gone.
+    /// Notes that the connection has ended.
     pub(crate) fn closed(&mut self) {
         self.socket = None;
     }
@@ -37,7 +37,7 @@ impl Numbering {
         self.socket.map(|_| SubscriptionId(self.id))
     }
 
-    /// The role changed under the live connection: the same socket, a new subscription.
+    /// Starts a new subscription on the same socket after a role change.
     pub(crate) fn renew(&mut self, entropy: &mut Entropy) -> Option<SubscriptionId> {
         self.socket?;
         self.id = entropy.name();
@@ -45,12 +45,12 @@ impl Numbering {
         self.live()
     }
 
-    /// The live connection goes on under this name, of which so many frames are numbered already.
+    /// Continues the live connection under `id`, of which `frames` frames are already numbered.
     pub(crate) fn renamed(&mut self, id: SubscriptionId, frames: u64) {
         (self.id, self.last_index) = (id.0, frames);
     }
 
-    /// The next frame of the live subscription; None when `socket` is not the live connection any more.
+    /// Numbers the next frame of the live subscription. Returns `None` if `socket` is no longer the live connection.
     pub(crate) fn number(&mut self, socket: u64, frame: frame::Frame, identity: &Identity) -> Option<Frame<Payload>> {
         if self.socket != Some(socket) {
             return None;

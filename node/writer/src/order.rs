@@ -1,8 +1,8 @@
-//! The order of numbered messages at an owner (`twinfeed.dedup.mode=sequence`): which follows which, what waits for those before it, and
-//! which came on neither line.
+//! Ordering of messages by the feed's sequence numbers (`twinfeed.dedup.mode=sequence`): holds back early messages, and
+//! tracks the numbers that neither subscription has delivered.
 //!
-//! The owner gives its own line's frames here first and merges what comes out; of what its standby's line has brought it tells when that
-//! is written. Nothing is left out here: what waits for too long goes on without those that it waited for. Pure.
+//! The owner passes its own subscription's frames through here and merges the output. Frames from the standby are noted
+//! when they are written. Nothing is dropped here: after a timeout a frame is released without its predecessors. Pure.
 
 mod backfill;
 mod channel;
@@ -24,10 +24,10 @@ use channel::{Channel, Step};
 pub(crate) use missing::Told;
 use missing::{Hole, Missing, name};
 
-/// Frames that wait at a time, and their bytes; what comes on top ends the wait of the first.
+/// Maximum number and bytes of held-back frames. A further frame releases the oldest.
 const WAITING_MAX: usize = 8_192;
 const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Counts that are watched: more are none of a feed, but a field that differs in every message.
+/// Maximum number of tracked channels. More suggest a channel field that differs in every message.
 const CHANNELS_MAX: usize = 65_536;
 
 #[derive(Debug)]
@@ -35,11 +35,11 @@ pub(crate) struct Order {
     numbered: Arc<Numbered>,
     settings: OrderSettings,
     channels: BTreeMap<u128, Channel>,
-    /// Since when which frame waits, in this order.
+    /// The held-back frames, oldest first.
     waits: VecDeque<Wait>,
     waiting: BTreeSet<u128>,
     waiting_bytes: usize,
-    /// Frames whose turn has come.
+    /// Frames that are ready to be merged.
     ready: VecDeque<Frame<Payload>>,
     missing: Missing,
     backfill: Backfill,
@@ -51,12 +51,12 @@ pub(crate) struct Order {
 struct Wait {
     since_ms: u64,
     channel: u128,
-    /// Its key in the channel.
+    /// The frame's key in [`Channel::waiting`].
     key: (u64, u64),
 }
 
 impl Order {
-    /// None where messages have no numbers.
+    /// Returns `None` unless messages are identified by sequence numbers.
     pub(crate) fn of(identity: &Identity, settings: OrderSettings) -> Option<Self> {
         let Identity::Numbered(numbered) = identity else { return None };
         Some(Self {
@@ -77,7 +77,7 @@ impl Order {
         self.settings = settings;
     }
 
-    /// The next frame of the own line, which [`Order::next`] gives back when its turn has come.
+    /// Adds the next frame of this node's subscription. [`Order::next`] returns it when it is due.
     pub(crate) fn push(&mut self, frame: Frame<Payload>, now_ms: u64) {
         let Some(place) = self.numbered.place(&frame.payload.bytes) else { return self.pass(frame) };
         let is_early = |channel: &Channel| channel.is_early(place);
@@ -90,7 +90,7 @@ impl Order {
         {
             self.end_first_wait(now_ms);
         }
-        // Frames of one number keep their order.
+        // Frames with the same number keep their order.
         let key = (place.from, frame.index);
         self.waits.push_back(Wait { since_ms: now_ms, channel: place.channel, key });
         self.waiting.insert(frame.fingerprint.as_u128());
@@ -100,12 +100,12 @@ impl Order {
         }
     }
 
-    /// An own frame whose number says nothing about the present count, such as a replayed one.
+    /// Passes through a frame whose number is irrelevant to the current sequence, such as a replayed one.
     pub(crate) fn pass(&mut self, frame: Frame<Payload>) {
         self.ready.push_back(frame);
     }
 
-    /// A record is written that the own connection has not brought.
+    /// Notes a written record that this node's connection did not deliver.
     pub(crate) fn written(&mut self, payload: &Payload, now_ms: u64) {
         if let Some(place) = self.numbered.place(&payload.bytes) {
             self.note(place, payload, (now_ms, false));
@@ -113,16 +113,16 @@ impl Order {
         }
     }
 
-    /// Whether the own line has brought it, though it waits.
+    /// Returns whether this node's subscription has delivered the frame and it is being held back.
     pub(crate) fn holds(&self, fingerprint: Fingerprint) -> bool {
         self.waiting.contains(&fingerprint.as_u128())
     }
 
-    /// The next of the own line's frames.
+    /// Returns the next frame that is ready to be merged.
     pub(crate) fn next(&mut self, now_ms: u64) -> Option<Frame<Payload>> {
         while self.ready.is_empty() {
             let first = self.waits.front()?;
-            // It went on when those before it had come.
+            // The frame was already released when its predecessors arrived.
             let is_over = !self.is_waiting(first);
             if !is_over && now_ms.saturating_sub(first.since_ms) < self.settings.holdback_ms {
                 return None;
@@ -132,14 +132,14 @@ impl Order {
         self.ready.pop_front()
     }
 
-    /// Nobody is waited for any longer: the connection that brought these has ended.
+    /// Releases all held-back frames, because their connection has ended.
     pub(crate) fn end_waits(&mut self, now_ms: u64) {
         while !self.waits.is_empty() {
             self.end_first_wait(now_ms);
         }
     }
 
-    /// What is to be told of numbers that came on neither line, or came after all.
+    /// Returns the due reports of numbers that neither subscription delivered, or that arrived late.
     pub(crate) fn news(&mut self, now: Now) -> Vec<Told> {
         self.missing.news(self.settings.lost_wait_ms, now.ms())
     }
@@ -148,7 +148,7 @@ impl Order {
         self.channels.get(&wait.channel).is_some_and(|channel| channel.waiting.contains_key(&wait.key))
     }
 
-    /// The frame that has waited longest goes on, after those of smaller numbers.
+    /// Releases the frame that has waited longest, after those with smaller numbers.
     fn end_first_wait(&mut self, now_ms: u64) {
         let Some(Wait { channel: id, key, .. }) = self.waits.pop_front() else { return };
         while let Some(channel) = self.channels.get_mut(&id)
@@ -167,7 +167,7 @@ impl Order {
         self.ready.push_back(frame);
     }
 
-    /// Lets those go on that waited for what has just come.
+    /// Releases the frames of a channel that no longer have a missing predecessor.
     fn follow(&mut self, id: u128, now_ms: u64) {
         while let Some(channel) = self.channels.get_mut(&id)
             && let Some((place, frame)) = channel.next_in_turn()
@@ -177,7 +177,7 @@ impl Order {
         }
     }
 
-    /// `is_own`: only a line that is heard in full can say that the feed counts anew.
+    /// Records a message's numbers. Only with `is_own` can a sequence restart be detected, as that needs every frame.
     fn note(&mut self, place: Place, payload: &Payload, (now_ms, is_own): (u64, bool)) {
         let read_ms = payload.received_at_ns / 1_000_000;
         let is_full = self.channels.len() >= CHANNELS_MAX;

@@ -1,7 +1,7 @@
-//! What the owner has told its standby and the standby has not confirmed yet.
+//! The owner's messages to its standby that the standby has not confirmed yet.
 //!
-//! A relay session can break with acks in flight. A lost ack is a lost rule of the protocol (a frame that is never
-//! released, a surplus record that is never learnt), so every message is numbered and sent again until confirmed.
+//! A relay session can break with acks in flight. A lost ack breaks the protocol (a frame is never released, or a
+//! surplus record is never learnt), so every message is numbered and resent until confirmed.
 //! Pure: the writer moves the messages.
 
 use std::{collections::VecDeque, sync::Arc};
@@ -13,8 +13,8 @@ use crate::{
     relay::{OwnerMessage, merge_bytes},
 };
 
-/// Unconfirmed messages a standby may be behind before the owner gives it up (100 a second are usual), and what they may weigh:
-/// an ack of a large batch names every frame of it.
+/// Maximum number of unconfirmed messages (typically 100 are sent per second) before the owner drops the standby, and
+/// their maximum size: the ack of a large batch lists every frame in it.
 const UNCONFIRMED_MAX: usize = 6_000;
 const UNCONFIRMED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
@@ -23,9 +23,9 @@ const UNCONFIRMED_BYTES_MAX: usize = 32 * 1024 * 1024;
 pub(crate) struct Outbox {
     unconfirmed: VecDeque<Message>,
     next_number: u64,
-    /// How many of `unconfirmed` this session has been given.
+    /// Number of `unconfirmed` messages sent in the current session.
     sent: usize,
-    /// What they weigh, roughly.
+    /// Approximate size of `unconfirmed`.
     bytes: usize,
 }
 
@@ -37,19 +37,19 @@ struct Message {
 }
 
 impl Outbox {
-    /// Queues a message with the offsets that Kafka had confirmed when it was made.
+    /// Queues a message with the offsets that Kafka had confirmed when it was created.
     pub(crate) fn push(&mut self, body: ToStandby, committed: Arc<Offsets>) {
         self.next_number += 1;
         self.bytes += merge_bytes(&body);
         self.unconfirmed.push_back(Message { number: self.next_number, committed, body });
     }
 
-    /// A new session of the same standby: everything unconfirmed is to be sent again.
+    /// Resends all unconfirmed messages, for a new session with the same standby.
     pub(crate) fn rewind(&mut self) {
         self.sent = 0;
     }
 
-    /// The standby has received every message up to `number`.
+    /// Notes that the standby has received every message up to `number`.
     pub(crate) fn confirm(&mut self, number: u64) {
         while let Some(message) = self.unconfirmed.pop_front_if(|message| message.number <= number) {
             self.bytes -= merge_bytes(&message.body);
@@ -57,7 +57,7 @@ impl Outbox {
         }
     }
 
-    /// The next message this session has not been given, if any.
+    /// Returns the next message not yet sent in this session.
     pub(crate) fn next(&mut self) -> Option<OwnerMessage> {
         let message = self.unconfirmed.get(self.sent)?;
         self.sent += 1;
@@ -68,7 +68,7 @@ impl Outbox {
         })
     }
 
-    /// The standby does not confirm any more; its copy of the protocol's state is lost.
+    /// Returns whether the standby has stopped confirming, so that its protocol state must be treated as lost.
     pub(crate) fn overflowed(&self) -> bool {
         self.unconfirmed.len() > UNCONFIRMED_MAX || self.bytes > UNCONFIRMED_BYTES_MAX
     }

@@ -1,4 +1,4 @@
-//! The owner's side of a writer: merge, batches, and what the standby must be told.
+//! A stream's state at its owner: the merge, batches, and messages for the standby.
 
 mod outside;
 mod stand_in;
@@ -23,25 +23,25 @@ use crate::{
     trail::Trail,
 };
 
-/// A standby without a session for this long is forgotten: it must come back as a new one.
+/// Time without a session after which a standby is forgotten. It must then join as a new one.
 const STANDBY_SILENT_MAX_MS: u64 = 10_000;
-/// Between two questions whether the standby has sent all it has.
+/// Interval between `Question` messages, which ask whether the standby has sent everything.
 const QUESTION_EVERY_MS: u64 = 200;
-/// The same while both are aligned and neither has delivered: a thousand streams that wait for their first message cost next to nothing.
+/// That interval while both sides are aligned and neither has delivered, so that a thousand idle streams cost little.
 const IDLE_QUESTION_EVERY_MS: u64 = 1_000;
 
-/// State of an owner between opening and losing its role.
+/// An owner's state, from producer initialisation until it loses the role.
 #[derive(Debug)]
 pub(crate) struct Owner {
     pub(crate) epoch: Epoch,
     stream: StreamId,
     identity: Identity,
     pub(crate) merge: Merge<Payload>,
-    /// What Kafka has confirmed, per partition.
+    /// The committed end offset of each partition.
     pub(crate) offsets: Arc<Offsets>,
-    /// The batch that the producer has, kept until its outcome is definite.
+    /// The batch being written, kept until its outcome is certain.
     pub(crate) in_flight: Arc<Vec<OutRecord>>,
-    /// Largest payload that Kafka takes.
+    /// Maximum payload size that Kafka accepts.
     pub(crate) payload_bytes_max: usize,
     pub(crate) coverage: Coverage,
     /// The merge's counters as they were last reported.
@@ -50,31 +50,32 @@ pub(crate) struct Owner {
     standby: Option<Standby>,
     held_back: HoldBack,
     wanted: Option<Wanted>,
-    /// Where messages have numbers.
+    /// Set if messages have sequence numbers.
     pub(crate) order: Option<Order>,
-    /// The own connection.
+    /// This node's subscription.
     own: Option<SubscriptionId>,
-    /// Whoever is at the other end of the relay is to say who it is.
+    /// The peer of the relay session must be asked to identify itself.
     greet_due: bool,
-    /// The standby's side of the merge is that of this node's stand-in, and tells a standby nothing.
+    /// The local secondary occupies the standby's side of the merge, so the merge's messages are not for a standby.
     has_stand_in: bool,
-    /// For how long the standby's line is not to connect again.
+    /// Time for which the standby must not reconnect to the feed.
     pub(crate) away_ms: u64,
     pub(crate) resubscription: Option<Resubscription>,
-    /// What the topic held last, where a third node reads the feed.
+    /// The most recent commits, kept if a second standby reads the feed.
     pub(crate) trail: Option<Trail>,
 }
 
-/// The steps of a change of the subscription messages. Meanwhile the two subscriptions are meant to have different channels: one that
-/// lacks a channel is no gap, and the standby must not reconnect for it, as it is about to carry the stream alone.
+/// The stages of a change of subscription messages. The two subscriptions differ in their channels meanwhile, by
+/// design: a missing channel is not a gap, and the standby must not reconnect for it, as it is about to be the only
+/// source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Resubscription {
     StandbyFirst,
-    /// Until the own new subscription is aligned.
+    /// Lasts until the owner's new subscription is aligned.
     OwnerReconnects,
 }
 
-/// The standby as the owner knows it.
+/// The owner's state for its standby.
 #[derive(Debug)]
 struct Standby {
     node: NodeId,
@@ -86,10 +87,10 @@ struct Standby {
     question_due: bool,
 }
 
-/// The relay session with the standby.
+/// The state of the relay session with the standby.
 #[derive(Debug)]
 enum Session {
-    /// The standby has to be told first where it goes on.
+    /// The standby must first be sent the indices at which to resume.
     Greeting,
     Standing,
     Ended {
@@ -103,7 +104,7 @@ impl Standby {
     }
 }
 
-/// What the standby has sent is not enough to go on with.
+/// A protocol error: data that the standby should have sent is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Missing {
     Frames { expected: u64, first_index: u64 },
@@ -114,15 +115,15 @@ impl std::fmt::Display for Missing {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Frames { expected, first_index } => {
-                write!(f, "the standby went on with frame {first_index} instead of {expected}")
+                write!(f, "the standby continued with frame {first_index} instead of {expected}")
             }
-            Self::Content { index } => write!(f, "the standby has had to drop frame {index}, which it alone had"),
+            Self::Content { index } => write!(f, "the standby had to drop frame {index}, and had the only copy"),
         }
     }
 }
 
 impl Owner {
-    /// An owner whose merge already holds what this node retained and what the topic's tail shows.
+    /// Creates an owner whose merge already holds this node's retained frames and the topic's tail.
     pub(crate) fn new(
         (epoch, settings): (Epoch, &Settings),
         merge: Merge<Payload>,
@@ -163,7 +164,7 @@ impl Owner {
         }
     }
 
-    /// What the own connection has brought waits for nothing any longer.
+    /// Merges all frames of this node's connection that are held back for missing sequence numbers.
     pub(crate) fn end_waits(&mut self, now_ms: u64) {
         if let Some(order) = &mut self.order {
             order.end_waits(now_ms);
@@ -171,14 +172,14 @@ impl Owner {
         self.merge_in_turn(now_ms);
     }
 
-    /// The own connection came up, or ended.
+    /// Notes that this node's connection has opened or ended.
     pub(crate) fn own_subscription(&mut self, subscription: Option<SubscriptionId>, now_ms: u64) {
         self.end_waits(now_ms);
         self.own = subscription;
         self.merge.own_subscription(subscription, now_ms);
     }
 
-    /// Frames of the own line.
+    /// Adds frames of this node's subscription.
     pub(crate) fn frames(&mut self, frames: impl Iterator<Item = twinfeed_dedup::Frame<Payload>>, now_ms: u64) {
         for frame in frames {
             match &mut self.order {
@@ -190,10 +191,10 @@ impl Owner {
         self.release(now_ms);
     }
 
-    /// Merges what the own line has brought as far as it is its turn.
+    /// Merges the frames of this node's subscription that are due in sequence order.
     fn merge_in_turn(&mut self, now_ms: u64) {
         while let Some(mut frame) = self.order.as_mut().and_then(|order| order.next(now_ms)) {
-            // To the merge a connection's frames are in order by definition.
+            // The merge requires consecutive indices, so reordered frames are renumbered.
             frame.index = self.merge.next_index(frame.subscription).unwrap_or(frame.index);
             self.frame(Side::Own, frame, now_ms);
         }
@@ -208,13 +209,13 @@ impl Owner {
         }
     }
 
-    /// The merge's counters at the last call, and now.
+    /// Returns the merge's counters at the last call, and now.
     pub(crate) fn take_counts(&mut self) -> (FrameCounts, FrameCounts) {
         let now = self.merge.counts();
         (std::mem::replace(&mut self.counted, now), now)
     }
 
-    /// What the merge has noticed since the last call, and the gap that has become known.
+    /// Returns the merge's notices since the last call, and any newly known gap.
     pub(crate) fn take_notices(&mut self, now: Now) -> (Vec<Notice>, Option<Gap>) {
         let (mut notices, mut duplicates_max) = (self.merge.take_notices(), 0);
         notices.retain(|notice| match *notice {
@@ -246,7 +247,7 @@ impl Owner {
         (notices, self.coverage.take_gap(now.wall_ms()))
     }
 
-    /// Takes in what the standby has said as far as its content is here now, and asks for what is missing.
+    /// Merges the standby's queued items whose payloads are now available, and requests missing payloads.
     pub(crate) fn release(&mut self, now_ms: u64) {
         self.merge_in_turn(now_ms);
         if self.held_back.is_empty() || self.stand_in_carries(now_ms) {
@@ -260,7 +261,7 @@ impl Owner {
         self.wanted = wanted.or(self.wanted);
     }
 
-    /// The standby's words count in the order in which it says them.
+    /// Merges an item from the standby, or queues it. Items take effect in the order in which they were sent.
     fn hear(&mut self, said: Said, now_ms: u64) {
         let is_its_turn = self.held_back.is_empty() && !self.stand_in_carries(now_ms);
         if is_its_turn && HoldBack::is_complete(&said, &mut self.merge) {
@@ -287,22 +288,23 @@ impl Owner {
         }
     }
 
-    /// The session must end then, and the standby stays known: in the next one it sends in full what is asked for piece by piece now.
+    /// Returns whether the hold-back queue is full. The session must then end, but the standby stays known: in the next
+    /// session it sends whole frames instead of answering one request after another.
     pub(crate) fn holds_back_too_much(&self) -> bool {
         self.held_back.is_full()
     }
 
-    /// What waits is sent again, or is nobody's any more.
+    /// Clears the hold-back queue. Its items are either resent or obsolete.
     fn forget_held_back(&mut self) {
         (self.held_back, self.wanted) = (HoldBack::default(), None);
     }
 
-    /// A relay session stands that began before this owner did.
+    /// Asks the standby to identify itself, on a relay session that began before this owner did.
     pub(crate) fn ask_who(&mut self) {
         self.greet_due = true;
     }
 
-    /// The standby says who it is, at the beginning of a session or asked for it; true for one that is not the one known so far.
+    /// Handles the standby's `Hello`, sent at the start of a session or on request. Returns true for a new standby.
     pub(crate) fn standby_greets(&mut self, node: NodeId, incarnation: u64) -> bool {
         self.forget_held_back();
         if let Some(known) = self.standby.as_mut().filter(|standby| standby.incarnation == incarnation) {
@@ -325,7 +327,7 @@ impl Owner {
         true
     }
 
-    /// The standby's session is gone.
+    /// Notes that the standby's session has ended.
     pub(crate) fn session_ended(&mut self, now_ms: u64) {
         self.forget_held_back();
         if let Some(standby) = self.standby.as_mut().filter(|standby| !standby.has_ended()) {
@@ -333,19 +335,19 @@ impl Owner {
         }
     }
 
-    /// Acts on a message of the standby. After an error the session must end, and the standby starts over.
+    /// Handles a message from the standby. After an error the session must end, and the standby starts over.
     pub(crate) fn heard(&mut self, message: StandbyMessage, now_ms: u64) -> Result<(), Missing> {
         let Some(standby) = self.standby.as_mut().filter(|standby| !standby.has_ended()) else {
-            // What it was told by another owner, or by this one before the stream left and came again, is no more.
+            // The standby's state is stale: it came from another owner, or from before the stream left and rejoined.
             self.greet_due = true;
             return Ok(());
         };
         match message {
-            // `standby_greets` is asked for it.
+            // The caller passes this to `standby_greets`.
             StandbyMessage::Hello { .. } => {}
             StandbyMessage::ReceivedThrough(number) => standby.outbox.confirm(number),
             StandbyMessage::AllSent { asked_at_ms } => {
-                // Nobody can have been asked later than now.
+                // A question cannot have been asked in the future.
                 self.hear(Said::AllSent { asked_at_ms: asked_at_ms.min(now_ms) }, now_ms);
             }
             StandbyMessage::Subscription(subscription) => {
@@ -391,8 +393,8 @@ impl Owner {
         }
     }
 
-    /// Cuts the next batch, if something is ready, of at most so many records and bytes; it is in flight then. Returns what was
-    /// left out of it because Kafka would not take it; `None` without a batch.
+    /// Takes the next batch, within the record and byte limits, and marks it as in flight. Returns the records that
+    /// were skipped as too large for Kafka, or `None` if nothing is ready.
     pub(crate) fn cut(&mut self, (records_max, bytes_max): (usize, usize), now_ms: u64) -> Option<Vec<OutRecord>> {
         let records = self.merge.cut(now_ms, records_max, bytes_max)?;
         let mut oversize = Vec::new();
@@ -413,14 +415,14 @@ impl Owner {
                 subscription: record.subscription.0,
                 index: record.index,
                 received_at_ns,
-                // Unless Kafka refuses it; see `timestamps`.
+                // Replaced if Kafka rejects it; see `timestamps`.
                 timestamp_ms: (received_at_ns / 1_000_000) as i64,
                 is_text: kind == FrameKind::Text,
                 is_notice,
                 payload: bytes,
                 converted: None,
             };
-            // One that Kafka never takes would fail all others of its transaction.
+            // A record that Kafka rejects would fail its whole transaction.
             if out.payload.len() > self.payload_bytes_max {
                 oversize.push(out);
             } else {
@@ -431,13 +433,13 @@ impl Owner {
         Some(oversize)
     }
 
-    /// Kafka has the batch in flight: a fingerprint counts as seen, and a frame as resolved, only from here on.
-    /// Returns the records for the meters.
+    /// Notes that the batch in flight is committed. Only now does a fingerprint count as seen, and a frame as resolved.
+    /// Returns the records, for the metrics.
     pub(crate) fn committed(&mut self, next_offsets: impl IntoIterator<Item = (i32, i64)>) -> Arc<Vec<OutRecord>> {
         self.number_messages();
         let mut next_offsets = next_offsets.into_iter().peekable();
         if next_offsets.peek().is_some() {
-            // They are smaller than those known where the topic was deleted and made anew.
+            // The new offsets are smaller than the known ones if the topic was deleted and recreated.
             Arc::make_mut(&mut self.offsets).extend(next_offsets);
         }
         if let Some(trail) = &mut self.trail {
@@ -447,32 +449,32 @@ impl Owner {
         std::mem::take(&mut self.in_flight)
     }
 
-    /// The topic was read to its end, and ends here: whoever reads it from here on misses nothing that was not acked. What is said from
-    /// here on speaks of that.
+    /// Sets the end offsets after the topic was read to its end. Reading on from them misses no unacked record. Later
+    /// messages to the standby carry these offsets.
     pub(crate) fn looked_at(&mut self, offsets: Offsets) {
         self.number_messages();
         self.offsets = Arc::new(offsets);
     }
 
-    /// After a producer was lost with a batch in flight: the tail says whether the batch is in the topic. A
-    /// transaction is whole or absent, so one of its records decides for all. Any one: others may have been filtered.
+    /// Returns whether the tail shows the batch that was in flight when the producer was lost. A transaction is atomic,
+    /// so any one of its records decides; no particular one is required, as transforms may have filtered some.
     pub(crate) fn landed(&self, tail: &[TailRecord]) -> bool {
         let (Some(first), Some(last)) = (self.in_flight.first(), self.in_flight.last()) else {
-            // All its records were refused: there is nothing left to write.
+            // Kafka rejected all its records, so nothing is left to write.
             return true;
         };
         let sequences = first.sequence..=last.sequence;
         tail.iter().any(|record| record.id.epoch == first.epoch && sequences.contains(&record.id.sequence))
     }
 
-    /// Takes a record out of the batch in flight.
+    /// Removes a record from the batch in flight.
     pub(crate) fn leave_out(&mut self, sequence: u64) -> Option<OutRecord> {
         let position = self.in_flight.iter().position(|record| record.sequence == sequence)?;
         Some(Arc::make_mut(&mut self.in_flight).remove(position))
     }
 
-    /// Gives what the merge has to say its numbers and the offsets that it speaks of. With the offsets of a later commit, a
-    /// standby that hears this message and not that commit's ack would read the tail from behind records it knows nothing of.
+    /// Moves the merge's messages to the outbox, with the current offsets. With a later commit's offsets, a standby
+    /// that receives such a message but not that commit's ack would start reading the tail after records unknown to it.
     fn number_messages(&mut self) {
         let messages = self.merge.take_messages();
         if let Some(standby) = self.standby.as_mut().filter(|_| !self.has_stand_in) {
@@ -480,7 +482,7 @@ impl Owner {
         }
     }
 
-    /// Numbers what the merge has to say, and forgets a standby that does not listen any more.
+    /// On each tick: queues the merge's messages, forgets an unresponsive standby, and schedules the next `Question`.
     pub(crate) fn look(&mut self, now_ms: u64) {
         self.differences.look(&self.merge, &self.identity, now_ms);
         self.number_messages();
@@ -506,7 +508,7 @@ impl Owner {
         }
     }
 
-    /// The next message for the standby's session, if there is one.
+    /// Returns the next message for the standby's session.
     pub(crate) fn next_message(&mut self) -> Option<OwnerMessage> {
         self.number_messages();
         if std::mem::take(&mut self.greet_due) && self.connected_standby().is_none() {
@@ -540,17 +542,17 @@ impl Owner {
         }
     }
 
-    /// The standby whose relay session is open.
+    /// Returns the standby whose relay session is open.
     pub(crate) fn connected_standby(&self) -> Option<NodeId> {
         self.standby.as_ref().filter(|standby| !standby.has_ended()).map(|standby| standby.node)
     }
 
-    /// The connection of the standby's line.
+    /// Returns the connected standby's subscription.
     pub(crate) fn standby_subscription(&self) -> Option<SubscriptionId> {
         self.standby.as_ref().filter(|standby| !standby.has_ended())?.subscription
     }
 
-    /// When the standby comes back, it is welcomed as one that was never met.
+    /// Forgets the standby. If it returns, it is treated as a new one.
     pub(crate) fn forget_standby(&mut self) {
         self.forget_held_back();
         self.standby = None;

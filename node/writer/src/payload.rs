@@ -1,4 +1,4 @@
-//! What a frame carries through the merge, and how a numbered one is made of it.
+//! The payload type that frames carry through the merge, and the construction of merge frames.
 
 use bytes::Bytes;
 use twinfeed_dedup::{Fingerprint, Identity, Inspector, Shape, SubscriptionId};
@@ -8,14 +8,14 @@ use crate::{
     settings::FRAME_OVERHEAD_BYTES,
 };
 
-/// The content of a frame and when it was read.
+/// The content and receive time of a frame.
 #[derive(Debug)]
 pub(crate) struct Payload {
-    /// Empty where a standby has sent the fingerprint alone: no message is.
+    /// Empty if a standby has sent only the fingerprint. A real message is never empty.
     pub(crate) bytes: Bytes,
     pub(crate) kind: FrameKind,
     pub(crate) received_at_ns: u64,
-    /// No message of the feed, but words about it.
+    /// A notice from Twinfeed rather than a message of the feed.
     pub(crate) is_notice: bool,
 }
 
@@ -32,7 +32,7 @@ pub(crate) const INSPECTOR: Inspector<Payload> = Inspector {
     received_ms: |payload| payload.received_at_ns / 1_000_000,
 };
 
-/// A frame of which only the fingerprint is known here.
+/// Creates a frame of which only the fingerprint is known.
 pub(crate) fn unsent(
     subscription: SubscriptionId,
     index: u64,
@@ -43,7 +43,7 @@ pub(crate) fn unsent(
     twinfeed_dedup::Frame { subscription, index, fingerprint, bytes: FRAME_OVERHEAD_BYTES, payload }
 }
 
-/// A frame under its name in the protocol, weighed and recognised.
+/// Creates a merge frame with its subscription, index, fingerprint and size.
 pub(crate) fn numbered(
     identity: &Identity,
     (subscription, index): (SubscriptionId, u64),

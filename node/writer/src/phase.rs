@@ -11,7 +11,7 @@ use crate::{
     standby::Standby,
 };
 
-/// What a stream is at a time; all streams of a writer are the same.
+/// The current phase of a stream. All streams of a writer have the same role.
 #[derive(Debug)]
 pub(crate) enum Phase {
     Standing(Box<Standby>),
@@ -30,23 +30,23 @@ impl Phase {
     }
 }
 
-/// On the way to the producer: frames are retained until it is open.
+/// The phase during producer initialisation. Frames are retained until it completes.
 #[derive(Debug)]
 pub(crate) struct Opening {
     pub(crate) epoch: Epoch,
     pub(crate) retention: Box<Retention<Payload>>,
     pub(crate) tail_from: TailFrom,
-    /// Everything that the former owner had is here or in the topic.
+    /// Every message that the former owner had is on this node or in the topic.
     pub(crate) redundant: bool,
-    /// When the own connection was lost meanwhile, first: nobody is left to match the next one with.
+    /// When this node's connection was first lost in this phase. No subscription is left to align the next one with.
     pub(crate) lost_at_ms: Option<u64>,
-    /// When the former owner was heard last.
+    /// When the last message from the former owner arrived.
     pub(crate) heard_ms: Option<u64>,
-    /// The own subscription that lacked what the former owner's delivered. Nobody delivers it now.
+    /// This node's subscription, if it lacked messages that the former owner's delivered. Those now have no source.
     pub(crate) lacking: Option<SubscriptionId>,
-    /// The former owner had aligned the own subscription.
+    /// The former owner had aligned this node's subscription.
     pub(crate) was_aligned: bool,
-    /// The retention has been through a sieve: the stream begins before what it holds.
+    /// The retention has been reconciled with the topic and the spill: the stream resumes before its first frame.
     pub(crate) is_sifted: bool,
 }
 
@@ -66,24 +66,24 @@ impl Opening {
         }
     }
 
-    /// The own connection is gone.
+    /// Notes that this node's connection has ended.
     pub(crate) fn disconnected(&mut self, wall_ms: u64) {
         self.retention.disconnected();
         self.lost_at_ms.get_or_insert(wall_ms);
     }
 
-    /// Whether the topic may end in a preamble. The former owner then had a gap open, whose rest it never reported.
+    /// Returns whether the topic may end in a preamble. The former owner then had a gap open, whose rest it never reported.
     pub(crate) fn follows_preamble(&self, tail: &[TailRecord]) -> bool {
         let is_starting = match tail.iter().max_by_key(|record| record.id) {
             Some(last) => last.index < STARTUP_FRAMES,
-            // The own subscription was being written, but had not been live for long enough to be redundant.
+            // This node's subscription was being written, but had not been live for long enough to be redundant.
             None => self.was_aligned && self.lacking.is_none(),
         };
         is_starting && !self.redundant
     }
 
-    /// The time that nothing is known to cover: from the last record, unless the standby was redundant, or from the loss of the own
-    /// connection. It lasts at least until the last record.
+    /// Returns the period without known coverage. It starts at the last record, unless the standby was redundant, or at
+    /// the loss of this node's connection, and lasts at least until the last record.
     pub(crate) fn gap(&self, last_received_at_ms: Option<u64>, wall_ms: u64) -> Option<Gap> {
         let unproven_ms = last_received_at_ms.filter(|_| !self.redundant);
         let from_ms = unproven_ms.into_iter().chain(self.lost_at_ms).min()?;

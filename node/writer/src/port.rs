@@ -1,4 +1,4 @@
-//! What goes into a writer and what comes out: the whole of its dealings with the world.
+//! The inputs and outputs of a writer: its entire interface to the outside.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,12 +19,12 @@ use crate::{
 /// Kafka partition -> offset after the last record known.
 pub type Offsets = BTreeMap<i32, i64>;
 
-/// The present moment, by both clocks.
+/// The current time on the monotonic clock and the wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// Microseconds on a clock that never runs backwards.
+    /// Microseconds on a monotonic clock.
     pub us: u64,
-    /// Nanoseconds since 1970. Timestamps of records rest on it, and a takeover by a subscription that is not aligned.
+    /// Unix time in nanoseconds. Used for record timestamps, and for a takeover by a subscription that is not aligned.
     pub wall_ns: u64,
 }
 
@@ -37,18 +37,18 @@ impl Now {
         self.wall_ns / 1_000_000
     }
 
-    /// The wall-clock time of an earlier moment of the steady clock, in milliseconds.
+    /// Converts an earlier monotonic time to wall-clock time, in milliseconds.
     pub(crate) fn wall_ms_at(self, steady_ms: u64) -> u64 {
         self.wall_ms().saturating_sub(self.ms().saturating_sub(steady_ms))
     }
 
-    /// The reverse.
+    /// Converts an earlier wall-clock time to monotonic time, in milliseconds.
     pub(crate) fn ms_at(self, wall_ms: u64) -> u64 {
         self.ms().saturating_sub(self.wall_ms().saturating_sub(wall_ms))
     }
 }
 
-/// What this node is to be for the writer.
+/// This node's assigned role for the writer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Assigned {
     Owner { epoch: Epoch },
@@ -56,7 +56,7 @@ pub enum Assigned {
 }
 
 impl Assigned {
-    /// The same for a stream that has come to its writer at this index.
+    /// Returns the role of a stream that joined its writer at log index `since`: its epoch is at least that.
     pub(crate) fn since(self, since: Epoch) -> Self {
         match self {
             Self::Owner { epoch } => Self::Owner { epoch: epoch.max(since) },
@@ -65,31 +65,32 @@ impl Assigned {
     }
 }
 
-/// Everything that can happen to a writer. Whoever runs it never delivers a result of work that an [`Output`] has ended, nor a
-/// message of a relay session that has been followed by another.
+/// An input to a writer. The caller must never deliver the result of work that an [`Output`] has cancelled, nor a
+/// message from a relay session that has been replaced.
 #[derive(Debug)]
 pub enum Input {
     Assume(Assigned),
-    /// The stream belongs to this writer from here on. One of its name has left before.
+    /// Adds a stream to this writer. Any earlier stream with its id must have left.
     Join(Box<Settings>),
-    /// The stream may have been read before it joined, from `since_ms` (milliseconds since 1970) on: under another owner, in another
-    /// process, or before a pause. Sent right after [`Input::Join`]. If its topic holds no record, the gap is reported from then.
+    /// The stream may have been read before it joined, since `since_ms` (Unix ms): under another owner, in another
+    /// process, or before a pause. Sent right after [`Input::Join`]. If its topic holds no record, the gap is reported
+    /// from then.
     Resumes {
         stream: StreamId,
         since_ms: u64,
     },
-    /// It does not any more; its own connection brings nothing further. What an owner has of it is to be committed, unless it leaves
-    /// `at_once`. [`Output::Left`] follows.
+    /// Removes a stream; its connection delivers nothing more. An owner first commits its pending messages, unless
+    /// `at_once` is set. [`Output::Left`] follows.
     Leave {
         stream: StreamId,
         at_once: bool,
     },
-    /// A stream that is here goes on under these settings; see [`Settings`] for what changes. Its role, epoch, merge, retention and counts
-    /// stay. Of the merge's options the span and the window's size hold at once, those of rings and joining subscriptions' buffers from the
-    /// next subscription on: its connection has ended with this, and whoever runs the writer makes a new one, which aligns like every
-    /// reconnect.
+    /// Applies new settings to a stream; see [`Settings`] for what can change. Its role, epoch, merge, retention and
+    /// counters stay. Of the merge options, the span and window size apply immediately, and the sizes of rings and of
+    /// joining subscriptions' buffers from the next subscription on. The stream's connection ends with this input; the
+    /// caller opens a new one, which aligns like any reconnect.
     Configure(Box<Settings>),
-    /// The stream's records are made under another revision: nothing else of it has changed.
+    /// The stream's records are now produced under another revision; nothing else has changed.
     Revise {
         stream: StreamId,
         revision: u64,
@@ -99,47 +100,49 @@ pub enum Input {
         stream: StreamId,
         feeds: u8,
     },
-    /// For an owner: the standby subscribes to other channels from now on, and this node will with its next [`Input::Configure`].
-    /// Until then, and until its new subscription is aligned, a channel that only one of them has is not a fault.
+    /// For an owner: the standby subscribes to other channels from now on, and this node will with its next
+    /// [`Input::Configure`]. Until then, and until its new subscription is aligned, a channel that only one of them has
+    /// is not a fault.
     Resubscribes(StreamId),
-    /// The stream's records go to another topic from now on. An owner writes nothing of the stream until that topic has been
-    /// looked up ([`Output::Find`]). Must not be given while a write is in flight.
+    /// The stream's records go to another topic from now on. An owner writes nothing for the stream until that topic
+    /// has been looked up ([`Output::Find`]). Must not be sent while a write is in flight.
     Retarget {
         stream: StreamId,
         topic: String,
     },
-    /// Of the stream's own subscription.
+    /// An event of the stream's subscription on this node.
     Fed {
         stream: StreamId,
         event: FeedEvent,
     },
-    /// What was found of an [`Output::Backfill`], or why nothing was.
+    /// The result of an [`Output::Backfill`].
     Backfilled {
         stream: StreamId,
         found: Result<Vec<Frame>, String>,
     },
-    /// Of the stream's files.
+    /// A result from the stream's spill.
     Spilled {
         stream: StreamId,
         news: SpillNews,
     },
-    /// Of its stand-in, see [`Output::ConnectStandIn`].
+    /// An event of the stream's local secondary; see [`Output::ConnectStandIn`].
     StandInFed {
         stream: StreamId,
         event: FeedEvent,
     },
-    /// A relay session with the standby of this writer has begun; it is the only one from here on.
+    /// A relay session with this writer's standby has begun, replacing any earlier one.
     StandbyConnected {
         node: NodeId,
     },
-    /// The same with a third node, which stands by in reserve: what it is to hear is asked for by [`crate::Writer::next_for_reserve`]. It has
-    /// nothing to say, and its end changes nothing.
+    /// A relay session with the second standby has begun. Its messages come from [`crate::Writer::next_for_reserve`].
+    /// The second standby sends nothing, and the end of its session has no effect.
     ReserveConnected,
     FromStandby {
         stream: StreamId,
         message: StandbyMessage,
     },
-    /// A relay session with the owner has begun; it is the only one from here on. `in_reserve`: nothing is relayed in it.
+    /// A relay session with the owner has begun, replacing any earlier one. `in_reserve`: this node is the second
+    /// standby and relays nothing.
     OwnerConnected {
         in_reserve: bool,
     },
@@ -150,110 +153,111 @@ pub enum Input {
     /// The relay session has ended.
     RelayEnded,
     Opened(Result<Opened, OpenError>),
-    /// What an [`Output::Find`] has found, of all its streams or of some: each may be told as soon as it is known.
+    /// The results of an [`Output::Find`], for all or some of its streams: each may be delivered as soon as it is known.
     Found(Opened),
     Written(Result<Committed, Failure>),
     /// Whether Kafka has answered an [`Output::AskKafka`].
     KafkaAnswered(bool),
-    /// The moment of [`crate::Writer::cut_at_us`] has come.
+    /// The flush deadline, [`crate::Writer::cut_at_us`], has been reached.
     Cut,
-    /// Some twenty times a second.
+    /// The periodic tick, about 20 per second.
     Look(Sight),
-    /// No more roles and frames will come; what an owner has is to be committed.
+    /// No more roles or frames will arrive; an owner commits its pending messages.
     Drain,
 }
 
-/// What only whoever runs the writer can see.
+/// A snapshot of state that only the caller can observe, passed with each tick.
 #[derive(Debug, Clone, Default)]
 pub struct Sight {
-    /// The clients that wait for a takeover reach Kafka.
+    /// The pre-connected takeover clients can reach Kafka.
     pub kafka_connected: bool,
-    /// Of the writer's streams; one that is left out is looked at the next time.
+    /// The connections of the streams to check in this tick. An omitted stream is checked in a later one.
     pub lines: Vec<(StreamId, LineSight)>,
 }
 
-/// The same of one stream's own connection.
+/// A snapshot of one feed connection.
 #[derive(Debug, Clone, Default)]
 pub struct LineSight {
     pub subscription: SubscriptionReport,
-    /// Events of the connection that the writer has not been given yet.
+    /// Number of the connection's events that have not been passed to the writer yet.
     pub waiting: u64,
-    /// The same of the stand-in's, while there is one.
+    /// The snapshot of the local secondary, while there is one.
     pub stand_in: Option<Box<LineSight>>,
 }
 
-/// Everything that a writer asks for, in this order.
+/// An action for the caller. Outputs must be executed in order.
 #[derive(Debug)]
 pub enum Output {
-    /// Run the takeover sequence, instead of any other that is under way.
+    /// Run the takeover sequence, cancelling any that is in progress.
     Open(Plan),
-    /// Find out whether the topics of these streams can be read, and what they hold of them, while the producer goes on. Several may
-    /// be under way, no stream in two of them; [`Output::Close`] ends all.
+    /// Look up these streams' topics (whether they are readable, and their tails) while the producer continues. Several
+    /// lookups may be in progress, but only one per stream; [`Output::Close`] cancels all.
     Find(Vec<StreamPlan>),
-    /// The stream has left: nothing of it is under way.
+    /// The stream has left, and none of its work is in progress.
     Left(StreamId),
-    /// Connect what a takeover will need; nobody is fenced by it.
+    /// Pre-connect the Kafka clients for a takeover. This fences no producer.
     WarmUp,
-    /// Write these in one transaction: the records of some streams, in order. Once, and only after an opening that succeeded.
+    /// Write these streams' records in one transaction, in order. Once, and only after a successful producer initialisation.
     Write(Vec<Arc<Vec<OutRecord>>>),
-    /// Let go of the producer and of whatever is under way with it, at once.
+    /// Drop the producer immediately, and cancel all work that uses it.
     Close,
     /// End the relay session.
     EndRelay,
-    /// End the stream's own connection and make a new one at once.
+    /// Close the stream's connection and reconnect immediately.
     Reconnect {
         stream: StreamId,
         reason: String,
     },
-    /// Stop reading the stream's connections, whichever there are and will be, or read on.
+    /// Pause or resume reading from the stream's current and future connections.
     Block {
         stream: StreamId,
         is_blocked: bool,
     },
-    /// Make a second connection for the stream, to the other URL if there are two, instead of any former one of this kind.
+    /// Open a local secondary for the stream, to the other URL if there are two, replacing any earlier one.
     ConnectStandIn(StreamId),
-    /// End that connection; nothing more that it brings is heard.
+    /// Close the local secondary and discard its remaining events.
     DisconnectStandIn(StreamId),
-    /// Once the stream's own connection has ended, or while it has none, do not connect for so long from now on; 0: connect at once.
+    /// Do not reconnect the stream within `for_ms` from now; 0: connect immediately. An open connection is not closed.
     StayAway {
         stream: StreamId,
         for_ms: u64,
     },
-    /// Look elsewhere for the messages of these numbers. One question of a stream at a time, and each is answered by [`Input::Backfilled`].
+    /// Fetch the messages with these sequence numbers from the backfill source, and answer with [`Input::Backfilled`].
+    /// A stream has one request at a time.
     Backfill {
         stream: StreamId,
         numbers: Numbers,
     },
-    /// Do this with the stream's files, after all that was asked before. It is done even if the stream leaves.
+    /// Run this operation on the stream's spill, after all earlier ones. It must run even if the stream leaves.
     Spill {
         stream: StreamId,
         order: SpillOrder,
     },
-    /// Ask whether Kafka can be reached from here, over the clients that wait for a takeover.
+    /// Check whether this node can reach Kafka, using the pre-connected takeover clients.
     AskKafka,
     Event(Event),
 }
 
-/// What is done with a segment of a stream's spill: a file with a number.
+/// An operation on a segment (a numbered file) of a stream's spill.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SpillOrder {
-    /// What the disk refuses is kept and tried again, and is part of the segment all the same.
+    /// Append a chunk. If the write fails, the chunk is kept and retried, and still counts as part of the segment.
     Append(u64, Bytes),
-    /// One at a time; answered by [`SpillNews::Read`].
+    /// Read a segment. One read at a time; answered by [`SpillNews::Read`].
     Read(u64),
     Remove(u64),
 }
 
-/// What is heard of a stream's spill.
+/// A result from a stream's spill.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SpillNews {
-    /// Number and bytes of the segments that were there before the stream came, oldest first; told right after [`Input::Join`].
+    /// Number and size of each segment that existed before the stream joined, oldest first. Sent right after [`Input::Join`].
     Found(Vec<(u64, u64)>),
-    /// So many appended bytes take no memory any more.
+    /// This many appended bytes no longer occupy memory.
     Written(usize),
-    /// Why the disk refuses to write.
+    /// A write failed, for this reason.
     Refused(String),
-    /// Of a segment that is gone, nothing.
+    /// The contents of a segment; empty if its file is missing.
     Read(Result<Bytes, String>),
 }
 
@@ -264,44 +268,44 @@ pub enum Message {
     ToOwner(StreamId, StandbyMessage),
 }
 
-/// What to open.
+/// The parameters of a producer initialisation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     pub epoch: Epoch,
     pub streams: Vec<StreamPlan>,
-    /// Use the clients that were warmed up for it.
+    /// Use the pre-connected clients.
     pub warm: bool,
-    /// Ask for the assignment before the init as well. Not for safety (only the check after the init gives that) but
-    /// for peace: a zombie that wakes up would otherwise fence the rightful owner once, by its init alone.
+    /// Check the assignment before the init as well. Safety comes only from the check after the init; this one avoids
+    /// disruption, as a zombie that wakes up would otherwise fence the rightful owner once, by its init alone.
     pub ask_first: bool,
 }
 
-/// What an opening has to find out for one stream, once the producer is open and the assignment is confirmed.
+/// The topic lookup for one stream, run after the producer is initialised and the assignment is confirmed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamPlan {
     pub stream: StreamId,
-    /// No record of the stream has this epoch, or a later one: who begins an epoch is the first to write under it.
+    /// No record of the stream should have this epoch or a later one: the node that begins an epoch writes first under it.
     pub unwritten_from: Epoch,
     pub tail_from: TailFrom,
-    /// Nothing can be missing, so nobody asks when the last record was read.
+    /// Nothing can be missing, so the last record's receive time is not needed.
     pub redundant: bool,
-    /// When the oldest message was read that this role holds, in milliseconds since 1970.
+    /// Receive time of the oldest message that this role holds, in Unix ms.
     pub held_from_ms: Option<u64>,
 }
 
 /// Where the tail begins.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TailFrom {
-    /// Nothing that this node holds can be in the topic.
+    /// At the end: none of this node's frames can be in the topic.
     End,
-    /// From these acked offsets; partitions not named are read from their last records.
+    /// At these acked offsets; for other partitions, at their most recent records.
     Offsets(Offsets),
-    /// The last records. Those before these offsets were acked, but not for all that this node holds.
+    /// At the most recent records. Records before these offsets were acked, but not for all frames on this node.
     Recent(Offsets),
 }
 
 impl TailFrom {
-    /// Of the partitions that the stream has written to, as far as they are known.
+    /// Returns the known offsets of the partitions that the stream has written to.
     pub fn offsets(&self) -> Option<&Offsets> {
         match self {
             Self::End => None,
@@ -309,9 +313,9 @@ impl TailFrom {
         }
     }
 
-    /// Whether the record at this place was acked. `ends`: where the partitions end now. An ack that speaks of more than there is was of a
-    /// topic that has been deleted and made anew since: of the records that are there it says nothing, and taken for acked they would be
-    /// written again.
+    /// Returns whether the record at this position was acked. `ends`: the current end offsets. An ack beyond the end is
+    /// from a topic that has since been deleted and recreated, and is ignored: the new topic's records would otherwise
+    /// count as acked and be written again.
     pub fn is_acknowledged(&self, (partition, offset): (i32, i64), ends: &Offsets) -> bool {
         let (Self::Offsets(acked) | Self::Recent(acked)) = self else { return false };
         let speaks_of_it = |next: &&i64| ends.get(&partition).is_none_or(|end| *next <= end);
@@ -319,96 +323,96 @@ impl TailFrom {
     }
 }
 
-/// A producer may write now, and this is in the topics already. Whose topic could not be looked at is asked for again, and so is who
-/// is not named; the others do not wait for them.
+/// The result of a producer initialisation or lookup: the topic state of each stream. A stream whose lookup failed, or
+/// that is not listed, is looked up again; the others do not wait for it.
 #[derive(Debug)]
 pub struct Opened {
     pub streams: Vec<(StreamId, Result<InTopic, Failure>)>,
 }
 
-/// What the topic of a stream holds of it.
+/// The state of a stream in its topic.
 #[derive(Debug)]
 pub struct InTopic {
     pub tail: Vec<TailRecord>,
     pub offsets: Offsets,
-    /// When the last message that is in the topic was read off the wire; None when there is none.
+    /// Receive time of the last message in the topic; `None` if there is none.
     pub last_received_at_ms: Option<u64>,
-    /// Largest payload that Kafka takes, in bytes.
+    /// Maximum payload size that Kafka accepts, in bytes.
     pub payload_bytes_max: usize,
 }
 
-/// A transaction that is in the topic, closed, so that nothing can undo it.
+/// A committed transaction whose markers are written, so that nothing can undo it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// Per stream that was written, and touched partition, the offset after the last record.
+    /// The offset after the last record, for each written stream and partition.
     pub next_offsets: Vec<(StreamId, Vec<(i32, i64)>)>,
     /// The latest timestamp among the records, -1 for none.
     pub timestamp_ms_max: i64,
-    /// From begin to the answered commit, in microseconds.
+    /// Time from begin until the commit returned, in microseconds.
     pub took_us: u64,
-    /// From the answered commit until readers saw the records, in microseconds.
+    /// Time from the commit's return until consumers could see the records, in microseconds.
     pub settled_us: u64,
-    /// The producer is finished, though its transaction is committed.
+    /// The producer must be replaced, although its transaction is committed.
     pub recycle: bool,
-    /// Per stream whose transforms and converters made no record of some messages.
+    /// The messages for which transforms and converters produced no record, per stream.
     pub unwritten: Vec<(StreamId, Unwritten)>,
 }
 
-/// Messages of a batch that became no record, as their connector's configuration says.
+/// Messages of a batch that produced no record, as their connector is configured.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Unwritten {
-    /// A transform dropped them.
+    /// Number of messages dropped by a transform.
     pub filtered: u64,
-    /// They could not be transformed or converted, and `errors.tolerance` is `all`.
+    /// Number of messages that could not be transformed or converted, with `errors.tolerance` set to `all`.
     pub failed: u64,
-    /// These are in a dead letter queue.
+    /// The failed messages are in a dead letter queue.
     pub set_aside: bool,
-    /// When the first and the last of these were read, milliseconds since 1970.
+    /// Receive times of the first and the last failed message, in Unix ms.
     pub read_ms: (u64, u64),
-    /// What has become of these, and what was wrong with the first.
+    /// What was done with the failed messages, and the first error.
     pub why: String,
 }
 
-/// Why something could not be written or opened, by what is done about it.
+/// A failed write, producer initialisation or lookup, classified by its remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// What, why, and what to do.
+    /// What failed, why, and what to do.
     pub text: String,
     pub remedy: Remedy,
-    /// Streams whose topics or records Kafka refuses, and why each: they are set apart, so that the others can go on. Empty: nobody in
-    /// particular.
-    /// Read with [`Input::Written`] only: in [`Opened`] a failure is of the stream beside it.
+    /// The streams whose topics or records Kafka refuses, each with its error. They are quarantined, so that the others
+    /// can continue. Empty if no particular stream is at fault.
+    /// Only used with [`Input::Written`]: in [`Opened`], each failure is already paired with its stream.
     pub at_fault: Vec<(StreamId, Failure)>,
-    /// Nothing of the transaction is in any topic or will be, and the same producer can write on. Else it is finished. Whoever is not at
-    /// fault writes again without a look at its topic, so the abort must have reached its partitions.
+    /// The transaction is aborted for certain, and the producer is still usable; otherwise it must be replaced. Streams
+    /// that are not at fault write again without a topic lookup, so the abort must have reached their partitions.
     pub undone: bool,
 }
 
-/// What is done about a failure. Opening anew is for a producer that is finished; one that is not writes again.
+/// The response to a failure. Only an unusable producer is reinitialised; a usable one retries the write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Remedy {
-    /// Open anew at once: only that makes the outcome definite, or says whether this node may go on.
+    /// Reinitialise immediately: only that settles the outcome, and shows whether this node may continue.
     Reopen,
-    /// The same: Kafka has moved what the producer depends on, and a new one finds it. That says nothing of how slow Kafka is.
+    /// Like `Reopen`: Kafka has moved something that the producer depends on, and a new one finds it. No backoff applies.
     Follow,
-    /// As with `Reopen`, and Kafka has said why: a newer producer has begun, or the coordinator has ended this one.
+    /// Like `Reopen`, with a known cause: a newer producer has started, or the coordinator has ended this one.
     Fenced,
-    /// Open anew after a pause.
+    /// Reinitialise after a pause.
     Wait,
-    /// Only an operator can help; it is tried again all the same.
+    /// Only an operator can fix the cause; retry nevertheless.
     Operator,
-    /// Kafka refuses this one record: leave it out.
+    /// Kafka rejects this one record: skip it.
     LeaveOut { stream: StreamId, sequence: u64 },
-    /// Kafka refuses records as invalid: perhaps their timestamps.
+    /// Kafka rejects records as invalid, perhaps for their timestamps.
     Restamp,
 }
 
-/// Why the writer may not write now.
+/// The reason why a producer initialisation failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OpenError {
-    /// The assignment has moved on.
+    /// The assignment has changed.
     NotOwner,
-    /// It could not be found out; the text says why.
+    /// The assignment could not be confirmed, for this reason.
     Unconfirmed(String),
     Kafka(Failure),
 }

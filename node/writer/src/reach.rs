@@ -1,41 +1,41 @@
-//! Whether a standby reaches Kafka, found out only when it matters: while the owner's acks stay away. The leader asks
-//! this of the reports before it takes a stream from an owner that lives but does not deliver.
+//! A standby's probe of whether it can reach Kafka, run only while the owner's acks are overdue. The leader checks the
+//! result in the reports before it moves a stream from an owner that is alive but not delivering.
 //!
-//! The question goes over the connection that waits for a takeover anyway, so its answer says that a takeover could
-//! read and write there. In quiet times nothing is asked: a thousand standbys cost the brokers nothing.
+//! The metadata request uses the pre-connected takeover client, so a response shows that a takeover could read and
+//! write there. Normally no request is sent, so a thousand standbys put no load on the brokers.
 
-/// Acks come every commit interval; after this long without one, something is wrong somewhere.
+/// Time without an ack after which acks are overdue. They normally arrive every commit interval.
 const ACKS_AWAY_MS_MAX: u64 = 500;
-/// Between two questions.
+/// Minimum interval between requests.
 const ASK_EVERY_MS: u64 = 250;
-/// How long an answer is believed.
+/// Time for which a response stays valid.
 const BELIEVED_MS_MAX: u64 = 2_000;
 
-/// What a standby knows of Kafka.
+/// The state of a standby's Kafka probe.
 #[derive(Debug, Default)]
 pub(crate) struct Reach {
-    /// When the owner last committed, or nothing was left for it to commit.
+    /// When the owner last committed, or had nothing left to commit.
     progress_at_ms: u64,
     asked_at_ms: u64,
-    /// A question is under way.
+    /// A request is in flight.
     asked: bool,
-    /// The first and the last answer of an unbroken row.
+    /// Times of the first and the last response of an unbroken series of successes.
     answered_ms: Option<(u64, u64)>,
 }
 
 impl Reach {
-    /// The owner has committed: Kafka is where it was.
+    /// Notes that the owner has committed, so no probe is needed.
     pub(crate) fn progressed(&mut self, now_ms: u64) {
         self.progress_at_ms = now_ms;
     }
 
-    /// Kafka has answered a question, or failed to.
+    /// Records the result of a request.
     pub(crate) fn answered(&mut self, reached: bool, now_ms: u64) {
         self.asked = false;
         self.answered_ms = reached.then(|| (self.answered_ms.map_or(now_ms, |(first, _)| first), now_ms));
     }
 
-    /// Whether it is time to ask. `waiting`: frames here are not in the topic yet.
+    /// Returns whether to send a request now. `waiting`: this node holds frames that are not in the topic yet.
     pub(crate) fn look(&mut self, waiting: bool, now_ms: u64) -> bool {
         if !waiting {
             self.progressed(now_ms);
@@ -51,7 +51,7 @@ impl Reach {
         due
     }
 
-    /// For how long Kafka has answered every question, in milliseconds; 0 also while nobody asks.
+    /// Returns for how many milliseconds Kafka has answered every request; 0 while no requests are sent.
     pub(crate) fn reached_ms(&self, now_ms: u64) -> u64 {
         self.answered_ms.map_or(0, |(first, _)| now_ms.saturating_sub(first))
     }
@@ -71,26 +71,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafka_is_asked_only_while_acks_stay_away_and_one_question_at_a_time() {
+    fn kafka_is_probed_only_while_acks_are_overdue_and_one_request_at_a_time() {
         let mut reach = Reach::default();
         reach.progressed(10_000);
         assert!(!reach.look(true, 10_000 + ACKS_AWAY_MS_MAX));
-        assert!(!reach.look(false, 12_000), "nothing waits, so nothing stays away");
+        assert!(!reach.look(false, 12_000), "nothing is pending, so no ack is overdue");
         assert!(!reach.look(true, 12_000 + ACKS_AWAY_MS_MAX));
         assert!(reach.look(true, 12_001 + ACKS_AWAY_MS_MAX));
-        assert!(!reach.look(true, 20_000), "it has asked and has no answer");
+        assert!(!reach.look(true, 20_000), "a request is still in flight");
         reach.answered(true, 20_000);
         assert!(reach.look(true, 20_000 + ASK_EVERY_MS));
     }
 
-    /// A look at `now_ms` that finds this answer.
+    /// Records a result and ticks at `now_ms`.
     fn answered(reach: &mut Reach, reached: bool, now_ms: u64) {
         reach.answered(reached, now_ms);
         reach.look(true, now_ms);
     }
 
     #[test]
-    fn reach_grows_with_every_answer_and_ends_with_a_failure_a_silence_or_an_ack() {
+    fn the_reachable_time_grows_with_every_response_and_is_reset_by_a_failure_a_timeout_or_an_ack() {
         let mut reach = Reach::default();
         answered(&mut reach, true, 5_000);
         answered(&mut reach, true, 5_500);

@@ -1,59 +1,59 @@
-//! What standby and owner say to each other over the relay, as plain values; the node carries them over gRPC.
+//! The relay messages between standby and owner, as plain values. The node carries them over gRPC.
 
 use twinfeed_dedup::{Fingerprint, RecordId, Resolved, ToStandby};
 
 use crate::frame::Frame;
 
-/// From the standby's writer to the owner's, in order.
+/// A message from the standby's writer to the owner's. Delivered in order.
 #[derive(Debug, Clone)]
 pub enum StandbyMessage {
-    /// The first of every relay session. `incarnation` is new whenever the standby starts without memory.
+    /// The first message of every relay session. `incarnation` is new whenever the standby starts without state.
     Hello { incarnation: u64 },
     /// The standby's live subscription, if any.
     Subscription(Option<u64>),
     /// Frames of one subscription with dense indices from `first_index`.
     Frames { subscription: u64, first_index: u64, frames: Vec<Frame> },
-    /// The same without their content, which the owner's own line brings as well; the first was read at `received_at_ns`.
+    /// Like `Frames`, without the payloads, which the owner's subscription also delivers. `received_at_ns` is the first's.
     Digests { subscription: u64, first_index: u64, received_at_ns: u64, fingerprints: Vec<Fingerprint> },
-    /// The content of frames that the owner has asked for, from the first one on; none where that is not here any more.
+    /// The payloads that the owner has requested, from the first on. Empty if the first has already been released.
     Contents { subscription: u64, first_index: u64, frames: Vec<Frame> },
     /// Number of the last owner message received.
     ReceivedThrough(u64),
-    /// Answers the owner's question, once everything that had been read from the own connection when it came has been sent.
+    /// Answers a `Question`, once every frame that the standby had read when it arrived has been sent.
     AllSent { asked_at_ms: u64 },
 }
 
-/// From the owner's writer to the standby's, in order.
+/// A message from the owner's writer to the standby's. Delivered in order.
 #[derive(Debug, Clone)]
 pub enum OwnerMessage {
-    /// Answers `Hello`: per subscription the owner knows, the next index it expects. Empty: it knows nothing of this standby,
-    /// and numbers its messages from 1 again.
+    /// Answers `Hello` with the next expected index of each subscription that the owner knows. Empty: the owner has no
+    /// state for this standby, and numbers its messages from 1 again.
     Welcome { next: Vec<(u64, u64)> },
-    /// A numbered message, repeated after a broken session until confirmed; dense from 1 for as long as the owner remembers the
-    /// standby.
+    /// A numbered message, repeated after a broken session until confirmed; dense from 1 for as long as the owner
+    /// remembers the standby.
     Merge { number: u64, committed: Vec<(i32, i64)>, message: ToStandby },
-    /// The owner does not know this standby: it is to say `Hello` again.
+    /// The owner does not know this standby, which must send `Hello` again.
     Greet,
-    /// What the topic held last, in its order, and up to which offsets: for a standby in reserve, which is not welcomed before it is needed.
-    /// Not numbered: the next one says it all.
+    /// The most recent commits in topic order, and their end offsets. For a second standby, which gets no `Welcome`
+    /// until it is needed. Not numbered: each one supersedes the last.
     Trail { committed: Vec<(i32, i64)>, records: Vec<(RecordId, Fingerprint)> },
-    /// Asks for the content of frames that came as fingerprints. Not numbered: a new session sends them anew.
+    /// Requests the payloads of frames that arrived as fingerprints. Not numbered: a new session resends the frames.
     Want { subscription: u64, first_index: u64, frames: u64 },
-    /// Asks whether the standby has sent all it has, and says what its line lacks. Not numbered: one that is lost is asked again.
+    /// Asks whether the standby has sent everything, and reports how far it is behind. Not numbered, as it is periodic.
     Question {
-        /// The owner's own clock; it comes back with the answer.
+        /// The time on the owner's clock, echoed in the answer.
         asked_at_ms: u64,
-        /// The standby's subscription that `behind_ms` speaks of; 0 for none.
+        /// The standby's subscription that `behind_ms` refers to; 0 for none.
         subscription: u64,
-        /// For how long its line has lacked what the owner's has delivered; 0 while it keeps up.
+        /// Time for which that subscription has been behind the owner's; 0 while it keeps up.
         behind_ms: u64,
-        /// For how long its line is not to connect again, once it is down; 0: it may.
+        /// Time for which the standby must not reconnect once its subscription is down; 0: no restriction.
         away_ms: u64,
     },
 }
 
 impl StandbyMessage {
-    /// What it takes of memory beside itself. Whoever retains its frames shares their payload.
+    /// Returns its heap size. The payloads are shared with the retention.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Frames { frames, .. } | Self::Contents { frames, .. } => frames.iter().map(Frame::bytes).sum(),
@@ -64,7 +64,7 @@ impl StandbyMessage {
 }
 
 impl OwnerMessage {
-    /// What it takes of memory beside itself.
+    /// Returns its heap size.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Welcome { next } => size_of_val(next.as_slice()),
@@ -75,7 +75,7 @@ impl OwnerMessage {
     }
 }
 
-/// The same for what the merge says to a standby, without what the allocator adds.
+/// Returns the heap size of a merge message, without allocator overhead.
 pub(crate) fn merge_bytes(message: &ToStandby) -> usize {
     match message {
         ToStandby::Surplus { snapshot, .. } => snapshot.len(),

@@ -1,19 +1,19 @@
-//! When a line is connected anew: one that lacks what its twin delivers soon, and more rarely where that does not help; one whose
-//! connection is old while its twin carries the stream.
+//! Decides when to reconnect a live subscription: when it is behind the other subscription (with backoff if that does
+//! not help), or when its connection is old and the other subscription can carry the stream.
 
 use crate::port::Now;
 
-/// Between two renewals of one line that did not help, at most: a feed whose connections differ for good is not hammered.
+/// Maximum backoff between reconnects that did not help, so that a feed whose connections always differ is not hammered.
 const PAUSE_MS_MAX: u64 = 2 * 60 * 1_000;
-/// A line that has kept up for this long, whatever was before, was mended by its renewal.
+/// Time for which a subscription must keep up before its backoff is reset.
 const KEPT_UP_MS: u64 = 2_000;
 
-/// The lines of a stream are renewed for their age in turns, by the wall clock: never both at once, though neither knows how old the other
-/// is. Only the beginning of a turn is used, as clocks differ by seconds.
+/// Owner and standby reconnect for age in alternating wall-clock slots, so never both at once, although neither knows
+/// the other's age. Only the start of a slot is used, as clocks can differ by seconds.
 const TURN_MS: u64 = 30_000;
 const TURN_BEGINS_MS: u64 = 10_000;
 
-/// The renewals of the own line.
+/// The reconnect state of this node's subscription.
 #[derive(Debug, Default)]
 pub(crate) struct Renewal {
     last_at_ms: Option<u64>,
@@ -22,20 +22,20 @@ pub(crate) struct Renewal {
     opened_at_ms: Option<u64>,
 }
 
-/// How the own line compares with its twin.
+/// How this node's subscription compares with the other one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Compared {
-    /// It has what its twin delivers.
+    /// It delivers everything that the other does.
     KeepsUp,
     Behind {
         for_ms: u64,
     },
-    /// One of them is down, or has no place yet.
+    /// One of them is down or not aligned yet.
     Unknown,
 }
 
 impl Renewal {
-    /// Whether the line is to be connected anew now. It may be behind for `behind_ms_max`, 0 for ever.
+    /// Returns whether to reconnect now because the subscription has been behind for `behind_ms_max` (0: never).
     pub(crate) fn is_due(&mut self, line: Compared, behind_ms_max: u64, now_ms: u64) -> bool {
         let behind_ms = match line {
             Compared::KeepsUp => {
@@ -60,12 +60,12 @@ impl Renewal {
         true
     }
 
-    /// The line has another connection.
+    /// Notes that a new connection has opened.
     pub(crate) fn opened(&mut self, now_ms: u64) {
         self.opened_at_ms = Some(now_ms);
     }
 
-    /// Whether the line is to be connected anew for the age of its connection, which may be `age_ms_max`, 0 any. Told once of each.
+    /// Returns whether to reconnect now because the connection is older than `age_ms_max` (0: never). True once per connection.
     pub(crate) fn is_old(&mut self, line: Compared, age_ms_max: u64, is_owner: bool, now: Now) -> bool {
         let age_ms = self.opened_at_ms.map_or(0, |at_ms| now.ms().saturating_sub(at_ms));
         let (turn, since_ms) = (now.wall_ms() / TURN_MS, now.wall_ms() % TURN_MS);
@@ -84,13 +84,13 @@ mod tests {
 
     const BEHIND: Compared = Compared::Behind { for_ms: 6_000 };
 
-    /// Seconds in which a line that is behind for good is connected anew.
+    /// Returns the seconds at which a subscription that stays behind is reconnected.
     fn renewed(renewal: &mut Renewal, seconds: std::ops::Range<u64>) -> Vec<u64> {
         seconds.filter(|second| renewal.is_due(BEHIND, 5_000, second * 1_000)).collect()
     }
 
     #[test]
-    fn a_line_is_renewed_once_it_has_lacked_too_long_and_then_more_rarely() {
+    fn a_subscription_that_is_behind_for_too_long_reconnects_with_backoff() {
         let mut renewal = Renewal::default();
         assert!(!renewal.is_due(Compared::Unknown, 5_000, 0));
         assert!(!renewal.is_due(Compared::Behind { for_ms: 4_999 }, 5_000, 0));
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_connection_is_renewed_once_in_its_turn_and_only_while_the_twin_carries_the_stream() {
+    fn an_old_connection_is_renewed_once_in_its_slot_and_only_while_the_other_carries_the_stream() {
         const MINUTE: u64 = 60_000;
         let renewed = |is_owner, line, age_ms_max| {
             let mut renewal = Renewal::default();
@@ -118,11 +118,11 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_has_kept_up_meanwhile_is_renewed_as_soon_as_one_that_was_never_behind() {
+    fn keeping_up_for_a_while_resets_the_backoff() {
         for (kept_up_ms, next) in [(KEPT_UP_MS, 101), (KEPT_UP_MS - 1, 150)] {
             let mut renewal = Renewal::default();
             assert_eq!(renewed(&mut renewal, 0..90), [0, 10, 30, 70]);
-            // Without a place at first, and then there for a while.
+            // Not aligned at first, then keeping up for a while.
             for (line, at_ms) in [
                 (Compared::Unknown, 90_000),
                 (Compared::KeepsUp, 95_000),

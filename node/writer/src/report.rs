@@ -1,6 +1,6 @@
-//! What a writer says of itself: the one truth from which status, presence, metrics and pages are derived.
+//! A writer's report: the single source of status, presence, metrics and the status page.
 //!
-//! A report is of one tenure: when the role or the epoch changes, its counts begin anew and its series end.
+//! A report covers one tenure, that is, one role and epoch. When either changes, its counters restart and its series end.
 
 use std::{
     ops::{Deref, DerefMut},
@@ -29,77 +29,78 @@ pub struct SubscriptionReport {
     pub last_error: String,
     /// Without user info and query.
     pub url: String,
-    /// When a message last came, on this connection or one before; 0 before the first. Keep-alives do not count.
+    /// When the last message arrived, on this or an earlier connection; 0 before the first. Keep-alives do not count.
     #[serde(default)]
     pub last_message_ms: u64,
-    /// Empty messages so far, which are never records.
+    /// Number of empty messages so far. They never become records.
     #[serde(default)]
     pub keep_alives: u64,
-    /// It will not connect again; the reason.
+    /// The reason, if the subscription has stopped reconnecting.
     #[serde(default)]
     pub gave_up: Option<String>,
 }
 
-/// The second connection of an owner without a standby.
+/// The local secondary: the second connection of an owner without a standby.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 pub struct StandIn {
     pub subscription: SubscriptionReport,
-    /// Matched to the own line, position by position.
+    /// It is aligned with the owner's primary subscription.
     pub aligned: bool,
     /// Losing either connection loses nothing that both deliver. Losing the node does.
     pub covers: bool,
 }
 
-/// How one writer fares at one node.
+/// The state of one stream at one node's writer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
 pub struct WriterReport {
     pub role: Role,
     pub epoch: Epoch,
-    /// Of the connector as it runs it, which may be older than the stored one; 0 from a node that does not say.
+    /// The connector revision that is running, which may be older than the stored one; 0 from a node that omits it.
     #[serde(default)]
     pub revision: u64,
     pub subscription: SubscriptionReport,
-    /// Owner: the producer is open, fenced all others, and records can be committed.
+    /// Owner: the producer is initialised and has fenced all others, and records can be committed.
     pub delivering: bool,
-    /// Owner: the node whose relay is connected; `aligned` and `redundant` speak of it alone.
+    /// Owner: the node whose relay is connected. `aligned` and `redundant` refer to that node only.
     #[serde(default)]
     pub standby: Option<NodeId>,
-    /// Owner: the standby's subscription has been matched to the own one.
+    /// Owner: the standby's subscription is aligned with the owner's.
     pub aligned: bool,
-    /// Owner: aligned, not behind, and one commit cut later: losing the owner loses nothing. Standby: so the owner has said.
+    /// Owner: the standby is aligned and not behind, and one commit has followed, so losing the owner loses nothing.
+    /// Standby: the owner has confirmed this.
     pub redundant: bool,
-    /// Owner: redundant, and its own line keeps up as well: a fault of a node or a line loses nothing that both lines
-    /// deliver.
+    /// Owner: redundant, and the owner's subscription keeps up too. Losing a node or a subscription loses nothing that
+    /// both subscriptions deliver.
     #[serde(default)]
     pub covered: bool,
-    /// Owner: how the two lines compare.
+    /// Owner: statistics that compare the two subscriptions.
     #[serde(default)]
     pub lines: Lines,
-    /// Owner: what differs between the two lines, while something does and it has been looked at.
+    /// Owner: the differences between the two subscriptions, while they differ and have been compared.
     #[serde(default)]
     pub comparison: Option<Arc<Comparison>>,
-    /// Owner: its second connection, while no standby relays a line. What is said of the standby's line is said of it then, but for
-    /// `aligned`, `redundant` and `covered`.
+    /// Owner: the local secondary, while no standby is relaying. Fields about the standby's subscription then describe
+    /// it instead, except for `aligned`, `redundant` and `covered`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stand_in: Option<StandIn>,
-    /// Owner: for how long records have been waiting without a commit, in milliseconds; 0 when nothing waits, and when
-    /// it has failed for good.
+    /// Owner: for how long records have been waiting without a commit, in milliseconds; 0 when none is waiting, and
+    /// after a permanent failure.
     #[serde(default)]
     pub stalled_ms: u64,
-    /// Standby: for how long Kafka has answered all its questions, in milliseconds. Asked only while the owner's acks
-    /// stay away, 0 otherwise.
+    /// Standby: for how long Kafka has answered all its metadata requests, in milliseconds. These are sent only while
+    /// the owner's acks are overdue; 0 otherwise.
     #[serde(default)]
     pub kafka_reached_ms: u64,
-    /// Standby: the producer that waits for a takeover has connected with this configuration.
+    /// Standby: the pre-connected takeover producer has connected with this configuration.
     #[serde(default)]
     pub kafka_connected: bool,
-    /// Owner by an assignment from before this process started: what it had in memory is gone, so it may only begin
+    /// The node was assigned as owner before this process started. Its in-memory state is gone, so it may only start
     /// under a new epoch (sequences are dense per epoch).
     #[serde(default)]
     pub needs_epoch: bool,
-    /// Cannot recover by itself; the reason.
+    /// The reason, if the stream cannot recover by itself.
     pub failed: Option<String>,
-    /// Present trouble that may pass (broker unreachable, feed refuses).
+    /// A current problem that may be transient (broker unreachable, connection refused by the feed).
     pub trouble: Option<String>,
     pub frames_received: u64,
     pub frames_deduplicated: u64,
@@ -110,12 +111,12 @@ pub struct WriterReport {
     pub records_per_second: f64,
     pub unacked_records: u64,
     pub retained_frames: u64,
-    /// What the stream has on this node's disk.
+    /// Size of the stream's spill on this node's disk.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub spilled_bytes: u64,
     pub latency_p50_ms: f64,
     pub latency_p99_ms: f64,
-    /// What only this node's own metrics show; it does not travel.
+    /// Counters for this node's own metrics. Not sent to other nodes.
     #[serde(skip)]
     pub tally: OwnTally,
 }
@@ -130,12 +131,12 @@ pub struct Discarded {
 }
 
 impl Discarded {
-    /// The label and the count of each reason.
+    /// Returns the label and the count of each reason.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
         DiscardReason::ALL.map(DiscardReason::as_str).into_iter().zip([self.preamble, self.passive, self.stuck])
     }
 
-    /// The sum over all reasons.
+    /// Returns the sum over all reasons.
     pub fn total(&self) -> u64 {
         self.iter().map(|(_, count)| count).sum()
     }
@@ -152,7 +153,7 @@ impl From<&FrameCounts> for Discarded {
     }
 }
 
-/// A [`Tally`] that takes no room until something is counted: it is most of a report, and every node holds the reports of all others.
+/// A [`Tally`] that is allocated on first use: it is most of a report's size, and every node holds all others' reports.
 #[derive(Debug, Clone, Default)]
 pub struct OwnTally(Option<Box<Tally>>);
 
@@ -188,43 +189,43 @@ fn is_zero(number: &u64) -> bool {
 }
 
 impl WriterReport {
-    /// Whether it speaks of this role under this epoch, and not of a former one.
+    /// Returns whether the report is for this role and epoch rather than an earlier one.
     pub fn is_of(&self, role: Role, epoch: Epoch) -> bool {
         self.role == role && self.epoch == epoch
     }
 
-    /// Whether a second connection of this node carries the stream should the first be lost.
+    /// Returns whether the local secondary would carry the stream if the first connection were lost.
     pub fn stand_in_covers(&self) -> bool {
         self.stand_in.as_ref().is_some_and(|stand_in| stand_in.covers)
     }
 
-    /// Whether it runs an older revision than this. Nodes of older versions do not say what they run.
+    /// Returns whether the running revision is older than `revision`. False for older nodes, which do not report it.
     pub fn is_older_than(&self, revision: u64) -> bool {
         self.revision > 0 && self.revision < revision
     }
 }
 
-/// How the owner's and the standby's line compare, as the owner sees them.
+/// Statistics that compare the owner's and the standby's subscription, as seen by the owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]
 pub struct Lines {
     /// Both are connected and neither has delivered anything since, nor the owner's for 2 s: nothing to compare yet.
     pub idle: bool,
-    /// For how long the owner's line has lacked what the standby's has delivered, in milliseconds; 0 while it keeps up.
+    /// For how long the owner's subscription has been behind the standby's, in milliseconds; 0 while it keeps up.
     pub own_behind_ms: u64,
-    /// The same of the standby's line.
+    /// For how long the standby's subscription has been behind the owner's.
     pub standby_behind_ms: u64,
-    /// Of the messages of the last minute, how many the owner's line alone has delivered, and how many the standby's.
+    /// Unmatched messages of the last minute: those that only the owner or only the standby delivered, out of `of`.
     pub own_alone: u64,
     pub standby_alone: u64,
     pub of: u64,
-    /// For how long one of them, though it delivers, could not be matched to the other.
+    /// For how long one subscription has been delivering without being aligned with the other.
     pub unmatched_ms: u64,
-    /// By how much they usually differ in time.
+    /// The usual delay between the two copies of a message.
     pub skew_ms: u64,
 }
 
 impl Lines {
-    /// Which part of the messages of the last minute a line alone has: what losing it would cost now.
+    /// Returns `alone` as a share of the last minute's messages: the share that losing that subscription would cost now.
     pub fn part(&self, alone: u64) -> f64 {
         if self.of == 0 { 0.0 } else { alone as f64 / self.of as f64 }
     }
@@ -235,9 +236,9 @@ impl Lines {
 pub enum DropReason {
     /// The buffer's limit was reached.
     BufferFull,
-    /// Larger than Kafka takes.
+    /// Larger than Kafka accepts.
     Oversize,
-    /// The connector's transforms or converters failed with it, and `errors.tolerance` is `all`.
+    /// A transform or converter failed, and `errors.tolerance` is `all`.
     Failed,
 }
 
@@ -246,12 +247,12 @@ pub enum DropReason {
 pub enum FailoverReason {
     OwnerDead,
     CannotDeliver,
-    /// By an operator, a drain, a stop of the owner's node, or for balance.
+    /// Requested by an operator, a drain, a stop of the owner's node, or rebalancing.
     Requested,
 }
 
 impl FailoverReason {
-    /// The word of metrics and events.
+    /// Returns the label used in metrics and events.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::OwnerDead => "owner_dead",
@@ -265,37 +266,37 @@ impl FailoverReason {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Takeover {
     pub reason: FailoverReason,
-    /// From applying the assignment to the first delivery.
+    /// Time from applying the assignment to the first delivery.
     pub seconds: f64,
 }
 
-/// Counts of one tenure.
+/// The counters of one tenure.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Tally {
-    /// Whose they are.
+    /// The connector and topic that the counters belong to.
     pub connector: Arc<str>,
     pub topic: Arc<str>,
-    /// Subscriptions that the connector wants on all nodes together.
+    /// Number of subscriptions configured across all nodes.
     pub feeds: u8,
-    /// Frames and their payload bytes off the own connection, and when the last one was read, nanoseconds since 1970.
+    /// Frames and payload bytes read from this node's connection, and the last receive time in Unix ns.
     pub received: u64,
     pub received_bytes: u64,
     pub last_received_at_ns: u64,
-    /// Connections that ended or could not be made, by [`EndKind`].
+    /// Connections that ended or failed, by [`EndKind`].
     pub reconnects: [u64; EndKind::ALL.len()],
-    /// The same off the stand-in's connection.
+    /// The same counters for the local secondary.
     pub stand_in: Brought,
     /// By [`DropReason`].
     pub dropped: [u64; DropReason::ALL.len()],
-    /// Messages that a transform dropped, as it is to do.
+    /// Messages that a transform dropped by design.
     pub filtered: u64,
     /// Messages in a dead letter queue.
     pub dead_letters: u64,
     /// Frames that became a message.
     pub accepted: u64,
-    /// Copies that came over the own connection, and over the standby's.
+    /// Duplicates received from this node's connection, and from the standby's.
     pub deduplicated: [u64; 2],
-    /// These four outlive a tenure.
+    /// This and the next three fields outlive a tenure.
     pub gap_events: u64,
     pub gap_messages: u64,
     /// When the last possible loss was reported, milliseconds since 1970; 0 without one.
@@ -305,17 +306,17 @@ pub struct Tally {
     pub latency: Histogram,
     pub batch_records: Histogram,
     pub commit: Histogram,
-    /// What the writer holds, in bytes and messages.
+    /// Bytes buffered by the writer, and their limit.
     pub held_bytes: u64,
     pub held_bytes_max: u64,
     /// 0: the stream does not spill.
     pub spilled_bytes_max: u64,
     pub ready_records: u64,
-    /// Of the owner's merge.
+    /// The status of the owner's merge.
     pub merge: MergeStatus,
 }
 
-/// What a connection has brought, and how often it ended or could not be made, by [`EndKind`].
+/// Counters of one connection: frames and bytes received, and disconnects or failed attempts by [`EndKind`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Brought {
     pub received: u64,

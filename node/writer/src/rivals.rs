@@ -1,37 +1,39 @@
-//! Whether a server lets in one line of a stream at a time, as one does that allows an account one session: each line that connects ends the
-//! other, for ever. That is supposed once own connections end again and again beside a beginning of the twin's, and taken for true once the
-//! own line holds while the twin stays away. The owner decides it, as it hears of both lines. Nobody's connection is ended for it: the
-//! twin's is told not to come back.
+//! Detects an exclusive session: a server that allows only one connection, for example per account, so that the two
+//! subscriptions disconnect each other for ever.
+//!
+//! It is suspected when the owner's disconnects repeatedly coincide with the other subscription connecting, and
+//! confirmed when the owner's connection survives while the other is suspended. The owner decides, as it sees both
+//! subscriptions. No connection is closed for this: the other subscription is only instructed not to reconnect.
 
 use twinfeed_dedup::SubscriptionId;
 
 use crate::frame::EndKind;
 
-/// An end and a beginning as close as this may be one matter: some servers want a login before they act.
+/// A disconnect and a connect this close together may be related: some servers act only after a login.
 const BESIDE_MS: u64 = 5_000;
-/// So many ends in a row, each beside a beginning, are no accident.
+/// Number of consecutive disconnects that must coincide with the other subscription connecting to start a trial.
 const ENDS: u32 = 3;
-/// Connections that lived longer have ended for another reason.
+/// A connection that lasted longer than this ended for another reason.
 const LIFE_MS_MAX: u64 = 60_000;
-/// Until the twin has heard that it is to stay away, and what it had set off is over.
+/// Time for the suspension to reach the other subscription, and for an attempt in progress to finish.
 const SETTLED_MS: u64 = 3_000;
-/// The own line has to hold alone for so long, and for twice as long as it ever did beside its twin.
+/// Minimum time for which the owner's connection must survive on its own; also twice its longest lifetime before.
 const ALONE_MS_MIN: u64 = 15_000;
-/// A server that ends connections all the same is not suspected again before.
+/// Time before another trial, once both subscriptions have stayed connected during one.
 const CLEARED_MS: u64 = 600_000;
-/// For how long the twin stays away, first and at most: each return costs the line that works a reconnect.
+/// The first and the longest suspension of the other subscription. Each retry costs the working one a reconnect.
 const AWAY_MS_MIN: u64 = 60_000;
 const AWAY_MS_MAX: u64 = 6 * 3_600_000;
-/// An own line that is down for so long needs its twin, whatever was said.
+/// Downtime of the owner's subscription after which any suspension is lifted.
 const DOWN_MS_MAX: u64 = 2_000;
 
-/// The own line and its twin, as the owner sees them.
+/// The exclusive-session detector. Tracks the owner's subscription and the other one.
 #[derive(Debug, Default)]
 pub(crate) struct Rivals {
     stage: Stage,
     own: Line,
     twin: Line,
-    /// The own connection that ended last, unless a beginning of the twin's was beside its end: when, and how long it had lived.
+    /// Time and lifetime of the owner's last disconnect, until it is matched with a connect of the other subscription.
     ended: Option<(u64, u64)>,
     subscription: Option<SubscriptionId>,
 }
@@ -44,11 +46,11 @@ struct Line {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// So many ends in a row were beside a beginning of the twin's, and the longest of these lives.
+    /// Normal operation. Counts consecutive coinciding disconnects, and the longest lifetime among those connections.
     Peace { ends: u32, life_ms: u64, not_before_ms: u64 },
-    /// The twin stays away, to see whether the own line holds alone.
+    /// The other subscription is suspended, to test whether the owner's survives on its own.
     Trial { until_ms: u64, life_ms: u64 },
-    /// It does. The twin stays away until then, and after its next attempt for twice as long.
+    /// Confirmed. The other subscription is suspended until `until_ms`, and for twice as long after its next attempt.
     Rivalry { until_ms: u64, away_ms: u64 },
 }
 
@@ -58,16 +60,16 @@ impl Default for Stage {
     }
 }
 
-/// What has become certain.
+/// A confirmed finding about the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     OneAtATime,
-    /// They have stood side by side.
+    /// Both subscriptions have stayed connected at the same time.
     Both,
 }
 
 impl Rivals {
-    /// This node has another role. Who had to stay away, and is the owner now, knows how it is.
+    /// Resets the detector for a new role. A standby that was suspended (`was_away`) starts as owner with that finding.
     pub(crate) fn begin(&mut self, was_away: bool, now_ms: u64) {
         let known = Stage::Rivalry { until_ms: now_ms + AWAY_MS_MIN, away_ms: AWAY_MS_MIN };
         self.stage = if was_away { known } else { Stage::default() };
@@ -78,21 +80,21 @@ impl Rivals {
         self.own = Line { is_up: true, since_ms: now_ms };
     }
 
-    /// The own connection has ended, or an attempt at one.
+    /// Notes that the owner's connection has ended, or an attempt has failed.
     pub(crate) fn own_ended(&mut self, kind: EndKind, now_ms: u64) {
         let life_ms = if self.own.is_up { now_ms.saturating_sub(self.own.since_ms) } else { 0 };
         if self.own.is_up {
             self.own = Line { is_up: false, since_ms: now_ms };
         }
         if !matches!(kind, EndKind::Closed | EndKind::Rejected) {
-            // No decision of the server.
+            // Not caused by the server.
             return;
         }
         if self.ended.replace((now_ms, life_ms)).is_some() {
             self.nothing_beside();
         }
         if let Stage::Trial { life_ms, .. } = self.stage {
-            // The twin may have been on its way: a beginning beside this end shows it.
+            // The other subscription may have been connecting already; a coinciding connect would show that.
             self.stage = Stage::Peace { ends: ENDS - 1, life_ms, not_before_ms: now_ms + ALONE_MS_MIN };
         }
         if self.subscription.is_some() && now_ms.saturating_sub(self.twin.since_ms) <= BESIDE_MS {
@@ -100,10 +102,11 @@ impl Rivals {
         }
     }
 
-    /// `twin`: the standby's connection. `both_deliver`: at this moment both bring the same. Some twenty times a second.
+    /// Advances the detector on each tick. `twin`: the standby's subscription. `both_deliver`: both deliver the same
+    /// messages now.
     pub(crate) fn look(&mut self, twin: Option<SubscriptionId>, both_deliver: bool, now_ms: u64) -> Option<Verdict> {
         if both_deliver {
-            // A server that lets in one line at a time has no two that speak: this one is restless, and ends now one and now the other.
+            // With an exclusive session both never deliver at once. This server is just unstable, and drops either one.
             self.nothing_beside();
         }
         if std::mem::replace(&mut self.subscription, twin) != twin {
@@ -139,13 +142,13 @@ impl Rivals {
         None
     }
 
-    /// For how long the twin is not to connect again; 0: it may.
+    /// Returns for how long the other subscription must not reconnect; 0: no restriction.
     pub(crate) fn away_ms(&self, now_ms: u64) -> u64 {
         let is_needed = !self.own.is_up && !self.twin.is_up && now_ms.saturating_sub(self.own.since_ms) >= DOWN_MS_MAX;
         match self.stage {
             _ if is_needed => 0,
             Stage::Peace { .. } => 0,
-            // What comes of it is said before this is over.
+            // Lasts beyond the trial, so that the verdict arrives before it expires.
             Stage::Trial { until_ms, .. } => (until_ms + SETTLED_MS).saturating_sub(now_ms),
             Stage::Rivalry { until_ms, .. } => until_ms.saturating_sub(now_ms),
         }
@@ -173,7 +176,7 @@ impl Rivals {
     }
 }
 
-/// What the own line has been told last: until when it is not to connect again.
+/// The last suspension applied to this node's subscription: the time until which it must not reconnect.
 #[derive(Debug, Default)]
 pub(crate) struct Away(Option<u64>);
 
@@ -182,10 +185,10 @@ impl Away {
         self.0.is_some_and(|until_ms| until_ms > now_ms)
     }
 
-    /// For how long it is to stay away from now on, if that is news; 0: it may connect.
+    /// Returns the remaining suspension if it has changed; 0: the subscription may connect.
     pub(crate) fn news(&mut self, until_ms: Option<u64>, now_ms: u64) -> Option<u64> {
         let left_ms = |until_ms: Option<u64>| until_ms.map_or(0, |until_ms| until_ms.saturating_sub(now_ms));
-        // Each word of the owner takes its time to come here.
+        // Ignore small changes, which come from the relay's delay.
         if left_ms(until_ms).abs_diff(left_ms(self.0)) < 1_000 {
             return None;
         }
@@ -198,22 +201,22 @@ impl Away {
 mod tests {
     use super::*;
 
-    /// A server, and two lines that connect again a while after each end.
+    /// A feed server, and two subscriptions that reconnect some time after each disconnect.
     struct Venue {
-        /// Sessions that it allows.
+        /// Number of sessions that the server allows.
         sessions: usize,
-        /// It ends every connection at this age; 0: none.
+        /// The server closes every connection at this age; 0: never.
         age_ms_max: u64,
-        /// Own and twin: when it connects, and since when it is connected.
+        /// For the owner's and the other subscription: when it connects next, and since when it is connected.
         dials_at_ms: [u64; 2],
         since_ms: [Option<u64>; 2],
         rivals: Rivals,
         now_ms: u64,
-        /// Connections of the twin so far.
+        /// Number of connections of the other subscription so far.
         connects: u64,
-        /// After so long side by side both are known to deliver the same; None: nobody looks.
+        /// Time connected together after which both are known to deliver the same messages; `None`: never.
         matched_after_ms: Option<u64>,
-        /// For how long the twin would have connected and was not to.
+        /// Total time for which a suspension kept the other subscription from connecting.
         kept_away_ms: u64,
         verdicts: Vec<(u64, Verdict)>,
     }
@@ -236,7 +239,7 @@ mod tests {
 
         fn ends(&mut self, line: usize) {
             self.since_ms[line] = None;
-            // Neither waits as long as the other, nor always the same.
+            // Reconnect delays vary over time and between the two.
             self.dials_at_ms[line] = self.now_ms + 300 + (self.now_ms * 7 + line as u64 * 900) % 4_000;
             if line == 0 {
                 self.rivals.own_ended(EndKind::Closed, self.now_ms);
@@ -284,7 +287,7 @@ mod tests {
     const HOUR: u64 = 3_600_000;
 
     #[test]
-    fn lines_that_end_each_other_are_known_within_a_minute_and_the_twin_returns_ever_more_seldom() {
+    fn an_exclusive_session_is_detected_within_a_minute_and_retries_back_off() {
         let mut venue = Venue::new(1, 0);
         venue.runs(60_000);
         assert!(matches!(venue.verdicts[..], [(_, Verdict::OneAtATime)]), "{:?}", venue.verdicts);
@@ -305,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_ends_everybody_keeps_both_lines() {
+    fn a_server_that_closes_every_connection_keeps_both_subscriptions() {
         for age_ms_max in [500, 2_000, 10_000, 30_000, 59_000, 120_000] {
             let mut venue = Venue::new(2, age_ms_max);
             venue.runs(2 * HOUR);
@@ -315,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_have_delivered_side_by_side_are_no_rivals_however_often_they_end() {
+    fn subscriptions_that_have_delivered_together_are_never_suspended_however_often_they_end() {
         for age_ms_max in [500, 2_000, 10_000] {
             let mut venue = Venue::new(2, age_ms_max);
             venue.matched_after_ms = Some(200);
@@ -324,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_has_calmed_down_keeps_both_lines() {
+    fn a_server_that_has_become_stable_keeps_both_subscriptions() {
         for restless_ms in (20_000..40_000).step_by(1_000) {
             let mut venue = Venue::new(2, 2_000);
             venue.runs(restless_ms).age_ms_max = 0;
@@ -334,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn the_twin_is_back_as_soon_as_the_line_that_held_is_down() {
+    fn the_suspension_is_lifted_as_soon_as_the_owners_subscription_is_down() {
         let mut venue = Venue::new(1, 0);
         venue.runs(60_000);
         assert_eq!(venue.since_ms[1], None);
@@ -345,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_told_what_is_new_alone() {
+    fn only_changes_of_a_suspension_are_passed_on() {
         let mut away = Away::default();
         for (now_ms, until_ms, news) in [
             (0, None, None),
@@ -362,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn who_had_to_stay_away_and_takes_over_need_not_find_out_again() {
+    fn a_suspended_standby_that_takes_over_keeps_the_finding() {
         let mut rivals = Rivals::default();
         rivals.own_began(500);
         rivals.begin(true, 1_000);

@@ -1,69 +1,69 @@
-//! What a writer is told of a stream, once.
+//! The settings of a stream.
 
 use twinfeed_dedup::{Identity, Options as MergeOptions};
 
 use crate::{Epoch, StreamId};
 
-/// What a frame costs besides its payload: an entry of about 112 bytes, in a tree whose nodes are half full or a queue that doubles.
+/// Memory per frame besides its payload: an entry of about 112 bytes, in a tree with half-full nodes or a queue that doubles.
 pub(crate) const FRAME_OVERHEAD_BYTES: usize = 256;
 
-/// Everything a stream's decisions depend on. [`crate::Input::Configure`] changes all of it but `stream`, `since` (which never gets
-/// smaller), `node` and `identity`, while the stream runs: with another identity a stream begins anew, as nothing that one node has read could
-/// be matched with what the other has.
+/// Everything that a stream's decisions depend on. [`crate::Input::Configure`] can change all fields of a running
+/// stream except `stream`, `since` (which never decreases), `node` and `identity`. Another identity needs a restart of
+/// the stream, as no frame read by one node could be matched with the other's.
 #[derive(Debug, Clone)]
 pub struct Settings {
     pub connector: String,
     pub topic: String,
-    /// Subscriptions that the connector wants on all nodes together.
+    /// Number of subscriptions configured across all nodes.
     pub feeds: u8,
     pub stream: StreamId,
-    /// The log index at which the stream came to its writer: no record of it has a smaller epoch, so whatever writers it had before,
-    /// its epochs never decrease.
+    /// The log index at which the stream joined its writer. It writes no smaller epoch, so its epochs never decrease,
+    /// whichever writers it had before.
     pub since: Epoch,
     /// Name of this node, for events.
     pub node: String,
-    /// Of the connector's configuration, for the report.
+    /// The revision of the connector's configuration, for the report.
     pub revision: u64,
     /// What makes two frames copies of one message; the same on both nodes.
     pub identity: Identity,
     pub merge: MergeOptions,
     pub order: OrderSettings,
-    /// Time between two cuts while there is something to write, in microseconds, if the stream asks for one; a writer goes by the
-    /// shortest of its streams, and else by what Kafka keeps up with.
+    /// Interval between flushes while there is something to write, in microseconds, if configured. A writer uses the
+    /// shortest of its streams' intervals, or else adapts to what Kafka sustains.
     pub commit_interval_us: Option<u64>,
-    /// How long a line may lack what its twin has delivered before it is connected anew, in milliseconds; 0: never.
+    /// Time for which a subscription may be behind the other before it reconnects, in milliseconds; 0: no limit.
     pub behind_ms_max: u64,
-    /// Largest age of a line's connection, after which it is made anew while its twin carries the stream, in milliseconds; 0: any.
+    /// Maximum age of a connection, in milliseconds; it then reconnects while the other carries the stream. 0: no limit.
     pub age_ms_max: u64,
-    /// Frames retained or not yet committed, in bytes.
+    /// Maximum size of the frames that are retained or not yet committed, in bytes.
     pub buffer_bytes_max: usize,
     pub when_full: WhenFull,
-    /// What is missing is told to the readers of the records, too.
+    /// Gaps are also reported to the topic's consumers, as notice records.
     pub tells_gaps: bool,
 }
 
-/// What a stream does that holds more than it may.
+/// The policy for a stream whose buffer is full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum WhenFull {
-    /// The newest are worth more to a live feed, and a socket that is not read is closed by its server.
+    /// The default: new messages of a live feed are worth more, and a server closes a socket that is not read.
     #[default]
     DropOldest,
     DropNewest,
-    /// The feed is not read.
+    /// Stop reading the feed.
     Block,
-    /// What waits goes to disk, up to so many bytes. Beyond them the oldest go of what is in memory alone.
+    /// Move the backlog to disk, up to `bytes_max`. Beyond that, drop the oldest messages that are only in memory.
     Spill {
         bytes_max: u64,
     },
 }
 
-/// What is done where numbers of a feed are missing; without effect where messages have none.
+/// The handling of missing sequence numbers. Has no effect on feeds without them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct OrderSettings {
-    /// How long a message waits for those before it, in milliseconds.
+    /// Maximum time for which a message waits for its predecessors, in milliseconds.
     pub holdback_ms: u64,
-    /// After how long a number that came on no line is told missing, in milliseconds.
+    /// Time after which a number that no subscription has delivered is reported missing, in milliseconds.
     pub lost_wait_ms: u64,
-    /// Whoever runs the writer may find missing numbers elsewhere, see [`crate::Output::Backfill`].
+    /// The caller can fetch missing messages from another source; see [`crate::Output::Backfill`].
     pub backfills: bool,
 }

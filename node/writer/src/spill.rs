@@ -1,5 +1,5 @@
-//! What a stream has on disk: which segments there are, what each holds, and what is under way (docs/adr/0031). `stream/spilling.rs`
-//! says what goes there and when it is needed again; the files themselves are with whoever runs the writer.
+//! The index of a stream's spill: its segments, their contents, and the I/O in progress (docs/adr/0031).
+//! `stream/spilling.rs` decides what is spilled and when it is read back; the writer's caller handles the files.
 
 mod chunk;
 
@@ -10,9 +10,9 @@ use twinfeed_dedup::SubscriptionId;
 pub(crate) use self::chunk::{Spilled, decode};
 use crate::port::SpillOrder;
 
-/// A segment is read as a whole and makes about one transaction. Damage costs no more than one.
+/// Target size of a segment, which is read whole and fills about one transaction. Damage loses at most one segment.
 const SEGMENT_BYTES: usize = 2 * 1024 * 1024;
-/// So much may be on its way to a disk that is slow for a moment.
+/// Maximum bytes appended but not yet written, to absorb a disk that is briefly slow.
 pub(crate) const UNWRITTEN_BYTES_MAX: usize = 16 * 1024 * 1024;
 const READ_AGAIN_MS: u64 = 1_000;
 
@@ -31,23 +31,23 @@ pub(crate) struct Spill {
 pub(crate) struct Segment {
     pub(crate) number: u64,
     pub(crate) holds: Holds,
-    /// When its first and its last frame were read: the bounds of a gap, should it be damaged.
+    /// Receive times of its first and last frame: the bounds of the gap if it is damaged.
     pub(crate) read_ms: (u64, u64),
     bytes: u64,
-    /// Nothing is appended any more.
+    /// No more frames are appended.
     is_sealed: bool,
 }
 
-/// What the frames of a segment are to the stream's present role.
+/// The contents of a segment, as seen by the stream's current role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Holds {
-    /// Nothing: a former role or process has left them. The topic may lack them.
+    /// Leftovers from an earlier role or process. The topic may lack them.
     Left,
-    /// Of the retention: frames of this subscription, within these indices.
+    /// Frames of the retention: of this subscription, within these indices.
     Frames(SubscriptionId, Range<u64>),
-    /// Of the merge: records within these sequences.
+    /// Records of the merge, within these sequences.
     Records(Range<u64>),
-    /// The same after a takeover: the frames at these positions have these sequences.
+    /// Records adopted in a takeover: the frames at these positions have these sequences.
     Adopted { positions: Vec<Range<u64>>, sequences: Range<u64> },
 }
 
@@ -56,7 +56,7 @@ enum Reading {
     #[default]
     Nothing,
     Segment(u64),
-    /// Nobody waits for the answer any more.
+    /// A read is in flight, but its result is no longer needed.
     InVain,
     FailedAt(u64),
 }
@@ -69,7 +69,7 @@ impl Holds {
         }
     }
 
-    /// The same with one more frame, if it is of the kind.
+    /// Returns the contents extended by one frame, if that is of the same kind.
     fn with(&self, frame: &Spilled) -> Option<Self> {
         match (self, Self::of(frame)) {
             (Self::Records(has), Self::Records(more)) => Some(Self::Records(has.start..more.end)),
@@ -103,22 +103,22 @@ impl Spill {
         self.segments.first().is_some_and(|segment| segment.holds == Holds::Left)
     }
 
-    /// Whether the present role has something here.
+    /// Returns whether the current role has a segment.
     pub(crate) fn is_in_use(&self) -> bool {
         self.segments.last().is_some_and(|segment| segment.holds != Holds::Left)
     }
 
-    /// When the oldest frame of the present role was read.
+    /// Returns the receive time of the current role's oldest frame.
     pub(crate) fn read_from_ms(&self) -> Option<u64> {
         self.segments.iter().find(|segment| segment.holds != Holds::Left).map(|segment| segment.read_ms.0)
     }
 
-    /// The owner's records are here up to this sequence, as far as they are needed.
+    /// Returns the sequence up to which the owner's pending records are spilled.
     pub(crate) fn last_sequence(&self) -> u64 {
         self.segments.last().and_then(|segment| segment.holds.last_sequence()).unwrap_or(0)
     }
 
-    /// The retention or the merge that the segments belonged to is gone.
+    /// Marks all segments as leftovers, because their retention or merge is gone.
     pub(crate) fn orphan(&mut self) {
         self.segments.iter_mut().for_each(|segment| segment.holds = Holds::Left);
         self.give_up_reading();
@@ -131,8 +131,8 @@ impl Spill {
         }
     }
 
-    /// Appends one chunk of these frames and returns the last that is in it; `None` without frames or room. What is read back
-    /// is in memory beside the buffer, so a segment is no larger than that.
+    /// Appends one chunk of these frames and returns the last frame in it, or `None` without frames or space. A segment
+    /// is no larger than the buffer, because it is held in memory in addition to the buffer when read back.
     pub(crate) fn append(
         &mut self,
         frames: &mut Peekable<impl Iterator<Item = Spilled>>,
@@ -172,7 +172,7 @@ impl Spill {
         self.unwritten_bytes = self.unwritten_bytes.saturating_sub(bytes);
     }
 
-    /// Asks for the segment at this position, unless one is being read. It is sealed by that: the answer has all of it.
+    /// Requests the segment at this position, unless a read is in flight. This seals it, so that the result is complete.
     pub(crate) fn read(&mut self, position: usize, now_ms: u64) {
         let is_free = match self.reading {
             Reading::Nothing => true,
@@ -186,7 +186,7 @@ impl Spill {
         }
     }
 
-    /// The answer is there; returns what was asked for, if that is still wanted.
+    /// Completes a read. Returns the requested segment if it is still needed.
     pub(crate) fn was_read(&mut self) -> Option<&mut Segment> {
         let Reading::Segment(number) = std::mem::take(&mut self.reading) else { return None };
         self.segments.iter_mut().find(|segment| segment.number == number)

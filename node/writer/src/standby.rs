@@ -1,4 +1,5 @@
-//! The standby's side of a writer: keeps every frame until the owner resolves it, and sends it on; or waits in `reserve`.
+//! A stream's state at a standby: retains every frame until the owner resolves it, and relays it. A second standby
+//! relays nothing; see `reserve`.
 
 mod reserve;
 
@@ -17,18 +18,18 @@ use crate::{
     report::FailoverReason,
 };
 
-/// Frames in one relay message; bounds the message at about 64 KiB of usual frames.
+/// Maximum number of frames in one relay message: about 64 KiB of typical frames.
 const RELAY_FRAMES_MAX: usize = 256;
 const RELAY_BYTES_MAX: usize = 512 * 1024;
-/// Fingerprints in one.
+/// Maximum number of fingerprints in one relay message.
 const DIGESTS_MAX: usize = 2_048;
-/// An owner that had to ask for the content of a frame gets that of all later ones for so long: its own line lags, or is away.
+/// Time for which whole frames are sent after the owner has requested a payload: its subscription is behind or down.
 const IN_FULL_MS: u64 = 1_000;
-/// A frozen owner is replaced sooner than this after its acks have stopped; one that only cannot reach Kafka, later.
+/// A frozen owner is replaced within this time of its last ack; one that merely cannot reach Kafka is replaced later.
 const REACHED_MS_MIN: u64 = 1_000;
-/// An owner that lives says something several times a second.
+/// Silence after which the owner is presumed gone. A live owner sends several messages a second.
 const HEARD_MS_MAX: u64 = 5_000;
-/// The owner asks some five times a second; what it asks while so many wait is never answered, as it asks again.
+/// Maximum number of queued `Question`s. Further ones are dropped, as the owner sends about five a second.
 const QUESTIONS_MAX: usize = 16;
 
 /// State of a standby.
@@ -42,60 +43,60 @@ pub(crate) struct Standby {
     incarnation: u64,
     received_through: u64,
     session: Session,
-    /// The owner is to hear what has been received.
+    /// A `ReceivedThrough` message is due.
     confirmation_due: bool,
-    /// What it has heard of that in this session.
+    /// The last message number confirmed in this session.
     confirmed: u64,
-    /// The owner's questions that are not answered, oldest first: when it asked, and when that was heard.
+    /// The owner's unanswered `Question`s, oldest first: when each was asked, and when it arrived.
     questions: VecDeque<(u64, u64)>,
     answer: Option<Answer>,
-    /// When the owner was heard last.
+    /// When the last message from the owner arrived.
     pub(crate) heard_at_ms: Option<u64>,
-    /// What the owner has asked for: indices of this subscription.
+    /// The payloads that the owner has requested: a subscription and its indices.
     wanted: Option<(SubscriptionId, Range<u64>)>,
     in_full_until_ms: Option<u64>,
-    /// For how long the own line lacks what the owner's has, and which subscription that was said of.
+    /// The subscription that the owner reported as behind, and for how long.
     behind: Option<(SubscriptionId, u64)>,
-    /// The owner wants the own line not to connect again before.
+    /// The time until which the owner has suspended reconnects.
     away_until_ms: Option<u64>,
-    /// Own subscriptions whose frames the owner may still need, oldest first; only the last can be live.
+    /// This node's subscriptions whose frames the owner may still need, oldest first. Only the last can be live.
     queue: VecDeque<Queued>,
     reserve: Reserve,
-    /// For how long the line of a reserve has lacked what the topic holds.
+    /// For how long a second standby's subscription has been behind the topic.
     late_ms: u64,
 }
 
-/// An answer to the owner's question, due when all before this index of the subscription that was there is sent.
+/// A pending answer to a `Question`. Due once all frames before `through` (subscription and index) have been sent.
 #[derive(Debug)]
 struct Answer {
     asked_at_ms: u64,
     through: Option<(SubscriptionId, u64)>,
 }
 
-/// The relay session with the owner.
+/// The state of the relay session with the owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Session {
     None,
-    /// The owner has to hear first who speaks.
+    /// `Hello` must be sent first.
     Greeting,
-    /// It has, and has not answered yet where to go on.
+    /// `Hello` has been sent; waiting for the `Welcome` that says where to resume.
     Greeted,
     Standing,
 }
 
-/// An own subscription on its way to the owner: announced, its frames in order, and its end, all on one ordered channel.
+/// The relay state of one of this node's subscriptions. Its start, its frames and its end are sent in that order.
 #[derive(Debug)]
 struct Queued {
     id: SubscriptionId,
     ended: bool,
     announced: bool,
     end_announced: bool,
-    /// The next index to send in this session; None: from the first one retained.
+    /// The next index to send in this session. `None`: start at the first retained frame.
     cursor: Option<u64>,
 }
 
 impl Standby {
-    /// Starts with what a former role of this node retained, or with nothing.
+    /// Creates a standby with the frames that an earlier role on this node retained, if any.
     pub(crate) fn new(
         epoch: Epoch,
         retention: Retention<Payload>,
@@ -125,7 +126,7 @@ impl Standby {
         }
     }
 
-    /// Another owner, or the same one anew: what is retained stays, what the former one promised does not.
+    /// Switches to a new owner or epoch. Retained frames stay; the former owner's guarantees no longer hold.
     pub(crate) fn new_owner(&mut self, epoch: Epoch, incarnation: u64) {
         self.epoch = epoch;
         self.incarnation = incarnation;
@@ -134,8 +135,8 @@ impl Standby {
         self.retention.new_owner();
     }
 
-    /// The same of a line with a place of its own: it goes on as `id`, from a little before that place. Returns how many frames
-    /// it has had as that.
+    /// Switches to a new owner with a subscription whose position in the topic is known: it continues as `id`, from
+    /// shortly before that position. Returns the number of frames that `id` already has.
     pub(crate) fn renamed(&mut self, id: SubscriptionId) -> u64 {
         self.queue.clear();
         self.queue.push_back(Queued::new(id));
@@ -143,29 +144,29 @@ impl Standby {
         self.retention.renamed(id)
     }
 
-    /// Where a takeover reads on, as far as it is known: from where the topic ended when it was told what this node holds.
+    /// Returns the offsets from which a takeover reads, if known: the topic's end when the retention was last updated.
     pub(crate) fn known(&self) -> Option<&Offsets> {
         if self.retention.has_place() { Some(&self.reserve.offsets) } else { self.acked.as_ref() }
     }
 
-    /// Whether losing the owner now would lose nothing.
+    /// Returns whether losing the owner now would lose nothing.
     pub(crate) fn is_redundant(&self) -> bool {
         self.retention.is_redundant() && self.late_ms == 0
     }
 
-    /// A relay session to the owner began.
+    /// Starts a relay session with the owner.
     pub(crate) fn owner_connected(&mut self) {
         self.session = Session::Greeting;
         self.questions.clear();
         (self.answer, self.behind, self.wanted) = (None, None, None);
     }
 
-    /// The session is gone; whether it had ever stood: an owner that is still opening refuses some.
+    /// Ends the session. Returns whether it had been established: an owner that is still initialising refuses sessions.
     pub(crate) fn session_ended(&mut self) -> bool {
         std::mem::replace(&mut self.session, Session::None) == Session::Standing
     }
 
-    /// Acts on a message of the owner.
+    /// Handles a message from the owner.
     pub(crate) fn heard(&mut self, message: OwnerMessage, now_ms: u64) -> Result<Heard, Unheard> {
         self.heard_at_ms = Some(now_ms);
         match message {
@@ -176,7 +177,7 @@ impl Standby {
                 self.reserve.hear(committed.into_iter().collect(), records, now_ms);
                 self.reserve.follow(&mut self.retention, now_ms);
             }
-            // Said to another of its name, which has left: what is not confirmed is said again after the welcome.
+            // Meant for an earlier stream with this id. Unconfirmed messages are resent after the `Welcome`.
             OwnerMessage::Question { .. } | OwnerMessage::Merge { .. } | OwnerMessage::Want { .. }
                 if self.session != Session::Standing => {}
             OwnerMessage::Want { subscription, first_index, frames } => {
@@ -191,11 +192,11 @@ impl Standby {
                 self.behind = (behind_ms > 0).then_some((SubscriptionId(subscription), behind_ms));
             }
             OwnerMessage::Merge { number, committed, message } => {
-                // Sent again after a broken session, although it had arrived.
+                // Resent after a broken session, although it had arrived.
                 if number <= self.received_through {
                     return Ok(Heard::Nothing);
                 }
-                // A lost ack is a lost rule of the protocol: whatever swallowed it, the next session brings it again.
+                // A lost ack breaks the protocol, so end the session: the next one resends it.
                 let expected = self.received_through + 1;
                 if number != expected {
                     return Err(Unheard::Missing { expected, number });
@@ -208,8 +209,9 @@ impl Standby {
                     self.acked = committed;
                 }
                 if self.retention.is_confirmed() || self.retention.is_redundant() {
-                    // The owner holds or has written everything from before this subscription; frames of ended ones
-                    // that it never knew would stay for ever, and so would the count of those that had to go.
+                    // The owner holds or has written everything from before this subscription. Frames of ended
+                    // subscriptions that it never knew would otherwise stay for ever, as would the count of dropped
+                    // frames.
                     let queue = &self.queue;
                     self.retention.forget_except(|id| queue.iter().any(|queued| queued.id == id));
                 }
@@ -218,8 +220,9 @@ impl Standby {
         Ok(Heard::Nothing)
     }
 
-    /// The owner said what it has: go on from there. Whatever precedes a subscription that it knows has reached it,
-    /// as the channel is ordered; ended subscriptions that it does not know can never be aligned and stay here.
+    /// Resumes at the indices in the owner's `Welcome`. Everything before a subscription that the owner knows has
+    /// reached it, as the channel is ordered. Ended subscriptions that it does not know can never be aligned, and are
+    /// not sent.
     fn welcome(&mut self, next: &[(u64, u64)]) -> Heard {
         let known = |id: SubscriptionId| next.iter().find(|(subscription, _)| *subscription == id.0).map(|&(_, i)| i);
         if let Some(last_known) = self.queue.iter().rposition(|q| known(q.id).is_some()) {
@@ -232,8 +235,9 @@ impl Standby {
             queued.end_announced = false;
         }
         self.session = Session::Standing;
-        // It knows no subscription of this standby, so it has forgotten it, or never met it, and begins to number anew. Its
-        // messages would pass for old ones: acks lost with offsets that move on, and frames written again by a takeover.
+        // The owner knows none of this standby's subscriptions, so it numbers its messages from 1 again. Without a
+        // reset they would be ignored as repeats: acks would be lost while offsets advance, and a takeover would write
+        // frames again.
         if next.is_empty() {
             (self.received_through, self.confirmed) = (0, 0);
         }
@@ -251,7 +255,7 @@ impl Standby {
         }
     }
 
-    /// The owner has forgotten this standby: start over, with the live connection as subscription `renewed`.
+    /// Starts over after the owner has forgotten this standby, with the live connection as subscription `renewed`.
     pub(crate) fn start_over(&mut self, renewed: Option<SubscriptionId>) {
         self.queue.clear();
         self.retention.forgotten();
@@ -261,14 +265,14 @@ impl Standby {
         }
     }
 
-    /// A connection came up.
+    /// Notes that a connection has opened.
     pub(crate) fn subscribed(&mut self, id: SubscriptionId) {
         self.disconnected();
         self.retention.subscribed(id);
         self.queue.push_back(Queued::new(id));
     }
 
-    /// The live connection is gone.
+    /// Notes that the live connection has ended.
     pub(crate) fn disconnected(&mut self) {
         self.retention.disconnected();
         if let Some(live) = self.queue.back_mut() {
@@ -276,14 +280,14 @@ impl Standby {
         }
     }
 
-    /// Lets the newest frame go that the owner has been sent: a hole in what is still to be sent would end the session. Where none has
-    /// been, the oldest.
+    /// Drops the newest frame that has been sent to the owner, since a hole among the unsent frames would end the
+    /// session. If none has been sent, drops the oldest.
     pub(crate) fn drop_newest(&mut self) -> Option<Dropped<Payload>> {
         let sent = self.queue.back().filter(|_| self.session == Session::Standing).map(|live| live.cursor.unwrap_or(0));
         self.retention.drop_newest(sent).or_else(|| self.retention.drop_oldest())
     }
 
-    /// The next message for the owner's session: who speaks, what was received, and what the owner lacks, in order.
+    /// Returns the next message for the owner: first `Hello`, then confirmations, then the data that the owner lacks.
     pub(crate) fn next_message(&mut self) -> Option<StandbyMessage> {
         match self.session {
             Session::None => return None,
@@ -293,7 +297,7 @@ impl Standby {
             }
             Session::Greeted | Session::Standing => {}
         }
-        // Before frames: an owner that hears nothing of its acks gives its standby up, however much it hears of the feed.
+        // Before frames: an owner whose acks are not confirmed drops its standby, however many frames it receives.
         if std::mem::take(&mut self.confirmation_due) {
             self.confirmed = self.received_through;
             return Some(StandbyMessage::ReceivedThrough(self.received_through));
@@ -304,7 +308,7 @@ impl Standby {
         while self.queue.front().is_some_and(|queued| queued.end_announced) {
             self.queue.pop_front();
         }
-        // Before frames that came later: a channel that is never empty would never carry it.
+        // Before later frames: on a busy feed the answer would otherwise never be sent.
         if self.answer.as_ref().is_some_and(|answer| self.has_sent(answer)) {
             return self.answer.take().map(|Answer { asked_at_ms, .. }| StandbyMessage::AllSent { asked_at_ms });
         }
@@ -317,11 +321,11 @@ impl Standby {
         Some(message)
     }
 
-    /// What had been read when the owner was heard to ask is under way to it.
+    /// Returns whether every frame that had been read when the `Question` arrived has been sent.
     fn has_sent(&self, answer: &Answer) -> bool {
         let Some(queued) = self.queue.front() else { return true };
         match answer.through {
-            // An earlier one has not been sent to its end.
+            // An earlier subscription has not been sent completely.
             Some((id, _)) if queued.id != id => !self.queue.iter().any(|queued| queued.id == id),
             Some((id, index)) => {
                 let mut waiting = self.retention.retained_from(id, queued.cursor.unwrap_or(0));
@@ -342,19 +346,19 @@ impl Standby {
         (queued.ended && !queued.end_announced).then_some((StandbyMessage::Subscription(None), Sent::End))
     }
 
-    /// What the owner asked for, in as many messages as it takes.
+    /// Returns the next part of the requested payloads. The rest follows in further messages.
     fn contents(&mut self, id: SubscriptionId, wanted: Range<u64>) -> StandbyMessage {
         let limit = usize::try_from(wanted.end - wanted.start).unwrap_or(RELAY_FRAMES_MAX);
         let (first_index, mut frames) = self.whole_frames(id, wanted.start, limit.min(RELAY_FRAMES_MAX));
         if first_index != wanted.start {
-            frames.clear(); // it had to go: this node holds too much
+            frames.clear(); // the first was dropped because the buffer is full
         }
         let next = first_index + frames.len() as u64;
         self.wanted = (!frames.is_empty() && next < wanted.end).then_some((id, next..wanted.end));
         StandbyMessage::Contents { subscription: id.0, first_index: wanted.start, frames }
     }
 
-    /// Once the owner has matched the line to its own, it has the content of most frames itself.
+    /// Returns the next frames to send. Once aligned, fingerprints suffice, as the owner has most payloads itself.
     fn frames_from(&self, id: SubscriptionId, from: u64) -> Option<(StandbyMessage, u64)> {
         let is_aligned = self.retention.is_aligned() && self.retention.subscription() == Some(id);
         if is_aligned && self.in_full_until_ms.is_none() {
@@ -375,7 +379,7 @@ impl Standby {
         Some((StandbyMessage::Digests { subscription: id.0, first_index, received_at_ns, fingerprints }, next))
     }
 
-    /// At most so many frames in a row, and the index of the first.
+    /// Returns the index of the first frame, and up to `frames_max` consecutive frames.
     fn whole_frames(&self, id: SubscriptionId, from: u64, frames_max: usize) -> (u64, Vec<Frame>) {
         let mut frames = Vec::new();
         let mut bytes = 0;
@@ -399,8 +403,8 @@ impl Standby {
         (first_index, frames)
     }
 
-    /// Whether Kafka should be asked for a sign of life, while the owner's acks stay away; and confirms what was received.
-    /// The retention holds what the own connection had brought by `read_through_ms`.
+    /// On each tick: schedules answers and confirmations, and returns whether to probe Kafka because acks are overdue.
+    /// The retention holds every frame that this node's connection had received by `read_through_ms`.
     pub(crate) fn look(&mut self, read_through_ms: u64, now_ms: u64) -> bool {
         let is_read = |(_, heard_at_ms): &mut (u64, u64)| *heard_at_ms <= read_through_ms;
         if self.answer.is_none() {
@@ -412,11 +416,11 @@ impl Standby {
         self.in_full_until_ms.take_if(|until_ms| *until_ms <= now_ms);
         self.reserve.follow(&mut self.retention, now_ms);
         self.late_ms = self.reserve.behind_ms(now_ms);
-        // Nobody acknowledges what a reserve holds.
+        // A second standby gets no acks, so none can be overdue.
         self.reach.look(self.session != Session::Greeted && self.retention.retained_frames() > 0, now_ms)
     }
 
-    /// For how long the live line lacks what the owner's has delivered, as the owner said last; 0 while it keeps up.
+    /// Returns for how long the live subscription has been behind, as last reported by the owner; 0 while it keeps up.
     pub(crate) fn behind_ms(&self) -> u64 {
         if self.retention.has_place() {
             return self.late_ms;
@@ -424,29 +428,29 @@ impl Standby {
         self.behind.filter(|(id, _)| self.retention.subscription() == Some(*id)).map_or(0, |(_, behind_ms)| behind_ms)
     }
 
-    /// Until when the own line is to stay away. An owner that says nothing any more has no say in it.
+    /// Returns the time until which reconnects are suspended. A silent owner's suspension is ignored.
     pub(crate) fn away_until_ms(&self, now_ms: u64) -> Option<u64> {
         let is_heard = self.heard_at_ms.is_some_and(|at_ms| now_ms.saturating_sub(at_ms) < HEARD_MS_MAX);
         self.away_until_ms.filter(|_| is_heard)
     }
 
-    /// The live subscription, if it lacks what the owner's has.
+    /// Returns the live subscription if it is behind the owner's.
     pub(crate) fn lacking(&self) -> Option<SubscriptionId> {
         self.retention.subscription().filter(|_| self.behind_ms() > 0)
     }
 
-    /// Why the owner is replaced, as far as it shows here.
+    /// Returns why the owner is being replaced, as far as this node can tell.
     pub(crate) fn reason(&self, now_ms: u64) -> FailoverReason {
         match (self.session != Session::None, self.reach.reached_ms(now_ms)) {
             (true, reached_ms) if reached_ms >= REACHED_MS_MIN => FailoverReason::CannotDeliver,
             (true, 0) => FailoverReason::Requested,
-            // Gone, or frozen: its connection stands and its acks stay away.
+            // Gone, or frozen: its connection is open but its acks are overdue.
             (false | true, _) => FailoverReason::OwnerDead,
         }
     }
 }
 
-/// What a message of the owner asks the writer to do.
+/// The action that a message from the owner requires of the writer.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Heard {
     Nothing,
@@ -454,7 +458,7 @@ pub(crate) enum Heard {
     Forgotten,
 }
 
-/// Why a message of the owner ends the session; the next one repeats it.
+/// An error in the owner's messages. It ends the session, and the next session resends the message.
 #[derive(Debug)]
 pub(crate) enum Unheard {
     Missing { expected: u64, number: u64 },
@@ -467,7 +471,7 @@ impl std::fmt::Display for Unheard {
             Self::Missing { expected, number } => {
                 write!(
                     f,
-                    "the relay lost a message of the owner: {number} came instead of {expected}; it is sent again"
+                    "the relay lost a message from the owner: received {number} instead of {expected}; it will be resent"
                 )
             }
             Self::Damaged(error) => error.fmt(f),
@@ -475,7 +479,7 @@ impl std::fmt::Display for Unheard {
     }
 }
 
-/// What a sent message changes in the queue.
+/// The change that sending a message makes to the queue.
 #[derive(Debug)]
 enum Sent {
     Announced,
@@ -526,9 +530,9 @@ mod tests {
         standby
     }
 
-    /// The owner still speaks to a stream that has left, and another of its name has come.
+    /// The owner is still sending to a stream that has left, and another with the same id has joined.
     #[test]
-    fn what_is_said_to_another_before_the_welcome_is_not_heard() {
+    fn messages_for_an_earlier_stream_are_ignored_before_the_welcome() {
         let mut standby = standby();
         standby.owner_connected();
         assert_eq!(acked(&mut standby, merge(7, 70)), None);
@@ -536,11 +540,11 @@ mod tests {
         acked(&mut standby, OwnerMessage::Welcome { next: Vec::new() });
         assert_eq!(acked(&mut standby, merge(1, 80)), Some(80));
         acked(&mut standby, OwnerMessage::Greet);
-        assert!(matches!(standby.next_message(), Some(StandbyMessage::Hello { .. })), "asked for, it greets again");
+        assert!(matches!(standby.next_message(), Some(StandbyMessage::Hello { .. })), "Greet triggers another Hello");
     }
 
     #[test]
-    fn a_message_that_comes_again_is_old_unless_the_owner_has_forgotten_this_standby() {
+    fn a_repeated_message_is_ignored_unless_the_owner_has_forgotten_this_standby() {
         let mut standby = welcomed();
         assert_eq!(acked(&mut standby, merge(1, 70)), Some(70));
         acked(&mut standby, OwnerMessage::Welcome { next: vec![(1, 5)] });
@@ -549,20 +553,20 @@ mod tests {
         assert_eq!(
             acked(&mut standby, merge(1, 80)),
             Some(80),
-            "the first message of an owner that knows nothing of it"
+            "the first message of an owner that does not know this standby"
         );
     }
 
     #[test]
-    fn a_message_that_is_missing_ends_the_session_and_confirms_nothing() {
+    fn a_missing_message_ends_the_session_and_confirms_nothing() {
         let mut standby = welcomed();
         acked(&mut standby, merge(1, 70));
         assert!(matches!(standby.heard(merge(3, 90), 0), Err(Unheard::Missing { expected: 2, number: 3 })));
         assert_eq!(standby.received_through, 1);
-        assert_eq!(acked(&mut standby, merge(2, 80)), Some(80), "the next session brings it");
+        assert_eq!(acked(&mut standby, merge(2, 80)), Some(80), "the next session resends it");
     }
 
-    /// A quick feed has always something to send: the answer waits for what was read when the question came, for no more.
+    /// A busy feed always has frames to send: the answer waits only for those read before the question arrived.
     #[test]
     fn an_answer_comes_before_later_frames() {
         let mut standby = standby();
@@ -596,7 +600,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_frame_that_goes_is_one_that_the_owner_has() {
+    fn drop_newest_only_drops_frames_that_were_sent_to_the_owner() {
         let mut standby = welcomed();
         standby.retention.subscribed(SubscriptionId(1));
         let bring = |standby: &mut Standby, index| {
@@ -611,7 +615,7 @@ mod tests {
         assert_eq!([dropped(), dropped(), dropped()], [Some(3), Some(2), Some(1)]);
         assert!(matches!(standby.next_message(), Some(StandbyMessage::Frames { first_index: 4, .. })));
         standby.session_ended();
-        assert_eq!(standby.drop_newest().map(|dropped| dropped.frame.index), Some(5), "nothing is under way");
+        assert_eq!(standby.drop_newest().map(|dropped| dropped.frame.index), Some(5), "no session is open");
     }
 
     #[test]
@@ -627,7 +631,7 @@ mod tests {
         standby.owner_connected();
         assert!(matches!(standby.next_message(), Some(StandbyMessage::Hello { incarnation: 9 })));
         assert!(matches!(standby.next_message(), Some(StandbyMessage::ReceivedThrough(0))));
-        assert!(standby.next_message().is_none(), "the owner has not said where to go on");
+        assert!(standby.next_message().is_none(), "the owner has not sent its Welcome");
         acked(&mut standby, OwnerMessage::Welcome { next: Vec::new() });
         assert!(matches!(standby.next_message(), Some(StandbyMessage::Subscription(Some(1)))));
         acked(&mut standby, merge(1, 70));

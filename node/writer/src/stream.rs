@@ -1,9 +1,10 @@
-//! One stream of a writer at this node: its role's phase, its numbering, its account. It says what it wants of producer and relay;
-//! the writer, which has them for all its streams, decides when.
+//! One stream of a writer at this node: its phase, frame numbering and reporting. The writer owns the producer and the
+//! relay for all its streams, and decides when each stream may use them.
 //!
-//! Here are what feed and relay bring, and the look; `roles` changes phases, `takeover` makes an owner of an opening, `stand_in` reads
-//! the feed twice where no standby does, `outside` writes what no line has brought, `limit` keeps a stream from holding too much,
-//! `spilling` keeps a backlog on disk, `sifting` takes one over.
+//! This file handles feed and relay input and the tick. `roles` changes phases, `takeover` turns an initialised
+//! producer into a live owner, `stand_in` runs the local secondary, `outside` writes backfill and notices, `limit`
+//! enforces the buffer limit, `spilling` keeps a backlog on disk, and `sifting` reconciles that backlog with the topic
+//! in a takeover.
 
 mod limit;
 mod outside;
@@ -54,24 +55,24 @@ pub(crate) struct Stream {
     sifting: Option<Box<Sifting>>,
     rivals: Rivals,
     away: Away,
-    /// The sequence numbers of the own subscription while it is not the owner's: a takeover reports the holes that are still open.
+    /// The sequence numbers of this node's subscription while it is not the owner, so that a takeover can report open holes.
     numbers: Option<Order>,
     /// Since when the stream may have been read, here or elsewhere, in milliseconds since 1970; `None` before its first start.
     read_since_ms: Option<u64>,
-    /// It is no part of its writer any more, as soon as nothing of it is under way.
+    /// The stream is removed from its writer as soon as it has nothing pending.
     is_leaving: bool,
 }
 
-/// What a look at a stream asks of the writer.
+/// The actions that a stream's tick requests from the writer.
 #[derive(Debug, Default)]
 pub(crate) struct Wishes {
-    /// Whether Kafka can be reached.
+    /// Probe whether Kafka can be reached.
     pub(crate) ask_kafka: bool,
-    /// The own connection is to be made anew, and why.
+    /// Reconnect this node's subscription, for this reason.
     pub(crate) reconnect: Option<String>,
-    /// For how long it is not to be made anew once it has ended; 0: it may be.
+    /// Suspend reconnects for this time; 0 lifts the suspension.
     pub(crate) away_ms: Option<u64>,
-    /// There is something for a standby in reserve.
+    /// A message for the second standby is due.
     pub(crate) tell_reserve: bool,
 }
 
@@ -101,11 +102,11 @@ impl Stream {
         self.settings.stream
     }
 
-    /// It goes on under other settings: role, epoch, merge, retention and counts stay as they are. Its connection is one of the former
-    /// settings, and nothing more that it brings is heard.
+    /// Applies new settings. Role, epoch, merge, retention and counters stay. The connection was opened with the former
+    /// settings, so its further frames are ignored.
     pub(crate) fn configure(&mut self, settings: Settings, now: Now) {
         self.disconnected(now);
-        // The new connection has been told nothing yet.
+        // The new connection starts with an empty inbox and no suspension.
         (self.inbox, self.away) = (Inbox::default(), Away::default());
         match &mut self.phase {
             Phase::Standing(standby) => standby.retention.configure(settings.merge.clone()),
@@ -124,7 +125,7 @@ impl Stream {
         self.read_since_ms = Some(since_ms);
     }
 
-    /// Its records are made under another revision; nothing else of it has changed.
+    /// Sets the revision under which records are produced. Nothing else changes.
     pub(crate) fn revise(&mut self, revision: u64) {
         self.settings.revision = revision;
         self.account.revise(revision);
@@ -158,8 +159,9 @@ impl Stream {
         if std::mem::replace(&mut self.is_leaving, true) {
             return;
         }
-        // The standby first: a line that waits for a match would count when its reference is gone, and what it brings is for whoever
-        // comes after this stream. One that went on taking it in would never be done.
+        // Drop the standby first. A subscription waiting for alignment would be accepted once its reference is gone,
+        // but its frames belong to this stream's successor, and a stream that kept merging them would never finish
+        // leaving.
         if let Phase::Owning(owner) = &mut self.phase {
             owner.end_stand_in();
             owner.forget_standby();
@@ -168,14 +170,14 @@ impl Stream {
         self.complete_spill();
     }
 
-    /// It has left: nothing of it can be committed any more, or is under way.
+    /// Returns whether the stream is leaving and has nothing left to commit or in flight.
     pub(crate) fn has_left(&self) -> bool {
         let is_under_way =
             matches!(&self.phase, Phase::Owning(owner) if owner.merge.has_ready() || !owner.in_flight.is_empty());
         self.is_leaving && !is_under_way
     }
 
-    /// The state of the merge while it owns one.
+    /// Returns the status of the merge, on an owner.
     pub(crate) fn merge_status(&self) -> Option<MergeStatus> {
         match &self.phase {
             Phase::Owning(owner) => Some(owner.merge.status()),
@@ -183,7 +185,7 @@ impl Stream {
         }
     }
 
-    /// The frame counters of the merge while it owns one.
+    /// Returns the frame counters of the merge, on an owner.
     pub(crate) fn frame_counts(&self) -> Option<FrameCounts> {
         match &self.phase {
             Phase::Owning(owner) => Some(owner.merge.counts()),
@@ -204,12 +206,12 @@ impl Stream {
         matches!(&self.phase, Phase::Owning(owner) if owner.merge.has_ready()) || self.has_cut()
     }
 
-    /// A batch is cut and not known to be in the topic. While the producer has none, it is to be written again.
+    /// Returns whether a batch was taken but is not known to be committed. Unless the producer has it, it must be rewritten.
     pub(crate) fn has_cut(&self) -> bool {
         matches!(&self.phase, Phase::Owning(owner) if !owner.in_flight.is_empty())
     }
 
-    /// Records that wait to be written.
+    /// Returns the number of records waiting to be written.
     pub(crate) fn ready_records(&self) -> usize {
         match &self.phase {
             Phase::Owning(owner) => owner.merge.ready_records(),
@@ -217,20 +219,21 @@ impl Stream {
         }
     }
 
-    /// Cuts a batch of at most so many records and bytes, but of one record at least; whether something of it is for Kafka, and in flight from here on.
+    /// Takes a batch within the record and byte limits, but of at least one record. Returns whether any record is now
+    /// in flight.
     pub(crate) fn cut(&mut self, limits: (usize, usize), now: Now) -> bool {
         let Phase::Owning(owner) = &mut self.phase else { return false };
         let Some(oversize) = owner.cut(limits, now.ms()) else { return false };
         oversize.iter().for_each(|record| self.account.left_out(record));
         if owner.in_flight.is_empty() {
-            // Nothing of it is for Kafka, so it is as done as it will ever be.
+            // Every record was skipped, so the batch is complete.
             owner.committed([]);
             return false;
         }
         true
     }
 
-    /// What is in flight, with the timestamps that `stamp` gives it.
+    /// Returns the batch in flight, after applying `stamp` to its timestamps.
     pub(crate) fn in_flight(&mut self, stamp: impl Fn(i64) -> i64) -> Option<Arc<Vec<OutRecord>>> {
         let owner = self.owner()?;
         for record in Arc::make_mut(&mut owner.in_flight) {
@@ -253,7 +256,7 @@ impl Stream {
         self.release_spilled();
     }
 
-    /// A write failed in which this stream had records, by no fault of its own. `is_told`: it is more than a moment's delay.
+    /// Handles a failed write that included this stream but was not its fault. `is_told`: the delay is worth reporting.
     pub(crate) fn write_failed(&mut self, failure: &Failure, is_told: bool, now: Now) {
         let Some(owner) = self.owner() else { return };
         let epoch = owner.epoch;
@@ -265,12 +268,12 @@ impl Stream {
         }
     }
 
-    /// Kafka refuses one record of what is in flight; whether there is such a one.
+    /// Skips a record in flight that Kafka rejects. Returns whether there was such a record.
     pub(crate) fn leave_out(&mut self, sequence: u64) -> bool {
         let Some(owner) = self.owner() else { return false };
         let record = owner.leave_out(sequence);
         if record.is_some() && owner.in_flight.is_empty() {
-            // Nothing of the batch is for Kafka, so it is as done as it will ever be.
+            // Every record was skipped, so the batch is complete.
             owner.committed([]);
         }
         record.iter().for_each(|record| self.account.left_out(record));
@@ -328,7 +331,7 @@ impl Stream {
         }
     }
 
-    /// Nothing more will come.
+    /// Releases held-back frames and completes the spill, as no more frames will arrive.
     pub(crate) fn end_waits(&mut self, now: Now) {
         if let Phase::Owning(owner) = &mut self.phase {
             owner.end_waits(now.ms());
@@ -346,7 +349,8 @@ impl Stream {
         }
     }
 
-    /// Acts on a message of the standby at `node`. False: it cannot be, the session must end, and the standby starts over.
+    /// Handles a message from the standby at `node`. Returns false if the session must end, after a protocol error or
+    /// when too much is held back.
     pub(crate) fn hear_standby(&mut self, message: StandbyMessage, node: NodeId, now: Now) -> bool {
         let Phase::Owning(owner) = &mut self.phase else { return true };
         if self.is_leaving {
@@ -366,14 +370,14 @@ impl Stream {
         heard.is_ok() && !owner.holds_back_too_much()
     }
 
-    /// A relay session with the standby stands already.
+    /// Asks the standby to identify itself, on a relay session that is already established.
     pub(crate) fn ask_who(&mut self) {
         if let Phase::Owning(owner) = &mut self.phase {
             owner.ask_who();
         }
     }
 
-    /// A relay session to the owner began.
+    /// Notes that a relay session with the owner has begun.
     pub(crate) fn owner_connected(&mut self, in_reserve: bool) {
         if let Phase::Standing(standby) = &mut self.phase {
             if in_reserve {
@@ -383,7 +387,7 @@ impl Stream {
         }
     }
 
-    /// Acts on a message of the owner. False: the session must end; the next one repeats what is missing.
+    /// Handles a message from the owner. Returns false if the session must end; the next one resends what is missing.
     pub(crate) fn hear_owner(&mut self, message: OwnerMessage, entropy: &mut Entropy, now: Now) -> bool {
         let Phase::Standing(standby) = &mut self.phase else { return true };
         match standby.heard(message, now.ms()) {
@@ -401,7 +405,7 @@ impl Stream {
         true
     }
 
-    /// The relay session is gone.
+    /// Notes that the relay session has ended.
     pub(crate) fn relay_ended(&mut self, now: Now) {
         let stood = match &mut self.phase {
             Phase::Owning(owner) => {
@@ -413,18 +417,18 @@ impl Stream {
             Phase::Opening(_) | Phase::Deposed => return,
         };
         if stood {
-            self.account.relay_broken("the session is gone", now);
+            self.account.relay_broken("the session was closed", now);
         }
     }
 
-    /// Another relay session has begun, whether or not the end of the former one was heard.
+    /// Notes a new relay session, which ends the former one even if its end was not reported.
     pub(crate) fn standby_connected(&mut self, now: Now) {
         if let Phase::Owning(owner) = &mut self.phase {
             owner.session_ended(now.ms());
         }
     }
 
-    /// The next message for the relay session that is open.
+    /// Returns the next message for the open relay session.
     pub(crate) fn next_message(&mut self) -> Option<Message> {
         let id = self.id();
         match &mut self.phase {
@@ -434,26 +438,27 @@ impl Stream {
         }
     }
 
-    /// A standby in reserve listens from here on. A dual stream has one only while its standby is replaced, so its trail starts now.
+    /// Notes that a second standby has connected. A dual stream has one only while its standby is being replaced, so it
+    /// starts tracking recent commits now.
     pub(crate) fn reserve_connected(&mut self) {
         self.owner().map(|owner| owner.trail.get_or_insert_default()).into_iter().for_each(Trail::begin);
     }
 
-    /// The next message for that one.
+    /// Returns the next message for the second standby.
     pub(crate) fn next_for_reserve(&mut self, now: Now) -> Option<Message> {
         let (id, owner) = (self.id(), self.owner()?);
         let said = owner.trail.as_mut()?.tell(&owner.offsets, now.ms())?;
         Some(Message::ToStandby(id, said))
     }
 
-    /// Whether Kafka has answered a question that this stream may have asked.
+    /// Records the result of a Kafka probe, which this stream may have requested.
     pub(crate) fn kafka_answered(&mut self, reached: bool, now: Now) {
         if let Phase::Standing(standby) = &mut self.phase {
             standby.reach.answered(reached, now.ms());
         }
     }
 
-    /// Whatever the merge has noticed is told in the same step: a gap must be known before what follows it is written.
+    /// Reports the merge's notices in the same step: a gap must be reported before the records after it are written.
     pub(crate) fn take_notices(&mut self, now: Now) {
         if let Phase::Owning(owner) = &mut self.phase {
             self.account.merged(owner.take_counts());
@@ -470,7 +475,7 @@ impl Stream {
 
     // --- time ------------------------------------------------------------------------------------------------------
 
-    /// `producing`: the writer's producer is open.
+    /// Runs the stream's periodic checks. `producing`: the writer's producer is initialised.
     pub(crate) fn look(&mut self, sight: &LineSight, (kafka_connected, producing): (bool, bool), now: Now) -> Wishes {
         let (mut wishes, mut away_until_ms) = (Wishes::default(), None);
         let read_through_ms = self.inbox.look(sight.waiting, now.ms());
@@ -511,7 +516,7 @@ impl Stream {
         wishes
     }
 
-    /// The twin is the reference: a live connection that has lacked for too long what the twin's has is made anew, by itself alone.
+    /// Returns a reason to reconnect this node's subscription: it has been behind the other for too long, or is too old.
     fn renew_line(&mut self, now: Now) -> Option<String> {
         let report = self.account.report();
         let (keeps_up, for_ms) = match &self.phase {
@@ -525,13 +530,14 @@ impl Stream {
             for_ms => Compared::Behind { for_ms },
         };
         if self.renewal.is_due(line, self.settings.behind_ms_max, now.ms()) {
-            let why =
-                format!("it has lacked for {for_ms} ms what its twin delivers (twinfeed.websocket.behind.timeout.ms)");
+            let why = format!(
+                "it has been behind the other subscription for {for_ms} ms (twinfeed.websocket.behind.timeout.ms)"
+            );
             return Some(why);
         }
         let (age_ms_max, is_owner) = (self.settings.age_ms_max, matches!(self.phase, Phase::Owning(_)));
         self.renewal.is_old(line, age_ms_max, is_owner, now).then(|| {
-            format!("it is older than {age_ms_max} ms, and its twin carries the stream (twinfeed.websocket.age.max.ms)")
+            format!("it is older than {age_ms_max} ms, and the other subscription carries the stream (twinfeed.websocket.age.max.ms)")
         })
     }
 }

@@ -1,16 +1,16 @@
-//! What happens with every message for as long as it lasts: the first time is told at once, what follows as a sum. `account` makes
-//! events of it.
+//! Rate limiting for conditions that affect every message while they last: the first occurrence is reported
+//! immediately, later ones as a sum. `account` turns the sums into events.
 
-/// Drops of this long make one event.
+/// Period summed into one event.
 pub(crate) const SUMMED_MS: u64 = 10_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Summed {
     untold: u64,
     told_at_ms: Option<u64>,
-    /// When the first and the last of the untold messages were read, milliseconds since 1970.
+    /// Receive times of the first and the last unreported message, in Unix ms.
     read_ms: Option<(u64, u64)>,
-    /// What was said of the first untold one.
+    /// The reason given for the first unreported message.
     pub(crate) first: String,
 }
 
@@ -20,7 +20,7 @@ impl Summed {
         self.add(1, (at_ms, at_ms), "");
     }
 
-    /// Messages that were read between these two, with what there is to say of the first.
+    /// Adds messages received between the two times, with the reason for the first.
     pub(crate) fn add(&mut self, messages: u64, (first_ms, last_ms): (u64, u64), why: &str) {
         if self.read_ms.is_none() {
             why.clone_into(&mut self.first);
@@ -30,7 +30,7 @@ impl Summed {
         self.untold += messages;
     }
 
-    /// How many, and between which moments they were read, if it is time to tell.
+    /// Returns the count and the range of receive times, if a report is due.
     pub(crate) fn due(&mut self, now_ms: u64) -> Option<(u64, u64, u64)> {
         let rested = self.told_at_ms.is_none_or(|at_ms| now_ms.saturating_sub(at_ms) >= SUMMED_MS);
         let (from_ms, to_ms) = self.read_ms.filter(|_| rested)?;
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_is_told_at_once_and_what_follows_as_a_sum() {
+    fn the_first_occurrence_is_reported_immediately_and_later_ones_as_a_sum() {
         let mut summed = Summed::default();
         summed.add(2, (5, 7), "a field is missing");
         assert_eq!((summed.due(0), summed.first.as_str()), (Some((2, 5, 7)), "a field is missing"));

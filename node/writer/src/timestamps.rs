@@ -1,36 +1,38 @@
-//! The timestamps that records get in Kafka. They say when a frame was read, by the clock of the node that read it, until
-//! Kafka refuses that: it takes no record whose timestamp is more than an hour (`message.timestamp.after.max.ms`) ahead of
-//! its own clock, and would stop the stream for as long as a node's clock is wrong. Then they are bounded by what is known
-//! of the time. The header keeps what the node's clock said. Pure.
+//! The Kafka timestamps of records. Pure.
+//!
+//! A timestamp is normally the receive time, by the clock of the node that read the frame. Kafka rejects one that is
+//! more than an hour (`message.timestamp.after.max.ms`) ahead of its own clock, which would stop the stream for as long
+//! as a node's clock is wrong. After a rejection, timestamps are therefore capped by the best known time. The header
+//! keeps the original receive time.
 
-/// No timestamp, as Kafka understands it: taken whatever the clocks say.
+/// Kafka's value for "no timestamp", which it always accepts.
 const NONE: i64 = -1;
-/// After this long a record's own timestamp is tried again: a clock that was set right is believed again.
+/// Time after which uncapped timestamps are tried again, in case the clock has been corrected.
 const BOUNDED_FOR_MS: u64 = 5 * 60 * 1_000;
 
-/// What a writer knows of time besides its own clock.
+/// A writer's state for capping timestamps.
 #[derive(Debug, Default)]
 pub(crate) struct Timestamps {
     bound: Bound,
     bounded_since_ms: u64,
-    /// The latest timestamp that Kafka took, and the present moment of then.
+    /// The latest timestamp that Kafka accepted, and the monotonic time when it did.
     accepted: Option<(u64, u64)>,
 }
 
-/// What records are bounded by.
+/// The cap on timestamps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Bound {
     #[default]
     Nothing,
-    /// This node's clock: right where the frames came from a node whose clock is not.
+    /// This node's clock. Sufficient if the frames came from another node with a wrong clock.
     OwnClock,
-    /// What Kafka took last and the time that has passed since.
+    /// The last timestamp that Kafka accepted, plus the time elapsed since.
     Accepted,
 }
 
 impl Timestamps {
-    /// The timestamp of a record whose own is `own_ms`. `wall_ms` is this node's clock, `now_ms` a time that never jumps;
-    /// all in milliseconds.
+    /// Returns the timestamp for a record received at `own_ms`. `wall_ms` is this node's wall clock and `now_ms` its
+    /// monotonic clock; all in milliseconds.
     pub(crate) fn stamp(&self, own_ms: i64, wall_ms: u64, now_ms: u64) -> i64 {
         let bound = if self.is_over(now_ms) { Bound::Nothing } else { self.bound };
         let latest_ms = match (bound, self.accepted) {
@@ -42,19 +44,20 @@ impl Timestamps {
         i64::try_from(latest_ms).map_or(NONE, |latest_ms| own_ms.min(latest_ms))
     }
 
-    /// Kafka took a record of this timestamp.
+    /// Notes that Kafka accepted a record with this timestamp.
     pub(crate) fn accepted(&mut self, timestamp_ms: i64, now_ms: u64) {
         let Ok(ms) = u64::try_from(timestamp_ms) else { return };
         let known = self.accepted.map(|(at_ms, then_ms)| at_ms + now_ms.saturating_sub(then_ms));
         self.accepted = Some((known.map_or(ms, |known| known.max(ms)), now_ms));
     }
 
-    /// Kafka refused records as invalid. False: with every bound, so it is not about their timestamps.
+    /// Tightens the cap after Kafka rejected records as invalid. Returns false if every cap has been tried, so that
+    /// timestamps are not the cause.
     pub(crate) fn refused(&mut self, now_ms: u64) -> bool {
         let next = match self.bound {
             Bound::Nothing => Bound::OwnClock,
             Bound::OwnClock if !self.is_over(now_ms) => Bound::Accepted,
-            // What helped before helps again.
+            // Restore the cap that worked before.
             known if self.is_over(now_ms) => known,
             _ => return false,
         };
@@ -76,22 +79,22 @@ mod tests {
     const AHEAD_MS: u64 = TRUE_MS + 24 * HOUR_MS;
 
     #[test]
-    fn nothing_is_touched_before_a_refusal() {
+    fn timestamps_are_unchanged_before_a_rejection() {
         let mut times = Timestamps::default();
         times.accepted(TRUE_MS as i64, 0);
         assert_eq!(times.stamp(AHEAD_MS as i64, TRUE_MS, 10), AHEAD_MS as i64);
     }
 
     #[test]
-    fn frames_of_a_node_with_a_wrong_clock_get_the_time_of_one_with_a_right_one() {
+    fn frames_of_a_node_with_a_wrong_clock_are_capped_by_this_nodes_clock() {
         let mut times = Timestamps::default();
         assert!(times.refused(0));
         assert_eq!(times.stamp(AHEAD_MS as i64, TRUE_MS, 10), TRUE_MS as i64);
-        assert_eq!(times.stamp(TRUE_MS as i64 - 5, TRUE_MS, 10), TRUE_MS as i64 - 5, "a right one is kept");
+        assert_eq!(times.stamp(TRUE_MS as i64 - 5, TRUE_MS, 10), TRUE_MS as i64 - 5, "a correct timestamp is kept");
     }
 
     #[test]
-    fn under_a_wrong_clock_time_goes_on_from_what_kafka_took_last() {
+    fn with_a_wrong_clock_time_continues_from_the_last_accepted_timestamp() {
         let mut times = Timestamps::default();
         times.accepted(TRUE_MS as i64, 1_000);
         assert!(times.refused(2_000) && times.refused(2_100));
@@ -100,22 +103,22 @@ mod tests {
         assert_eq!(
             times.stamp(AHEAD_MS as i64, AHEAD_MS, 3_000),
             TRUE_MS as i64 + 2_000,
-            "an older record turns nothing back"
+            "an older record does not lower the cap"
         );
     }
 
     #[test]
-    fn a_writer_that_knows_no_time_gives_none() {
+    fn without_an_accepted_timestamp_records_get_none() {
         let mut times = Timestamps::default();
         assert!(times.refused(0) && times.refused(10));
         assert_eq!(times.stamp(AHEAD_MS as i64, AHEAD_MS, 20), NONE);
         times.accepted(NONE, 20);
         assert_eq!(times.stamp(AHEAD_MS as i64, AHEAD_MS, 30), NONE);
-        assert!(!times.refused(40), "it was not about timestamps");
+        assert!(!times.refused(40), "timestamps were not the cause");
     }
 
     #[test]
-    fn a_clock_is_believed_again_after_a_while_and_one_refusal_restores_the_bound() {
+    fn the_cap_expires_and_one_rejection_restores_it() {
         let mut times = Timestamps::default();
         times.accepted(TRUE_MS as i64, 0);
         assert!(times.refused(0) && times.refused(0));

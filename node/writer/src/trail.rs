@@ -1,5 +1,5 @@
-//! What an owner tells a standby in reserve: the last records that the topic holds. The reserve finds its own line there
-//! (docs/adr/0023). Pure.
+//! The recent commits that an owner sends to its second standby, which uses them to find its subscription's position in
+//! the topic (docs/adr/0023). Pure.
 
 use std::collections::VecDeque;
 
@@ -7,12 +7,12 @@ use twinfeed_dedup::{Fingerprint, RecordId};
 
 use crate::{port::Offsets, record::OutRecord, relay::OwnerMessage};
 
-/// Records that are remembered. Twice as many as connections ever interleave differently are enough for a match; a line that is late needs as
-/// many more as it lacks.
+/// Maximum number of records kept. A match needs twice as many as connections ever reorder; a late subscription needs
+/// as many more as it is behind.
 const RECORDS_MAX: usize = 512;
-/// At least so many are told, and four times as many as are new: what a slow feed writes is to cost little.
+/// Minimum number of records sent. Otherwise four times the new ones are sent, so that a slow feed costs little.
 const RECORDS_MIN: usize = 128;
-/// It is told when so many are new, or after so long; what is new sooner waits for the next look.
+/// A message is due after this many new records, or after `TOLD_EVERY_MS`. Checked on each tick.
 const NEW_MIN: usize = 64;
 const TOLD_EVERY_MS: u64 = 1_000;
 
@@ -25,9 +25,9 @@ pub(crate) struct Trail {
 }
 
 impl Trail {
-    /// These are in the topic, closed by a marker.
+    /// Adds records that are committed and closed by a marker.
     pub(crate) fn committed(&mut self, records: &[OutRecord]) {
-        // What no line has brought is in none to be matched with.
+        // A record that came from no subscription cannot be matched with one.
         let brought =
             records[records.len().saturating_sub(RECORDS_MAX)..].iter().filter(|record| record.subscription != 0);
         for record in brought {
@@ -38,19 +38,19 @@ impl Trail {
         self.new += records.len();
     }
 
-    /// Another reserve listens, which has heard nothing yet.
+    /// Treats all records as new, for a second standby that has just connected.
     pub(crate) fn begin(&mut self) {
         (self.new, self.told_at_ms) = (self.records.len(), 0);
     }
 
-    /// Called some twenty times a second; whether there is something to tell.
+    /// Returns whether a message is due. Called on each tick.
     pub(crate) fn look(&mut self, now_ms: u64) -> bool {
         let is_time = now_ms.saturating_sub(self.told_at_ms) >= TOLD_EVERY_MS;
         self.is_due |= self.new >= NEW_MIN || self.new > 0 && is_time;
         self.is_due
     }
 
-    /// `offsets`: where the partitions ended when the last record was committed.
+    /// Returns the due message, if any. `offsets`: the end offsets after the last commit.
     pub(crate) fn tell(&mut self, offsets: &Offsets, now_ms: u64) -> Option<OwnerMessage> {
         if !std::mem::take(&mut self.is_due) {
             return None;

@@ -1,41 +1,41 @@
-//! The words in which a merge's notices are told, and when two texts say the same.
+//! Event texts for the merge's notices, and helpers to format and compare texts.
 
 use twinfeed_dedup::{Notice, Side, SubscriptionId};
 
 use crate::rivals::Verdict;
 
-/// A time in milliseconds since 1970 as RFC 3339.
+/// Formats Unix milliseconds as RFC 3339.
 fn rfc3339(at_ms: u64) -> String {
     let time = i64::try_from(at_ms).ok().and_then(|at_ms| jiff::Timestamp::from_millisecond(at_ms).ok());
     format!("{:.3}", time.unwrap_or(jiff::Timestamp::MAX))
 }
 
-/// The bounds of a time span, for the text of an event.
+/// Formats the bounds of a period, for the text of an event.
 pub(crate) fn between(from_ms: u64, to_ms: u64) -> String {
     format!("between {} and {}", rfc3339(from_ms), rfc3339(to_ms))
 }
 
-/// Error texts carry durations and counts, which differ with every attempt.
+/// Compares two error texts while ignoring numbers: durations and counts differ with every attempt.
 pub(crate) fn same_but_for_figures(a: &str, b: &str) -> bool {
     let without =
         |text: &str| text.split(|c: char| c.is_ascii_digit()).filter(|s| !s.is_empty()).collect::<Vec<_>>().join("#");
     without(a) == without(b)
 }
 
-/// An event's kind and text.
+/// Returns the event kind and text for an exclusive-session verdict.
 pub(crate) fn judged(verdict: Verdict) -> (&'static str, &'static str) {
     match verdict {
         Verdict::OneAtATime => (
             "line.excluded",
-            "the server ends one line whenever the other connects, as one does that allows an account one session: the secondary line stays \
-             away and tries again ever more seldom. Set twinfeed.redundancy=single, or give the second line an account of its own in \
+            "the server closes one subscription whenever the other connects, so it probably allows one session per account; the \
+             secondary subscription is suspended and retries with backoff. Set twinfeed.redundancy=single, or give it its own account in \
              twinfeed.websocket.secondary.url",
         ),
-        Verdict::Both => ("line.admitted", "the server lets both lines in again"),
+        Verdict::Both => ("line.admitted", "the server allows both subscriptions again"),
     }
 }
 
-/// Whom a notice speaks of.
+/// Returns the subscription that a notice refers to.
 pub(crate) fn subscription(notice: &Notice) -> Option<SubscriptionId> {
     match notice {
         Notice::Aligned { subscription, .. }
@@ -50,7 +50,7 @@ pub(crate) fn subscription(notice: &Notice) -> Option<SubscriptionId> {
     }
 }
 
-/// An event's kind and text; `wall` turns the merge's times into milliseconds since 1970.
+/// Returns the event kind and text for a notice. `wall` converts the merge's times to Unix milliseconds.
 pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static str, String) {
     match notice {
         Notice::Aligned { subscription, after_frames } => {
@@ -69,16 +69,16 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
         Notice::FeedsDiffer { subscription, unmatched, messages } => (
             "feeds.differ",
             format!(
-                "subscription {:016x} lacks {unmatched} of the last {messages} messages: do both URLs carry the same \
-                 stream, without conflation?",
+                "subscription {:016x} lacks {unmatched} of the last {messages} messages: check that both URLs carry the same \
+                 stream, without conflation",
                 subscription.0
             ),
         ),
         Notice::Behind { subscription, side, since_ms, lacks } => (
             "line.behind",
             format!(
-                "subscription {:016x} {} lacks {lacks} messages that its twin has delivered since {}, though its \
-                 connection lives",
+                "subscription {:016x} {} is connected but lacks {lacks} messages that the other subscription has delivered \
+                 since {}",
                 subscription.0,
                 whose(*side),
                 rfc3339(wall(*since_ms))
@@ -87,7 +87,7 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
         Notice::CaughtUp { subscription, side, lasted_ms } => (
             "line.caught_up",
             format!(
-                "subscription {:016x} {} delivers again what its twin has, after {lasted_ms} ms",
+                "subscription {:016x} {} has caught up with the other subscription after {lasted_ms} ms",
                 subscription.0,
                 whose(*side)
             ),
@@ -98,7 +98,7 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
         Notice::FeedsAgree { subscription, lasted_ms } => (
             "feeds.agree",
             format!(
-                "subscription {:016x} lacks nothing any more of what its twin delivers, after {lasted_ms} ms",
+                "subscription {:016x} no longer lacks messages that the other subscription delivers, after {lasted_ms} ms",
                 subscription.0
             ),
         ),
@@ -109,8 +109,8 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
 fn unproven(subscription: SubscriptionId, side: Side, (from_ms, to_ms): (u64, u64)) -> String {
     let when = between(from_ms, to_ms);
     format!(
-        "subscription {:016x} {} lacks messages, and nothing else was there {when}: what it \
-         lacked then may be missing",
+        "subscription {:016x} {} was incomplete, and no other subscription covered the feed {when}: messages \
+         may be missing",
         subscription.0,
         whose(side)
     )

@@ -1,10 +1,13 @@
-//! The writer: one fencing domain. It has one role, one producer and one relay session for all its streams, which move together;
-//! what a single stream does with its frames is in `stream`.
+//! The writer: one fencing domain. It has one role, one producer and one relay session for all its streams, which move
+//! together. `stream` handles the frames of a single stream.
 //!
-//! Stages: `Standing` (the streams retain and relay), `Opening` (the takeover sequence, still retaining), `Owning` (they merge, the
-//! writer commits), `Deposed` (fenced; waits for the worker's word). A producer that was fenced never reopens by itself: the
-//! assignment is confirmed first. Here are the step, the relay and the look; `roles` changes stages, `membership` lets streams come
-//! and go, `opening` opens producers, `writing` cuts and commits, `apart` keeps a stream that Kafka refuses from harming the others.
+//! Stages: `Standing` (the streams retain and relay), `Opening` (the takeover sequence, still retaining), `Owning` (the
+//! streams merge, the writer commits) and `Deposed` (fenced; waits for a role from the worker). A fenced producer is
+//! never reinitialised without first confirming the assignment.
+//!
+//! This file has the step function, the relay and the tick. `roles` changes stages, `membership` adds and removes
+//! streams, `opening` handles producer initialisation, `writing` builds and commits batches, and `apart` quarantines a
+//! stream that Kafka refuses.
 
 mod apart;
 mod membership;
@@ -32,17 +35,17 @@ use crate::{
     timestamps::Timestamps,
 };
 
-/// Where the producer stands, as far as the writer has been told.
+/// The state of the producer, according to the inputs so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Producer {
     None,
-    /// Open, with nothing to do.
+    /// Initialised, with no batch.
     Idle,
-    /// A batch is with it.
+    /// A batch is in flight.
     Writing,
 }
 
-/// What the writer is at this node, and so each of its streams.
+/// The writer's stage at this node, which all its streams share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Deposed,
@@ -54,43 +57,43 @@ enum Stage {
 /// One writer at one node.
 #[derive(Debug)]
 pub struct Writer {
-    /// Boxed: a stream has kilobytes, and half of the places in a tree are empty.
+    /// Boxed: a stream takes kilobytes, and half of a B-tree's slots are empty.
     streams: BTreeMap<StreamId, Box<Stream>>,
     entropy: Entropy,
     stage: Stage,
     producer: Producer,
-    /// Streams with records in the batch that the producer has, and how much it is.
+    /// The streams with records in the batch in flight, and the number of records.
     in_flight: Vec<StreamId>,
     records_in_flight: usize,
     timestamps: Timestamps,
-    /// When to try opening again after a failure.
+    /// When to retry producer initialisation after a failure.
     reopen_at_us: Option<u64>,
-    /// Streams that are in no batch with the others.
+    /// Streams excluded from the shared batches.
     outsiders: Outsiders,
     pace: Pace,
-    /// The shortest time between two transactions that a stream asks for.
+    /// The shortest commit interval configured by any stream.
     asked_interval_us: Option<u64>,
     interval: Interval,
     next_cut_us: u64,
-    /// Streams with something to write, outsiders left out.
+    /// Streams with records to write, except excluded ones.
     ready: BTreeSet<StreamId>,
-    /// The node at the other end of the relay session.
+    /// On an owner: the node at the other end of the relay session.
     standby: Option<NodeId>,
-    /// The same for a standby: a session with its owner stands.
+    /// On a standby: a session with the owner is open.
     has_owner: bool,
-    /// Streams that may have something to say in the relay session.
+    /// Streams that may have a message for the relay session.
     speakers: Turns,
-    /// The same for the session with a reserve.
+    /// Streams that may have a message for the second standby.
     followed: Turns,
-    /// A standby whose feeds have said nothing so far connects to Kafka with their first message: until then no takeover is in a
-    /// hurry, and its clients would be most of what an idle writer costs.
+    /// Some feed has delivered a message. A standby connects to Kafka only then: before that no takeover is urgent, and
+    /// the Kafka clients would be most of an idle writer's cost.
     has_read: bool,
     is_draining: bool,
     outputs: Vec<Output>,
 }
 
 impl Writer {
-    /// A writer of these streams without a role yet. `seed` makes its names and its jitter; two writers never have the same one.
+    /// Creates a writer with these streams and no role. `seed` drives its ids and jitter, and must be unique per writer.
     pub fn new(streams: impl IntoIterator<Item = Settings>, seed: u64) -> Self {
         let streams: Vec<Settings> = streams.into_iter().collect();
         let asked_interval_us = streams.iter().filter_map(|settings| settings.commit_interval_us).min();
@@ -119,7 +122,7 @@ impl Writer {
         }
     }
 
-    /// Takes in what has happened, and returns what is to be done about it, in this order.
+    /// Processes one input and returns the outputs, which must be executed in order.
     pub fn step(&mut self, input: Input, now: Now) -> Vec<Output> {
         match input {
             Input::Assume(assigned) => self.assume(assigned, now),
@@ -174,14 +177,14 @@ impl Writer {
         std::mem::take(&mut self.outputs)
     }
 
-    /// When [`Input::Cut`] is due; `None` while there is nothing to write or nobody to write it.
+    /// Returns when [`Input::Cut`] is due, or `None` while there is nothing to write or no idle producer.
     pub fn cut_at_us(&self) -> Option<u64> {
         let has_work = !self.ready.is_empty() || self.outsiders.have_candidates() || self.outsiders.need_opening();
         (self.producer == Producer::Idle && has_work).then_some(self.next_cut_us)
     }
 
-    /// The next message for the relay session that is open, of each stream in turn. Asked whenever the session has room: what is not
-    /// taken out is kept, and repeated in the next session until the other side has it.
+    /// Returns the next message for the open relay session, serving the streams in turn. Call it whenever the session
+    /// has capacity. Messages are kept until they are taken, and resent in later sessions until the peer has them.
     pub fn next_message(&mut self) -> Option<Message> {
         while let Some(id) = self.speakers.next() {
             if let Some(message) = self.streams.get_mut(&id).and_then(|stream| stream.next_message()) {
@@ -192,7 +195,7 @@ impl Writer {
         None
     }
 
-    /// The same for the session with a standby in reserve. What is not taken out is out of date soon.
+    /// Returns the next message for the second standby. A message that is not taken is soon superseded.
     pub fn next_for_reserve(&mut self, now: Now) -> Option<Message> {
         while let Some(id) = self.followed.next() {
             if let Some(message) = self.streams.get_mut(&id).and_then(|stream| stream.next_for_reserve(now)) {
@@ -202,12 +205,12 @@ impl Writer {
         None
     }
 
-    /// What it says of a stream.
+    /// Returns a stream's report.
     pub fn report(&self, stream: StreamId) -> Option<&WriterReport> {
         self.streams.get(&stream).map(|stream| stream.account.report())
     }
 
-    /// A draining writer has nothing left that it could commit.
+    /// Returns whether a draining writer has nothing left that it could commit.
     pub fn is_drained(&self) -> bool {
         match (self.stage, self.producer) {
             (Stage::Owning(_), Producer::Writing) => false,
@@ -216,35 +219,35 @@ impl Writer {
         }
     }
 
-    /// Whether a relay session of this epoch with its standby is welcome: one of another epoch or role is ended, and the standby
-    /// tries again until both agree.
+    /// Returns whether to accept a standby's relay session for this epoch. A session for another epoch or role is
+    /// ended, and the standby retries until both agree.
     pub fn welcomes_standby(&self, epoch: Epoch) -> bool {
         self.stage == Stage::Owning(epoch) && !self.is_draining
     }
 
-    /// Whether such a session will be welcome once the producer is open, if nothing else happens before.
+    /// Returns whether such a session will be accepted once the producer is initialised, unless the role changes first.
     pub fn expects_standby(&self, epoch: Epoch) -> bool {
         self.stage == Stage::Opening(epoch) && !self.is_draining
     }
 
-    /// The same as [`Writer::welcomes_standby`] for one with its owner.
+    /// Like [`Writer::welcomes_standby`], for a standby's session with its owner.
     pub fn welcomes_owner(&self, epoch: Epoch) -> bool {
         self.stage == Stage::Standing(epoch) && !self.is_draining
     }
 
-    /// The state of a stream's merge while it owns one.
+    /// Returns the status of a stream's merge, on an owner.
     pub fn merge_status(&self, stream: StreamId) -> Option<MergeStatus> {
         self.streams.get(&stream)?.merge_status()
     }
 
-    /// What has become of the frames that a stream's merge has received, while it owns one.
+    /// Returns the frame counters of a stream's merge, on an owner.
     pub fn frame_counts(&self, stream: StreamId) -> Option<FrameCounts> {
         self.streams.get(&stream)?.frame_counts()
     }
 
     // --- streams ---------------------------------------------------------------------------------------------------
 
-    /// Whatever concerns one stream, and what follows from it.
+    /// Applies `act` to one stream, then collects its outputs and updates the writer's bookkeeping.
     fn with(&mut self, id: StreamId, now: Now, act: impl FnOnce(&mut Stream, &mut Entropy)) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         act(stream, &mut self.entropy);
@@ -280,7 +283,7 @@ impl Writer {
 
     // --- relay -----------------------------------------------------------------------------------------------------
 
-    /// What one stream has heard cannot be, or is too much, so none can go on with the session.
+    /// Ends the shared relay session after a protocol error or an overflow in one stream.
     fn end_relay(&mut self, now: Now) {
         self.outputs.push(Output::EndRelay);
         self.relay_ended(now);

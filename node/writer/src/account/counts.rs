@@ -1,4 +1,4 @@
-//! What is counted of frames and records.
+//! Frame and record counters.
 
 use twinfeed_dedup::FrameCounts;
 
@@ -10,7 +10,7 @@ use crate::{
 };
 
 impl Account {
-    /// When a message was read off an own connection last, in milliseconds since 1970.
+    /// Returns when this node last read a message from one of its own connections, in Unix ms.
     pub(crate) fn last_received_at_ms(&self) -> Option<u64> {
         Some(self.report.tally.last_received_at_ns / 1_000_000).filter(|at_ms| *at_ms > 0)
     }
@@ -24,7 +24,7 @@ impl Account {
         tally.last_received_at_ns = now.wall_ns;
     }
 
-    /// Adds what the merge has counted between two readings. The own subscription's frames were counted when they were received.
+    /// Adds the merge's counts between two readings. This node's own frames were already counted on receipt.
     pub(crate) fn merged(&mut self, (before, now): (FrameCounts, FrameCounts)) {
         if before == now {
             return;
@@ -38,11 +38,11 @@ impl Account {
         self.report.discarded = (&now).into();
     }
 
-    /// Latency ends with the answered commit; what is known from the tail alone has no such moment, and counts until now.
+    /// Counts committed records. Latency ends when the commit returns, or now for records found only in the topic tail.
     pub(crate) fn committed(&mut self, records: &[OutRecord], committed: Option<&Committed>, now: Now) {
         let settled_ns = committed.map_or(0, |committed| committed.settled_us * 1_000);
         let done_ns = now.wall_ns.saturating_sub(settled_ns);
-        // Frames of one read share their moment, so a run of records is one measurement.
+        // Frames of one read share their receive time, so a run of records is one measurement.
         for run in records.chunk_by(|a, b| a.received_at_ns == b.received_at_ns) {
             let us = done_ns.saturating_sub(run[0].received_at_ns) / 1_000;
             self.latency.record(us, run.len() as u32);

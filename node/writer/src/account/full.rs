@@ -1,4 +1,4 @@
-//! What is told where the buffer is full: of a feed that is not read, and of messages that had to go.
+//! Events for a full buffer: a paused feed, and dropped messages.
 
 use super::{Account, bounds};
 use crate::{port::Now, report::DropReason, words::between};
@@ -8,16 +8,16 @@ impl Account {
         let (kind, text) = if is_blocked {
             (
                 "feed.blocked",
-                "the buffer limit was reached, so the feed is not read (twinfeed.buffer.full=block): its server may end the connection, and \
-                 what it sends meanwhile is missing then; bring Kafka back, or raise twinfeed.buffer.bytes.max",
+                "the buffer limit was reached, so the feed is not read (twinfeed.buffer.full=block); if its server closes the \
+                 connection, messages are lost until it reconnects: restore Kafka, or raise twinfeed.buffer.bytes.max",
             )
         } else {
-            ("feed.unblocked", "there is room in the buffer again, so the feed is read on")
+            ("feed.unblocked", "the buffer has space again; reading from the feed has resumed")
         };
         self.event(kind, text.to_owned(), &[], now);
     }
 
-    /// A frame or record was dropped because the buffer is full.
+    /// Counts a frame or record that was dropped because the buffer is full.
     pub(crate) fn overflow(&mut self, received_at_ns: u64) {
         let at_ms = received_at_ns / 1_000_000;
         self.lost(1, (at_ms, at_ms));
@@ -29,7 +29,7 @@ impl Account {
         self.dropped.add(messages, read_ms, "");
     }
 
-    /// A standby had no room for a message that its owner counts on; with it so many are open.
+    /// Counts a message that a full standby dropped before its owner wrote it. `open` such messages are now unconfirmed.
     pub(crate) fn let_go(&mut self, received_at_ns: u64, open: u64) {
         let at_ms = received_at_ns / 1_000_000;
         let (from_ms, to_ms) = if open <= 1 { (at_ms, at_ms) } else { self.let_go_ms };
@@ -37,7 +37,7 @@ impl Account {
         self.let_go.add_one(received_at_ns);
     }
 
-    /// The owner is gone, and has not said that it had written these. A few may be in the topic all the same.
+    /// Reports those messages as lost: the owner is gone and never acked them. A few may be in the topic nevertheless.
     pub(crate) fn nobody_has(&mut self, messages: u64, now: Now) {
         if messages > 0 {
             self.lost(messages, self.let_go_ms);
@@ -49,7 +49,8 @@ impl Account {
         if let Some((messages, from_ms, to_ms)) = self.let_go.due(now.ms()) {
             let when = between(from_ms, to_ms);
             let text = format!(
-                "the buffer limit was reached: {messages} messages that the owner has yet to write had to go here, read {when}; they are lost only if the owner is before it has written them"
+                "the buffer limit was reached: this standby dropped {messages} messages that the owner has yet to write, \
+                 read {when}; they are lost only if the owner fails before writing them"
             );
             let [from, to] = bounds(from_ms, to_ms);
             self.event("standby.full", text, &[("messages", messages.to_string()), from, to], now);

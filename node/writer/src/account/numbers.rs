@@ -1,10 +1,10 @@
-//! What is told of numbers of the feed.
+//! Events about the feed's sequence numbers.
 
 use super::{Account, bounds};
 use crate::{order::Told, port::Now};
 
 impl Account {
-    /// Numbers of the feed that are missing, or have come after all.
+    /// Reports sequence numbers that are missing, or that have arrived after being reported missing.
     pub(crate) fn numbers(&mut self, told: &Told, now: Now) {
         let kind = if told.is_gap { "gap" } else { "gap.filled" };
         if told.is_gap {
@@ -15,9 +15,9 @@ impl Account {
         self.event(kind, told.text.clone(), &attributes, now);
     }
 
-    /// Missing numbers were asked for elsewhere, in vain.
+    /// Reports a failed backfill request.
     pub(crate) fn not_backfilled(&mut self, why: &str, now: Now) {
-        let text = format!("missing messages were asked for at twinfeed.backfill.url, in vain: {why}");
+        let text = format!("could not fetch missing messages from twinfeed.backfill.url: {why}");
         self.event("backfill.failed", text, &[], now);
     }
 }

@@ -1,4 +1,4 @@
-//! What is told of an owner's stand-in. Its stream is `at_risk` all the same, and nothing here says otherwise: the node is not covered.
+//! Events about an owner's local secondary. The stream stays `at_risk` throughout: a node failure is not covered.
 
 use twinfeed_dedup::MergeStatus;
 
@@ -13,16 +13,16 @@ impl Account {
     pub(crate) fn stand_in_begins(&mut self, now: Now) {
         self.report.stand_in = Some(StandIn::default());
         self.report.tally.stand_in = Brought::default();
-        let text = "no standby relays a line: this node opens a second connection of its own, so that a lost one loses nothing; the node \
-                    itself is not covered: start, undrain or add another";
+        let text = "no standby is relaying: this node opens a second connection, which covers a lost connection but not a \
+                    node failure; start, undrain or add another node";
         self.event("stand_in.opened", text.to_owned(), &[], now);
     }
 
-    /// `goes_on`: the role does.
+    /// Clears the local secondary from the report. `goes_on`: this node remains the owner.
     pub(crate) fn stand_in_ends(&mut self, goes_on: bool, now: Now) {
         self.report.stand_in = None;
         if goes_on {
-            let text = "this node's second connection has made room: the standby's line is up, or the server lets in one at a time";
+            let text = "this node closed its second connection: the standby's subscription is up, or the server allows only one connection";
             self.event("stand_in.closed", text.to_owned(), &[], now);
         }
     }
@@ -42,25 +42,25 @@ impl Account {
                 return;
             }
             FeedEvent::Opened { subscription, .. } => {
-                ("subscription.opened", format!("subscription {subscription:016x}, the stand-in's, is connected"))
+                ("subscription.opened", format!("subscription {subscription:016x} (local secondary) is connected"))
             }
             FeedEvent::Closed { kind, reason, .. } => {
                 brought.reconnects[*kind as usize] += 1;
-                ("subscription.lost", format!("the stand-in's connection ended: {reason}"))
+                ("subscription.lost", format!("the local secondary's connection ended: {reason}"))
             }
             FeedEvent::ConnectFailed { kind, reason, attempt, retry_in_ms } => {
                 brought.reconnects[*kind as usize] += 1;
                 if *attempt != 1 && !attempt.is_multiple_of(10) {
                     return;
                 }
-                let text = format!("attempt {attempt} of the stand-in: {reason}; next in {retry_in_ms} ms");
+                let text = format!("attempt {attempt} of the local secondary: {reason}; next in {retry_in_ms} ms");
                 ("subscription.refused", text)
             }
             FeedEvent::GaveUp { reason } => {
                 let name = &self.connector;
                 let text = format!(
-                    "the stand-in does not connect any more: {reason}; the other connection goes on alone; mend the cause, then: wsctl \
-                     connector restart {name}"
+                    "the owner's second connection stopped reconnecting: {reason}; the first continues; fix the cause, then run: \
+                     wsctl connector restart {name}"
                 );
                 ("stand_in.gave_up", text)
             }
@@ -68,16 +68,17 @@ impl Account {
         self.event(kind, text, &[], now);
     }
 
-    /// After the owner's merge has been looked at.
+    /// Updates the local secondary's status. Called after the owner's merge has been checked.
     pub(super) fn standing_in(&mut self, has_stand_in: bool, status: &MergeStatus, now: Now) {
         let Some(stand_in) = self.report.stand_in.as_mut().filter(|_| has_stand_in) else { return };
         stand_in.aligned = status.standby_aligned;
         let covered = std::mem::replace(&mut stand_in.covers, status.redundant && !status.at_risk);
         let covers = stand_in.covers;
-        // The first message could be lost with the node.
+        // Never idle without a standby: the next message could be lost with this node.
         self.report.lines.idle = false;
         if covers && !covered {
-            let text = "both connections of this node deliver: losing one loses nothing, losing the node does: start, undrain or add another";
+            let text = "both connections of this node deliver, which covers a lost connection but not a node failure; \
+                        start, undrain or add another node";
             self.event("stand_in.covers", text.to_owned(), &[], now);
         }
     }

@@ -1,23 +1,23 @@
-//! The leaves of a JSON document: every value that holds no other, by its pointer (RFC 6901). Values are compared as they are
-//! written, since a number may have more digits than a float holds.
+//! The leaves of a JSON document: every scalar value, by its pointer (RFC 6901). Values are compared as text, since a
+//! number may have more digits than a float holds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::value::RawValue;
 
-/// What lies deeper is one leaf.
+/// Maximum depth. Anything deeper is treated as one leaf.
 const DEPTH_MAX: usize = 16;
-/// More are not looked at.
+/// Maximum number of leaves. Further ones are ignored.
 const LEAVES_MAX: usize = 1_024;
 
 pub(super) struct Leaves<'a> {
     values: BTreeMap<String, &'a str>,
-    /// The names in it, whatever the length of its lists.
+    /// The document's structure: its pointers without array indices.
     build: BTreeSet<String>,
 }
 
 impl<'a> Leaves<'a> {
-    /// `None` for what is not a JSON object or array.
+    /// Parses a document. Returns `None` unless it is a JSON object or array.
     pub(super) fn of(bytes: &'a [u8]) -> Option<Self> {
         let document: &RawValue = serde_json::from_slice(bytes).ok()?;
         if !document.get().starts_with(['{', '[']) {
@@ -49,12 +49,12 @@ impl<'a> Leaves<'a> {
         }
     }
 
-    /// Whether it is built like the other.
+    /// Returns whether both documents have the same structure.
     pub(super) fn is_like(&self, other: &Self) -> bool {
         self.build == other.build
     }
 
-    /// Leaves that are equal in both, in percent of all.
+    /// Returns the percentage of leaves that are equal in both.
     pub(super) fn equal_percent(&self, other: &Self) -> usize {
         let equal = if self.values.len() == other.values.len() {
             self.values.iter().zip(&other.values).filter(|(a, b)| a == b).count()
@@ -64,7 +64,7 @@ impl<'a> Leaves<'a> {
         equal * 100 / self.values.len().max(other.values.len()).max(1)
     }
 
-    /// Where the two differ, or only one has a value.
+    /// Returns the pointers at which the two differ, or only one has a value.
     pub(super) fn differing(&self, other: &Self) -> Vec<String> {
         let mut pointers: Vec<_> = self.values.keys().chain(other.values.keys()).collect();
         pointers.sort_unstable();
@@ -73,7 +73,7 @@ impl<'a> Leaves<'a> {
         pointers.iter().filter(differs).map(|pointer| (*pointer).clone()).collect()
     }
 
-    /// Whether both have a value that no other message of either line has: chance hardly makes it so.
+    /// Returns whether both have a value that no other message of either subscription has, which is unlikely by chance.
     pub(super) fn shares_what_is_unique(&self, other: &Self, [own, others]: [&[&Self]; 2]) -> bool {
         let times = |line: &[&Self], pointer: &str, value: &str| {
             line.iter().filter(|leaves| leaves.values.get(pointer).is_some_and(|known| *known == value)).take(2).count()
@@ -86,7 +86,7 @@ impl<'a> Leaves<'a> {
     }
 }
 
-/// The pointer with `*` for each place in a list; a member whose name is a number looks the same.
+/// Replaces each array index in a pointer with `*`. A member whose name is a number is replaced too.
 fn without_places(pointer: &str) -> String {
     let parts = pointer
         .split('/')

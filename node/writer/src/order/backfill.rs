@@ -1,4 +1,4 @@
-//! Which missing numbers are asked for elsewhere: those that were told missing, one hole after the other, the oldest first. Pure.
+//! Schedules backfill requests for numbers that were reported missing: one request at a time, oldest hole first. Pure.
 
 use std::sync::Arc;
 
@@ -6,21 +6,21 @@ use twinfeed_dedup::Place;
 
 use super::Order;
 
-/// Between an answer and the next question: what is missing by then is asked for together, and archives count questions.
+/// Pause between a response and the next request. It lets holes be batched, and archives limit the request rate.
 const PAUSE_MS: u64 = 200;
-/// The same after an answer that has filled nothing.
+/// Pause after a response that filled nothing.
 const VAIN_PAUSE_MS: u64 = 10_000;
 
-/// Numbers in a row that no line has brought.
+/// A range of sequence numbers that no subscription has delivered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Numbers {
-    /// Values at the pointers that tell counts apart, with blanks between them; empty where there is one count.
+    /// The values at the pointers that identify the channel, separated by spaces. Empty if the feed has one sequence.
     pub channel: Arc<str>,
     pub from: u64,
     pub to: u64,
 }
 
-/// The question that is under way, and when the next one may follow.
+/// The request in flight, and the earliest time for the next.
 #[derive(Debug, Default)]
 pub(super) struct Backfill {
     asked: Option<Place>,
@@ -28,7 +28,7 @@ pub(super) struct Backfill {
 }
 
 impl Order {
-    /// The next numbers to ask for. [`Order::answered`] is to follow.
+    /// Returns the next numbers to request. The caller must then call [`Order::answered`].
     pub(crate) fn ask(&mut self, now_ms: u64) -> Option<Numbers> {
         if !self.settings.backfills {
             self.missing.ask_for_none();
@@ -42,14 +42,14 @@ impl Order {
         Some(Numbers { channel, from: place.from, to: place.to })
     }
 
-    /// Whether a message fills what was told missing, which it does from here on.
+    /// Returns whether a message fills numbers that were reported missing, and if so marks them as filled.
     pub(crate) fn fills(&mut self, payload: &[u8]) -> bool {
         let Some(place) = self.numbered.place(payload).filter(|place| self.missing.lacks(*place)) else { return false };
         self.missing.fill(place);
         true
     }
 
-    /// What there was to find has been written. An answer may hold a part of what was asked for: then the rest is next.
+    /// Completes a request after its messages have been written. The rest of a partial response is requested next.
     pub(crate) fn answered(&mut self, has_filled: bool, now_ms: u64) {
         let Some(asked) = self.backfill.asked.take() else { return };
         if has_filled {

@@ -1,4 +1,4 @@
-//! One count of a feed's numbers: how far it has come, and what waits for its turn in it.
+//! One sequence of a feed: its highest number so far, and the frames held back in it.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,44 +8,44 @@ use crate::payload::Payload;
 
 #[derive(Debug)]
 pub(super) struct Channel {
-    /// For people: a symbol, mostly.
+    /// Display name, usually a symbol.
     pub(super) name: Arc<str>,
-    /// Own frames that are early, by first number and index.
+    /// Early frames of this node's subscription, by first number and index.
     pub(super) waiting: BTreeMap<(u64, u64), (Place, Frame<Payload>)>,
-    /// The number after the highest that has come.
+    /// The number after the highest received.
     next: u64,
-    /// When that came, on the writer's clock.
+    /// When the highest number arrived, on the writer's clock.
     advanced_ms: u64,
-    /// When it was read, milliseconds since 1970.
+    /// Its receive time, in Unix ms.
     read_ms: u64,
     below: Option<Run>,
 }
 
-/// Numbers below the highest that follow each other: a server sends old messages again, or has begun to count anew.
+/// Consecutive numbers below the highest: the server is resending old messages, or has restarted its sequence.
 #[derive(Debug, Clone, Copy)]
 struct Run {
     next: u64,
     since_ms: u64,
 }
 
-/// What a message is to its count.
+/// A message's position relative to its sequence.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
     InTurn,
-    /// These numbers have not come; the one before them was read then.
+    /// The numbers `from..=to` were skipped. The number before them was received at `after_ms`.
     Skips {
         from: u64,
         to: u64,
         after_ms: u64,
     },
-    /// Higher ones have come.
+    /// Higher numbers have already arrived.
     Late,
-    /// The feed counts anew.
+    /// The feed has restarted its sequence.
     Anew,
 }
 
 impl Channel {
-    /// Begins with this message: of those before it nothing is known.
+    /// Starts a channel at this message. Nothing is known about earlier ones.
     pub(super) fn new(name: Arc<str>, place: Place, (read_ms, now_ms): (u64, u64)) -> Self {
         let next = place.to.saturating_add(1);
         Self { name, waiting: BTreeMap::new(), next, advanced_ms: now_ms, read_ms, below: None }
@@ -55,13 +55,14 @@ impl Channel {
         place.from > self.next
     }
 
-    /// The first of those that wait, if nothing is missing before it any more.
+    /// Removes the first held-back frame if it no longer has a missing predecessor.
     pub(super) fn next_in_turn(&mut self) -> Option<(Place, Frame<Payload>)> {
         let first = self.waiting.first_entry().filter(|first| first.key().0 <= self.next)?;
         Some(first.remove())
     }
 
-    /// `anew_ms`: the highest number does not rise for so long while lower ones do, where the feed has begun to count anew.
+    /// Records a message. The sequence counts as restarted once lower numbers have risen for `anew_ms` while the
+    /// highest has not.
     pub(super) fn note(&mut self, place: Place, (read_ms, now_ms): (u64, u64), anew_ms: u64) -> Step {
         let next = place.to.saturating_add(1);
         let mut step = match place.from.checked_sub(self.next) {
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_are_passed_over_are_named() {
+    fn skipped_numbers_are_named() {
         let mut channel = channel();
         assert_eq!(channel.note(place(11, 11), (71, 1), ANEW_MS), Step::InTurn);
         assert!(channel.is_early(place(13, 15)) && !channel.is_early(place(12, 15)));
@@ -113,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_feed_that_counts_anew_is_followed_and_one_that_sends_again_is_not() {
+    fn a_sequence_restart_is_followed_and_a_resend_is_not() {
         let mut channel = channel();
         for (number, at_ms) in (1..=8).zip(10..) {
             assert_eq!(channel.note(place(number, number), (0, at_ms), ANEW_MS), Step::Late, "a burst of old ones");

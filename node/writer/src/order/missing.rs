@@ -1,4 +1,4 @@
-//! Numbers that have not come: how long they are waited for, and what is told of them.
+//! Missing sequence numbers: how long to wait for them, and how they are reported.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -9,37 +9,37 @@ use twinfeed_dedup::{Numbered, Place};
 
 use crate::{summed::Summed, words::between};
 
-/// Holes that are remembered, told or not; the oldest go first.
+/// Maximum number of tracked holes, reported or not. The oldest are dropped first.
 const HOLES_MAX: usize = 4_096;
-/// Holes that one event names.
+/// Maximum number of holes listed in one event.
 const NAMED_MAX: usize = 100;
-/// Holes that are no further apart are asked for together. Archives mostly give a thousand messages at once.
+/// Holes within this many numbers are requested together. Archives typically return a thousand messages at once.
 const NUMBERS_ASKED: u64 = 1_000;
-/// Of a channel's name, in bytes.
+/// Maximum length of a channel's name, in bytes.
 const NAME_BYTES_MAX: usize = 80;
 
-/// Some numbers in a row that have not come.
+/// A range of missing sequence numbers.
 #[derive(Debug, Clone)]
 pub(super) struct Hole {
     pub(super) name: Arc<str>,
     pub(super) to: u64,
-    /// When the messages before and after it were read, milliseconds since 1970.
+    /// Receive times of the messages before and after the hole, in Unix ms.
     pub(super) read_ms: (u64, u64),
-    /// Since when it is there, on the writer's clock.
+    /// When the hole was detected, on the writer's clock.
     pub(super) since_ms: u64,
 }
 
-/// Something to be told of numbers.
+/// A report about sequence numbers.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Told {
-    /// Messages are missing; else some that were told so have come after all.
+    /// True: messages are missing. False: messages that were reported missing have arrived.
     pub(crate) is_gap: bool,
     pub(crate) text: String,
     /// Such as `BTCUSDT 5 to 11, ETHUSDT 7`.
     pub(crate) numbers: String,
-    /// How many numbers. Messages may stand for several.
+    /// Count of sequence numbers. One message may cover several.
     pub(crate) count: u64,
-    /// When the messages around them were read, milliseconds since 1970.
+    /// Receive times of the messages around them, in Unix ms.
     pub(crate) read_ms: (u64, u64),
 }
 
@@ -47,16 +47,16 @@ pub(crate) struct Told {
 pub(super) struct Missing {
     /// By channel and first number.
     holes: BTreeMap<(u128, u64), Hole>,
-    /// Those that nobody has been told of, the oldest first; and those that somebody has.
+    /// Unreported holes with their detection time, oldest first; then the reported ones.
     untold: VecDeque<(u64, (u128, u64))>,
     told: VecDeque<(u128, u64)>,
-    /// Of these, what is to be asked for elsewhere.
+    /// Reported holes that still need a backfill request.
     to_ask: VecDeque<(u128, u64)>,
     lost: List,
     late: List,
 }
 
-/// What the next event names.
+/// The ranges to list in the next event.
 #[derive(Debug, Default)]
 struct List {
     named: Vec<String>,
@@ -79,7 +79,7 @@ impl Missing {
         self.holes.insert((channel, from), hole);
     }
 
-    /// A message below the highest number of its channel: it closes holes, or parts of them.
+    /// Closes the holes, or parts of holes, that a late message covers.
     pub(super) fn fill(&mut self, Place { channel, from, to }: Place) {
         let touched = self.holes.range((channel, 0)..=(channel, to)).rev();
         let touched: Vec<_> = touched.take_while(|(_, hole)| hole.to >= from).map(|(key, _)| *key).collect();
@@ -106,7 +106,7 @@ impl Missing {
         }
     }
 
-    /// The numbers of every hole.
+    /// Returns the range of every hole.
     pub(super) fn places(&self) -> impl Iterator<Item = Place> {
         self.holes.iter().map(|((channel, from), hole)| Place { channel: *channel, from: *from, to: hole.to })
     }
@@ -119,7 +119,7 @@ impl Missing {
         (self.lost, self.late) = Default::default();
     }
 
-    /// The channel counts anew: what is missing of it will not come any more.
+    /// Ends a channel whose sequence has restarted: its missing numbers will never arrive.
     pub(super) fn end(&mut self, channel: u128) {
         while let Some(at) = self.untold.iter().position(|(_, (of, _))| *of == channel) {
             self.give_up(at);
@@ -128,7 +128,7 @@ impl Missing {
         self.holes.retain(|(of, _), _| *of != channel);
     }
 
-    /// One of those that nobody knows of is to be told.
+    /// Stops waiting for the unreported hole at this position, and queues it for reporting and backfill.
     fn give_up(&mut self, at: usize) {
         let Some((_, key)) = self.untold.remove(at) else { return };
         if let Some(hole) = self.holes.get(&key) {
@@ -139,8 +139,8 @@ impl Missing {
         }
     }
 
-    /// The next numbers to ask for elsewhere, and the name of their channel: from a hole on to the last one near it. Each hole is among them
-    /// once.
+    /// Returns the next range to backfill and the name of its channel. The range spans one hole and those near it. Each
+    /// hole is returned once.
     pub(super) fn next_to_ask(&mut self) -> Option<(Place, Arc<str>)> {
         let mut found: Option<(Place, Arc<str>)> = None;
         while let Some(key @ (channel, from)) = self.to_ask.front() {
@@ -162,7 +162,7 @@ impl Missing {
         found
     }
 
-    /// What of these numbers is still missing is asked for next.
+    /// Queues the holes that remain in this range as the next to request.
     pub(super) fn ask_again(&mut self, Place { channel, from, to }: Place) {
         let rest = self.holes.range((channel, from)..=(channel, to)).map(|(key, _)| *key);
         rest.rev().for_each(|key| self.to_ask.push_front(key));
@@ -172,13 +172,13 @@ impl Missing {
         self.to_ask.clear();
     }
 
-    /// Whether a message stands for numbers that were told missing.
+    /// Returns whether a message covers numbers that were reported missing.
     pub(super) fn lacks(&self, Place { channel, from, to }: Place) -> bool {
         let last = self.holes.range((channel, 0)..=(channel, to)).next_back();
         last.is_some_and(|(key, hole)| hole.to >= from && !self.untold.iter().any(|(_, untold)| untold == key))
     }
 
-    /// What is to be told now: of numbers that have not come for `wait_ms`, and of those that have come after that.
+    /// Returns the due reports: of numbers missing for `wait_ms`, and of those that arrived after being reported.
     pub(super) fn news(&mut self, wait_ms: u64, now_ms: u64) -> Vec<Told> {
         while self.untold.front().is_some_and(|(since_ms, _)| now_ms.saturating_sub(*since_ms) >= wait_ms) {
             self.give_up(0);
@@ -186,7 +186,7 @@ impl Missing {
         let lost = self.lost.due(now_ms).map(|(count, numbers, read_ms)| Told {
             is_gap: true,
             text: format!(
-                "no line has brought these numbers of the feed: {numbers}; their messages were sent {}",
+                "no subscription has delivered these sequence numbers: {numbers}; their messages were sent {}",
                 between(read_ms.0, read_ms.1)
             ),
             numbers,
@@ -195,7 +195,7 @@ impl Missing {
         });
         let late = self.late.due(now_ms).map(|(count, numbers, read_ms)| Told {
             is_gap: false,
-            text: format!("numbers that were told missing have come, and are written behind later ones: {numbers}"),
+            text: format!("sequence numbers reported missing have arrived and are written out of order: {numbers}"),
             numbers,
             count,
             read_ms,
@@ -220,13 +220,13 @@ impl List {
         let mut numbers = std::mem::take(&mut self.named).join(", ");
         let unnamed = std::mem::take(&mut self.unnamed);
         if unnamed > 0 {
-            numbers = format!("{numbers}, and {unnamed} more such places");
+            numbers = format!("{numbers}, and {unnamed} more ranges");
         }
         Some((count, numbers, (from_ms, to_ms)))
     }
 }
 
-/// What people call the channel of a message: its values at the pointers that tell channels apart.
+/// Returns the display name of a message's channel: its values at the pointers that identify channels.
 pub(super) fn name(numbered: &Numbered, payload: &[u8]) -> Arc<str> {
     let Some(document) = Some(numbered.by())
         .filter(|by| !by.is_empty())
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_in_time_is_not_told() {
+    fn numbers_that_arrive_in_time_are_not_reported() {
         let mut missing = Missing::default();
         missing.push((1, 5), hole(9, 0));
         missing.push((1, 12), hole(12, 10));
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_too_late_is_told_again() {
+    fn numbers_that_arrive_after_their_report_are_reported_again() {
         let mut missing = Missing::default();
         missing.push((1, 5), hole(9, 0));
         assert_eq!(told(&mut missing, WAIT_MS), [(true, 5, "btc 5 to 9".to_owned())]);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_forgotten_untold_when_there_is_too_much_or_a_count_ends() {
+    fn no_hole_is_dropped_unreported_on_overflow_or_sequence_restart() {
         let mut missing = Missing::default();
         for number in 0..HOLES_MAX as u64 + 10 {
             missing.push((1, number * 2), hole(number * 2, 0));
@@ -297,12 +297,12 @@ mod tests {
         missing.end(1);
         let [rest] = &missing.news(WAIT_MS, 60_000)[..] else { panic!("one event") };
         assert_eq!(rest.count, HOLES_MAX as u64);
-        assert!(rest.numbers.ends_with("more such places"), "{}", rest.numbers);
+        assert!(rest.numbers.ends_with("more ranges"), "{}", rest.numbers);
         assert!(missing.holes.is_empty() && missing.untold.is_empty() && missing.told.is_empty());
     }
 
     #[test]
-    fn what_is_missing_close_together_is_asked_for_at_once() {
+    fn nearby_holes_are_requested_together() {
         let mut missing = Missing::default();
         for (channel, from, to) in [(1, 5, 9), (1, 700, 702), (1, 2_000, 2_000), (2, 5, 5), (1, 2_500, 2_500)] {
             missing.push((channel, from), hole(to, 0));
@@ -312,7 +312,7 @@ mod tests {
         while let Some((place, _)) = missing.next_to_ask() {
             asked.push((place.channel, place.from, place.to));
         }
-        assert_eq!(asked, [(1, 5, 702), (1, 2_000, 2_500), (2, 5, 5)], "in the order in which they were told");
+        assert_eq!(asked, [(1, 5, 702), (1, 2_000, 2_500), (2, 5, 5)], "in the order in which they were reported");
         missing.fill(place(5, 8));
         missing.ask_again(place(5, 702));
         assert_eq!(missing.next_to_ask().map(|(place, _)| (place.from, place.to)), Some((9, 702)));
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_channel_is_called_by_what_tells_it_apart() {
+    fn a_channel_is_named_by_its_identifying_values() {
         let numbered = Numbered::new("/n", twinfeed_dedup::Before::Nothing, &["/s", "/a/0"]).expect("pointers");
         assert_eq!(&*name(&numbered, br#"{"s":"btc","a":[7],"n":1}"#), "btc 7");
         assert_eq!(&*name(&numbered, br#"{"n":1}"#), "");

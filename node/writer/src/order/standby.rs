@@ -1,5 +1,5 @@
-//! Sequence numbers at a standby: it tracks the holes in its own subscription, so that a takeover can report those that the former
-//! owner was still waiting for. Pure.
+//! Sequence numbers at a standby: it tracks the holes in its own subscription, so that a takeover can report those that
+//! the former owner was still waiting for. Pure.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::{payload::Payload, summed::SUMMED_MS};
 
 /// Time between two reviews.
 const REVIEW_EVERY_MS: u64 = 1_000;
-/// Numbers of one hole that are looked up one by one.
+/// Maximum size of a hole whose numbers are looked up one by one.
 const LOOKUPS_MAX: u64 = 1_024;
 
 impl Order {
@@ -21,8 +21,8 @@ impl Order {
         }
     }
 
-    /// Forgets the holes that the owner has had time to report, and those that it has filled. `written` returns the records that the
-    /// own subscription has not delivered.
+    /// Forgets the holes that the owner has had time to report, and those that it has filled. `written` returns the
+    /// records that the own subscription has not delivered.
     pub(crate) fn review(&mut self, written: impl FnOnce() -> BTreeSet<Fingerprint>, now_ms: u64) {
         if now_ms < self.reviewed_ms + REVIEW_EVERY_MS || self.missing.places().next().is_none() {
             return;
@@ -37,7 +37,7 @@ impl Order {
     pub(crate) fn fill_known(&mut self, is_known: impl Fn(Fingerprint) -> bool) {
         for hole in self.missing.places().collect::<Vec<_>>() {
             let is_written = |number: &u64| is_known(self.numbered.fingerprint_of(hole.channel, *number));
-            // A message that stands for a range is known by its last number alone; so is a hole too long to look up.
+            // A message that covers a range is identified by its last number only; so is a hole too long to look up.
             if self.numbered.has_ranges() || hole.to - hole.from >= LOOKUPS_MAX {
                 if is_written(&hole.to) {
                     self.missing.fill(hole);

@@ -1,4 +1,4 @@
-//! What an owner writes that no line has brought: missing messages that were found elsewhere, and what is told of the missing ones.
+//! Records that come from neither subscription: backfilled messages, and notices about missing ones.
 
 use twinfeed_dedup::{Fingerprint, FrameKind as Kind, SubscriptionId};
 
@@ -12,16 +12,16 @@ use crate::{
 };
 
 impl Owner {
-    /// Writes an event for whoever reads the records.
+    /// Writes an event to the topic, for its consumers.
     pub(crate) fn tell(&mut self, event: &Event, now: Now) {
-        let text = serde_json::to_vec(event).expect("an event is made of texts and numbers");
+        let text = serde_json::to_vec(event).expect("an event holds only strings and numbers");
         let (fingerprint, bytes) = (Fingerprint::of(Kind::Text, &text), text.len() + FRAME_OVERHEAD_BYTES);
         let payload =
             Payload { bytes: text.into(), kind: FrameKind::Text, received_at_ns: now.wall_ns, is_notice: true };
         self.merge.say(fingerprint, bytes, payload);
     }
 
-    /// Writes those of these messages whose numbers are missing, and returns how many.
+    /// Writes the found messages whose sequence numbers are missing, and returns their count.
     pub(crate) fn backfill(&mut self, found: Vec<Frame>, now_ms: u64) -> usize {
         let Some(order) = &mut self.order else { return 0 };
         let mut written = 0;

@@ -1,15 +1,16 @@
-//! The stand-in's place in an owner's merge: the standby's side, while no standby relays a line. The stream says when it begins.
+//! The local secondary in an owner's merge: it occupies the standby's side while no standby is relaying. The stream
+//! decides when it starts.
 //!
-//! A standby that joins gets that side as soon as its own line is up. It never costs a message: while the owner's own line is down the
-//! stand-in may be the only one that delivers, so what the standby says waits for it.
+//! A joining standby takes over that side as soon as its subscription is up. This never loses a message: while the
+//! owner's primary is down the local secondary may be the only source, so the standby's items are held back.
 
 use twinfeed_dedup::{Frame, Side, SubscriptionId};
 
 use super::Owner;
 use crate::payload::Payload;
 
-/// So long, or until so much waits, a standby's line is held back for an own line that is down. Then enough of both is there to match
-/// the one with the other, though none of them lives on.
+/// Maximum time, items and bytes for which a standby is held back while the primary is down. By then the local
+/// secondary and the standby overlap enough to be aligned, even though they never deliver side by side.
 const HELD_BACK_MS_MAX: u64 = 10_000;
 const HELD_BACK_MAX: usize = 1_024;
 const HELD_BACK_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -19,7 +20,7 @@ impl Owner {
         self.has_stand_in
     }
 
-    /// Its session may have ended a moment ago.
+    /// Returns whether a standby is known. Its session may have ended recently.
     pub(crate) fn has_standby(&self) -> bool {
         self.standby.is_some()
     }
@@ -35,7 +36,7 @@ impl Owner {
         }
     }
 
-    /// Its connection came up, or ended.
+    /// Notes that the local secondary's connection has opened or ended.
     pub(crate) fn stand_in_subscription(&mut self, subscription: Option<SubscriptionId>, now_ms: u64) {
         if self.has_stand_in {
             self.merge.standby_subscription(subscription, now_ms);
@@ -48,21 +49,21 @@ impl Owner {
         }
     }
 
-    /// Everything that its connection had brought by then has been given to the merge.
+    /// Notes that the merge has every frame that the local secondary received by `through_ms`.
     pub(crate) fn stand_in_caught_up(&mut self, through_ms: u64) {
         if self.has_stand_in {
             self.merge.caught_up(Side::Standby, through_ms);
         }
     }
 
-    /// The standby's line is up: it is the twin from here on.
+    /// Replaces the local secondary with the standby, whose subscription is up.
     pub(super) fn stand_in_makes_room(&mut self) {
         if std::mem::take(&mut self.has_stand_in) {
             self.merge.standby_joined();
         }
     }
 
-    /// The stream comes by the stand-in alone.
+    /// Returns whether the local secondary is the stream's only source, within the hold-back limits.
     pub(super) fn stand_in_carries(&self, now_ms: u64) -> bool {
         if !self.has_stand_in || self.merge.expects_own() || !self.merge.status().standby_aligned {
             return false;

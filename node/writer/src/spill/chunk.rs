@@ -1,7 +1,8 @@
-//! The bytes of a segment: chunks, one behind the other, each with a checksum. Persisted: another layout needs another mark.
+//! The segment format: a series of chunks, each with a checksum. Persisted: another layout needs another magic number.
 //!
-//! A chunk is `TFS1`, the length of its body (4 bytes) and the body's xxh3 (8). The body has for each frame epoch, sequence, subscription,
-//! index and time of the read (8 bytes each), flags (1), the payload's length (4) and the payload. Integers are big-endian.
+//! A chunk starts with `TFS1`, the length of its body (4 bytes) and the body's xxh3 (8). For each frame the body has
+//! epoch, sequence, subscription, index and receive time (8 bytes each), flags (1), the payload's length (4) and the
+//! payload. Integers are big-endian.
 
 use bytes::{Buf, BufMut, Bytes};
 use twinfeed_dedup::{Frame, Identity, RecordId, SubscriptionId};
@@ -19,10 +20,10 @@ const FRAME_HEAD_BYTES: usize = 45;
 const TEXT: u8 = 1;
 const NOTICE: u8 = 2;
 
-/// A frame as it is kept.
+/// A frame as stored in a segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Spilled {
-    /// What an owner is going to write it as.
+    /// The record id that an owner has assigned to it.
     pub(crate) record: Option<RecordId>,
     pub(crate) subscription: SubscriptionId,
     pub(crate) index: u64,
@@ -56,7 +57,7 @@ impl Spilled {
         }
     }
 
-    /// The fingerprint is made anew: the connector may recognise messages in another way by now.
+    /// Converts to a merge frame. The fingerprint is recomputed, as the connector's identity may have changed.
     pub(crate) fn into_frame(self, identity: &Identity) -> Frame<Payload> {
         let Self { subscription, index, received_at_ns, flags, payload, .. } = self;
         let kind = if flags & TEXT == 0 { FrameKind::Binary } else { FrameKind::Text };
@@ -100,8 +101,8 @@ pub(super) fn encode(frames: &[Spilled]) -> Bytes {
     chunk.into()
 }
 
-/// The frames of a segment up to its first damaged chunk, and whether there is none. Frames are known by their positions, so nothing
-/// behind the damage counts.
+/// Returns the frames of a segment up to its first damaged chunk, and whether it is intact. Frames are identified by
+/// their positions, so nothing after the damage is usable.
 pub(crate) fn decode(mut segment: Bytes) -> (Vec<Spilled>, bool) {
     let mut frames = Vec::new();
     while !segment.is_empty() {
@@ -139,14 +140,14 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_is_golden() {
+    fn the_layout_matches_its_golden_bytes() {
         let hex: String = encode(&[spilled()]).iter().map(|byte| format!("{byte:02x}")).collect();
         let numbers: String = (1..=5).map(|number| format!("{number:016x}")).collect();
         assert_eq!(hex, format!("544653310000002fe128fc51c5bf8d01{numbers}01000000026869"));
     }
 
     #[test]
-    fn any_changed_bit_and_any_cut_is_noticed_and_spares_the_chunks_before() {
+    fn any_flipped_bit_or_truncation_is_detected_and_spares_the_earlier_chunks() {
         let (first, other) = (encode(&[spilled()]), Spilled { record: None, flags: NOTICE, ..spilled() });
         let whole = [first.clone(), encode(&[other.clone(), spilled()])].concat();
         assert_eq!(decode(whole.clone().into()), (vec![spilled(), other, spilled()], true));

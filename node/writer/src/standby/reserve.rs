@@ -1,28 +1,29 @@
-//! A standby in reserve: the owner merges two lines, and this one waits. It keeps what the topic does not hold yet, by what the owner says of
-//! the topic's end, and can take over at any time, or become the second line of whoever owns the stream then (docs/adr/0023).
+//! The second standby, which relays nothing while the owner merges two other subscriptions. It uses the owner's recent
+//! commits to retain only what the topic does not hold yet. So it can take over at any time, or become the standby of
+//! any later owner (docs/adr/0023).
 
 use twinfeed_dedup::{Fingerprint, Frame, RecordId, Retention};
 
 use crate::{payload::Payload, port::Offsets};
 
-/// An overlap of few frames is believed if it lasted for so long: longer than connections ever interleave differently.
+/// Minimum duration for an overlap of few frames to count as a match. Connections never differ in order for that long.
 const LASTS_NS_MIN: u64 = 1_000_000_000;
-/// A line that has not delivered for so long what the topic held then lacks it.
+/// Time within which a subscription must deliver a committed record, or it counts as behind.
 const OWES_MS_MAX: u64 = 3_000;
-/// A look for the place compares all that is held: one for each so many frames and milliseconds.
+/// Rate limit: a position search compares all retained frames, so it then pauses 1 ms per this many frames.
 const FRAMES_PER_MS: u64 = 200;
-/// A trail that the line has yet to reach is kept for so long.
+/// Time for which a list of recent commits is kept while the subscription has not reached it.
 const KEPT_MS_MAX: u64 = 10_000;
 
-/// What a reserve knows of the topic.
+/// A second standby's view of the topic.
 #[derive(Debug, Default)]
 pub(super) struct Reserve {
     newest: Option<Trail>,
-    /// An earlier one: a late line has not delivered any of the newest.
+    /// An earlier list, as a late subscription may not have delivered any record of the newest.
     kept: Option<Trail>,
-    /// Where the partitions ended when the line's place was found: from there on a takeover reads.
+    /// The end offsets when the subscription's position was found. A takeover reads from there.
     pub(super) offsets: Offsets,
-    /// The last record that the line has yet to deliver, and since when it was known.
+    /// The last record that the subscription has yet to deliver, and since when it has been known.
     owes: Option<(RecordId, u64)>,
     rests_until_ms: u64,
 }
@@ -35,7 +36,7 @@ struct Trail {
 }
 
 impl Reserve {
-    /// The line is relayed from here on. Until its owner has matched it, its place is what it was.
+    /// Ends the role, as the subscription is relayed from now on. Its position stays valid until the owner aligns it.
     pub(super) fn end(&mut self) {
         *self = Self { offsets: std::mem::take(&mut self.offsets), ..Self::default() };
     }
@@ -51,7 +52,7 @@ impl Reserve {
         }
     }
 
-    /// Looks for the place of the line, as far as there is news of it.
+    /// Searches the recent commits for the subscription's position, if there are any to search.
     pub(super) fn follow(&mut self, retention: &mut Retention<Payload>, now_ms: u64) {
         if self.newest.is_none() && self.kept.is_none() || now_ms < self.rests_until_ms {
             return;
@@ -64,12 +65,12 @@ impl Reserve {
             std::mem::swap(&mut self.newest, &mut self.kept);
             self.found(through, heard_at_ms);
         } else if self.owed_ms(now_ms) >= OWES_MS_MAX {
-            // No owner counts on what is held here, and it may never be matched.
+            // No owner relies on these frames, and they may never be matched.
             retention.shorten();
         }
     }
 
-    /// The newest trail has shown the place, up to this record.
+    /// Notes that the newest list matched the subscription up to record `through`.
     fn found(&mut self, through: RecordId, heard_at_ms: u64) {
         let Some(trail) = &self.newest else { return };
         self.offsets.clone_from(&trail.committed);
@@ -82,12 +83,12 @@ impl Reserve {
         self.kept = None;
     }
 
-    /// For how long the line has lacked what the topic holds; a while of it is usual.
+    /// Returns for how long the subscription has lacked a committed record. A short time is normal.
     fn owed_ms(&self, now_ms: u64) -> u64 {
         self.owes.map_or(0, |(_, since_ms)| now_ms.saturating_sub(since_ms))
     }
 
-    /// The same, and 0 while it is usual.
+    /// Returns that time once it exceeds the normal delay, and 0 before.
     pub(super) fn behind_ms(&self, now_ms: u64) -> u64 {
         Some(self.owed_ms(now_ms)).filter(|owed_ms| *owed_ms >= OWES_MS_MAX).unwrap_or(0)
     }

@@ -1,4 +1,4 @@
-//! What a stream does that holds more than it may, while Kafka is away or slow. Every message that goes is part of a reported gap.
+//! Enforces a stream's buffer limit while Kafka is down or slow. Every lost message is part of a reported gap.
 
 use super::Stream;
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
 
 #[derive(Debug, Default)]
 pub(super) struct Limit {
-    /// The feed is not read.
+    /// Reading from the feed is paused.
     is_blocked: bool,
     order: Option<Output>,
 }
@@ -19,7 +19,7 @@ impl Stream {
         self.look_at_spill(now);
         let bytes_max = self.settings.buffer_bytes_max.saturating_add(self.grace_bytes());
         if self.settings.when_full == WhenFull::Block {
-            // Read on at a half: at the brim it would change with every batch.
+            // Resume at half the limit: resuming at the limit would flap with every batch.
             let free_from = if self.limit.is_blocked { bytes_max / 2 } else { bytes_max };
             return self.block(self.held_bytes() > free_from, now);
         }
@@ -36,7 +36,7 @@ impl Stream {
         }
     }
 
-    /// Whether there was one.
+    /// Drops one frame or record. Returns whether there was one.
     fn drop_one(&mut self) -> bool {
         let is_newest = self.settings.when_full == WhenFull::DropNewest;
         let dropped = match &mut self.phase {
@@ -51,7 +51,7 @@ impl Stream {
             }
             Phase::Deposed => return false,
         };
-        // What the owner has as well, and nobody was promised, is no loss. What it counts on here is none while it lives.
+        // A frame is not lost if the owner has it too and does not rely on this copy; otherwise only if the owner fails.
         if let Some(dropped) = dropped.as_ref().filter(|dropped| dropped.is_gap) {
             let received_at_ns = dropped.frame.payload.received_at_ns;
             match &self.phase {
@@ -69,7 +69,7 @@ impl Stream {
         }
     }
 
-    /// What has to be done about reading the feed.
+    /// Takes the pending output that pauses or resumes the feed.
     pub(crate) fn order_reading(&mut self) -> Option<Output> {
         self.limit.order.take()
     }

@@ -1,4 +1,4 @@
-//! What is missing of a stream: looked for elsewhere, and told to whoever reads its records.
+//! Missing messages of a stream: backfill requests, and notices for the topic's consumers.
 
 use super::Stream;
 use crate::{
@@ -9,7 +9,8 @@ use crate::{
 };
 
 impl Stream {
-    /// What there is to tell. Of what is missing the readers of the records hear as well, in front of what follows it.
+    /// Takes the pending events. If configured, those about missing messages are also written to the topic, ahead of
+    /// the records that follow.
     pub(crate) fn take_events(&mut self, now: Now) -> Vec<Event> {
         let events: Vec<Event> = self.account.take_events().collect();
         if self.settings.tells_gaps
@@ -32,7 +33,7 @@ impl Stream {
             Ok(frames) => {
                 let written = owner.backfill(frames, now.ms());
                 if written == 0 {
-                    self.account.not_backfilled("it has none of them", now);
+                    self.account.not_backfilled("the response contains none of them", now);
                 }
                 written
             }

@@ -1,5 +1,5 @@
-//! From role to role, for one stream: what of the former phase is kept and what is dropped. Nothing of a role outlives it, except
-//! the frames that the next one needs. The writer decides what becomes of producer and relay.
+//! Role changes of one stream: which state of the former phase is kept. Only the frames that the next role needs
+//! survive. The writer handles the producer and the relay.
 
 use twinfeed_dedup::Retention;
 
@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl Stream {
-    /// Returns why the own connection is to be made anew, if it is.
+    /// Changes the stream's role. Returns a reason if its connection must be reopened.
     pub(crate) fn assume(&mut self, by_writer: Assigned, entropy: &mut Entropy, now: Now) -> Option<String> {
         let (mut reconnect, mut missing) = (None, 0);
         let assigned = by_writer.since(self.settings.since);
@@ -33,13 +33,13 @@ impl Stream {
                 missing = retention.missing();
                 let was_aligned = retention.is_aligned();
                 retention.owner_gone();
-                // What was acked before the owner knew where a line stands is in the topic, and among its frames.
+                // Records acked before the owner aligned a subscription may be among its frames, so read further back.
                 let tail_from = match acked {
                     Some(acked) if retention.has_place() || !retention.has_unplaced() => TailFrom::Offsets(acked),
                     acked => TailFrom::Recent(acked.unwrap_or_default()),
                 };
                 if lacking.is_some() && self.settings.behind_ms_max > 0 {
-                    reconnect = Some("it lacks what its twin delivered, and its twin is gone".to_owned());
+                    reconnect = Some("it is behind the other subscription, which is now gone".to_owned());
                 }
                 let opening = Opening::new(epoch, retention, (tail_from, redundant));
                 Phase::Opening(Opening { heard_ms, lacking, was_aligned, ..opening })
@@ -67,10 +67,10 @@ impl Stream {
             (Phase::Owning(owner), Assigned::Owner { epoch }) if owner.epoch == epoch => Phase::Owning(owner),
             (Phase::Owning(_) | Phase::Deposed, Assigned::Owner { epoch }) => {
                 let mut retention = self.fresh_retention(entropy);
-                // Nobody else delivers what is dropped from here on.
+                // No other node has a copy of frames dropped from now on.
                 retention.owner_gone();
-                // A connection from before this role may bring what others have written meanwhile: a node that was frozen
-                // finds seconds of it in its socket.
+                // A connection from before this role may deliver messages that other nodes have written meanwhile: a
+                // node that was frozen finds seconds of them in its socket.
                 let is_older = retention.subscription().is_some();
                 let tail_from = if is_older { TailFrom::Recent(Offsets::new()) } else { TailFrom::End };
                 Phase::Opening(Opening::new(epoch, retention, (tail_from, false)))
@@ -111,23 +111,23 @@ impl Stream {
         Phase::Standing(Box::new(Standby::new(epoch, retention, self.numbering.live(), incarnation)))
     }
 
-    /// The assignment has moved: nothing of this role may be written any more. The frames are not needed either, as
-    /// the new owner retained its own copies.
+    /// Ends the role because the assignment has changed; nothing more may be written. The frames are not needed either,
+    /// as the new owner retained its own copies.
     pub(crate) fn depose(&mut self) {
         self.end_sifting();
         self.phase = Phase::Deposed;
     }
 
-    /// What an opening has to find out for this stream; `None` where there is nothing to open.
+    /// Returns the topic lookup for this stream, or `None` unless this node is its assigned owner.
     pub(crate) fn plan(&self) -> Option<StreamPlan> {
         let (unwritten_from, tail_from, redundant) = match &self.phase {
-            // No ack has spoken of what a former life has left.
+            // No ack covers the segments left by an earlier role or process.
             Phase::Opening(opening) if self.spill.has_left() => {
                 let acked = opening.tail_from.offsets().cloned().unwrap_or_default();
                 (opening.epoch, TailFrom::Recent(acked), opening.redundant)
             }
             Phase::Opening(opening) => (opening.epoch, opening.tail_from.clone(), opening.redundant),
-            // It holds everything itself.
+            // A live owner holds everything itself, so nothing can be missing.
             Phase::Owning(owner) => (Epoch(owner.epoch.0 + 1), TailFrom::Offsets(owner.offsets.as_ref().clone()), true),
             Phase::Standing(_) | Phase::Deposed => return None,
         };

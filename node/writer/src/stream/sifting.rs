@@ -1,5 +1,6 @@
-//! A takeover with a backlog on disk: before the stream goes live, every segment is read once and held against the topic. The producer
-//! is open and has fenced all others, so the topic stands still meanwhile; the writer's other streams do not wait.
+//! Reconciles the spill with the topic in a takeover: before the stream goes live, every segment is read once and
+//! compared with the tail. The producer has fenced all others, so the topic does not change meanwhile. The writer's
+//! other streams do not wait.
 
 use std::ops::Range;
 
@@ -17,16 +18,16 @@ use crate::{
 #[derive(Debug)]
 pub(super) struct Sifting {
     sieve: Sieve,
-    /// Without its tail, which the sieve has.
+    /// The lookup result, whose tail has moved into the sieve.
     found: InTopic,
     tail_records: usize,
-    /// The sieve's positions of each segment that it has seen.
+    /// The sieve positions of each segment processed so far.
     seen: Vec<Range<u64>>,
-    /// The subscription of the retention that it has seen last, and when the first frame of that was read.
+    /// The latest subscription of the retention seen on disk, and the receive time of its first frame.
     began: Option<(SubscriptionId, u64)>,
-    /// When the first frame was read that a former life has left.
+    /// Receive time of the first frame left by an earlier role or process.
     left_from_ms: Option<u64>,
-    /// How many frames damaged segments lack, and between when these were read.
+    /// For each damaged segment: the number of missing frames, and the range of their receive times.
     damaged: Vec<(u64, (u64, u64))>,
 }
 
@@ -46,15 +47,15 @@ impl Stream {
             Some(Box::new(Sifting { sieve, found, tail_records, seen, began: None, left_from_ms: None, damaged }));
     }
 
-    /// What the topic held is of no use any more.
+    /// Cancels the reconciliation, as its view of the topic is obsolete.
     pub(super) fn end_sifting(&mut self) {
         if self.sifting.take().is_some() {
             self.spill.give_up_reading();
         }
     }
 
-    /// By how much the buffer may be exceeded now. While the last segment is read no further one is begun, or the sifting might never
-    /// catch up with a quick feed.
+    /// Returns by how much the buffer limit may be exceeded now. No new segment is started while the last one is being
+    /// read, or the reconciliation might never catch up with a fast feed.
     pub(super) fn grace_bytes(&self) -> usize {
         let is_at_end =
             self.sifting.as_ref().is_some_and(|sifting| sifting.segments() + 1 >= self.spill.segments.len());
@@ -62,9 +63,9 @@ impl Stream {
         if is_at_end && has_room { UNWRITTEN_BYTES_MAX } else { 0 }
     }
 
-    /// The next segment has been read.
+    /// Processes the next segment.
     pub(super) fn sift(&mut self, bytes: Bytes, now: Now) {
-        // What is on disk is written from there: else the owner would copy it again, and a restart would find it twice.
+        // Frames on disk must be written from there, or the owner would spill them again and a restart would find them twice.
         while self.evict() {}
         let (Some(segment), Some(sifting), Phase::Opening(opening)) =
             (self.spill.was_read(), &mut self.sifting, &self.phase)
@@ -100,12 +101,12 @@ impl Stream {
         }
     }
 
-    /// What the topic lacks of the segments becomes the first records of the epoch.
+    /// Goes live, with the spilled frames that the topic lacks as the first records of the epoch.
     fn adopt(&mut self, now: Now) {
         let (Some(sifting), Phase::Opening(mut opening)) =
             (self.sifting.take(), std::mem::replace(&mut self.phase, Phase::Deposed))
         else {
-            unreachable!("only a stream that opens sifts");
+            unreachable!("a spill is only reconciled in the Opening phase");
         };
         let Sifting { sieve, found, tail_records, seen, began, left_from_ms, damaged } = *sifting;
         let (live, last_ms) =
@@ -127,12 +128,12 @@ impl Stream {
         self.account.sifted(sifted.kept.len(), now);
         opening.is_sifted = true;
         self.go_live(opening, (found, tail_records), gap, now);
-        // A standby may have greeted meanwhile.
+        // A standby may have sent `Hello` meanwhile.
         self.ask_who();
     }
 }
 
-/// A gap as it is with what the disk has. `began` is the live subscription and when it began, if that is on disk.
+/// Adjusts a gap for the frames on disk. `began`: the live subscription and its start time, if its start is on disk.
 fn on_disk(gap: Gap, sifted: &Sifted, began: Option<(SubscriptionId, u64)>) -> Gap {
     let doubt_from_ms = sifted.doubt_from_ms.map_or(gap.from_ms, |from_ms| from_ms.min(gap.from_ms));
     let from_ms = sifted.whole_until_ms.unwrap_or(doubt_from_ms);

@@ -1,6 +1,7 @@
-//! When what a stream holds is copied to disk, leaves memory, and comes back (docs/adr/0031).
+//! Decides when a stream's backlog is copied to disk, evicted from memory, and read back (docs/adr/0031).
 //!
-//! Once it has begun, all that waits is copied, so that a restart finds it. Memory keeps the newest, which the relay may need.
+//! Once spilling has begun, the whole backlog is copied, so that a restart finds it. The newest frames stay in memory,
+//! as the relay may need them.
 
 use bytes::Bytes;
 use twinfeed_dedup::{RecordId, SubscriptionId};
@@ -13,16 +14,16 @@ use crate::{
     spill::{self, Holds, Segment, Spilled},
 };
 
-/// What has waited for so long is no usual commit away from the topic.
+/// Time after which a waiting frame starts a spill; far longer than a normal commit.
 const STALE_MS: u64 = 1_000;
-/// Between two copies: what a killed process loses of its spill.
+/// Interval between copies, which bounds what a killed process loses of its spill.
 const COPY_EVERY_MS: u64 = 200;
 
-/// When something is copied next.
+/// The state that schedules the next copy.
 #[derive(Debug, Default)]
 pub(super) struct Copying {
     at_ms: u64,
-    /// The frame that had waited longest then.
+    /// The oldest waiting frame at `at_ms`.
     oldest: Option<(SubscriptionId, u64)>,
 }
 
@@ -41,7 +42,7 @@ impl Stream {
         }
     }
 
-    /// What has to be done with the files.
+    /// Takes the pending file operations, including the next read.
     pub(crate) fn order_spill(&mut self, now: Now) -> impl Iterator<Item = SpillOrder> {
         let holder = |sequence| self.spill.segments.partition_point(|of| of.holds.last_sequence() < Some(sequence));
         let next = match (&self.sifting, &self.phase) {
@@ -53,7 +54,7 @@ impl Stream {
         self.spill.take_orders()
     }
 
-    /// Brings the memory within its limit, as far as the disk has room.
+    /// Brings memory use within the buffer limit, as far as the spill has space.
     pub(super) fn look_at_spill(&mut self, now: Now) {
         self.release_spilled();
         let bytes_max = self.spill_bytes_max();
@@ -64,7 +65,7 @@ impl Stream {
         self.account.spilling((self.spill.bytes(), bytes_max), now);
     }
 
-    /// Nothing more will come: a backlog is left behind whole.
+    /// Copies the rest of the backlog to a spill in use, as no more frames will arrive.
     pub(super) fn complete_spill(&mut self) {
         self.release_spilled();
         if self.spill.is_in_use() {
@@ -77,7 +78,7 @@ impl Stream {
     }
 
     fn is_copy_due(&mut self, now_ms: u64) -> bool {
-        // From a half on, so that the disk has time to take what is there before more has come than fits.
+        // Start at half the limit, so that the disk has time to write before the buffer overflows.
         let is_pressed = self.held_bytes() > self.settings.buffer_bytes_max / 2;
         if self.sifting.is_some() {
             return is_pressed && self.grace_bytes() == 0;
@@ -102,7 +103,7 @@ impl Stream {
         }
     }
 
-    /// Whether there was something that need not be in memory.
+    /// Evicts the next spilled data from memory. Returns whether there was any.
     pub(super) fn evict(&mut self) -> bool {
         match &mut self.phase {
             Phase::Owning(owner) => owner.merge.evict(self.spill.last_sequence()),
@@ -110,7 +111,7 @@ impl Stream {
         }
     }
 
-    /// Removes the segments of which everything is in the topic.
+    /// Removes the segments whose frames are all in the topic.
     pub(super) fn release_spilled(&mut self) {
         match &self.phase {
             Phase::Owning(owner) => {
@@ -118,7 +119,7 @@ impl Stream {
             }
             Phase::Standing(standby) => self.spill.keep(|holds| match holds {
                 Holds::Frames(subscription, indices) => standby.retention.needs(*subscription, indices),
-                // Once the topic has come as far as this node's line, it is past what was read before.
+                // Once the topic has reached this node's subscription, it is past everything read earlier.
                 _ => !standby.retention.is_redundant() && !standby.retention.has_place(),
             }),
             Phase::Opening(_) | Phase::Deposed => {}
@@ -145,7 +146,7 @@ impl Stream {
     }
 }
 
-/// What waits and is not on disk, oldest first. The batch in flight belongs to it: nobody knows yet whether it will be in the topic.
+/// Returns the pending frames that are not on disk, oldest first, including the batch in flight: its commit may fail.
 fn uncopied(phase: &Phase, last_sequence: u64) -> Box<dyn Iterator<Item = Spilled> + '_> {
     let retention = match phase {
         Phase::Standing(standby) => &standby.retention,

@@ -1,6 +1,7 @@
-//! The stand-in of a stream: the owner's second connection, in place of the standby's line while there is none (docs/adr/0021).
+//! The local secondary: the owner's second connection, which replaces the standby's subscription while there is no
+//! standby (docs/adr/0021).
 //!
-//! Here is decided when it begins, when it is made anew and when it ends; its place in the merge is in `owner::stand_in`.
+//! This module decides when it opens, reconnects and closes; `owner::stand_in` connects it to the merge.
 
 use twinfeed_dedup::SubscriptionId;
 
@@ -14,16 +15,16 @@ use crate::{
     renewal::{Compared, Renewal},
 };
 
-/// An owner that has just begun meets its standby sooner than this, mostly. One that is lost is remembered for longer: see
-/// `STANDBY_SILENT_MAX_MS`.
+/// Time without a standby before the local secondary opens. A new owner's standby usually connects sooner. A lost
+/// standby is remembered for longer: see `STANDBY_SILENT_MAX_MS`.
 const ALONE_MS_MIN: u64 = 3_000;
 
 #[derive(Debug, Default)]
 pub(super) struct StandIn {
-    /// Since when the owner has known no standby.
+    /// Since when the owner has had no standby.
     alone_since_ms: Option<u64>,
     line: Option<Line>,
-    /// What is to be done about its connection.
+    /// The pending output for its connection.
     order: Option<Output>,
 }
 
@@ -32,17 +33,17 @@ struct Line {
     numbering: Numbering,
     inbox: Inbox,
     renewal: Renewal,
-    /// It was made under former settings.
+    /// The connection was opened with earlier settings.
     is_outdated: bool,
 }
 
 impl StandIn {
-    /// Its live connection.
+    /// Returns its live subscription.
     pub(super) fn subscription(&self) -> Option<SubscriptionId> {
         self.line.as_ref().and_then(|line| line.numbering.live())
     }
 
-    /// The own line is made anew at once. This one carries the stream meanwhile, and follows.
+    /// Marks the connection as outdated. It carries the stream while the primary reconnects, and reconnects afterwards.
     pub(super) fn configure(&mut self) {
         if let Some(line) = &mut self.line {
             line.is_outdated = true;
@@ -73,7 +74,7 @@ impl Stream {
         }
     }
 
-    /// `sight`: of its connection.
+    /// Opens, reconnects or closes the local secondary on each tick. `sight`: the snapshot of its connection.
     pub(super) fn look_at_stand_in(&mut self, sight: Option<&LineSight>, now: Now) {
         let Phase::Owning(owner) = &mut self.phase else {
             self.stand_in.alone_since_ms = None;
@@ -93,7 +94,7 @@ impl Stream {
             return;
         };
         if owner.away_ms > 0 && line.numbering.live().is_none() {
-            // The server lets in one connection at a time, or is being tried for it: this one does not come back for now.
+            // The server allows only one connection, or is being tested for that: do not reconnect for now.
             return owner.end_stand_in();
         }
         let Some(sight) = sight else { return };
@@ -105,13 +106,13 @@ impl Stream {
             0 => Compared::Unknown,
             for_ms => Compared::Behind { for_ms },
         };
-        // The own line is renewed for its age in the owner's turns, this one in the standby's.
+        // The primary reconnects for age in the owner's time slots, and the local secondary in the standby's.
         let why = if line.renewal.is_due(compared, self.settings.behind_ms_max, now.ms()) {
-            "it has lacked what the other delivers (twinfeed.websocket.behind.timeout.ms)"
+            "it is behind the other subscription (twinfeed.websocket.behind.timeout.ms)"
         } else if line.renewal.is_old(compared, self.settings.age_ms_max, false, now) {
-            "it is older than twinfeed.websocket.age.max.ms, and the other carries the stream"
+            "it is older than twinfeed.websocket.age.max.ms, and the other subscription carries the stream"
         } else if line.is_outdated && compared == Compared::KeepsUp {
-            "the other has taken a new configuration up, and carries the stream"
+            "the other subscription has applied a new configuration, and carries the stream"
         } else {
             return;
         };
@@ -122,7 +123,7 @@ impl Stream {
         self.stand_in.order = Some(Output::ConnectStandIn(self.settings.stream));
     }
 
-    /// What has to be done about its connection, after whatever has happened to the stream.
+    /// Takes the pending output for the local secondary's connection. Called after every input for the stream.
     pub(crate) fn order_stand_in(&mut self, now: Now) -> Option<Output> {
         let stands_in = matches!(&self.phase, Phase::Owning(owner) if owner.has_stand_in());
         if !stands_in && self.stand_in.line.is_some() {

@@ -1,5 +1,5 @@
-//! From an opened producer to a live owner, for one stream: a first start, a takeover, or a recovery of the same epoch. What the
-//! tail of the topic decides is decided here.
+//! Takes one stream from an initialised producer to a live owner: in a first start, a takeover, or a recovery within
+//! the same epoch. All decisions that depend on the topic's tail are made here.
 
 use twinfeed_dedup::{Handover, Merge, Side, TailRecord, Takeover};
 
@@ -12,12 +12,12 @@ use crate::{
     port::{InTopic, Now, TailFrom},
 };
 
-/// What an owner that still speaks has read and not written yet is no older than this, milliseconds, unless Kafka hangs; then it
-/// soon is no owner any more.
+/// Maximum age of a responsive owner's unwritten messages, in milliseconds. If Kafka hangs they can be older, but then
+/// the owner is soon replaced.
 const UNWRITTEN_MS_MAX: u64 = 1_000;
 
 impl Stream {
-    /// A producer is open, and this is what the topic holds.
+    /// Resumes the stream from the state of its topic, once the producer is initialised.
     pub(crate) fn opened(&mut self, mut found: InTopic, now: Now) {
         let opening = if let Phase::Opening(opening) = &self.phase { Some(opening) } else { None };
         let follows_preamble = opening.is_some_and(|opening| opening.follows_preamble(&found.tail));
@@ -32,7 +32,7 @@ impl Stream {
                 self.phase = Phase::Opening(opening);
             }
             Phase::Opening(opening) => {
-                // All is in memory, and is copied again as records if it has to wait on.
+                // Everything is in memory. It is spilled again, as records, if it has to keep waiting.
                 self.spill.keep(|_| false);
                 let gap = opening.gap(found.last_received_at_ms.or(self.read_since_ms), now.wall_ms());
                 let gap = gap.map(|gap| if follows_preamble { gap.with_preamble() } else { gap });
@@ -41,14 +41,14 @@ impl Stream {
             Phase::Owning(mut owner) => {
                 let InTopic { tail, offsets, payload_bytes_max, .. } = found;
                 owner.payload_bytes_max = payload_bytes_max;
-                // Recovery of the same epoch: the tail decides about the batch that was in flight. One that is not there is still
-                // cut, and is written again.
+                // Recovery within the same epoch: the tail shows whether the batch in flight was committed. If not, it
+                // stays in flight and is written again.
                 owner.looked_at(offsets);
                 if owner.landed(&tail) {
                     let committed = owner.committed([]);
                     self.account.committed(&committed, None, now);
                 }
-                // Where others have lost the producer, or a slow commit, nothing was the matter with this stream.
+                // No event if the producer was lost through another stream or a slow commit: this stream had no problem.
                 if self.account.is_troubled() {
                     self.account.live(owner.epoch, (tail_records, owner.merge.status().ready_records), now);
                 }
@@ -58,7 +58,8 @@ impl Stream {
         }
     }
 
-    /// `gap` is what the opening knows to be uncovered; the frames that it retained may extend it, or prove that there is none.
+    /// Makes the stream a live owner. `gap` is the period known to be uncovered; the retained frames may extend it, or
+    /// prove that there is none.
     pub(super) fn go_live(
         &mut self,
         opening: Opening,
@@ -77,7 +78,7 @@ impl Stream {
         let is_heard = retained.map(|frame| coverage.received(Side::Own, frame)).count() > 0 || on_disk.is_some();
         let heard_ms = opening.heard_ms;
         let other_ms = last_received_at_ms.map(|at_ms| now.ms_at(at_ms));
-        // The topic's times are of another node's clock, and it cannot have received anything long after it was last heard.
+        // The topic's times come from another node's clock, and that node cannot have received much after its last message.
         let written_ms = last_received_at_ms
             .map(|at_ms| heard_ms.map_or(at_ms, |ms| at_ms.min(now.wall_ms_at(ms + UNWRITTEN_MS_MAX))));
         let (mut merge, handover) = self.merge(opening, tail, written_ms.unwrap_or(0), now);
@@ -102,7 +103,7 @@ impl Stream {
         self.phase = Phase::Owning(Box::new(owner));
     }
 
-    /// A first start takes nothing over: its subscription is the beginning of the stream.
+    /// Builds the merge. A first start takes nothing over: its subscription is the beginning of the stream.
     fn merge(&self, opened: Opening, tail: Vec<TailRecord>, written_ms: u64, now: Now) -> (Merge<Payload>, Handover) {
         let (options, now_ms) = (self.settings.merge.clone(), now.ms());
         let Opening { epoch, retention, tail_from, is_sifted, .. } = opened;
@@ -114,7 +115,7 @@ impl Stream {
         merge.inspect(INSPECTOR);
         let mut current = None;
         for frame in retention.into_retained() {
-            // At their receive times, by which a preamble is told from the live stream.
+            // Use the receive times, which distinguish a preamble from live data.
             let at_ms = now.ms_at((INSPECTOR.received_ms)(&frame.payload));
             if current.replace(frame.subscription) != Some(frame.subscription) {
                 merge.own_subscription(current, at_ms);

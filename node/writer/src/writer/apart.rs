@@ -1,9 +1,11 @@
-//! A stream that cannot be written harms no other: it is set apart.
+//! Quarantine: a stream that cannot be written is isolated, so that it does not affect the others.
 //!
-//! It reads, merges, relays and retains on. After a pause of its own, which grows, its topic is looked at again; can it be read, the
-//! stream writes one small batch alone, and is back among the others when that is committed. The look comes first not only because it
-//! costs the others nothing: what Kafka has undone in a topic without a leader may be open there still, and the next commit of the same
-//! producer would commit it beside what is written again (docs/adr/0007). A look finds that.
+//! It continues to read, merge, relay and retain. After its own backoff, its topic is looked up again. If that is
+//! readable, the stream writes one small trial batch by itself, and rejoins the others when that commits.
+//!
+//! The lookup comes first, and not only because it costs the others nothing. A transaction aborted while the topic had
+//! no leader may still be open there, and the same producer's next commit would commit it along with the rewritten
+//! records (docs/adr/0007). A lookup detects that.
 
 use super::{Producer, Stage, Writer};
 use crate::{
@@ -12,7 +14,7 @@ use crate::{
 };
 
 impl Writer {
-    /// Asks what the topics hold of streams that nobody has looked at since they came, or since they were refused.
+    /// Requests a topic lookup for the streams that have had none since they joined or were refused.
     pub(super) fn find(&mut self, now: Now) {
         if self.producer == Producer::None || !matches!(self.stage, Stage::Owning(_)) {
             return;
@@ -32,7 +34,7 @@ impl Writer {
         }
     }
 
-    /// The stream goes on from what its topic holds, or is set apart.
+    /// Resumes the stream from its lookup result, or quarantines it.
     pub(super) fn take_up(&mut self, id: StreamId, result: Result<InTopic, Failure>, now: Now) {
         let found = match result {
             Ok(found) => found,
@@ -56,7 +58,7 @@ impl Writer {
     fn cannot_be_looked_at(&mut self, id: StreamId, failure: &Failure, now: Now) {
         if failure.remedy == Remedy::Reopen {
             if !self.has_others() {
-                // An opening disturbs nobody.
+                // With no other streams, reinitialising the producer disturbs nothing.
                 self.with(id, now, |stream, _| stream.account.cannot_write(failure, now));
                 self.close_producer();
                 return self.lost(Remedy::Wait, now);
@@ -66,7 +68,7 @@ impl Writer {
         self.set_apart(id, failure, now);
     }
 
-    /// Kafka refuses it. Without others it waits no longer than its writer would.
+    /// Quarantines a stream that Kafka refuses. A writer's only stream uses the writer's shorter backoff.
     pub(super) fn set_apart(&mut self, id: StreamId, failure: &Failure, now: Now) {
         let (chance, has_others) = (self.entropy.unit(), self.has_others());
         let pace = self.outsiders.pace(id);
@@ -79,13 +81,13 @@ impl Writer {
         self.with(id, now, |stream, _| stream.account.set_apart(failure, has_others, now));
     }
 
-    /// The producer may write to its topic.
+    /// Returns a stream to the shared batches, as the producer may write to its topic.
     pub(super) fn join_others(&mut self, id: StreamId, now: Now) {
         self.outsiders.remove(id);
         self.with(id, now, |stream, _| stream.account.delivers_again(now));
     }
 
-    /// Whether somebody would be harmed by a stream that cannot be written.
+    /// Returns whether a stream that cannot be written would affect other streams.
     pub(super) fn has_others(&self) -> bool {
         self.streams.len() > 1
     }

@@ -1,7 +1,7 @@
-//! Streams that come to a running writer, go on under new settings, and go.
+//! Adding streams to a running writer, reconfiguring them, and removing them.
 //!
-//! One that comes to an owner needs no new producer: whoever wrote it before has let go of it, or is fenced. What its topic holds is
-//! found out by the producer that is open, and until then the stream retains, as in a takeover.
+//! A stream that joins an owner needs no new producer: its previous writer has released it, or is fenced. Its topic is
+//! looked up while the current producer continues, and until then the stream retains its frames, as in a takeover.
 
 use super::{Stage, Writer};
 use crate::{
@@ -38,7 +38,7 @@ impl Writer {
         self.look_at_intervals();
     }
 
-    /// A lookup of the former topic that is still under way does not count.
+    /// Changes a stream's topic. A lookup of the former topic that is still in progress is ignored.
     pub(super) fn retarget(&mut self, id: StreamId, topic: String, now: Now) {
         if matches!(self.stage, Stage::Opening(_) | Stage::Owning(_)) && self.streams.contains_key(&id) {
             self.outsiders.remove(id);
@@ -56,7 +56,7 @@ impl Writer {
         }
     }
 
-    /// Nothing of the stream is under way, or nobody waits for it.
+    /// Removes a stream that has nothing pending, or whose pending messages are abandoned.
     pub(super) fn remove(&mut self, id: StreamId) {
         if self.streams.remove(&id).is_some() {
             self.ready.remove(&id);

@@ -1,4 +1,4 @@
-//! A producer that opens, or does not; and when the next one is tried.
+//! Handles the result of a producer initialisation, and schedules retries.
 
 use super::{Producer, Stage, Writer};
 use crate::port::{Now, OpenError, Opened, Remedy};
@@ -10,7 +10,7 @@ impl Writer {
             Err(OpenError::NotOwner) => self.depose(now),
             Err(OpenError::Kafka(failure)) => {
                 self.all(now, |stream, _| stream.account.cannot_write(&failure, now));
-                // At once again would be for ever: nothing was lost, so nothing has to be made definite.
+                // Always back off: an immediate retry would loop for ever, and there is no write whose outcome must be settled.
                 let is_operators = failure.remedy == Remedy::Operator;
                 self.lost(if is_operators { Remedy::Operator } else { Remedy::Wait }, now);
             }
@@ -26,13 +26,13 @@ impl Writer {
         self.stage = Stage::Owning(epoch);
         self.producer = Producer::Idle;
         self.next_cut_us = now.us;
-        // Who is not among them stays an outsider, and is looked at next.
+        // A stream without a result stays excluded, and is looked up next.
         for (id, result) in opened.streams {
             self.take_up(id, result, now);
         }
     }
 
-    /// A producer is lost: the next one is opened at once, or after a pause that grows while they are lost again and again.
+    /// Replaces a lost producer: immediately, or with backoff after repeated losses.
     pub(super) fn lost(&mut self, remedy: Remedy, now: Now) {
         let due_ms = self.pace.lost(remedy, now.ms(), self.entropy.unit());
         if due_ms <= now.ms() {

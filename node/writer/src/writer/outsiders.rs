@@ -1,49 +1,51 @@
-//! Streams that are in no batch with the others: nobody has looked at their topics since the producer was opened, or Kafka refuses
-//! them. Bookkeeping: who is to be looked at, and who may try alone. The writer, in `apart`, acts on it.
+//! Tracks the streams excluded from the shared batches: their topics have not been looked up since the producer was
+//! initialised, or Kafka refuses them. It decides which is looked up or writes a trial batch next; `apart` acts on
+//! that.
 //!
-//! Whoever is not in here is one of the others: the present producer may write to its topic as far as anybody knows.
+//! Any stream not listed here shares batches: as far as is known, the current producer may write to its topic.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::{StreamId, pace::Pace};
 
-/// How long a topic may be hidden by an open transaction before the producer is opened anew for it, which ends one whose marker Kafka
-/// has forgotten (docs/adr/0007). Those of others end by themselves within this time, as their producers live for ten seconds more.
+/// Time for which an open transaction may hide a topic before the producer is reinitialised, which ends a transaction
+/// whose marker Kafka has lost (docs/adr/0007). Other producers' transactions end by themselves within this time, as
+/// those producers live for ten more seconds.
 const HIDDEN_MS_MAX: u64 = 10_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Outsiders {
     streams: BTreeMap<StreamId, Outsider>,
-    /// Names of which a topic is looked at. The stream may have left meanwhile, and another of its name come: then the answer is not
-    /// its own, and it is looked at afterwards.
+    /// Ids of the streams whose lookup is in progress. If the stream has left and another with its id has joined, the
+    /// result is discarded and the new stream is looked up afterwards.
     looks: BTreeSet<StreamId>,
-    /// Who may write alone next.
+    /// Streams waiting to write a trial batch.
     candidates: VecDeque<StreamId>,
-    /// The last batch was of one of them: the others are next.
+    /// The last batch was a trial, so the other streams are next.
     has_tried: bool,
-    /// Streams for whose sake the producer is to be opened anew.
+    /// Streams that need the producer to be reinitialised.
     hidden: BTreeSet<StreamId>,
-    /// Of every stream that was ever refused: one that is back, and refused again, does not begin anew.
+    /// The backoff of every stream that was ever refused. Kept after it rejoins, in case it is refused again.
     paces: BTreeMap<StreamId, Pace>,
 }
 
 #[derive(Debug, Default)]
 struct Outsider {
     place: Place,
-    /// Since when its topic has been hidden, and how often that has cost an opening.
+    /// Since when its topic has been hidden, and how many reinitialisations that has caused.
     hidden_since_ms: Option<u64>,
     openings: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
-    /// Its topic is looked at from this moment on.
+    /// Waiting for a lookup, which is due at `until_ms`.
     Waits { until_ms: u64 },
-    /// Somebody does, since this moment.
+    /// A lookup has been in progress since `since_ms`.
     Looked { since_ms: u64 },
-    /// It is to write alone.
+    /// Waiting to write a trial batch.
     Candidate,
-    /// It does.
+    /// Its trial batch is in flight.
     Trying,
 }
 
@@ -54,7 +56,7 @@ impl Default for Place {
 }
 
 impl Outsider {
-    /// When the producer is opened anew for it, unless its topic can be read before.
+    /// Returns when to reinitialise the producer for this stream, unless its topic becomes readable first.
     fn opening_at_ms(&self) -> Option<u64> {
         self.hidden_since_ms.map(|since_ms| since_ms + (HIDDEN_MS_MAX << self.openings.min(16)))
     }
@@ -65,25 +67,25 @@ impl Outsiders {
         self.streams.contains_key(&id)
     }
 
-    /// Nobody knows what its topic holds: it is looked at as soon as there is a producer.
+    /// Excludes a stream whose topic state is unknown. It is looked up as soon as there is a producer.
     pub(super) fn expect(&mut self, id: StreamId) {
         self.hidden.remove(&id);
         self.streams.entry(id).or_default().place = Place::default();
     }
 
-    /// Kafka refuses it: it rests until `until_ms`, or until an opening may help.
+    /// Excludes a refused stream until `until_ms`, or until a reinitialisation may help.
     pub(super) fn rest(&mut self, id: StreamId, until_ms: u64) {
         let outsider = self.streams.entry(id).or_default();
         let until_ms = outsider.opening_at_ms().map_or(until_ms, |at_ms| until_ms.min(at_ms));
         outsider.place = Place::Waits { until_ms };
     }
 
-    /// How its rests grow.
+    /// Returns the stream's backoff state.
     pub(super) fn pace(&mut self, id: StreamId) -> &mut Pace {
         self.paces.entry(id).or_default()
     }
 
-    /// Its topic cannot be read, as something open hides it. Notes whether only an opening is left to try, more and more rarely.
+    /// Notes that an open transaction hides the stream's topic. If that persists, requests a reinitialisation, with backoff.
     pub(super) fn is_hidden(&mut self, id: StreamId, now_ms: u64) {
         let Some(outsider) = self.streams.get_mut(&id) else { return };
         let looked_since_ms = if let Place::Looked { since_ms } = outsider.place { since_ms } else { now_ms };
@@ -95,17 +97,17 @@ impl Outsiders {
         }
     }
 
-    /// Whether the producer is to be opened anew for this stream.
+    /// Returns whether this stream needs the producer to be reinitialised.
     pub(super) fn needs_opening(&self, id: StreamId) -> bool {
         self.hidden.contains(&id)
     }
 
-    /// The same for any.
+    /// Returns whether any stream does.
     pub(super) fn need_opening(&self) -> bool {
         !self.hidden.is_empty()
     }
 
-    /// Whose topics are to be looked at now; somebody does from here on.
+    /// Returns the streams whose lookup is due, and marks those lookups as in progress.
     pub(super) fn due(&mut self, now_ms: u64) -> Vec<StreamId> {
         let mut due = Vec::new();
         for (id, outsider) in &mut self.streams {
@@ -118,13 +120,13 @@ impl Outsiders {
         due
     }
 
-    /// A look is over; whether it was for this stream, and not for another of its name.
+    /// Ends a lookup. Returns whether it was for the current stream with this id, and not for an earlier one.
     pub(super) fn was_looked_at(&mut self, id: StreamId) -> bool {
         let is_own = matches!(self.streams.get(&id), Some(Outsider { place: Place::Looked { .. }, .. }));
         self.looks.remove(&id) && is_own
     }
 
-    /// Its topic can be read: it may write, alone.
+    /// Queues a stream whose topic is readable for a trial batch.
     pub(super) fn admit(&mut self, id: StreamId) {
         if let Some(outsider) = self.streams.get_mut(&id)
             && outsider.place != Place::Candidate
@@ -138,7 +140,7 @@ impl Outsiders {
         !self.candidates.is_empty()
     }
 
-    /// Who writes alone now, if it is not the turn of the others: one batch for them, one for a candidate.
+    /// Returns the stream that writes a trial batch now, if any. Trial batches alternate with shared ones.
     pub(super) fn next(&mut self, others_wait: bool) -> Option<StreamId> {
         if std::mem::take(&mut self.has_tried) && others_wait {
             return None;
@@ -151,12 +153,12 @@ impl Outsiders {
         Some(id)
     }
 
-    /// It writes alone at the moment.
+    /// Returns whether the stream's trial batch is in flight.
     pub(super) fn tries(&self, id: StreamId) -> bool {
         self.streams.get(&id).is_some_and(|outsider| outsider.place == Place::Trying)
     }
 
-    /// It is one of the others.
+    /// Returns the stream to the shared batches.
     pub(super) fn remove(&mut self, id: StreamId) {
         if self.streams.remove(&id).is_some() {
             self.candidates.retain(|candidate| *candidate != id);
@@ -164,13 +166,13 @@ impl Outsiders {
         }
     }
 
-    /// It has left its writer.
+    /// Drops all state of a stream that has left its writer.
     pub(super) fn forget(&mut self, id: StreamId) {
         self.remove(id);
         self.paces.remove(&id);
     }
 
-    /// The producer is closed, and with it all looks and what they have found. Who rests goes on resting.
+    /// Discards all lookups and their results, as the producer is closed. Streams in backoff stay in backoff.
     pub(super) fn start_over(&mut self) {
         self.looks.clear();
         self.candidates.clear();

@@ -1,4 +1,4 @@
-//! From stage to stage: what becomes of producer and relay, and what its streams are told.
+//! Stage changes of a writer, and their effect on the producer, the relay and the streams.
 
 use super::{Stage, Writer, outsiders::Outsiders};
 use crate::{
@@ -17,7 +17,7 @@ impl Writer {
         match (was, next) {
             _ if was == next => {}
             (Stage::Standing(_), _) => self.let_go_of_relay(),
-            // The one under way is replaced.
+            // The new initialisation replaces the one in progress.
             (Stage::Opening(_), Stage::Opening(_)) => {}
             _ => self.close(),
         }
@@ -38,10 +38,11 @@ impl Writer {
         }
     }
 
-    /// `warm`: by the clients that wait for it. `ask_first`: a zombie that wakes up would otherwise fence the rightful owner.
+    /// Starts a producer initialisation. `warm`: use the pre-connected clients. `ask_first`: check the assignment
+    /// first, so that a zombie that wakes up does not fence the rightful owner.
     pub(super) fn open(&mut self, epoch: Epoch, warm: bool, ask_first: bool) {
-        // What was known of a topic, another producer had found out. Whom Kafka refuses would hold up the others here; it is looked at
-        // in its time, unless an opening is what it needs.
+        // Earlier lookups were made for another producer, so repeat them. A quarantined stream would delay the others
+        // here; it is looked up after its backoff, unless it needs the reinitialisation.
         let (mut streams, has_others) = (Vec::new(), self.has_others());
         for (id, stream) in &self.streams {
             if !has_others || !stream.account.is_apart() || self.outsiders.needs_opening(*id) {
@@ -58,7 +59,7 @@ impl Writer {
         self.outputs.push(Output::EndRelay);
     }
 
-    /// Lets go of relay, producer and pending work. Whatever they still had in the air is fenced by the next owner's init.
+    /// Drops the relay, the producer and pending work. Any write still in flight is fenced by the next owner's init.
     pub(super) fn close(&mut self) {
         self.in_flight.clear();
         self.outsiders = Outsiders::default();
@@ -68,7 +69,7 @@ impl Writer {
         self.let_go_of_relay();
     }
 
-    /// The assignment has moved: nothing of this role may be written any more. The worker tells the next role.
+    /// Ends the role because the assignment has changed; nothing more may be written. The worker supplies the next role.
     pub(super) fn depose(&mut self, now: Now) {
         let epoch = match self.stage {
             Stage::Opening(epoch) | Stage::Owning(epoch) | Stage::Standing(epoch) => epoch,

@@ -1,4 +1,4 @@
-//! Who may speak next: each once, in the order in which they asked.
+//! A round-robin queue of streams, in which each appears at most once.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -11,7 +11,7 @@ pub(super) struct Turns {
 }
 
 impl Turns {
-    /// Adds one that is not waiting yet, at the end.
+    /// Appends a stream unless it is already queued.
     pub(super) fn add(&mut self, stream: StreamId) {
         if self.waiting.insert(stream) {
             self.order.push_back(stream);
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_spoken_waits_for_all_others() {
+    fn a_stream_that_had_its_turn_waits_for_all_others() {
         let mut turns = Turns::default();
         [1, 2, 1, 3].into_iter().for_each(|n| turns.add(StreamId(n)));
         let mut spoken = Vec::new();

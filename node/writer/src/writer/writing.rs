@@ -1,4 +1,4 @@
-//! Cutting batches, and what becomes of them.
+//! Builds batches and handles the results of writing them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +9,10 @@ use crate::{
     port::{Committed, Failure, Now, Output, Remedy},
 };
 
-/// Bounds of one transaction; the rest waits for the next.
+/// Limits of one transaction; the rest waits for the next.
 const BATCH_RECORDS_MAX: usize = 10_000;
 const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// The same, records and bytes, of a stream that tries whether Kafka takes it: the others wait for it.
+/// Record and byte limits of a quarantined stream's trial batch. Small, because the other streams wait for it.
 const TRIAL_MAX: (usize, usize) = (100, 256 * 1024);
 
 impl Writer {
@@ -29,14 +29,14 @@ impl Writer {
             None => self.cut_together(now),
         };
         let interval_us = self.asked_interval_us.unwrap_or(self.interval.us());
-        // A pause makes the next transaction larger. Where this one could not take all, it would only make the backlog grow.
+        // A pause makes the next transaction larger. If this one is full, a pause would only grow the backlog.
         let is_full = batch.iter().any(|id| self.streams.get(id).is_some_and(|stream| stream.ready_records() > 0));
         self.next_cut_us = if is_full { now.us } else { beat_after(self.next_cut_us, now.us, interval_us) };
         self.write(batch, now);
     }
 
     fn cut_together(&mut self, now: Now) -> Vec<StreamId> {
-        // What was cut before and is not in the topic goes first, as it was: it filled a transaction then.
+        // Uncommitted batches are retried first and unchanged: they already filled a transaction.
         let was_cut = |id: &StreamId| self.streams.get(id).is_some_and(|stream| stream.has_cut());
         let again: Vec<StreamId> = self.ready.iter().copied().filter(was_cut).collect();
         if !again.is_empty() {
@@ -57,18 +57,18 @@ impl Writer {
         batch
     }
 
-    /// The batch of a stream that tries whether Kafka takes it. What it had cut before cannot be divided any more.
+    /// Takes a quarantined stream's trial batch. A batch that it already has in flight cannot be split.
     fn cut_alone(&mut self, id: StreamId, now: Now) -> Vec<StreamId> {
         let mut has_cut = false;
         self.with(id, now, |stream, _| has_cut = stream.has_cut() || stream.cut(TRIAL_MAX, now));
         if !has_cut {
-            // All of it was dropped meanwhile: nothing is left to try.
+            // All its records were dropped meanwhile, so there is nothing to try.
             self.join_others(id, now);
         }
         has_cut.then_some(id).into_iter().collect()
     }
 
-    /// Hands what these streams have in flight to the producer, for the first time or again.
+    /// Hands these streams' in-flight records to the producer, for the first time or as a retry.
     pub(super) fn write(&mut self, streams: Vec<StreamId>, now: Now) {
         let times = &self.timestamps;
         let stamp = |own_ms| times.stamp(own_ms, now.wall_ms(), now.ms());
@@ -114,7 +114,7 @@ impl Writer {
         }
     }
 
-    /// Streams that share a partition cost Kafka what one does.
+    /// Returns the load of a transaction. A partition shared by several streams counts once.
     fn load(&self, committed: &Committed) -> Load {
         let places = committed.next_offsets.iter().flat_map(|(id, offsets)| {
             let topic = self.streams.get(id).map(|stream| stream.topic());
@@ -125,18 +125,18 @@ impl Writer {
         Load { streams, partitions, records: self.records_in_flight }
     }
 
-    /// Where Kafka has undone the transaction, whoever is not at fault writes again what it had in it, by the same producer. Else
-    /// neither a fence nor a timeout says what became of the batch: a new producer's init makes it definite, the check says whether
-    /// this node may go on, and each stream's tail says whether its part is in the topic.
+    /// Handles a failed write. If the transaction was aborted, the streams not at fault retry with the same producer.
+    /// Otherwise (a fence or a timeout) the outcome is unknown: a new producer's init settles it, the assignment check
+    /// shows whether this node may continue, and each stream's tail shows whether its records are in the topic.
     fn not_written(&mut self, in_flight: Vec<StreamId>, failure: Failure, now: Now) {
         let remedy = self.remedy(&failure, now);
         let failure = Failure { remedy, ..failure };
         let is_cured = matches!(remedy, Remedy::LeaveOut { .. } | Remedy::Restamp);
-        // Whoever wrote alone is the only one that it can be about.
+        // In a trial batch, only the stream on trial can be at fault.
         let own = |id: &StreamId| failure.at_fault.iter().find(|(stream, _)| stream == id).map(|(_, own)| own);
         let is_at_fault = |id: &StreamId| !is_cured && (self.outsiders.tries(*id) || own(id).is_some());
         let (at_fault, others): (Vec<StreamId>, Vec<StreamId>) = in_flight.into_iter().partition(is_at_fault);
-        // Nobody knows how long this lasts, and whoever drains does not wait for it.
+        // The failure may last indefinitely, and a draining writer does not wait for it.
         let is_given_up = self.is_draining && !is_cured && at_fault.is_empty();
         if failure.undone && !is_given_up {
             self.producer = Producer::Idle;
@@ -147,7 +147,7 @@ impl Writer {
         } else {
             self.close_producer();
         }
-        // A neighbour's fault that costs a stream one more write is no news of it.
+        // No event for a stream that merely has to retry because of another stream's fault.
         let is_told = !failure.undone || at_fault.is_empty() && !is_cured;
         for id in others {
             self.with(id, now, |stream, _| stream.write_failed(&failure, is_told, now));
@@ -158,22 +158,22 @@ impl Writer {
         let has_others = self.has_others();
         for id in &at_fault {
             let own = own(id).map(|own| match own.remedy {
-                // It was tried, in vain.
+                // New timestamps have already been tried, without success.
                 Remedy::Restamp => Failure { remedy, ..own.clone() },
                 _ => own.clone(),
             });
             self.set_apart(*id, own.as_ref().unwrap_or(&failure), now);
         }
         if self.producer == Producer::None {
-            // The others do not wait for whom Kafka refuses: its own pauses keep it from doing this to them often.
+            // The other streams do not wait for a quarantined one; its own backoff keeps this rare.
             if has_others && !at_fault.is_empty() { self.reopen() } else { self.lost(remedy, now) }
         }
     }
 
-    /// What can be done about a failure, which is done here as far as it concerns records.
+    /// Returns the remedy for a failure, and applies it if it concerns records (restamping or skipping).
     fn remedy(&mut self, failure: &Failure, now: Now) -> Remedy {
         match failure.remedy {
-            // Restamped in vain, they are refused for something else, and whoever tries again will hear the same.
+            // New timestamps did not help, so the records are rejected for another reason, and a retry would fail too.
             Remedy::Restamp if !self.timestamps.refused(now.ms()) => Remedy::Operator,
             Remedy::LeaveOut { stream, sequence } => {
                 let mut is_known = false;
@@ -184,7 +184,7 @@ impl Writer {
         }
     }
 
-    /// The producer is finished, whatever comes next, and so is all that was asked by it.
+    /// Closes the producer and cancels all work that depends on it.
     pub(super) fn close_producer(&mut self) {
         self.producer = Producer::None;
         self.outsiders.start_over();
@@ -192,8 +192,8 @@ impl Writer {
     }
 }
 
-/// Divides room for records among streams that have so many ready: whoever wants less than an even share gets what it wants, and
-/// leaves the rest to the others, so that no feed is slower for a neighbour's haste. At least one each.
+/// Divides `room` records among streams, given how many each has ready (max-min fairness). A stream that needs less
+/// than an even share gets all it needs and leaves the rest, so a busy feed slows no other. Each gets at least one.
 fn shares(ready: &[usize], room: usize) -> Vec<usize> {
     let mut order: Vec<usize> = (0..ready.len()).collect();
     order.sort_unstable_by_key(|position| ready[*position]);
@@ -206,8 +206,9 @@ fn shares(ready: &[usize], room: usize) -> Vec<usize> {
     shares
 }
 
-/// When the next batch is due after one that was due at `due` and is cut `now`, in microseconds. The runtime's timer fires up to a
-/// millisecond late; a beat that is kept does not add that up, and one that was missed is not made up for.
+/// Returns when the next batch is due, after one that was due at `due` and is taken `now`, in microseconds. The
+/// runtime's timer fires up to a millisecond late; keeping the schedule avoids drift, and a missed slot is not made up
+/// for.
 fn beat_after(due: u64, now: u64, interval: u64) -> u64 {
     if now.saturating_sub(due) < interval { due + interval } else { now + interval }
 }
@@ -217,18 +218,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_beat_is_kept_and_a_missed_one_is_not_made_up_for() {
+    fn the_schedule_does_not_drift_and_a_missed_slot_is_not_made_up_for() {
         let after = |late_ms: u64| beat_after(1_000_000, 1_000_000 + late_ms * 1_000, 10_000) - 1_000_000;
         assert_eq!([0, 1, 9].map(after), [10_000; 3]);
         assert_eq!([10, 5_000].map(after), [20_000, 5_010_000]);
     }
 
     #[test]
-    fn a_hasty_stream_takes_what_the_others_leave_and_no_more() {
+    fn a_busy_stream_gets_only_what_the_others_leave() {
         assert_eq!(shares(&[50_000], 10_000), [10_000]);
         assert_eq!(shares(&[50_000, 3, 20], 10_000), [9_977, 3, 20]);
         assert_eq!(shares(&[50_000, 3, 60_000, 4_000], 10_000), [3_332, 3, 3_333, 3_332]);
-        assert_eq!(shares(&[5; 4], 2), [1; 4], "each gets on, however many they are");
+        assert_eq!(shares(&[5; 4], 2), [1; 4], "every stream makes progress, however many there are");
         assert_eq!(shares(&[], 10_000), [] as [usize; 0]);
     }
 }
