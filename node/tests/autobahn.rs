@@ -1,9 +1,9 @@
-//! The cases of Autobahn's fuzzing server: every corner of RFC 6455, played to a feed session as a server would.
+//! Autobahn's RFC 6455 conformance cases, run by its fuzzing server against a feed session.
 //!
-//! The cases want their messages back, and a session sends no data. So the test sits between the two: it passes bytes on, and
-//! gives back each message that the session hands to its writer. What comes back is what a topic would get.
+//! The cases expect an echo, but a session sends no data. So the test is a proxy between the two: it forwards bytes,
+//! and echoes each message that the session passes to its writer. The echo is what a topic would receive.
 //!
-//! Autobahn runs on Python 2.7 alone. `TWINFEED_PYTHON2` names it; without one the test is reported as ignored.
+//! Autobahn needs Python 2.7. `TWINFEED_PYTHON2` names the interpreter; without one the test is reported as ignored.
 
 #![allow(clippy::disallowed_methods, reason = "tests spawn the session under test themselves")]
 
@@ -33,20 +33,20 @@ use twinfeed_node::model::frame::{FeedEvent, Frame, FrameKind};
 
 const SUITE: &str = "autobahntestsuite==0.8.2";
 const AGENT: &str = "twinfeed";
-/// A session offers no compression, which is what the others are about.
+/// The other sections test compression, which a session does not offer.
 const SECTIONS: [&str; 9] = ["1.*", "2.*", "3.*", "4.*", "5.*", "6.*", "7.*", "9.*", "10.*"];
-/// They want empty messages back, which a session takes for signs of life and no data.
+/// Cases that expect empty messages to be echoed. A session treats those as keep-alives, not as data.
 const EMPTY: [&str; 6] = ["1.1.1", "1.2.1", "6.1.1", "6.1.2", "9.7.1", "9.8.1"];
-/// Of a close frame, in the first byte.
+/// Opcode of a close frame, in its first byte.
 const CLOSE: u8 = 8;
-/// The largest ones take some seconds.
+/// Timeout for one case. The largest take several seconds.
 const CASE_MAX: Duration = Duration::from_secs(60);
-/// What a case may end with. A server cannot tell whether a client fails a connection early or late, so both are right.
+/// Accepted results. A server cannot detect whether a client fails a connection early or late, so both pass.
 const GOOD: [&str; 3] = ["OK", "NON-STRICT", "INFORMATIONAL"];
 
 struct Suite {
     address: String,
-    /// Ends with the test.
+    /// Killed when the test ends.
     server: Process,
     directory: tempfile::TempDir,
 }
@@ -57,7 +57,7 @@ impl Suite {
             let mut pip = Command::new(python);
             cache::run(pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory).arg(SUITE))
         })?;
-        // Once it listens it holds the port itself.
+        // The server holds the port itself once it listens.
         let port = Port::reserve()?;
         let address = port.on_loopback().to_string();
         let directory = tempfile::tempdir()?;
@@ -83,7 +83,7 @@ impl Suite {
         Ok(suite)
     }
 
-    /// What the server says at one of its own addresses, before it closes.
+    /// Returns the text that the server sends on one of its control paths before it closes.
     async fn says(&self, path: &str) -> Result<String> {
         let tcp = TcpStream::connect(&self.address).await?;
         let (mut socket, _) = client_async(format!("ws://{}/{path}", self.address), tcp).await?;
@@ -94,14 +94,14 @@ impl Suite {
         Ok(said)
     }
 
-    /// What became of all cases.
+    /// Returns the results of all cases.
     async fn report(&self) -> Result<Value> {
         self.says(&format!("updateReports?agent={AGENT}")).await?;
         let report = fs::read(self.directory.path().join("reports/index.json")).context("no report was written")?;
         Ok(serde_json::from_slice(&report)?)
     }
 
-    /// Plays a case to a session, until the server ends the connection.
+    /// Runs a case against a session until the server ends the connection.
     async fn play(&self, case: u64) -> Result<()> {
         let between = listen().await;
         let url = format!("{}?case={case}&agent={AGENT}", between.url.replace("/feed", "/runCase"));
@@ -109,7 +109,7 @@ impl Suite {
         let near = between.tcp().await.into_std()?;
         let mut written = near.try_clone()?;
         let (mut near, mut far) = (TcpStream::from_std(near)?, TcpStream::connect(&self.address).await?);
-        // The server refuses to be called by another address.
+        // The server refuses a Host header that is not its own address.
         let request = request_head(&mut near).await.replace(&between.listener.local_addr()?.to_string(), &self.address);
         far.write_all(request.as_bytes()).await?;
         let (mut from_near, mut from_far) = (vec![0; 65536], vec![0; 65536]);
@@ -120,7 +120,7 @@ impl Suite {
                     _ => break,
                 },
                 event = feed.events.recv() => {
-                    // What the session wrote before is there, whether or not tokio has heard of it.
+                    // Anything that the session wrote earlier is readable, even if tokio has not seen the readiness yet.
                     (written.read(&mut from_near).unwrap_or(0), Some(event.context("the session ended")?))
                 }
                 read = far.read(&mut from_far) => match read {
@@ -131,7 +131,7 @@ impl Suite {
                     _ => break,
                 },
             };
-            // A close is the session's last word, and the messages before it have been handed on.
+            // A close frame is the last thing that the session sends, and it has delivered the messages before it.
             let (before, close) = from_near[..said].split_at(close_at(&from_near[..said]));
             far.write_all(before).await?;
             let mut handed_on = event;
@@ -141,14 +141,14 @@ impl Suite {
             }
             far.write_all(close).await?;
         }
-        // Both ends see that it is over.
+        // Close the connections to both sides.
         drop((near, far));
         feed.stop().await;
         Ok(())
     }
 }
 
-/// Where the close frame begins in what a client says, which are whole small frames; else the end.
+/// Returns the offset of the close frame in the client's bytes (complete small frames only), or their length.
 fn close_at(said: &[u8]) -> usize {
     let mut at = 0;
     while at + 1 < said.len() && said[at] & 0x0f != CLOSE {
@@ -160,12 +160,12 @@ fn close_at(said: &[u8]) -> usize {
 async fn give_back(event: FeedEvent, far: &mut TcpStream) {
     let FeedEvent::Frames { frames, .. } = event else { return };
     for frame in frames {
-        // The server may have closed already, and then wants nothing back.
+        // The server may have closed already, and then expects no echo.
         let _ = far.write_all(&masked(&frame)).await;
     }
 }
 
-/// As a client sends it. The mask is zero, which changes nothing.
+/// Encodes a frame as a client would. The mask is zero, which leaves the payload unchanged.
 fn masked(frame: &Frame) -> Vec<u8> {
     let payload = &frame.payload;
     let mut bytes = vec![if frame.kind == FrameKind::Text { 0x81 } else { 0x82 }];
@@ -199,7 +199,7 @@ async fn every_case_of_autobahn_ends_well(python: &str) -> Result<()> {
     let bad = cases.iter().filter(|(_, case)| !is_good(&case["behavior"]) || !is_good(&case["behaviorClose"]));
     let bad: Vec<_> =
         bad.map(|(id, case)| format!("{id}: {}, closed {}", case["behavior"], case["behaviorClose"])).collect();
-    ensure!(bad.is_empty(), "{} of {count} cases are bad:\n{}", bad.len(), bad.join("\n"));
+    ensure!(bad.is_empty(), "{} of {count} cases failed:\n{}", bad.len(), bad.join("\n"));
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! What fuzzing has found worth keeping, once more: bytes that took a way of their own, and those that once broke something.
+//! Replays the fuzzing corpora: inputs that reached new code paths, and inputs that exposed bugs.
 
 #[path = "../fuzz/targets.rs"]
 mod targets;

@@ -1,5 +1,5 @@
-//! Servers that are evil in every way at once, again and again, and an honest feed beside them in the same process: each is left for a
-//! reason that names what it did, memory stays flat, and the honest feed does not notice.
+//! All kinds of malicious servers at once, repeatedly, beside a well-behaved feed in the same process. Each is
+//! disconnected with a reason that names its misbehaviour, memory stays flat, and the good feed is unaffected.
 
 #![allow(clippy::disallowed_methods, reason = "tests spawn their own servers")]
 
@@ -15,20 +15,20 @@ use kit::{DEADLINE, Feed, GOOD_ANSWER, QUICK, answer_upgrade, listen};
 use tokio::{io::AsyncWriteExt, sync::watch};
 use twinfeed_node::model::frame::FeedEvent;
 
-/// How often each is dialed again.
+/// Number of connections made to each server.
 const ROUNDS: usize = 5;
-/// A dozen sessions with messages of 256 KiB at most; one bomb alone would be more.
+/// Allows for a dozen sessions with messages of at most 256 KiB. One inflated bomb would exceed it.
 const GROWTH_KIB_MAX: u64 = 48 * 1024;
 /// The machine is busy with the attacks, and perhaps with other tests.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
 struct Attack {
-    /// Of the upgrade.
+    /// Response to the upgrade request.
     answer: &'static str,
     first: Vec<u8>,
-    /// Sent without end.
+    /// Sent repeatedly.
     again: Vec<u8>,
-    /// Part of the reason.
+    /// Text that the disconnect reason must contain.
     said: &'static str,
 }
 
@@ -36,11 +36,11 @@ fn attack(first: &[u8], again: &[u8], said: &'static str) -> Attack {
     Attack { answer: GOOD_ANSWER, first: first.to_vec(), again: again.to_vec(), said }
 }
 
-/// A binary frame of 60 KiB that stands for 64 MiB.
+/// Returns a binary frame of 60 KiB that inflates to 64 MiB.
 fn bomb() -> Vec<u8> {
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
-    (0..64).for_each(|_| gzip.write_all(&[0; 1 << 20]).expect("memory takes all"));
-    let gzip = gzip.finish().expect("memory takes all");
+    (0..64).for_each(|_| gzip.write_all(&[0; 1 << 20]).expect("writing to memory succeeds"));
+    let gzip = gzip.finish().expect("writing to memory succeeds");
     let mut frame = vec![0x82, 127];
     frame.extend((gzip.len() as u64).to_be_bytes());
     frame.extend(gzip);
@@ -71,7 +71,7 @@ fn attacks() -> Vec<Attack> {
     ]
 }
 
-/// Dials an evil server again and again: each time it is left for what it does.
+/// Connects to a malicious server repeatedly, and checks the disconnect reason each time.
 async fn suffer(attack: Attack) {
     let server = listen().await;
     let mut pairs = QUICK.to_vec();
@@ -85,7 +85,7 @@ async fn suffer(attack: Attack) {
     let serving = tokio::spawn(async move {
         loop {
             let mut tcp = server.tcp().await;
-            // The feed is stopped in the middle of a dial. A panic here would cost no verdict, but the memory for its backtrace.
+            // The feed may be stopped mid-dial. A panic here would not fail the test, but its backtrace would use memory.
             if !tcp.peek(&mut [0]).await.is_ok_and(|bytes| bytes > 0) {
                 continue;
             }
@@ -110,7 +110,7 @@ async fn suffer(attack: Attack) {
     serving.abort();
 }
 
-/// The most memory that this process has had, in KiB.
+/// Returns the peak resident memory of this process, in KiB.
 fn peak_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").expect("Linux");
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a peak");
@@ -126,11 +126,11 @@ async fn evil_servers_take_neither_memory_nor_time_from_an_honest_feed() {
     feed.opened().await;
     let (is_over, mut over) = watch::channel(false);
     let sending = tokio::spawn(async move {
-        // The pace of the feed.
+        // The feed's message rate.
         let mut pace = tokio::time::interval(Duration::from_millis(10));
         while !over.has_changed().unwrap_or(true) {
             pace.tick().await;
-            tcp.write_all(b"\x81\x02ok").await.expect("the honest connection stands");
+            tcp.write_all(b"\x81\x02ok").await.expect("the good connection stays open");
         }
         over.mark_unchanged();
         tcp
@@ -143,12 +143,12 @@ async fn evil_servers_take_neither_memory_nor_time_from_an_honest_feed() {
         silence = silence.max(last.elapsed());
         last = Instant::now();
     }
-    suffering.await.expect("each was left for its reason");
+    suffering.await.expect("each server was disconnected for the expected reason");
     is_over.send_replace(true);
     let growth_kib = peak_kib().saturating_sub(before_kib);
     assert!(growth_kib < GROWTH_KIB_MAX, "{growth_kib} KiB more than before");
     assert!(silence < SILENCE_MAX, "silent for {silence:?}");
-    drop(sending.await.expect("it has sent until the end"));
+    drop(sending.await.expect("the sender ran until the end"));
     feed.stop().await;
 }
 
@@ -163,7 +163,7 @@ async fn a_message_that_drips_in_without_end_is_no_sign_of_life() {
     let dripping = async {
         tcp.write_all(&[0x82, 126, 0xff, 0xff]).await.expect("written");
         while tcp.write_all(b"x").await.is_ok() {
-            // The pace of the attack, not a synchronisation.
+            // Paces the attack; not used for synchronisation.
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };

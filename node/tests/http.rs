@@ -1,4 +1,4 @@
-//! The HTTP listener over real sockets: metrics in both formats, probes that turn, bounded connections.
+//! The HTTP listener over real sockets: metrics in both formats, probes that change state, bounded connections.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
@@ -60,7 +60,7 @@ impl Server {
 }
 
 #[tokio::test]
-async fn metrics_come_in_the_format_asked_for() {
+async fn metrics_use_the_requested_format() {
     let server = Server::start(8).await;
     let plain = server.get("/metrics").await;
     assert!(plain.contains("content-type: text/plain; version=0.0.4; charset=utf-8\r\n"), "{plain}");
@@ -107,14 +107,14 @@ async fn other_pages_and_methods_are_refused_and_counted_without_their_names() {
 }
 
 #[tokio::test]
-async fn whoever_asks_gets_the_place_of_one_that_has_fallen_silent() {
+async fn a_new_client_evicts_a_silent_connection() {
     let server = Server::start(1).await;
     let mut half_asked = TcpStream::connect(server.address).await.unwrap();
     half_asked.write_all(b"GET /livez HTTP/1.1\r\n").await.unwrap();
     assert!(server.get("/livez").await.starts_with("HTTP/1.1 200 "));
     let mut rest = Vec::new();
-    // An error ends it as well.
-    let _ = timeout(DEADLINE, half_asked.read_to_end(&mut rest)).await.expect("it has lost its place");
+    // A read error also means that the connection was closed.
+    let _ = timeout(DEADLINE, half_asked.read_to_end(&mut rest)).await.expect("the connection was evicted");
 }
 
 #[tokio::test]
@@ -124,7 +124,7 @@ async fn a_stop_ends_the_server() {
     assert!(TcpStream::connect(server.address).await.is_err());
 }
 
-/// `twinfeed healthcheck`: its exit code and all that it says.
+/// Runs `twinfeed healthcheck`, and returns its exit code and all its output.
 fn healthcheck(arguments: &[&str], environment: &[(&str, &str)]) -> (Option<i32>, String) {
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_twinfeed"));
     let output = command.arg("healthcheck").args(arguments).envs(environment.iter().copied()).output().unwrap();
@@ -132,7 +132,7 @@ fn healthcheck(arguments: &[&str], environment: &[(&str, &str)]) -> (Option<i32>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_healthcheck_says_what_the_probes_say() {
+async fn a_healthcheck_reports_the_result_of_the_probes() {
     let server = Server::start(8).await;
     server.live.add("storage").pass();
     let raft = server.ready.add("raft");
@@ -145,15 +145,15 @@ async fn a_healthcheck_says_what_the_probes_say() {
     assert_eq!(healthcheck(&["--http", &address, "--live"], &[]).0, Some(0));
     raft.pass();
     assert_eq!(healthcheck(&["--http", &address], &[]), (Some(0), format!("ok: http://{address}/readyz\n")));
-    // As the node is configured, the wildcard of a container included.
+    // The address comes from the node's configuration, even a container's wildcard address.
     let wildcard = format!("0.0.0.0:{}", server.address.port());
     let configured = [("TWINFEED_LISTEN__HTTP", wildcard.as_str()), ("TWINFEED_ACCESS__METRICS", "open")];
     assert_eq!(healthcheck(&[], &configured).0, Some(0));
 }
 
-/// A container whose probe cannot speak TLS would be restarted for ever.
+/// A container whose probe does not support TLS would be restarted for ever.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_healthcheck_speaks_tls_where_nothing_else_is_spoken() {
+async fn a_healthcheck_uses_tls_where_it_is_required() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("tls");
     let made = std::process::Command::new(env!("CARGO_BIN_EXE_twinfeed"))
@@ -191,7 +191,7 @@ async fn a_healthcheck_speaks_tls_where_nothing_else_is_spoken() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_healthcheck_without_an_answer_is_one_line_and_1() {
+async fn a_healthcheck_without_a_response_prints_one_line_and_exits_with_1() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = silent.local_addr().unwrap().to_string();
     let (code, said) = healthcheck(&["--http", &address, "--timeout", "200ms"], &[]);

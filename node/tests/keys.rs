@@ -1,5 +1,5 @@
-//! No key lies: every key of a connector and of a node names the test that shows its effect. A key without one, a test that is
-//! gone, or one that does not speak of its key, fails here.
+//! Maps every connector and node key to the test that shows its effect. Fails if a key has no test, if the test no
+//! longer exists, or if it does not mention the key.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
@@ -7,37 +7,37 @@ use std::{collections::BTreeSet, fs, path::Path};
 
 use twinfeed_node::{config, model::spec_keys};
 
-/// Key, `file::test` below the crate, and what the test says of the key.
+/// Key, `file::test` relative to the crate, and a text that the test must contain.
 type Shown = (&'static str, &'static str, &'static str);
 
 const CARRIES: &str = "tests/feed/session.rs::every_connection_carries_headers_and_subscription_and_a_new_id";
 const NUMBERS: &str = "src/model/spec_test.rs::numbers_of_messages_are_asked_for_as_a_whole";
-const BACKFILL: &str =
-    "tests/feed/backfill.rs::an_archive_is_asked_for_missing_numbers_and_what_it_has_becomes_messages_of_the_feed";
+const BACKFILL: &str = "tests/feed/backfill.rs::missing_numbers_are_fetched_from_the_archive_and_become_feed_messages";
 const CHOSEN: &str =
-    "src/kafka/conversion.rs::a_message_says_where_it_goes_and_when_it_was_and_notices_have_a_topic_of_their_own";
+    "src/kafka/conversion.rs::a_message_selects_its_topic_and_timestamp_and_notices_go_to_the_gap_topic";
 const WRITER: &str = "src/worker/start.rs::every_key_of_a_stream_reaches_its_writer";
 const TOPIC: &str = "src/worker/start.rs::what_is_not_said_about_a_topic_is_the_brokers_default";
 const RECORDS: &str = "src/model/spec_test.rs::transforms_and_converters_are_checked_with_everything_else";
 const RAFT: &str = "src/node.rs::every_key_of_the_cluster_reaches_raft";
 const WRITERS: &str = "src/node.rs::every_key_of_kafka_and_the_feeds_reaches_the_writers";
 const LISTENER: &str = "src/node/listeners.rs::a_listener_that_cannot_be_bound_names_its_key";
-const TLS: &str = "src/node/listeners.rs::each_listener_speaks_as_its_key_says";
-const GATE: &str = "src/node/gate.rs::what_the_configuration_says_lets_in";
-const OPENING: &str = "src/config_test.rs::nobody_opens_a_cluster_to_strangers_without_a_word";
+const TLS: &str = "src/node/listeners.rs::each_listener_uses_tls_as_configured";
+const GATE: &str = "src/node/gate.rs::the_configured_credentials_authenticate";
+const OPENING: &str = "src/config_test.rs::an_unprotected_internal_listener_needs_an_explicit_opt_in";
 const WAITS: &str = "tests/feed/session.rs::stops_promptly_in_the_middle_of_a_dial_and_of_a_wait";
-const PACE: &str = "tests/feed/conversation.rs::messages_keep_the_pace_that_the_server_allows";
-const GREETING: &str = "tests/feed/conversation.rs::a_server_that_speaks_first_is_waited_for";
+const PACE: &str = "tests/feed/conversation.rs::subscription_messages_respect_the_rate_limit";
+const GREETING: &str = "tests/feed/conversation.rs::subscribing_waits_for_the_server_greeting";
 const ACK: &str = "tests/feed/conversation.rs::each_message_waits_for_the_acknowledgement_of_the_one_before";
 const REJECTION: &str = "tests/feed/conversation.rs::a_rejected_subscription_is_the_reason_and_no_data";
-const NO_ANSWER: &str = "tests/feed/conversation.rs::an_answer_that_does_not_come_ends_the_attempt";
+const NO_ANSWER: &str = "tests/feed/conversation.rs::a_missing_response_ends_the_attempt";
 const TEXT_PING: &str = "tests/feed/keep_alive.rs::a_text_ping_is_sent_until_it_is_not_answered";
-const REPLY: &str = "tests/feed/keep_alive.rs::a_server_that_asks_is_answered_with_what_it_said";
-const HEARTBEATS: &str = "tests/feed/keep_alive.rs::heartbeats_are_no_data_and_a_sign_of_the_feed_only_if_so_said";
-const QUIET_HOURS: &str = "tests/feed/keep_alive.rs::silence_is_no_fault_in_quiet_hours";
-const BASIC: &str = "tests/feed/session.rs::a_name_and_a_password_are_sent_from_where_they_are_given_first";
+const REPLY: &str = "tests/feed/keep_alive.rs::a_server_ping_is_answered_with_its_value";
+const HEARTBEATS: &str =
+    "tests/feed/keep_alive.rs::heartbeats_are_not_data_and_reset_the_idle_timeout_only_if_configured";
+const QUIET_HOURS: &str = "tests/feed/keep_alive.rs::silence_is_not_a_fault_in_quiet_hours";
+const BASIC: &str = "tests/feed/session.rs::credentials_are_taken_from_the_source_with_the_highest_precedence";
 
-const TOKEN: &str = "tests/feed/token.rs::a_token_is_asked_for_once_and_sent_on_every_connection_of_the_node";
+const TOKEN: &str = "tests/feed/token.rs::a_token_is_requested_once_and_sent_on_every_connection_of_the_node";
 
 const OF_A_CONNECTOR: &[Shown] = &[
     ("websocket.url", CARRIES, "/feed?q=1"),
@@ -130,11 +130,7 @@ const OF_A_CONNECTOR: &[Shown] = &[
         "tests/feed/hostile.rs::a_server_that_hangs_in_the_upgrade_is_left",
         "SHORT_UPGRADE",
     ),
-    (
-        "twinfeed.tls.ca.file",
-        "tests/feed/tls.rs::a_private_authority_is_trusted_when_it_is_given",
-        "twinfeed.tls.ca.file",
-    ),
+    ("twinfeed.tls.ca.file", "tests/feed/tls.rs::a_private_ca_is_trusted_when_configured", "twinfeed.tls.ca.file"),
     ("twinfeed.value.format", RECORDS, "twinfeed.value.format"),
     ("errors.tolerance", RECORDS, "errors.tolerance"),
     ("errors.deadletterqueue.topic.name", RECORDS, "errors.deadletterqueue.topic.name"),
@@ -172,12 +168,12 @@ const OF_A_CONNECTOR: &[Shown] = &[
     ("twinfeed.websocket.oauth2.token.parameters", TOKEN, "twinfeed.websocket.oauth2.token.parameters"),
     (
         "twinfeed.websocket.oauth2.client.auth.method",
-        "tests/feed/token.rs::a_token_that_has_ended_is_followed_by_a_new_one_and_its_connection_lives_on",
+        "tests/feed/token.rs::an_expired_token_is_replaced_and_its_connection_stays_open",
         "twinfeed.websocket.oauth2.client.auth.method",
     ),
     (
         "twinfeed.websocket.payload.compression",
-        "tests/feed/compressed.rs::compressed_messages_are_opened_before_anything_looks_at_them",
+        "tests/feed/compressed.rs::compressed_messages_are_decompressed_before_matching",
         "twinfeed.websocket.payload.compression",
     ),
     (
@@ -193,7 +189,7 @@ const OF_A_CONNECTOR: &[Shown] = &[
     ),
     (
         "twinfeed.websocket.redirects.max",
-        "tests/feed/way.rs::redirects_are_followed_as_often_as_allowed_and_credentials_stay_home",
+        "tests/feed/way.rs::redirects_are_followed_up_to_the_limit_and_credentials_stay_with_the_origin",
         "twinfeed.websocket.redirects.max",
     ),
     (
@@ -256,11 +252,11 @@ const OF_A_NODE: &[Shown] = &[
     ("access.root_token", GATE, "access.root_token"),
     ("access.certificates", GATE, "access.certificates"),
     ("access.issuer", GATE, "access.issuer ="),
-    ("access.issuer_keys", "src/config_test.rs::signed_tokens_need_all_that_belongs_to_them", "access.issuer_keys"),
-    ("access.issuer_authority", "src/config_test.rs::signed_tokens_need_all_that_belongs_to_them", "issuer_authority"),
+    ("access.issuer_keys", "src/config_test.rs::signed_tokens_need_all_issuer_keys_to_be_set", "access.issuer_keys"),
+    ("access.issuer_authority", "src/config_test.rs::signed_tokens_need_all_issuer_keys_to_be_set", "issuer_authority"),
     ("access.audience", GATE, "access.audience"),
     ("access.claims", GATE, "access.claims"),
-    ("access.metrics", "tests/api/access.rs::metrics_are_for_readers_and_probes_for_everybody", "/metrics"),
+    ("access.metrics", "tests/api/access.rs::metrics_require_the_read_role_and_probes_are_public", "/metrics"),
     ("kafka.bootstrap", WRITERS, "settings.bootstrap"),
     ("kafka.properties", WRITERS, "settings.kafka_properties"),
     ("feeds.allow", WRITERS, "allow.as_slice()"),
@@ -274,12 +270,12 @@ const OF_A_NODE: &[Shown] = &[
     ("log.format", "src/telemetry/logging.rs::filter_and_format_decide_what_is_written", "Format::Text"),
     (
         "log.summary",
-        "src/telemetry/summary.rs::the_log_says_how_streams_fare_as_often_as_it_is_told",
+        "src/telemetry/summary.rs::the_summary_is_logged_at_the_configured_interval",
         "keep(metrics, EVERY)",
     ),
     (
         "metrics.compat",
-        "src/telemetry/foreign.rs::names_of_others_are_those_that_were_asked_for",
+        "src/telemetry/foreign.rs::only_the_configured_compatibility_names_are_exposed",
         "names(&[\"strimzi\"])",
     ),
     ("limits.internal_message_bytes_max", RAFT, "raft.message_bytes_max"),
@@ -288,12 +284,8 @@ const OF_A_NODE: &[Shown] = &[
         "tests/api/listener.rs::a_request_beyond_the_limit_is_refused_and_one_below_it_is_read",
         "message_bytes_max",
     ),
-    (
-        "limits.http_connections_max",
-        "tests/http.rs::whoever_asks_gets_the_place_of_one_that_has_fallen_silent",
-        "Server::start(1)",
-    ),
-    ("limits.shutdown_grace", "src/supervise_test.rs::stop_names_what_outlives_the_grace", "stop("),
+    ("limits.http_connections_max", "tests/http.rs::a_new_client_evicts_a_silent_connection", "Server::start(1)"),
+    ("limits.shutdown_grace", "src/supervise_test.rs::stop_reports_tasks_that_outlive_the_grace_period", "stop("),
 ];
 
 #[test]
@@ -310,18 +302,18 @@ fn every_key_of_a_node_has_a_test_of_its_effect() {
 
 fn check(known: &BTreeSet<String>, shown: &[Shown]) {
     let named: BTreeSet<String> = shown.iter().map(|(key, ..)| (*key).to_owned()).collect();
-    assert_eq!(named.len(), shown.len(), "a key is there twice");
+    assert_eq!(named.len(), shown.len(), "a key is listed twice");
     let missing: Vec<_> = known.difference(&named).collect();
     assert!(missing.is_empty(), "no test shows the effect of {missing:?}: write it and name it here");
     let gone: Vec<_> = named.difference(known).collect();
-    assert!(gone.is_empty(), "{gone:?} are no keys any more");
+    assert!(gone.is_empty(), "{gone:?} are no longer keys");
     for (key, test, says) in shown {
         let body = body(test);
-        assert!(body.contains(says), "{test} does not speak of {key}: it should hold {says:?}");
+        assert!(body.contains(says), "{test} does not mention {key}: it should contain {says:?}");
     }
 }
 
-/// The text of a test.
+/// Returns the source of a test.
 fn body(test: &str) -> String {
     let (file, name) = test.split_once("::").unwrap();
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);

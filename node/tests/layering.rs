@@ -1,5 +1,5 @@
-//! The rules of the house as a test: who may import whom, which room may not see the clock, who may spawn, how long
-//! files and functions may be. It reads the sources of the whole workspace as text; rustfmt makes them regular.
+//! Checks the project's conventions: allowed imports, modules that must not read the clock, where tasks are spawned, and
+//! file and function lengths. Reads the workspace's sources as text, relying on rustfmt's layout.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Rooms of the node with their level; an import points to a strictly lower one. The table of node/src/lib.rs.
+/// The node's modules and their levels, as in node/src/lib.rs. A module imports only from strictly lower levels.
 const LEVELS: [(&str, u8); 26] = [
     ("model", 0),
     ("telemetry", 0),
@@ -39,12 +39,12 @@ const LEVELS: [(&str, u8); 26] = [
     ("faulty", 6),
 ];
 
-/// Words that a file may hold only if its path starts with one of the prefixes; `//` comments do not count.
+/// Words that a file may contain only if its path starts with one of the prefixes; `//` comments do not count.
 const ONLY_IN: [(&[&str], &[&str], &str); 5] = [
     (
         &["tokio::spawn(", "task::spawn(", "JoinSet", "TaskTracker"],
         &["node/src/supervise.rs"],
-        "tasks are born in supervise.rs",
+        "tasks are spawned only in supervise.rs",
     ),
     (&["prometheus_client"], &["node/src/telemetry/"], "only telemetry names metrics"),
     (
@@ -52,11 +52,11 @@ const ONLY_IN: [(&[&str], &[&str], &str); 5] = [
         &["node/src/config", "node/src/feed/secrets.rs", "node/src/faults/armed.rs"],
         "config reads the environment; feed/secrets resolves ${env:} references; faults are armed by it",
     ),
-    (&["rdkafka::"], &["node/src/kafka/", "node/src/tools/"], "librdkafka stays in the kafka room"),
-    (&["openraft::"], &["node/src/raft/"], "openraft stays in the raft room"),
+    (&["rdkafka::"], &["node/src/kafka/", "node/src/tools/"], "librdkafka stays in the kafka module"),
+    (&["openraft::"], &["node/src/raft/"], "openraft stays in the raft module"),
 ];
 
-/// Words that a directory must not hold at all.
+/// Words that no file in a directory may contain.
 const NEVER_IN: [(&str, &[&str], &str); 3] = [
     (
         "node/src/control/",
@@ -77,35 +77,35 @@ const BANNED_NAMES: [&str; 6] = ["utils", "util", "helpers", "common", "misc", "
 
 #[derive(Debug)]
 struct Source {
-    /// From the workspace root, with `/`.
+    /// Relative to the workspace root, separated by `/`.
     path: String,
     text: String,
 }
 
 impl Source {
-    /// Lines before the inline tests.
+    /// Returns the lines before the inline tests.
     fn lines(&self) -> Vec<&str> {
         self.text.lines().take_while(|line| *line != "#[cfg(test)]").collect()
     }
 
-    /// The same without comments.
+    /// Returns those lines without comments.
     fn code(&self) -> String {
         self.lines().into_iter().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
     }
 
-    /// Product code, not tests or benches.
+    /// Returns true for product code, as opposed to tests and benches.
     fn is_product(&self) -> bool {
         self.path.contains("/src/") && !self.path.ends_with("_test.rs")
     }
 
-    /// The room of a file of the node.
+    /// Returns the node's top-level module that contains this file.
     fn room(&self) -> Option<&str> {
         let inside = self.path.strip_prefix("node/src/")?;
         let room = inside.split('/').next()?.trim_end_matches(".rs");
         (room != "lib").then_some(room)
     }
 
-    /// How many `super::` lead from the file's module to the crate.
+    /// Returns the number of `super::` from the file's module to the crate root.
     fn depth(&self) -> usize {
         let inside = self.path.strip_prefix("node/src/").unwrap_or(&self.path);
         let parts = inside.split('/').count();
@@ -119,7 +119,7 @@ fn workspace() -> Vec<Source> {
     for package in ["proto", "dedup", "node", "ctl", "chaos-tests"] {
         collect(root, &root.join(package), &mut sources);
     }
-    assert!(sources.len() > 30, "the test looks at the wrong place: {} files", sources.len());
+    assert!(sources.len() > 30, "the test reads the wrong directory: {} files", sources.len());
     sources
 }
 
@@ -140,7 +140,7 @@ fn level(room: &str) -> Option<u8> {
     LEVELS.iter().find(|(name, _)| *name == room).map(|(_, level)| *level)
 }
 
-/// Rooms that a file names, through `crate::`, `twinfeed_node::` or enough `super::`.
+/// Returns the top-level modules that a file names through `crate::`, `twinfeed_node::` or enough `super::`.
 fn imports(source: &Source) -> BTreeSet<String> {
     let code = source.code();
     let mut rooms = BTreeSet::new();
@@ -148,7 +148,7 @@ fn imports(source: &Source) -> BTreeSet<String> {
     for root in ["crate::", "twinfeed_node::", above.as_str()] {
         for (at, _) in code.match_indices(root) {
             let before = code[..at].chars().next_back();
-            // In a text it is the name of a logger.
+            // Inside a string it is the name of a logger.
             if !before.is_some_and(|letter| letter.is_alphanumeric() || matches!(letter, '_' | ':' | '"')) {
                 first_names(&code[at + root.len()..], &mut rooms);
             }
@@ -158,7 +158,7 @@ fn imports(source: &Source) -> BTreeSet<String> {
     rooms
 }
 
-/// The first name of a path, or of every path of a `{…}` group.
+/// Collects the first segment of a path, or of every path in a `{…}` group.
 fn first_names(rest: &str, names: &mut BTreeSet<String>) {
     let name = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
     let Some(group) = rest.strip_prefix('{') else {
@@ -181,7 +181,7 @@ fn first_names(rest: &str, names: &mut BTreeSet<String>) {
     }
 }
 
-/// Functions that are too long, as `(name, lines)`. Relies on rustfmt: a function ends with a brace at its own indent.
+/// Returns overlong functions as `(name, lines)`. Relies on rustfmt: a function ends with a brace at its own indent.
 fn long_functions(lines: &[&str]) -> Vec<(String, usize)> {
     let mut long = Vec::new();
     for (start, line) in lines.iter().enumerate() {
@@ -201,7 +201,7 @@ fn is_modifier(word: &str) -> bool {
     matches!(word, "" | "pub" | "async" | "const" | "pub(super)" | "pub(crate)")
 }
 
-/// Everything wrong with the sources, one line each.
+/// Returns all violations, one line each.
 fn violations(sources: &[Source]) -> Vec<String> {
     let mut found = Vec::new();
     for source in sources {
@@ -211,7 +211,7 @@ fn violations(sources: &[Source]) -> Vec<String> {
         }
         let stem = Path::new(path).file_stem().unwrap().to_str().unwrap();
         if BANNED_NAMES.contains(&stem) {
-            found.push(format!("{path}: a file is named after what is in it"));
+            found.push(format!("{path}: a file must be named after its content"));
         }
         if source.is_product() {
             check_sizes(source, &mut found);
@@ -236,7 +236,7 @@ fn check_imports(source: &Source, found: &mut Vec<String>) {
     let Some(room) = source.room() else { return };
     let path = &source.path;
     let Some(own) = level(room) else {
-        found.push(format!("{path}: room `{room}` has no level; give it one here and in node/src/lib.rs"));
+        found.push(format!("{path}: module `{room}` has no level; give it one here and in node/src/lib.rs"));
         return;
     };
     for import in imports(source).iter().filter(|import| *import != room) {
@@ -264,13 +264,13 @@ fn check_words(source: &Source, found: &mut Vec<String>) {
 }
 
 #[test]
-fn the_house_is_in_order() {
+fn the_sources_follow_the_conventions() {
     let found = violations(&workspace());
-    assert!(found.is_empty(), "{} violations of the house rules:\n{}", found.len(), found.join("\n"));
+    assert!(found.is_empty(), "{} violations of the conventions:\n{}", found.len(), found.join("\n"));
 }
 
 #[test]
-fn the_table_is_the_one_in_the_library() {
+fn the_level_table_matches_lib_rs() {
     let library = include_str!("../src/lib.rs");
     for (room, level) in LEVELS.iter().filter(|(_, level)| *level < 6) {
         let row = library.lines().find(|line| line.starts_with(&format!("//! | {level} |")));
@@ -286,10 +286,10 @@ fn pure_crates_do_not_depend_on_a_runtime() {
         assert!(!dependencies.contains(name), "dedup must not depend on {name}");
     }
     let ctl = include_str!("../../ctl/Cargo.toml");
-    assert!(!ctl.contains("twinfeed-node") && !ctl.contains("twinfeed-dedup"), "the CLI knows the protocol only");
+    assert!(!ctl.contains("twinfeed-node") && !ctl.contains("twinfeed-dedup"), "the CLI depends only on the protocol");
 }
 
-/// A rule that has never caught anything may be broken: each one must see its seeded violation, and nothing else.
+/// A rule that never fires may be broken, so each must report its seeded violation and nothing else.
 #[test]
 fn each_rule_catches_its_seeded_violation() {
     let long = format!("//! x\nfn long() {{\n{}}}\n", "    work();\n".repeat(FUNCTION_LINES_MAX));
@@ -300,7 +300,7 @@ fn each_rule_catches_its_seeded_violation() {
         ("node/src/feed/a.rs", "//! x\nuse super::super::api;\n", "must not import `api`"),
         ("node/src/attic/a.rs", "//! x\n", "has no level"),
         ("node/src/control/a.rs", "//! x\nuse std::time::Instant;\n", "time is an argument"),
-        ("node/src/worker/a.rs", "//! x\nfn f() { tokio::spawn(g()); }\n", "born in supervise"),
+        ("node/src/worker/a.rs", "//! x\nfn f() { tokio::spawn(g()); }\n", "only in supervise"),
         ("node/src/worker/a.rs", "fn f() {}\n", "starts without"),
         ("ctl/src/utils.rs", "//! x\n", "named after"),
         ("ctl/src/a.rs", &format!("//! x\n{}", "const A: u8 = 1;\n".repeat(FILE_LINES_MAX)), "lines before its tests"),

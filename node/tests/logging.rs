@@ -1,4 +1,4 @@
-//! The log of a whole process, so one test: JSON lines, the panic line, and no Authorization header at any filter.
+//! JSON log lines, the panic line, and no Authorization header at any filter. One test, because logging is process-wide.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
@@ -67,13 +67,13 @@ async fn a_trace_filter_never_prints_the_authorization_header() {
     let lines: Vec<serde_json::Value> = text.lines().map(|line| serde_json::from_str(line).expect(line)).collect();
     let find = |key: &str, value: &str| lines.iter().find(|line| line[key] == value);
     assert_eq!(find("message", "kept").expect("TRACE is on")["text"], "line\nwith \"break\"");
-    let panic = find("event", "panic").expect("a panic is a line");
+    let panic = find("event", "panic").expect("a panic is logged");
     assert_eq!((panic["level"].as_str(), panic["err"].as_str()), (Some("ERROR"), Some("on purpose")));
-    assert_eq!(find("event", "task.ended").expect("the supervisor says so")["outcome"], "panic");
+    assert_eq!(find("event", "task.ended").expect("the supervisor logs it")["outcome"], "panic");
     assert!(logging::init_with("info", Format::Text, log, false).is_err(), "one log per process");
 }
 
-/// A real upgrade request with a secret header; the server just hangs up.
+/// Sends a real upgrade request with a secret header; the server refuses it.
 async fn handshake() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -96,7 +96,7 @@ async fn handshake() {
 }
 
 #[test]
-fn a_filter_that_makes_no_sense_is_named() {
+fn an_invalid_filter_is_named() {
     let error = logging::check_filter("info,twinfeed_node=loud").unwrap_err();
     assert!(error.to_string().contains("info,twinfeed_node=loud"), "{error}");
 }

@@ -1,4 +1,4 @@
-//! The relay over the wire: what ends a session, and who hears why.
+//! The relay over the wire: what ends a session, and which side learns the reason.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
@@ -31,7 +31,7 @@ use twinfeed_proto::internal::{
 };
 use twinfeed_wire::{Dialer, Protection, Whom};
 
-/// Long enough for a loaded machine; no test waits it out unless it fails.
+/// Long enough for a loaded machine. Only a failing test reaches it.
 const PATIENCE: Duration = Duration::from_secs(30);
 const EPOCH: Epoch = Epoch(5);
 
@@ -55,13 +55,13 @@ fn of_stream(kind: Option<Kind>) -> wire::StandbyMessage {
     wire::StandbyMessage { stream: STREAM.0, kind }
 }
 
-/// What a later version sends looks like this to an earlier one: a kind that it does not know is none.
+/// Returns a later version's message as an earlier version decodes it: an unknown kind becomes `None`.
 fn unknown_to_owner() -> wire::StandbyMessage {
     of_stream(None)
 }
 
 #[tokio::test]
-async fn an_owner_ends_a_session_with_a_message_that_it_does_not_know_and_says_so() {
+async fn an_owner_ends_a_session_on_an_unknown_message_and_reports_why() {
     let supervisor = Supervisor::default();
     let registry = Registry::default();
     let (offers, mut offered) = mpsc::channel(1);
@@ -80,15 +80,15 @@ async fn an_owner_ends_a_session_with_a_message_that_it_does_not_know_and_says_s
     let first = session.incoming.recv().await;
     assert!(matches!(first, Some(Of { stream: STREAM, message: StandbyMessage::ReceivedThrough(4) })), "{first:?}");
     out.send(unknown_to_owner()).await.unwrap();
-    let next = tokio::time::timeout(PATIENCE, session.incoming.recv()).await.expect("it hears something");
+    let next = tokio::time::timeout(PATIENCE, session.incoming.recv()).await.expect("the session yields a result");
     assert!(next.is_none(), "nothing is skipped: the writer's session is over");
     drop(session);
-    let ended = tokio::time::timeout(PATIENCE, inbound.message()).await.unwrap().expect_err("it says why");
+    let ended = tokio::time::timeout(PATIENCE, inbound.message()).await.unwrap().expect_err("an error with the reason");
     assert_eq!(ended.code(), Code::Unimplemented);
     assert!(ended.message().contains("a kind that this version does not know"), "{ended:?}");
 }
 
-/// The standby is silent, as on a quiet feed: it must hear of the end nevertheless.
+/// The standby sends nothing, as on a quiet feed, but must still learn that the session has ended.
 #[tokio::test]
 async fn a_session_that_the_owners_writer_ends_is_over_for_a_silent_standby() {
     let supervisor = Supervisor::default();
@@ -128,7 +128,7 @@ impl RelayService for Later {
             for (number, kind) in (1..).zip(kinds) {
                 yield Ok(wire::OwnerMessage { stream: STREAM.0, number, kind });
             }
-            // Until the standby ends it.
+            // Wait until the standby ends the stream.
             while let Ok(Some(_)) = inbound.message().await {}
             gone.map(|gone| gone.send(()));
             std::future::pending::<()>().await;
@@ -163,7 +163,7 @@ async fn standby(supervisor: &Supervisor, owner_address: String, lost: mpsc::Sen
         .await;
         Ok(())
     });
-    // The writer's part: it says hello, and listens.
+    // Acts as the standby's writer: sends `Hello` and then listens.
     spawner.spawn(TaskKind::Writer, "standby", |_| async move {
         while let Some(offer) = offered.recv().await {
             if let Offer::Owner { session, .. } = &offer {
@@ -190,16 +190,16 @@ async fn a_standby_skips_no_message_of_its_owner() {
     let Some(Offer::Owner { mut session, .. }) = sessions.recv().await else { panic!("a session is offered") };
     let first = session.incoming.recv().await;
     assert!(matches!(first, Some(Of { stream: STREAM, message: OwnerMessage::Merge { number: 1, .. } })), "{first:?}");
-    assert!(session.incoming.recv().await.is_none(), "the third must not come, as it would confirm the second");
+    assert!(session.incoming.recv().await.is_none(), "the third must not arrive, as it would confirm the second");
     drop(session);
     assert_eq!(tokio::time::timeout(PATIENCE, lost.recv()).await.unwrap(), Some(1));
-    // Its stream is ended or dropped, whichever the owner meets first.
+    // The owner sees its stream either ended or dropped, whichever happens first.
     let _ = tokio::time::timeout(PATIENCE, gone).await.expect("the owner sees the end");
 }
 
-/// More of them than HTTP/2 servers take by default.
+/// Uses more writers than the default limit of concurrent HTTP/2 streams.
 #[tokio::test]
-async fn writers_share_one_connection_and_one_that_does_not_read_holds_up_no_other() {
+async fn writers_share_one_connection_and_one_that_does_not_read_blocks_no_other() {
     let (supervisor, registry) = (Supervisor::default(), Registry::default());
     let spawner = supervisor.spawner();
     let relay = RelayServer { accepts: Arc::new(|_, _| Ok(())), registry: registry.clone(), spawner: spawner.clone() };
@@ -236,19 +236,19 @@ async fn writers_share_one_connection_and_one_that_does_not_read_holds_up_no_oth
     let [(owner, standby), others @ ..] = &mut ends[..] else { unreachable!() };
     let mut refused = 0;
     for _ in 0..80 {
-        // One alone leaves a rest even of a link's window that is no larger than its own.
+        // Several, because one stalled stream would not exhaust even a connection window no larger than its own.
         for (stalled, _) in &others[..4] {
             refused += usize::from(stalled.outgoing.try_send(large(), large().weight()).is_err());
         }
         owner.outgoing.send(large(), large().weight()).await.unwrap();
         assert!(tokio::time::timeout(PATIENCE, standby.incoming.recv()).await.unwrap().is_some());
     }
-    assert!(refused > 0, "all that lies between its two ends was full");
+    assert!(refused > 0, "all buffers of the stalled sessions were full");
 }
 
-/// All of them would wait if messages were counted.
+/// A bound on the number of messages would let all of them queue.
 #[tokio::test]
-async fn what_waits_for_a_slow_writer_is_bounded_in_bytes() {
+async fn the_queue_of_a_slow_writer_is_bounded_in_bytes() {
     const MESSAGE_BYTES: usize = 1 << 20;
     const MESSAGES: u64 = 24;
     let supervisor = Supervisor::default();
@@ -269,11 +269,11 @@ async fn what_waits_for_a_slow_writer_is_bounded_in_bytes() {
     let mut client = RelayServiceClient::connect(format!("http://{address}")).await.unwrap();
     let _inbound = client.relay(ReceiverStream::new(outbound)).await.unwrap();
     let Some(Offer::Standby { mut session, .. }) = offered.recv().await else { panic!("a session is offered") };
-    // As many as there is room for.
+    // Wait until the queue is full.
     while session.incoming.bytes() + MESSAGE_BYTES + 1024 < WAITING_BYTES_MAX {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    // What more would come is on its way.
+    // Leave time for any further message to arrive.
     tokio::time::sleep(Duration::from_millis(500)).await;
     assert!(session.incoming.bytes() <= WAITING_BYTES_MAX, "{} bytes wait", session.incoming.bytes());
     for expected in 0..MESSAGES {

@@ -1,4 +1,4 @@
-//! Who may call what on the admin listener: every method that its descriptors name, called by everybody there is.
+//! Access control on the admin listener: every method in its descriptors, called by every kind of caller.
 
 use std::{
     collections::BTreeMap,
@@ -36,7 +36,7 @@ use crate::kit::{Node, request, uuid};
 
 pub(crate) const ROOT: &str = "root-secret-of-this-test-0123456789";
 
-/// Messages as they are on the wire.
+/// A codec that passes messages through as raw bytes.
 #[derive(Clone, Copy, Default)]
 struct Raw;
 
@@ -74,14 +74,14 @@ impl Decoder for Raw {
     }
 }
 
-/// A channel from another address of this machine, each time: strangers are counted by theirs.
+/// Connects from a different loopback address for each `number`, because failed logins are counted per address.
 async fn channel(node: SocketAddr, number: u8) -> Channel {
     let from = IpAddr::V4(Ipv4Addr::new(127, 0, 1, number));
     let endpoint = Endpoint::from_shared(format!("http://{node}")).unwrap().local_address(Some(from));
     endpoint.connect().await.unwrap()
 }
 
-/// Calls a method with the text `btc` in its first field, and returns what its answer begins with.
+/// Calls a method with `btc` in the first field of the request, and returns the initial status of the response.
 async fn call(channel: &Channel, path: &str, secret: Option<&str>) -> Result<(), Status> {
     let mut grpc = Grpc::new(channel.clone());
     grpc.ready().await.unwrap();
@@ -93,7 +93,7 @@ async fn call(channel: &Channel, path: &str, secret: Option<&str>) -> Result<(),
     grpc.streaming(request, path.parse().unwrap(), Raw).await.map(drop)
 }
 
-/// All methods that are served, by their descriptors.
+/// Lists all served methods from their descriptors.
 fn methods() -> Vec<String> {
     let sets = [
         twinfeed_proto::DESCRIPTOR_SET,
@@ -113,7 +113,7 @@ fn methods() -> Vec<String> {
     paths
 }
 
-/// What a method should ask for, by its name and not by the table of the node: (role, whether for all connectors).
+/// Returns (role, whether for all connectors) that a method should require. Derived from its name, not the node's table.
 fn needed(path: &str) -> Option<(Role, bool)> {
     let name = path.rsplit('/').next().unwrap();
     let looks = ["Get", "List", "Compare", "Watch", "Stream", "WhoAmI", "ServerReflection"];
@@ -128,7 +128,7 @@ fn needed(path: &str) -> Option<(Role, bool)> {
     }
 }
 
-/// Makes a token through the API, as `wsctl` does, and returns its secret.
+/// Creates a token through the API, as `wsctl` does, and returns its secret.
 pub(crate) async fn make(node: &Node, name: &str, role: Role, connectors: &str, lives: Option<Duration>) -> String {
     let secret = format!("tf_{name}_{}", uuid());
     let create = CreateTokenRequest {
@@ -191,10 +191,10 @@ async fn every_method_lets_in_whom_it_should_and_nobody_else() {
         };
         let needed = needed(&path);
         let unknown = |reason| needed.map(|_| (Code::Unauthenticated, reason));
-        expect("nobody", None, unknown("NO_CREDENTIALS")).await;
-        expect("a stranger", Some("tf_guess"), unknown("TOKEN_UNKNOWN")).await;
-        expect("a revoked one", Some(&revoked), unknown("TOKEN_REVOKED")).await;
-        expect("an expired one", Some(&lived), unknown("TOKEN_EXPIRED")).await;
+        expect("an anonymous caller", None, unknown("NO_CREDENTIALS")).await;
+        expect("an unknown token", Some("tf_guess"), unknown("TOKEN_UNKNOWN")).await;
+        expect("a revoked token", Some(&revoked), unknown("TOKEN_REVOKED")).await;
+        expect("an expired token", Some(&lived), unknown("TOKEN_EXPIRED")).await;
         expect("root", Some(ROOT), None).await;
         let is_about_btc = path.contains("ConnectorService/")
             && !path.ends_with("ListConnectors")
@@ -211,13 +211,13 @@ async fn every_method_lets_in_whom_it_should_and_nobody_else() {
             expect(&format!("role {role} for {connectors:?}"), Some(secret), wanted).await;
         }
     }
-    assert!(surprises.is_empty(), "{} surprises in {calls} calls:\n{}", surprises.len(), surprises.join("\n"));
+    assert!(surprises.is_empty(), "{} unexpected results in {calls} calls:\n{}", surprises.len(), surprises.join("\n"));
     let unlisted = call(&node.channel, "/twinfeed.admin.v1.ConnectorService/Unheard", Some(ROOT)).await.unwrap_err();
     assert_eq!((unlisted.code(), reason(&unlisted).as_str()), (Code::PermissionDenied, "METHOD_UNLISTED"));
 }
 
 #[tokio::test]
-async fn lists_watches_and_events_show_only_what_one_may_see() {
+async fn lists_watches_and_events_show_only_permitted_connectors() {
     let node = protected().await;
     let mut connectors = ConnectorServiceClient::new(node.channel.clone());
     for name in ["btc", "eth-1", "eth-2"] {
@@ -248,7 +248,7 @@ async fn lists_watches_and_events_show_only_what_one_may_see() {
         assert!(event.connector.starts_with("eth-"), "{event:?}");
     }
 
-    // Revoked, its streams end, and the next one is refused.
+    // Revoking the token ends its open streams, and new ones are refused.
     let revoke = RevokeTokenRequest { name: "eth".into(), request_id: uuid() };
     AccessServiceClient::new(node.channel.clone()).revoke_token(with(ROOT, revoke)).await.unwrap();
     let ended = async { while watch.message().await.unwrap().is_some() {} };
@@ -258,7 +258,7 @@ async fn lists_watches_and_events_show_only_what_one_may_see() {
 }
 
 #[tokio::test]
-async fn the_first_token_closes_an_open_cluster_and_the_last_key_cannot_be_thrown_away() {
+async fn the_first_token_enables_authentication_and_the_last_admin_token_cannot_be_revoked() {
     let node = Node::start().await;
     let mut access = AccessServiceClient::new(node.channel.clone());
     let me = access.who_am_i(WhoAmIRequest {}).await.unwrap().into_inner();
@@ -272,7 +272,7 @@ async fn the_first_token_closes_an_open_cluster_and_the_last_key_cannot_be_throw
     };
     let refused = access.create_token(create("reader", "r", Role::Read)).await.unwrap_err();
     assert_eq!((refused.code(), reason(&refused).as_str()), (Code::FailedPrecondition, "FIRST_TOKEN"));
-    // A repeat of the same request is the same token, whatever node has lost the first answer.
+    // Repeating the request yields the same token, so the client can retry after a lost response.
     let first = create("me", "m", Role::Admin);
     access.create_token(first.clone()).await.unwrap();
     access.create_token(with("m", first)).await.unwrap();
@@ -290,7 +290,7 @@ async fn the_first_token_closes_an_open_cluster_and_the_last_key_cannot_be_throw
     assert_eq!(shown, [("me", false, "anybody"), ("other", true, "me")]);
 }
 
-/// One request of HTTP; the whole answer.
+/// Sends one HTTP request and returns the whole response.
 pub(crate) async fn http(node: SocketAddr, method: &str, page: &str, headers: &str, body: &str) -> String {
     let mut stream = TcpStream::connect(node).await.unwrap();
     let kind = if body.is_empty() { "" } else { "content-type: application/json\r\n" };
@@ -304,9 +304,9 @@ pub(crate) async fn http(node: SocketAddr, method: &str, page: &str, headers: &s
     answer
 }
 
-/// Whoever has a role has it on Connect's REST API, too, and no more than that.
+/// A role grants the same permissions on Connect's REST API, and no more.
 #[tokio::test]
-async fn the_rest_api_asks_for_the_same_roles() {
+async fn the_rest_api_requires_the_same_roles() {
     let node = protected().await;
     let reader = make(&node, "reader", Role::Read, "", None).await;
     let worker = make(&node, "worker", Role::Operate, "btc-*", None).await;
@@ -353,7 +353,7 @@ async fn the_rest_api_asks_for_the_same_roles() {
 }
 
 #[tokio::test]
-async fn metrics_are_for_readers_and_probes_for_everybody() {
+async fn metrics_require_the_read_role_and_probes_are_public() {
     let node = protected().await;
     let reader = make(&node, "prometheus", Role::Read, "", None).await;
     let get = async |page: &str, authorization: &str| http(node.http, "GET", page, authorization, "").await;
@@ -369,7 +369,7 @@ async fn metrics_are_for_readers_and_probes_for_everybody() {
 }
 
 #[tokio::test]
-async fn the_trail_says_who_changed_what_and_who_was_not_allowed_to() {
+async fn the_audit_log_records_changes_and_denials_with_the_caller() {
     let node = protected().await;
     let mut connectors = ConnectorServiceClient::new(node.channel.clone());
     let ann = make(&node, "ann", Role::Operate, "", None).await;
@@ -420,5 +420,5 @@ async fn the_trail_says_who_changed_what_and_who_was_not_allowed_to() {
     assert_eq!(line(3), "audit.change ann PauseConnector connector btc: running -> paused: done");
     assert!(line(4).contains("PauseConnector connector none") && line(4).ends_with("does not exist"), "{}", line(4));
     assert!(line(5).starts_with("audit.denied bob PauseConnector"), "{}", line(5));
-    assert!(told.len() < 15, "a flood of denied calls is told in few lines: {}", told.len());
+    assert!(told.len() < 15, "a flood of denied calls is logged in few lines: {}", told.len());
 }

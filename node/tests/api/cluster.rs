@@ -50,7 +50,7 @@ async fn status_and_members_show_the_cluster() {
 }
 
 #[tokio::test]
-async fn the_version_is_raised_once_every_member_speaks_the_next() {
+async fn the_version_is_raised_once_every_member_supports_the_next() {
     let node = Node::start().await;
     let upgrade = async |validate_only| {
         let request = UpgradeClusterRequest { request_id: uuid(), validate_only };
@@ -65,9 +65,9 @@ async fn the_version_is_raised_once_every_member_speaks_the_next() {
     assert!(text.contains("no newer one is spoken by n1"), "{text}");
 }
 
-/// A list that is shorter than what was asked for looks complete: it says what it lacks.
+/// A truncated list would look complete, so it reports what is missing.
 #[tokio::test]
-async fn events_that_are_not_kept_any_more_are_counted() {
+async fn discarded_events_are_counted() {
     let node = Node::start().await;
     let mut api = node.cluster();
     let mut first_of = async |last: i32| {
@@ -81,11 +81,11 @@ async fn events_that_are_not_kept_any_more_are_counted() {
     (2..5_002).for_each(|epoch| node.events.record(gap(epoch, "eth")));
     let said = first_of(1_000).await;
     assert_eq!((said.kind.as_str(), said.attributes["losses"].as_str()), ("events.forgotten", "1001"));
-    assert_eq!(first_of(1).await.epoch, 1, "the only word of a stream outlives those of a noisy one");
+    assert_eq!(first_of(1).await.epoch, 1, "a quiet stream's only event outlives those of a noisy stream");
 }
 
 #[tokio::test]
-async fn events_are_told_from_the_past_and_as_they_happen() {
+async fn past_and_live_events_are_streamed() {
     let node = Node::start().await;
     for (epoch, connector) in [(1, "btc"), (2, "eth"), (3, "btc"), (4, "btc")] {
         node.events.record(event(epoch, connector));
@@ -101,7 +101,7 @@ async fn events_are_told_from_the_past_and_as_they_happen() {
 
     let follow = StreamEventsRequest { last: 1, ..Default::default() };
     let mut stream = api.stream_events(follow).await.unwrap().into_inner();
-    let mut next = async || stream.message().await.unwrap().expect("it goes on").event.unwrap();
+    let mut next = async || stream.message().await.unwrap().expect("the stream continues").event.unwrap();
     let last = next().await;
     assert_eq!((last.epoch, last.attributes["silence_ms"].as_str()), (4, "87"));
     assert_eq!(last.time.unwrap().nanos, 120_000_000);

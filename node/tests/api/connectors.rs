@@ -63,7 +63,7 @@ async fn a_connector_lives_from_create_to_delete() {
 }
 
 #[tokio::test]
-async fn a_connector_that_nobody_can_take_says_so() {
+async fn a_connector_that_no_node_can_run_reports_the_reason() {
     let node = Node::start().await;
     node.create("btc").await;
     node.hear(&[(node.raft.node_id(), false)]);
@@ -74,7 +74,7 @@ async fn a_connector_that_nobody_can_take_says_so() {
 }
 
 #[tokio::test]
-async fn a_repeated_request_has_one_effect_and_the_first_answer() {
+async fn a_repeated_request_has_one_effect_and_returns_the_first_response() {
     let node = Node::start().await;
     let mut api = node.connectors();
     let create = CreateConnectorRequest { request_id: uuid(), ..request("btc") };
@@ -86,12 +86,12 @@ async fn a_repeated_request_has_one_effect_and_the_first_answer() {
 
     let delete = DeleteConnectorRequest { name: "btc".into(), request_id: uuid(), ..Default::default() };
     api.delete_connector(delete.clone()).await.unwrap();
-    api.delete_connector(delete).await.expect("gone already, by this very request");
+    api.delete_connector(delete).await.expect("a repeat of the request that deleted it");
     let bad = CreateConnectorRequest { request_id: "1".into(), ..request("eth") };
     refused(api.create_connector(bad).await, Code::InvalidArgument, "INVALID");
 }
 
-/// The outcome of one command is no answer to another, however harmless both are.
+/// The outcome of one command must not be returned for another, however harmless both are.
 #[tokio::test]
 async fn a_request_id_with_another_command_is_refused_and_nothing_is_done() {
     let node = Node::start().await;
@@ -116,7 +116,7 @@ async fn a_request_id_with_another_command_is_refused_and_nothing_is_done() {
     refused(api.get_connector(get("eth")).await, Code::NotFound, "NOT_FOUND");
 }
 
-/// What is stored has changed since, so the same request makes another command; it is the same request still.
+/// The stored configuration has changed, so the same request yields a different command. It still counts as a repeat.
 #[tokio::test]
 async fn a_repeated_update_is_the_same_whatever_happened_since() {
     let node = Node::start().await;
@@ -138,7 +138,7 @@ async fn a_repeated_update_is_the_same_whatever_happened_since() {
     assert_eq!(again.revision, now.revision, "it changed nothing");
     let another = UpdateConnectorRequest { config: config(&[("twinfeed.commit.interval.ms", "30")]), ..first };
     refused(api.update_connector(another).await, Code::InvalidArgument, "INVALID");
-    // One that creates is the same one when it is repeated and finds what it has made.
+    // A repeated upsert is still a repeat, although the connector that it created now exists.
     let upsert = UpdateConnectorRequest {
         name: "eth".into(),
         config: request("eth").config,
@@ -250,7 +250,7 @@ async fn masks_change_single_keys_and_missing_ones_can_be_allowed() {
 }
 
 #[tokio::test]
-async fn a_change_that_interrupts_the_stream_says_so_before_it_does() {
+async fn a_dry_run_warns_of_a_change_that_interrupts_the_stream() {
     let node = Node::start().await;
     let mut api = node.connectors();
     node.create("btc").await;
@@ -291,7 +291,7 @@ async fn a_change_that_interrupts_the_stream_says_so_before_it_does() {
     node.assign("btc", me, None).await;
     let older = would("kafka.topic", "other").await;
     assert!(older.effect() == Effect::Gap && older.warnings[0].contains("older release"), "{older:?}");
-    // As after an election: the node reports only while the request is under way.
+    // As after an election: the node's first report arrives while the request is in progress.
     node.hear(&[]);
     let reports = async {
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
@@ -359,7 +359,7 @@ async fn keys_that_are_accepted_and_not_used_are_named_at_create() {
 }
 
 #[tokio::test]
-async fn a_reference_that_nobody_resolves_is_refused_with_the_providers_that_exist() {
+async fn an_unresolvable_reference_is_refused_with_the_available_providers() {
     let node = Node::start().await;
     let mut api = node.connectors();
     for (key, value) in [
@@ -382,11 +382,11 @@ async fn a_reference_that_nobody_resolves_is_refused_with_the_providers_that_exi
     let mut literal = request("btc");
     literal.config.insert("websocket.subscription.message".into(), r#"{"filter":"${","b":"$${x}"}"#.into());
     literal.config.insert("producer.override.client.id".into(), "${env:TWINFEED_SECRET_ID}".into());
-    api.create_connector(literal).await.expect("no reference, and one that exists");
+    api.create_connector(literal).await.expect("literal text and a valid reference");
 }
 
 #[tokio::test]
-async fn messages_of_a_feed_must_fit_what_the_nodes_exchange_unless_it_has_one_subscription() {
+async fn feed_messages_must_fit_the_internal_limit_unless_redundancy_is_single() {
     let limits = Limits { relayed_bytes_max: 4 << 20, ..Limits::default() };
     let node = Node::start_with(limits).await;
     let mut api = node.connectors();
@@ -453,7 +453,7 @@ async fn pages_cover_every_connector_once() {
     refused(api.list_connectors(foreign).await, Code::InvalidArgument, "INVALID");
 }
 
-/// Connector `btc`, owned by this node with n2 as standby, both up, under which epoch.
+/// Sets up connector `btc`, owned by this node with n2 as standby, both up. Returns the node, its id and the epoch.
 async fn pair() -> (Node, NodeId, Epoch) {
     let node = Node::start().await;
     let me = node.raft.node_id();
@@ -503,7 +503,7 @@ async fn the_state_is_what_the_nodes_report() {
     let mut old = owner;
     old.epoch.0 -= 1;
     node.report(me, "btc", old);
-    assert_eq!(status().await.state(), ConnectorState::Starting, "a report on an old epoch says nothing on this one");
+    assert_eq!(status().await.state(), ConnectorState::Starting, "a report for an old epoch is ignored");
 
     node.hear(&[(me, false), (2, true)]);
     assert_eq!(status().await.message, "owner n1 does not answer; n2 takes over");
@@ -521,10 +521,10 @@ async fn a_restart_interrupts_nothing_unless_it_is_forced() {
     };
     node.report(me, "btc", healthy(Role::Owner, epoch));
     node.report(2, "btc", healthy(Role::Standby, epoch));
-    assert_eq!(epoch_after(false).await, epoch.0, "both are redundant: one after the other");
+    assert_eq!(epoch_after(false).await, epoch.0, "both are redundant: a rolling restart");
     let forced = epoch_after(true).await;
     assert!(forced > epoch.0);
-    assert_eq!(epoch_after(false).await, forced, "it starts, and holds nothing yet");
+    assert_eq!(epoch_after(false).await, forced, "the stream is starting and holds nothing yet");
 
     node.hear(&[(me, false), (2, true)]);
     let request = RestartConnectorRequest { name: "btc".into(), request_id: uuid(), force: false };
@@ -537,13 +537,13 @@ async fn a_restart_interrupts_nothing_unless_it_is_forced() {
 }
 
 #[tokio::test]
-async fn a_watch_tells_every_change_once() {
+async fn a_watch_reports_every_change_once() {
     let node = Node::start().await;
     let me = node.raft.node_id();
     node.create("btc").await;
     let mut watch = node.connectors().watch_connectors(WatchConnectorsRequest {}).await.unwrap().into_inner();
     let mut next = async || {
-        let change = watch.message().await.unwrap().expect("it goes on");
+        let change = watch.message().await.unwrap().expect("the watch continues");
         (change.kind(), change.connector.map(|connector| connector.name).unwrap_or_default())
     };
     assert_eq!(next().await, (Kind::Added, "btc".to_owned()));
@@ -562,5 +562,5 @@ async fn a_watch_tells_every_change_once() {
     node.report(me, "btc", busy);
     let delete = DeleteConnectorRequest { name: "eth".into(), ..Default::default() };
     node.connectors().delete_connector(delete).await.unwrap();
-    assert_eq!(next().await, (Kind::Deleted, "eth".to_owned()), "counters alone are no change");
+    assert_eq!(next().await, (Kind::Deleted, "eth".to_owned()), "a change of counters is not reported");
 }

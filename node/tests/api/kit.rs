@@ -1,4 +1,4 @@
-//! One node: Raft in a temporary directory, the admin API on a free port, and a view that the test writes.
+//! A one-node fixture: Raft in a temporary directory, the admin API on a free port, and a view that the test sets.
 
 use std::{
     collections::HashMap,
@@ -38,10 +38,10 @@ use twinfeed_proto::admin::{
 };
 use twinfeed_wire::Listener;
 
-/// A process has one log.
+/// Logging can be initialised only once per process.
 static LEVELS: LazyLock<Levels> =
     LazyLock::new(|| logging::init_with("warn", Format::Text, std::io::sink, false).expect("the first log"));
-/// Long enough for a loaded machine; no test waits it out unless it fails.
+/// Long enough for a loaded machine. Only a failing test reaches it.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Node {
@@ -51,7 +51,7 @@ pub(crate) struct Node {
     pub(crate) taps: Taps,
     pub(crate) channel: Channel,
     pub(crate) address: SocketAddr,
-    /// Metrics, for those who may read, and probes.
+    /// Metrics, which require the read role, and probes.
     pub(crate) http: SocketAddr,
     /// Kafka Connect's REST API.
     pub(crate) connect: SocketAddr,
@@ -68,7 +68,7 @@ impl Node {
         Self::start_behind(Gate::default(), limits).await
     }
 
-    /// A node that knows callers by these keys.
+    /// Starts a node that authenticates callers with the keys in `gate`.
     pub(crate) async fn start_behind(gate: Gate, limits: Limits) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -116,7 +116,7 @@ impl Node {
             let mut state = raft.state();
             state.wait_for(|state| state.node_named("n1").is_some()).await.unwrap();
         };
-        tokio::time::timeout(PATIENCE, joined).await.expect("a node alone founds its cluster");
+        tokio::time::timeout(PATIENCE, joined).await.expect("a single node bootstraps its cluster");
         let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
         let node =
             Self { raft, view, events, taps, channel, address, http, connect, supervisor, _directory: directory };
@@ -124,7 +124,7 @@ impl Node {
         node
     }
 
-    /// Ends the tasks in their order.
+    /// Stops the tasks in shutdown order.
     pub(crate) async fn stop(self, grace: Duration) -> StopReport {
         self.supervisor.stop(grace).await
     }
@@ -147,7 +147,7 @@ impl Node {
         self.command(Command::PutNode { node }).await;
     }
 
-    /// Decides as the coordinator would, and returns the writer's epoch.
+    /// Assigns a writer as the coordinator would, and returns its epoch.
     pub(crate) async fn assign(&self, writer: &str, owner: NodeId, standby: Option<NodeId>) -> Epoch {
         let id = WriterId(writer.into());
         let now = self.raft.state().borrow().writers()[&id].assignment.clone();
@@ -190,7 +190,7 @@ impl Node {
     }
 }
 
-/// A report of an owner or standby for whom all is well.
+/// Returns the report of a healthy owner or standby.
 pub(crate) fn healthy(role: Role, epoch: Epoch) -> WriterReport {
     WriterReport {
         role,
@@ -208,7 +208,7 @@ pub(crate) fn config(pairs: &[(&str, &str)]) -> HashMap<String, String> {
     pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
 }
 
-/// A valid creation.
+/// Returns a valid create request.
 pub(crate) fn request(name: &str) -> CreateConnectorRequest {
     CreateConnectorRequest {
         name: name.into(),

@@ -1,4 +1,4 @@
-//! What any gRPC tool finds on the admin port: health, reflection, and a prompt end.
+//! Standard gRPC behaviour of the admin port: health, reflection and prompt shutdown.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ async fn health_follows_the_leader() {
             }
             panic!("{service}: the watch ended");
         };
-        tokio::time::timeout(Duration::from_secs(30), serving).await.expect("a node alone leads");
+        tokio::time::timeout(Duration::from_secs(30), serving).await.expect("a single node becomes leader");
     }
 }
 
@@ -52,7 +52,7 @@ async fn reflection_v1_lists_services_and_knows_error_details() {
     names.sort_unstable();
     let admin = ["AccessService", "ClusterService", "ConnectorService"].map(|name| format!("twinfeed.admin.v1.{name}"));
     let served: Vec<&str> = ["grpc.health.v1.Health"].into_iter().chain(admin.iter().map(String::as_str)).collect();
-    assert_eq!(names, served, "what is served here, and nothing of the internal protocol");
+    assert_eq!(names, served, "the public services, without the internal protocol");
     for _ in 0..2 {
         let answer = answers.next().await.unwrap().unwrap().message_response;
         assert!(matches!(answer, Some(MessageResponse::FileDescriptorResponse(_))), "{answer:?}");
@@ -90,7 +90,7 @@ async fn a_request_beyond_the_limit_is_refused_and_one_below_it_is_read() {
 }
 
 #[tokio::test]
-async fn an_open_stream_does_not_hold_up_the_end() {
+async fn an_open_stream_does_not_delay_shutdown() {
     let node = Node::start().await;
     let follow = StreamEventsRequest::default();
     let mut stream = node.cluster().stream_events(follow).await.unwrap().into_inner();

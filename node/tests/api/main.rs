@@ -1,5 +1,5 @@
-//! The admin API over real gRPC against a real single-node Raft: what clients may rely on. The view of the nodes, which
-//! the leader's coordinator publishes in a cluster, is set by the tests.
+//! The admin API's contract with clients, over real gRPC against a real single-node Raft. The tests set the view of the
+//! nodes, which the leader's coordinator publishes in a real cluster.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 

@@ -1,4 +1,4 @@
-//! Failover, drain and removal: refusals that spare a wait, waits that end with the fact, and deadlines that tell.
+//! Failover, drain and removal: immediate refusals, waiting for completion, and what an exceeded deadline reports.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -47,7 +47,7 @@ async fn a_failover_answers_when_the_new_owner_delivers() {
         let mut opening = healthy(Role::Owner, epoch);
         opening.delivering = false;
         node.report(OTHER, "btc", opening);
-        // A whole round trip: time enough for an answer that comes too early.
+        // A full round trip leaves time for a premature response to arrive.
         other.get_connector(GetConnectorRequest { name: "btc".into() }).await.unwrap();
         epoch
     };
@@ -64,13 +64,13 @@ async fn a_failover_answers_when_the_new_owner_delivers() {
 }
 
 #[tokio::test]
-async fn a_failover_that_does_not_happen_in_time_is_taken_back() {
+async fn a_failover_that_times_out_is_cancelled() {
     let node = pair().await;
     let mut request = Request::new(failover("n2"));
     request.set_timeout(Duration::from_secs(2));
     refused(node.connectors().failover_connector(request).await, Code::DeadlineExceeded, "NOT_FINISHED");
     let state = node.raft.read().await.unwrap();
-    assert!(state.writers().values().all(|writer| writer.wanted_owner.is_none()), "it must not happen by surprise");
+    assert!(state.writers().values().all(|writer| writer.wanted_owner.is_none()), "the failover must not happen later");
 }
 
 #[tokio::test]
@@ -133,7 +133,7 @@ async fn a_drain_answers_when_the_node_is_empty() {
 }
 
 #[tokio::test]
-async fn an_overdue_drain_names_what_is_left_and_goes_on() {
+async fn an_overdue_drain_names_what_is_left_and_continues() {
     let node = pair().await;
     let mut request = Request::new(DrainNodeRequest { node: "n2".into(), request_id: String::new() });
     request.set_timeout(Duration::from_secs(2));

@@ -1,4 +1,4 @@
-//! The status page as a browser gets it: its files, what it asks for, and who may.
+//! The status page from a browser's side: its files, its API calls and their permissions.
 
 use serde_json::Value;
 use twinfeed_node::model::report::{Role as Place, WriterReport};
@@ -12,7 +12,7 @@ use crate::{
 const POLICY: &str =
     "content-security-policy: default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// Asks as a script of the page does.
+/// Sends a request as the page's script does.
 async fn ask(node: &Node, method: &str, path: &str, secret: &str) -> (u16, Value) {
     let headers = format!("authorization: Bearer {secret}\r\nsec-fetch-site: same-origin\r\n");
     let answer = http(node.connect, method, path, &headers, "").await;
@@ -30,9 +30,9 @@ async fn shown(node: &Node, query: &str) -> (Vec<String>, Value) {
 }
 
 #[tokio::test]
-async fn files_are_for_everybody_and_nothing_else_is_there() {
+async fn static_files_are_public_and_other_paths_are_not_found() {
     let node = protected().await;
-    // A link in somebody's wiki leads here; what the page shows it asks for itself.
+    // A link from another site must open the page. The page fetches its data in separate requests.
     let from_elsewhere = "sec-fetch-site: cross-site\r\n";
     let get = async |path: &str| http(node.connect, "GET", path, from_elsewhere, "").await;
     let page = get("/ui/").await;
@@ -53,7 +53,7 @@ async fn files_are_for_everybody_and_nothing_else_is_there() {
 }
 
 #[tokio::test]
-async fn each_role_may_do_what_the_admin_api_lets_it_do() {
+async fn each_role_has_the_same_permissions_as_in_the_admin_api() {
     let node = protected().await;
     for name in ["btc", "eth"] {
         node.connectors().create_connector(with_root(request(name))).await.unwrap();
@@ -72,7 +72,7 @@ async fn each_role_may_do_what_the_admin_api_lets_it_do() {
         (&reader, "POST", "/ui/api/status", 405),
         (&of_eth, "GET", "/ui/api/streams/btc", 403),
         (&of_eth, "POST", "/ui/api/streams/btc/failover", 403),
-        // Nobody owns it: the admin API refuses.
+        // The stream has no owner, so the admin API refuses.
         (&of_eth, "POST", "/ui/api/streams/eth/failover", 409),
         (&of_eth, "POST", "/ui/api/nodes/n1/undrain", 403),
         (ROOT, "POST", "/ui/api/nodes/n1/undrain", 200),
@@ -95,12 +95,12 @@ fn with_root<T>(message: T) -> tonic::Request<T> {
 }
 
 #[tokio::test]
-async fn pages_of_others_are_refused() {
+async fn requests_from_other_origins_are_refused() {
     let node = Node::start().await;
     for headers in
         ["origin: https://evil.example\r\n", "sec-fetch-site: cross-site\r\n", "sec-fetch-site: same-origin\r\n"]
     {
-        // The last one comes by a name, which could have been anybody's a moment ago.
+        // The last case is same-origin but uses a host name, which DNS rebinding could have pointed here.
         for (method, path) in [("GET", "/ui/api/status"), ("POST", "/ui/api/nodes/n1/drain")] {
             let answer = http(node.connect, method, path, headers, "").await;
             assert!(answer.starts_with("HTTP/1.1 403 "), "{headers} {method} {path}: {answer}");
@@ -109,7 +109,7 @@ async fn pages_of_others_are_refused() {
 }
 
 #[tokio::test]
-async fn secrets_are_as_hidden_as_everywhere() {
+async fn secrets_are_redacted() {
     let node = protected().await;
     let mut secretive = request("btc");
     secretive.config.insert("websocket.auth.token".into(), "CANARY".into());
@@ -145,7 +145,7 @@ async fn a_thousand_streams_are_searched_sorted_and_paged() {
     assert!(first.to_string().len() < 100_000, "{} bytes", first.to_string().len());
     let (names, _) = shown(&node, "sort=name&page=1").await;
     assert_eq!(names[0], "feed-050");
-    // Who is beyond the last page sees the last one.
+    // A page number beyond the end returns the last page.
     let (names, last) = shown(&node, "sort=name&page=99&reverse=true").await;
     assert_eq!((names[49].as_str(), &last["page"]), ("feed-000", &Value::from(19)));
     let (names, _) = shown(&node, "sort=rate").await;

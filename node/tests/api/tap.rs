@@ -1,4 +1,4 @@
-//! Listening in on what a node reads.
+//! Tapping the messages that a node reads.
 
 use bytes::Bytes;
 use tonic::Code;
@@ -28,9 +28,9 @@ async fn a_tap_shows_what_a_node_reads_for_as_long_as_it_does() {
     let answer = shown.message().await.unwrap().unwrap();
     let [first, second] = answer.messages.as_slice() else { panic!("{answer:?}") };
     assert_eq!((first.payload.as_slice(), first.receive_time.unwrap().nanos), (&b"a"[..], 7));
-    assert_eq!((second.payload.len(), second.bytes), (64 * 1024, 100_000), "its beginning and its length");
+    assert_eq!((second.payload.len(), second.bytes), (64 * 1024, 100_000), "a prefix and the full length");
 
-    // More than one answer may hold.
+    // More than fits in one response.
     let many: Vec<Frame> = (0..100).map(|_| frame(vec![b'x'; 60_000])).collect();
     node.taps.show("btc", &many, false);
     let mut received = 0;
@@ -41,7 +41,7 @@ async fn a_tap_shows_what_a_node_reads_for_as_long_as_it_does() {
     }
 
     node.assign("btc", 2, None).await;
-    assert_eq!(shown.message().await.unwrap(), None, "it ends with the reading");
+    assert_eq!(shown.message().await.unwrap(), None, "the tap ends when the node stops reading");
     let elsewhere = api.tap_connector(tap()).await.expect_err("read elsewhere");
     assert_eq!(elsewhere.message(), "n1 does not read btc; n2 does");
 }

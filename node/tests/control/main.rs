@@ -1,4 +1,4 @@
-//! Decisions of the control plane without sockets: the state that Raft replicates, who carries what, and a thousand nodes in a storm.
+//! Control plane decisions without sockets: the replicated state, placement, and failure storms on a thousand nodes.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 

@@ -1,4 +1,4 @@
-//! Placement and balance as properties over any facts, and one test per rule of the design.
+//! Property tests of placement and balancing over arbitrary facts, and one test per design rule.
 
 use proptest::{collection::vec, option, prelude::*};
 use twinfeed_node::{
@@ -40,7 +40,7 @@ fn writer() -> impl Strategy<Value = WriterFacts> {
                 id: WriterId(String::new()),
                 running,
                 redundancy: if dual { Redundancy::Dual } else { Redundancy::Single },
-                // A wish that has come true is cleared.
+                // A requested owner is cleared once it has become the owner.
                 wanted_owner: wanted_owner.filter(|wanted| assignment.as_ref().is_none_or(|a| a.owner != *wanted)),
                 assignment,
                 redundant,
@@ -68,7 +68,7 @@ fn writers() -> impl Strategy<Value = Vec<WriterFacts>> {
     })
 }
 
-/// The facts after the answer took effect: what was reported of an owner or a standby speaks of these only.
+/// Returns the facts after `placements` are applied. Reports of an owner or standby count only while it keeps the role.
 fn in_effect(writers: &[WriterFacts], placements: &[Placement]) -> Vec<WriterFacts> {
     let zip = writers.iter().zip(placements);
     zip.map(|(writer, placement)| {
@@ -90,7 +90,7 @@ fn in_effect(writers: &[WriterFacts], placements: &[Placement]) -> Vec<WriterFac
             owner_delivers: writer.owner_delivers.filter(|_| same_owner),
             redundant: writer.redundant && same,
             standby_holds: writer.standby_holds.filter(|_| same),
-            // A standby that speaks for the first time under another owner, or as another one, holds what it held.
+            // The second standby's report is dropped when the owner or the standby changes.
             reserve_holds: writer.reserve_holds.filter(|_| same),
             owner_forgot: writer.owner_forgot && same_owner,
             standby_ready: writer.standby_ready && same,
@@ -100,7 +100,7 @@ fn in_effect(writers: &[WriterFacts], placements: &[Placement]) -> Vec<WriterFac
     .collect()
 }
 
-/// The same with a third node, which says something of itself or not.
+/// Generates writers with triple redundancy, whose second standby may or may not have reported.
 fn reserved() -> impl Strategy<Value = Vec<WriterFacts>> {
     let said = (1..6u64, option::of(any::<bool>()), prop::bool::weighted(0.2));
     (writers(), vec(said, 8)).prop_map(|(mut writers, said)| {
@@ -153,24 +153,24 @@ proptest! {
                     Some(_) => owner_may_be_back && writer.standby_holds != Some(true),
                     None => owner_may_be_back,
                 };
-                prop_assert!(!waits || worth_it, "left with an owner that is away though a node is free");
+                prop_assert!(!waits || worth_it, "kept an absent owner although a node is free");
             }
             if let Some(before) = before.filter(|a| liveness(a.owner) == Liveness::Silent && a.owner != owner) {
-                prop_assert_eq!((before.standby, writer.standby_holds), (Some(owner), Some(true)), "it may be back");
+                prop_assert_eq!((before.standby, writer.standby_holds), (Some(owner), Some(true)), "it may return");
             }
             if writer.redundancy == Redundancy::Dual && nodes.iter().any(|n| takes_work(n.id) && n.id != owner) {
                 prop_assert!(placement.standby.is_some(), "no standby though a second node is free");
             }
             if let Some(before) = before.filter(|a| liveness(a.owner) == Liveness::Up && a.owner != owner) {
-                prop_assert_eq!(before.standby, Some(owner), "a living owner gives way to its standby only");
+                prop_assert_eq!(before.standby, Some(owner), "a live owner hands over only to its standby");
                 prop_assert!(writer.redundant || writer.owner_delivers == Some(false), "moved by force");
             }
         }
     }
 
     #[test]
-    fn a_reserve_settles_and_has_no_other_role(nodes in nodes(), mut writers in reserved()) {
-        // Who takes over, who stands by then, and who is the next reserve.
+    fn a_second_standby_settles_and_has_no_other_role(nodes in nodes(), mut writers in reserved()) {
+        // Enough rounds to choose a new owner, a new standby and a new second standby.
         for _ in 0..4 {
             writers = in_effect(&writers, &solve(&nodes, &writers));
             fill(&nodes, &mut writers);
@@ -198,9 +198,9 @@ proptest! {
     }
 
     #[test]
-    fn balance_touches_only_what_is_free_to_move_and_placement_lets_it_be(nodes in nodes(), mut writers in writers()) {
+    fn balancing_moves_only_movable_writers_and_placement_does_not_undo_it(nodes in nodes(), mut writers in writers()) {
         let free: Vec<bool> = writers.iter().map(|writer| writer.harmless).collect();
-        // As long as a planned move takes.
+        // As many rounds as a planned move takes.
         for _ in 0..3 {
             writers = in_effect(&writers, &solve(&nodes, &writers));
             writers.iter_mut().zip(&free).filter(|(_, free)| **free).for_each(|(writer, _)| make_well(writer));
@@ -234,7 +234,7 @@ fn make_well(writer: &mut WriterFacts) {
     (writer.owner_delivers, writer.standby_holds) = (Some(true), Some(true));
 }
 
-/// Writers on some of eight nodes, in any way that restarts may leave.
+/// Generates writers on up to eight nodes, in any distribution that restarts may leave.
 fn uneven() -> impl Strategy<Value = (Vec<NodeFacts>, Vec<WriterFacts>)> {
     (2..9u64, any::<bool>(), any::<bool>()).prop_flat_map(|(nodes, zones, leads)| {
         let zone = move |id: u64| if zones { ["a", "b", "c"][id as usize % 3] } else { "" };
@@ -253,14 +253,14 @@ fn uneven() -> impl Strategy<Value = (Vec<NodeFacts>, Vec<WriterFacts>)> {
     })
 }
 
-/// Steps until nothing is left to do, and who owns how many then, and has how many roles.
+/// Balances until no step is left. Returns the number of steps, and each node's counts of owned writers and of roles.
 fn evened_out(nodes: &[NodeFacts], writers: &mut [WriterFacts]) -> (usize, Vec<usize>, Vec<usize>) {
     let mut steps = 0;
     while let Some(step) = even_out(nodes, writers) {
         let now = writers.iter_mut().find(|w| w.id == step.writer).and_then(|w| w.assignment.as_mut()).unwrap();
         (now.owner, now.standby) = (step.owner.unwrap(), step.standby);
         steps += 1;
-        assert!(steps < 1_000, "no end");
+        assert!(steps < 1_000, "balancing does not terminate");
     }
     let roles = |is_one: fn(&Assignment, u64) -> bool| {
         let of = |node: &NodeFacts| {
@@ -323,7 +323,7 @@ fn new_writers_spread_over_zones_first_and_then_evenly() {
 }
 
 #[test]
-fn a_dead_owner_gives_way_to_its_standby_even_while_damped() {
+fn a_dead_owner_is_replaced_by_its_standby_even_while_damped() {
     let mut nodes = [node(1, ""), node(2, ""), node(3, "")];
     nodes[0].liveness = Liveness::Dead;
     assert_eq!(place(&nodes, WriterFacts { hold: true, ..on(1, Some(2)) }), (Some(2), Some(3)));
@@ -334,22 +334,30 @@ fn a_dead_owner_gives_way_to_its_standby_even_while_damped() {
 }
 
 #[test]
-fn a_silent_owner_gives_way_only_to_a_standby_that_holds_everything() {
+fn a_silent_owner_is_replaced_only_by_a_standby_that_holds_everything() {
     let mut nodes = [node(1, ""), node(2, ""), node(3, "")];
     nodes[0].liveness = Liveness::Silent;
     let holds = |standby_holds| WriterFacts { standby_holds, ..on(1, Some(2)) };
     assert_eq!(place(&nodes, holds(Some(true))), (Some(2), Some(3)));
-    assert_eq!(place(&nodes, holds(Some(false))), (Some(1), Some(2)), "the owner may be back with what it alone holds");
-    assert_eq!(place(&nodes, holds(None)), (Some(1), Some(2)), "the standby will say in a moment");
-    assert_eq!(place(&nodes, on(1, None)), (Some(1), Some(2)), "somebody reads, in case that it stays away");
+    assert_eq!(
+        place(&nodes, holds(Some(false))),
+        (Some(1), Some(2)),
+        "the owner may return with data that only it holds"
+    );
+    assert_eq!(place(&nodes, holds(None)), (Some(1), Some(2)), "the standby is about to report");
+    assert_eq!(
+        place(&nodes, on(1, None)),
+        (Some(1), Some(2)),
+        "a standby subscribes in case the owner does not return"
+    );
     let single = |standby| WriterFacts { redundancy: Redundancy::Single, ..on(1, standby) };
-    assert_eq!(place(&nodes, single(None)), (Some(1), None), "two readers were not asked for");
+    assert_eq!(place(&nodes, single(None)), (Some(1), None), "a second subscription was not requested");
     nodes[0].liveness = Liveness::Dead;
-    assert_eq!(place(&nodes, holds(Some(false))), (Some(2), Some(3)), "better than nobody");
+    assert_eq!(place(&nodes, holds(Some(false))), (Some(2), Some(3)), "better than no owner");
 }
 
 #[test]
-fn a_silent_standby_keeps_its_place_until_it_is_dead() {
+fn a_silent_standby_keeps_its_role_until_it_is_dead() {
     let mut nodes = [node(1, ""), node(2, ""), node(3, "")];
     nodes[1].liveness = Liveness::Silent;
     assert_eq!(place(&nodes, on(1, Some(2))), (Some(1), Some(2)));
@@ -359,11 +367,11 @@ fn a_silent_standby_keeps_its_place_until_it_is_dead() {
     nodes[1].liveness = Liveness::Dead;
     assert_eq!(place(&nodes, on(1, Some(2))), (Some(1), Some(3)));
     nodes[1] = NodeFacts { draining: true, liveness: Liveness::Silent, ..node(2, "") };
-    assert_eq!(place(&nodes, on(1, Some(2))), (Some(1), Some(3)), "it was to be emptied anyway");
+    assert_eq!(place(&nodes, on(1, Some(2))), (Some(1), Some(3)), "it was draining anyway");
 }
 
 #[test]
-fn an_owner_that_cannot_deliver_gives_way_unless_damped() {
+fn an_owner_that_cannot_deliver_is_replaced_unless_damped() {
     let nodes = [node(1, ""), node(2, ""), node(3, "")];
     let stuck = WriterFacts { owner_delivers: Some(false), ..on(1, Some(2)) };
     assert_eq!(place(&nodes, stuck.clone()), (Some(2), Some(3)));
@@ -385,7 +393,7 @@ fn a_drained_owner_moves_only_once_its_target_is_redundant() {
 }
 
 #[test]
-fn a_drained_standby_is_replaced_or_given_up() {
+fn a_drained_standby_is_replaced_or_dropped() {
     let mut nodes = [node(1, ""), node(2, ""), node(3, "")];
     nodes[1].draining = true;
     assert_eq!(place(&nodes, on(1, Some(2))), (Some(1), Some(3)));
@@ -393,7 +401,7 @@ fn a_drained_standby_is_replaced_or_given_up() {
 }
 
 #[test]
-fn the_wanted_owner_stands_by_first_and_then_takes_over() {
+fn a_requested_owner_becomes_standby_first_and_then_takes_over() {
     let nodes = [node(1, ""), node(2, ""), node(3, "")];
     let wanted = |standby, redundant| WriterFacts { wanted_owner: Some(3), redundant, ..on(1, Some(standby)) };
     assert_eq!(place(&nodes, wanted(2, true)), (Some(1), Some(3)));
@@ -402,12 +410,12 @@ fn the_wanted_owner_stands_by_first_and_then_takes_over() {
 }
 
 #[test]
-fn a_stopped_writer_is_given_up() {
+fn a_stopped_writer_is_unassigned() {
     assert_eq!(place(&[node(1, ""), node(2, "")], WriterFacts { running: false, ..on(1, Some(2)) }), (None, None));
 }
 
 #[test]
-fn a_leader_owns_last_among_equals() {
+fn the_leader_is_the_last_choice_of_owner_among_equals() {
     let nodes = [NodeFacts { leads: true, ..node(1, "") }, node(2, ""), node(3, "")];
     let unassigned = |n: u64| WriterFacts { id: WriterId(n.to_string()), assignment: None, ..on(1, None) };
     let owners: Vec<_> =
@@ -415,7 +423,7 @@ fn a_leader_owns_last_among_equals() {
     assert_eq!(owners, [Some(2), Some(3), Some(1)]);
 }
 
-/// What balance moves next, of writers that are all well: owner and standby, before and after.
+/// Returns the next balancing move among healthy writers: (owner, standby) before and after.
 fn step(nodes: &[NodeFacts], roles: &[(u64, u64)], change: impl Fn(&mut WriterFacts)) -> Option<[(u64, u64); 2]> {
     let writer = |(i, (owner, standby)): (usize, &(u64, u64))| {
         let mut writer = WriterFacts { id: WriterId(i.to_string()), harmless: true, ..on(*owner, Some(*standby)) };
@@ -429,10 +437,10 @@ fn step(nodes: &[NodeFacts], roles: &[(u64, u64)], change: impl Fn(&mut WriterFa
 }
 
 #[test]
-fn owner_and_standby_change_places_where_that_leaves_less_of_a_difference() {
+fn owner_and_standby_swap_if_that_improves_the_balance() {
     let mut nodes = [node(1, ""), node(2, "")];
     assert_eq!(step(&nodes, &[(1, 2), (1, 2)], |_| {}), Some([(1, 2), (2, 1)]));
-    assert_eq!(step(&nodes, &[(1, 2), (1, 2), (2, 1)], |_| {}), None, "it would be as uneven, the other way round");
+    assert_eq!(step(&nodes, &[(1, 2), (1, 2), (2, 1)], |_| {}), None, "a swap would only reverse the imbalance");
     nodes[0].leads = true;
     assert_eq!(
         step(&nodes, &[(1, 2), (1, 2), (2, 1)], |_| {}),
@@ -443,16 +451,16 @@ fn owner_and_standby_change_places_where_that_leaves_less_of_a_difference() {
 }
 
 #[test]
-fn a_node_that_idles_stands_by_first_and_in_another_zone_if_it_can() {
+fn an_idle_node_becomes_a_standby_first_and_in_another_zone_if_possible() {
     let nodes = [node(1, ""), node(2, ""), node(3, "")];
     assert_eq!(step(&nodes, &[(1, 2), (1, 2)], |_| {}), Some([(1, 2), (1, 3)]));
     let nodes = [node(1, "a"), node(2, "b"), node(3, "a")];
-    assert_eq!(step(&nodes, &[(1, 2), (2, 1), (1, 2)], |_| {}), Some([(2, 1), (2, 3)]), "1 and 3 would die together");
-    assert_eq!(step(&nodes, &[(1, 3)], |_| {}), Some([(1, 3), (1, 2)]), "as a zone that was away leaves it");
+    assert_eq!(step(&nodes, &[(1, 2), (2, 1), (1, 2)], |_| {}), Some([(2, 1), (2, 3)]), "1 and 3 share a zone");
+    assert_eq!(step(&nodes, &[(1, 3)], |_| {}), Some([(1, 3), (1, 2)]), "the state after a zone outage");
 }
 
 #[test]
-fn balance_leaves_alone_what_an_operator_has_placed_and_what_would_notice() {
+fn balancing_skips_manual_placements_and_disruptive_moves() {
     let nodes = [node(1, ""), node(2, "")];
     let moves = |change: fn(&mut WriterFacts)| step(&nodes, &[(1, 2); 4], change).is_some();
     assert!(moves(|_| {}));
@@ -462,7 +470,7 @@ fn balance_leaves_alone_what_an_operator_has_placed_and_what_would_notice() {
     assert!(!moves(|writer| writer.hold = true));
 }
 
-/// Node 1 owns, node 2 stands by, node 3 in reserve.
+/// Node 1 is the owner, node 2 the standby and node 3 the second standby.
 fn with_reserve(standby_holds: Option<bool>, reserve_holds: Option<bool>) -> WriterFacts {
     let mut writer = WriterFacts { standby_holds, reserve_holds, redundancy: Redundancy::Triple, ..on(1, Some(2)) };
     writer.assignment.as_mut().unwrap().reserve = Some(3);
@@ -470,13 +478,17 @@ fn with_reserve(standby_holds: Option<bool>, reserve_holds: Option<bool>) -> Wri
 }
 
 #[test]
-fn whoever_holds_everything_takes_over_and_the_third_node_is_next() {
+fn the_node_that_holds_everything_takes_over_and_the_other_becomes_standby() {
     let mut nodes = [node(1, ""), node(2, ""), node(3, ""), node(4, ""), node(5, "")];
     nodes[0].liveness = Liveness::Dead;
     assert_eq!(place(&nodes, with_reserve(Some(true), Some(true))), (Some(2), Some(3)));
-    assert_eq!(place(&nodes, with_reserve(Some(false), Some(true))), (Some(3), Some(2)), "the standby has begun anew");
-    assert_eq!(place(&nodes, with_reserve(Some(false), None)), (Some(1), Some(2)), "the third node has yet to speak");
-    assert_eq!(place(&nodes, with_reserve(None, Some(true))), (Some(1), Some(2)), "the standby has yet to speak");
+    assert_eq!(place(&nodes, with_reserve(Some(false), Some(true))), (Some(3), Some(2)), "the standby has restarted");
+    assert_eq!(
+        place(&nodes, with_reserve(Some(false), None)),
+        (Some(1), Some(2)),
+        "the second standby has not reported yet"
+    );
+    assert_eq!(place(&nodes, with_reserve(None, Some(true))), (Some(1), Some(2)), "the standby has not reported yet");
     nodes[1].liveness = Liveness::Dead;
     assert_eq!(place(&nodes, with_reserve(None, Some(true))).0, Some(3), "both are gone at once");
     nodes[0].liveness = Liveness::Up;
@@ -484,7 +496,7 @@ fn whoever_holds_everything_takes_over_and_the_third_node_is_next() {
 }
 
 #[test]
-fn an_owner_that_has_forgotten_everything_gives_way_to_the_third_node() {
+fn an_owner_that_lost_its_state_is_replaced_by_the_second_standby() {
     let nodes = [node(1, ""), node(2, ""), node(3, "")];
     let forgot = |reserve_holds| {
         let owner_delivers = Some(false);

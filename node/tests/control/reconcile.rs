@@ -1,4 +1,4 @@
-//! Desired against running roles: applying the difference leaves no difference.
+//! Reconciling running roles with desired roles: applying the diff leaves no difference.
 
 use std::collections::BTreeMap;
 
@@ -69,7 +69,7 @@ fn follow(running: &mut BTreeMap<WriterId, RoleSpec>, changes: Vec<RoleChange>) 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 512, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
-    fn following_the_difference_leaves_none(before in state(), after in state(), me in 1..4u64) {
+    fn applying_the_diff_leaves_no_difference(before in state(), after in state(), me in 1..4u64) {
         let mut running = BTreeMap::new();
         for state in [&before, &after] {
             let changes = diff(state, me, &running);
@@ -113,7 +113,7 @@ fn a_new_epoch_a_new_peer_and_a_restart_are_changes_and_a_pause_stops() {
     assert_eq!(diff(&state, 2, &running), vec![RoleChange::Stop { writer, from: owner }]);
 }
 
-/// Node 1 owns connector `a` since log index 5, node 2 stands by.
+/// Node 1 has owned connector `a` since log index 5, and node 2 is the standby.
 fn pair() -> State {
     let mut state = State::default();
     for id in 1..4 {
@@ -136,7 +136,7 @@ fn configure(state: &mut State, index: u64, rolls_from: u64) {
     run(state, index, Command::UpdateConnector { name, config, expected_revision: 0, rolls_from, keeps_lines: false });
 }
 
-/// What a node does about its one writer: nothing, or what it and its one stream become.
+/// Returns the new specs of a node's only writer and stream, or `None` if they do not change.
 fn change(state: &State, me: u64, before: &BTreeMap<WriterId, RoleSpec>) -> Option<(RoleSpec, StreamSpec)> {
     match diff(state, me, before).pop() {
         Some(RoleChange::Change { to, .. }) => {
@@ -153,22 +153,22 @@ fn take_up(state: &mut State, index: u64, revision: u64, anew: bool) {
 }
 
 #[test]
-fn a_new_configuration_reaches_the_standby_first_and_the_owner_when_it_is_told() {
+fn a_new_configuration_reaches_the_standby_first_and_the_owner_on_command() {
     let mut state = pair();
     let (owner, standby) = (running(&state, 1), running(&state, 2));
     configure(&mut state, 6, 4);
-    assert_eq!(change(&state, 1, &owner), None, "the owner goes on");
+    assert_eq!(change(&state, 1, &owner), None, "the owner is unaffected");
     let newer = StreamSpec { since: Epoch(4), revision: 6, lines: 6 };
     assert_eq!(change(&state, 2, &standby).map(|(_, stream)| stream), Some(newer), "in place");
     take_up(&mut state, 7, 4, false);
-    assert_eq!(change(&state, 1, &owner), None, "that was said of an older one");
+    assert_eq!(change(&state, 1, &owner), None, "the command was for an older revision");
     take_up(&mut state, 8, 6, false);
     let (role, stream) = change(&state, 1, &owner).unwrap();
-    assert_eq!((role.role, role.epoch, stream), (Role::Owner, Epoch(5), newer), "and nobody has moved");
+    assert_eq!((role.role, role.epoch, stream), (Role::Owner, Epoch(5), newer), "no role has moved");
 }
 
 #[test]
-fn how_records_are_made_changes_for_both_at_once_and_keeps_their_lines() {
+fn a_conversion_change_applies_to_both_at_once_and_keeps_their_subscriptions() {
     let convert = |state: &mut State, index: u64, rolls_from| {
         let (name, config) = ("a".to_owned(), Config::from([("k".to_owned(), index.to_string())]));
         let (expected_revision, keeps_lines) = (0, true);
@@ -184,12 +184,12 @@ fn how_records_are_made_changes_for_both_at_once_and_keeps_their_lines() {
     let mut state = pair();
     configure(&mut state, 6, 4);
     convert(&mut state, 7, 6);
-    assert_eq!(change(&state, 1, &before[0]), None, "it waits with what came before");
+    assert_eq!(change(&state, 1, &before[0]), None, "the change waits behind the earlier rolling update");
     assert_eq!(change(&state, 2, &before[1]).map(|(_, stream)| (stream.revision, stream.lines)), Some((7, 6)));
 }
 
 #[test]
-fn two_that_cannot_be_matched_begin_anew_at_once() {
+fn subscriptions_that_cannot_be_aligned_both_reopen_at_once() {
     let mut state = pair();
     let owner = running(&state, 1);
     configure(&mut state, 6, 4);
@@ -201,13 +201,13 @@ fn two_that_cannot_be_matched_begin_anew_at_once() {
 }
 
 #[test]
-fn a_restart_of_a_pair_rolls_unless_it_is_forced() {
+fn a_restart_of_a_pair_is_rolling_unless_forced() {
     let mut state = pair();
     let (owner, standby) = (running(&state, 1), running(&state, 2));
     run(&mut state, 6, Command::Restart { name: "a".to_owned(), rolls: true });
     let connector = &state.connectors()["a"];
     assert!(connector.revision == 6 && connector.configured == 4, "{connector:?}");
-    assert_eq!(change(&state, 1, &owner), None, "the owner goes on");
+    assert_eq!(change(&state, 1, &owner), None, "the owner is unaffected");
     assert_eq!(change(&state, 2, &standby).map(|(_, stream)| stream.since), Some(Epoch(4)));
     run(&mut state, 7, Command::Restart { name: "a".to_owned(), rolls: false });
     for (me, before) in [(1, owner), (2, standby)] {
@@ -216,7 +216,7 @@ fn a_restart_of_a_pair_rolls_unless_it_is_forced() {
 }
 
 #[test]
-fn a_standby_that_is_promoted_keeps_what_it_holds_whatever_has_been_configured_meanwhile() {
+fn a_promoted_standby_keeps_its_data_despite_a_configuration_change() {
     let mut state = pair();
     let standby = running(&state, 2);
     configure(&mut state, 6, 4);
@@ -226,7 +226,7 @@ fn a_standby_that_is_promoted_keeps_what_it_holds_whatever_has_been_configured_m
 }
 
 #[test]
-fn a_change_that_cannot_roll_reopens_both_at_once() {
+fn a_change_that_allows_no_rolling_update_reopens_both_at_once() {
     for rolls_from in [0, 3] {
         let mut state = pair();
         let (owner, standby) = (running(&state, 1), running(&state, 2));
@@ -236,7 +236,7 @@ fn a_change_that_cannot_roll_reopens_both_at_once() {
             assert_eq!(
                 stream,
                 StreamSpec { since: Epoch(6), revision: 6, lines: 6 },
-                "judged from revision {rolls_from}"
+                "validated against revision {rolls_from}"
             );
         }
     }
@@ -244,12 +244,12 @@ fn a_change_that_cannot_roll_reopens_both_at_once() {
     assign(&mut alone, 6, "a", Some(1), None);
     let owner = running(&alone, 1);
     configure(&mut alone, 7, 4);
-    assert_eq!(change(&alone, 1, &owner).unwrap().1.since, Epoch(7), "nobody else delivers");
+    assert_eq!(change(&alone, 1, &owner).unwrap().1.since, Epoch(7), "there is no standby to deliver meanwhile");
 }
 
-/// One subscription is enough for `b`, which shares its writer with connectors that want two.
+/// A connector with single redundancy shares its writer with connectors that have dual redundancy.
 #[test]
-fn a_standby_reads_no_connector_that_wants_one_subscription_unless_it_is_to_take_it_over() {
+fn a_standby_reads_a_single_redundancy_connector_only_to_take_it_over() {
     let mut state = State::default();
     run(&mut state, 1, Command::PutNode { node: NodeRecord { id: 1, name: "1".to_owned(), ..Default::default() } });
     run(&mut state, 2, Command::PutNode { node: NodeRecord { id: 2, name: "2".to_owned(), ..Default::default() } });

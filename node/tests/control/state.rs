@@ -110,7 +110,7 @@ fn check_invariants(state: &State) {
         assert!(!writer.connectors.is_empty(), "writer {id} writes nothing");
         assert!(writer.connectors.iter().all(|name| state.connectors()[name].writer == *id));
         let nodes = writer.assignment.iter().flat_map(|a| [Some(a.owner), a.standby]).chain([writer.wanted_owner]);
-        assert!(nodes.flatten().all(|id| state.nodes().contains_key(&id)), "writer {id} names a stranger");
+        assert!(nodes.flatten().all(|id| state.nodes().contains_key(&id)), "writer {id} names an unknown node");
         assert!(writer.assignment.as_ref().is_none_or(|a| a.standby != Some(a.owner)));
     }
     assert!(state.connectors().values().all(|c| state.writers()[&c.writer].connectors.contains(&c.name)));
@@ -135,7 +135,7 @@ proptest! {
             prop_assert_eq!(&other.apply(index, &proposal), &outcome);
             check_invariants(&one);
             check_epochs(&before, &one, index, &proposal.command);
-            // A replica that was restored from a snapshot at any point goes on equal.
+            // A replica restored from a snapshot at any point stays equal.
             other = State::from_json(&one.to_json()).expect("own bytes decode");
             prop_assert_eq!(&other, &one);
         }
@@ -152,7 +152,7 @@ proptest! {
         if repeated.request_id.is_empty() || repeated.request_id.len() > 128 {
             return Ok(());
         }
-        // The first use of the id counts; with anything else the id is refused.
+        // The first use of an id counts. Reusing it for a different command is refused.
         let first = proposals.iter().position(|p| p.request_id == repeated.request_id).expect("it is among them");
         let before = state.clone();
         let outcome = state.apply(1_000, repeated);
@@ -182,7 +182,7 @@ fn peopled() -> State {
     state
 }
 
-/// No stream's epoch ever goes back, whatever happens to its connector and its writer; and one that begins anew has a new one.
+/// Checks that no stream's epoch decreases, whatever happens to its connector and writer, and that reopening raises it.
 fn check_epochs(before: &State, after: &State, index: u64, command: &Command) {
     assert!(after.epoch_floor() >= before.epoch_floor(), "{command:?} lowered the floor");
     let epoch = |state: &State, name: &str| {
@@ -201,8 +201,8 @@ fn check_epochs(before: &State, after: &State, index: u64, command: &Command) {
         }
         assert!(new >= old, "{command:?} took {name} from epoch {old} back to {new}");
         assert!(new == old || new == after.epoch_at(index), "a new epoch is that of its entry");
-        assert!(reopened_now == reopened || new > old, "what begins anew needs a new epoch");
-        assert!(now.owner == was.owner || new > old, "an owner of the epoch of another");
+        assert!(reopened_now == reopened || new > old, "a reopened stream needs a new epoch");
+        assert!(now.owner == was.owner || new > old, "two owners share an epoch");
     }
 }
 
@@ -241,7 +241,7 @@ fn assignment(state: &State) -> Option<Assignment> {
 }
 
 #[test]
-fn a_decision_that_rests_on_an_old_epoch_or_standby_is_refused() {
+fn a_decision_based_on_an_old_epoch_or_standby_is_refused() {
     let mut state = assigned();
     assert_eq!(run(&mut state, 6, assign((4, Some(2)), 2, None)), Outcome::Conflict { expected: 4, actual: 5 });
     assert_eq!(run(&mut state, 7, assign((5, Some(2)), 1, Some(3))), Outcome::Done { revision: 7 });
@@ -261,7 +261,7 @@ fn a_decision_that_rests_on_an_old_epoch_or_standby_is_refused() {
 }
 
 #[test]
-fn an_owner_that_was_asked_for_is_known_as_such_until_there_is_another() {
+fn a_requested_owner_is_marked_as_manual_until_it_is_replaced() {
     let mut state = assigned();
     let by_hand = |state: &State| assignment(state).map(|now| now.by_hand);
     assert_eq!(by_hand(&state), Some(false));
@@ -272,7 +272,7 @@ fn an_owner_that_was_asked_for_is_known_as_such_until_there_is_another() {
     assert_eq!(by_hand(&state), Some(true), "a new standby changes nothing");
     run(&mut state, 9, assign((7, Some(3)), 3, Some(2)));
     run(&mut state, 10, assign((9, Some(2)), 2, Some(3)));
-    assert_eq!(by_hand(&state), Some(false), "it is there again, and nobody has asked for that");
+    assert_eq!(by_hand(&state), Some(false), "node 2 is the owner again, but not by request");
 }
 
 #[test]
@@ -312,7 +312,7 @@ fn a_config_of_one_mebibyte_is_refused_with_its_bound() {
 }
 
 #[test]
-fn a_lost_update_is_refused_and_no_change_makes_no_revision() {
+fn a_lost_update_is_refused_and_a_no_op_creates_no_revision() {
     let mut state = assigned();
     let update = |expected_revision| Command::UpdateConnector {
         name: "c".to_owned(),
@@ -323,7 +323,7 @@ fn a_lost_update_is_refused_and_no_change_makes_no_revision() {
     };
     assert_eq!(run(&mut state, 6, update(4)), Outcome::Done { revision: 6 });
     assert_eq!(run(&mut state, 7, update(4)), Outcome::Conflict { expected: 4, actual: 6 });
-    assert_eq!(run(&mut state, 7, update(6)), Outcome::Done { revision: 6 }, "it is so already");
+    assert_eq!(run(&mut state, 7, update(6)), Outcome::Done { revision: 6 }, "the configuration is unchanged");
     let running = Command::SetTarget { name: "c".to_owned(), target: TargetState::Running };
     assert_eq!(run(&mut state, 8, running), Outcome::Done { revision: 6 });
     let delete = Command::DeleteConnector { name: "c".to_owned(), expected_revision: 0 };
@@ -331,9 +331,9 @@ fn a_lost_update_is_refused_and_no_change_makes_no_revision() {
     assert!(state.connectors().is_empty() && state.writers().is_empty());
 }
 
-/// A stream's id rests on it: the stream is the same through all changes, and another after a deletion.
+/// The stream id derives from the creation epoch: it survives all changes, but not a deletion.
 #[test]
-fn a_connector_remembers_its_creation_and_one_made_anew_has_its_own() {
+fn a_connector_keeps_its_creation_epoch_and_a_recreated_one_gets_a_new_one() {
     let created = |state: &State| state.connectors().get("c").map(|connector| connector.created);
     let mut state = assigned();
     let first = created(&state).expect("a connector");
@@ -377,18 +377,22 @@ fn connectors_share_writers_evenly_once_there_are_a_few_per_node() {
     let mut state = crowded();
     let sizes: Vec<usize> = state.writers().values().map(|writer| writer.connectors.len()).collect();
     assert_eq!((sizes.len(), sizes.iter().min(), sizes.iter().max()), (24, Some(&4), Some(&5)));
-    assert_eq!(state.connectors()["c10"].writer, WriterId("c10".to_owned()), "the first ones have one to themselves");
+    assert_eq!(
+        state.connectors()["c10"].writer,
+        WriterId("c10".to_owned()),
+        "the first connectors each get a new writer"
+    );
 
     assert_eq!(create(&mut state, 200, "critical", &[("twinfeed.writer", "own")]), WriterId("critical".to_owned()));
     let lone = create(&mut state, 201, "compressed", &[("producer.override.compression.type", "zstd")]);
     assert_eq!(state.writers()[&lone].connectors, ["compressed"]);
     let single = create(&mut state, 202, "cheap", &[("twinfeed.redundancy", "single")]);
-    assert_eq!(state.reads(&state.writers()[&single]), Redundancy::Single, "its standby would read for nothing");
+    assert_eq!(state.reads(&state.writers()[&single]), Redundancy::Single, "a standby would subscribe needlessly");
 }
 
-/// What a transaction costs goes by its partitions.
+/// The cost of a transaction grows with its number of partitions.
 #[test]
-fn connectors_of_one_topic_share_writers_as_far_as_these_stay_even() {
+fn connectors_of_one_topic_share_writers_while_these_stay_balanced() {
     let topics = |state: &State, writer: &Writer| {
         let topics = writer.connectors.iter().map(|name| state.connectors()[name].config.get("kafka.topic").cloned());
         topics.collect::<BTreeSet<_>>().len()
@@ -404,10 +408,10 @@ fn connectors_of_one_topic_share_writers_as_far_as_these_stay_even() {
         assert!(most <= 2 * mean + 9, "{mean}, and {most}");
         state.writers().values().map(|writer| topics(&state, writer)).max().unwrap()
     };
-    assert_eq!(filled(|n| n % 10), 1, "in turn");
+    assert_eq!(filled(|n| n % 10), 1, "topics in round-robin order");
     let one_after_the_other = filled(|n| n / 40);
     assert!(one_after_the_other <= 5, "{one_after_the_other}");
-    assert!(filled(|n| n) >= 16, "each its own");
+    assert!(filled(|n| n) >= 16, "one topic per connector");
 }
 
 #[test]
@@ -426,16 +430,16 @@ fn a_topic_gets_a_writer_for_each_node_and_more_when_these_are_full() {
 }
 
 #[test]
-fn a_writer_outlives_its_first_connector_and_its_name_is_not_taken_twice() {
+fn a_writer_outlives_its_first_connector_and_its_name_is_not_reused() {
     let mut state = crowded();
     run(&mut state, 200, Command::DeleteConnector { name: "c10".to_owned(), expected_revision: 0 });
-    assert!(state.writers().contains_key(&WriterId("c10".to_owned())), "others are there");
+    assert!(state.writers().contains_key(&WriterId("c10".to_owned())), "the writer has other connectors");
     let lone = create(&mut state, 201, "c10", &[("twinfeed.writer", "own")]);
     assert_eq!(lone, WriterId("c10/201".to_owned()));
 }
 
 #[test]
-fn only_who_has_its_writer_alone_can_make_it_its_own() {
+fn only_the_sole_connector_of_a_writer_can_make_it_dedicated() {
     let configure = |state: &mut State, index, name: &str| {
         let config = Config::from([("producer.override.acks".to_owned(), "all".to_owned())]);
         run(

@@ -1,6 +1,6 @@
-//! Placement under storms, at three sizes up to a thousand nodes in three zones and a hundred thousand streams: nodes die, come back,
-//! flap, restart, are drained and join. `solve` decides, `State` applies, both as they ship; after every decision the whole cluster
-//! is judged. Each storm is a line of a table, which `--nocapture` shows and docs/scaling.md quotes.
+//! Placement under failure storms, at three sizes up to 1,000 nodes in three zones and 100,000 streams. Nodes die,
+//! return, flap, restart, drain and join. The production `solve` and `State` decide and apply, and the whole cluster is
+//! checked after every decision. Each storm prints a table row, which `--nocapture` shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use twinfeed_node::{
 
 const ZONES: [&str; 3] = ["a", "b", "c"];
 const SEED: u64 = 7;
-/// As many as one cluster takes. Each step looks at all writers, and beyond that there are thousands of both.
+/// Maximum size of a cluster. Each balancing step scans all writers, and larger sizes have thousands of both.
 const BALANCED_NODES_MAX: u64 = 64;
 /// The node's own proposals carry a UUID.
 const REQUEST_ID_BYTES: usize = 36;
@@ -26,14 +26,14 @@ struct Cluster {
     state: State,
     log_index: u64,
     nodes: BTreeMap<NodeId, NodeFacts>,
-    /// Writers whose two nodes have had no time to align since they were chosen.
+    /// Writers whose owner and standby have had no time to align since they were chosen.
     new_pairs: BTreeSet<WriterId>,
-    /// What the log has taken during the present storm.
+    /// Log entries and bytes written during the current storm.
     entries: usize,
     bytes: usize,
 }
 
-/// The share of the busiest node in what each would have if all had as much.
+/// Load of the busiest node relative to the mean.
 struct Evenness {
     owned: f64,
     all: f64,
@@ -53,7 +53,7 @@ fn record(id: NodeId) -> NodeRecord {
     NodeRecord { id, name, zone, ..NodeRecord::default() }
 }
 
-/// How many writers the product makes for the shared connectors of one node.
+/// Returns the number of shared writers that the product creates per node.
 fn writers_per_node() -> usize {
     let mut state = State::default();
     state.apply(1, &proposal(Command::PutNode { node: record(1) }));
@@ -74,7 +74,7 @@ impl Cluster {
         cluster
     }
 
-    /// By way of the stored form: commands would end at the limits of one cluster.
+    /// Edits the serialised state, because commands would be refused at the cluster's limits.
     fn edit(&mut self, change: impl FnOnce(&mut Value)) {
         let mut stored = serde_json::from_slice(&self.state.to_json()).unwrap();
         change(&mut stored);
@@ -89,7 +89,7 @@ impl Cluster {
         self.edit(|stored| records.iter().for_each(|record| stored["nodes"][record.id.to_string()] = json!(record)));
     }
 
-    /// Streams on as many new writers as so many nodes are worth.
+    /// Creates `streams` streams on the number of new writers that `nodes` nodes would get.
     fn create(&mut self, nodes: usize, streams: usize) {
         let (known, writers) = (self.state.writers().len(), nodes * writers_per_node());
         self.edit(|stored| {
@@ -131,7 +131,7 @@ impl Cluster {
         self.state.writers().iter().map(facts).collect()
     }
 
-    /// What the leader does whenever a fact has changed: one log entry for each writer that is to live elsewhere.
+    /// Acts as the leader does when a fact changes: one log entry for each writer that has to move.
     fn decide(&mut self) -> usize {
         let nodes: Vec<NodeFacts> = self.nodes.values().cloned().collect();
         let writers = self.facts();
@@ -166,13 +166,13 @@ impl Cluster {
         self.new_pairs.insert(placement.writer);
     }
 
-    /// What the leader does once all is well for a while: one step after the other, each when the last has become redundant.
+    /// Balances as the leader of a healthy cluster does: one move at a time, each after the previous one is redundant.
     fn even_out(&mut self) {
         let nodes: Vec<NodeFacts> = self.nodes.values().cloned().collect();
         while let Some(step) = even_out(&nodes, &self.facts()) {
             let now = self.state.writers()[&step.writer].assignment.clone();
             self.assign(now.as_ref(), step);
-            assert_eq!(self.decide(), 0, "placement and balance are of two minds");
+            assert_eq!(self.decide(), 0, "placement and balancing disagree");
             self.new_pairs.clear();
         }
     }
@@ -180,7 +180,10 @@ impl Cluster {
     fn judge_change(&self, before: Option<&Assignment>, now: &Placement) {
         let is_fit = |id: NodeId| is_fit(&self.nodes[&id]);
         if let Some(before) = before {
-            assert!(!is_fit(before.owner) || !before.standby.is_some_and(is_fit), "{before:?} worked: {now:?}");
+            assert!(
+                !is_fit(before.owner) || !before.standby.is_some_and(is_fit),
+                "{before:?} was healthy, but moved: {now:?}"
+            );
         }
         let Some(owner) = now.owner.filter(|owner| is_fit(*owner)) else { return };
         let zone = |id: NodeId| &self.nodes[&id].zone;
@@ -193,13 +196,13 @@ impl Cluster {
         let fit = self.fit().count();
         for (id, writer) in self.state.writers() {
             let now = writer.assignment.as_ref().unwrap();
-            assert!(fit == 0 || self.nodes[&now.owner].liveness != Liveness::Dead, "{id} has nobody: {now:?}");
+            assert!(fit == 0 || self.nodes[&now.owner].liveness != Liveness::Dead, "{id} has no live owner: {now:?}");
             assert_ne!(Some(now.owner), now.standby, "{id}");
             assert!(fit < 2 || now.standby.is_some(), "{id} has no standby");
         }
     }
 
-    /// Decides until nothing is left to do. Between two decisions pairs that live become redundant.
+    /// Decides until nothing changes. Live pairs become redundant between two decisions.
     fn settle(&mut self) {
         while self.decide() > 0 {
             let (nodes, writers) = (&self.nodes, self.state.writers());
@@ -217,7 +220,7 @@ impl Cluster {
         self.settle();
     }
 
-    /// As the leader sees a death without a refused connection: silence first.
+    /// Fails nodes as the leader sees it when no connection is refused: first silent, then dead.
     fn fail(&mut self, hit: &[NodeId]) {
         self.set(hit, |node| node.liveness = Liveness::Silent);
         self.set(hit, |node| node.liveness = Liveness::Dead);
@@ -227,7 +230,7 @@ impl Cluster {
         self.set(hit, |node| (node.liveness, node.draining) = (Liveness::Up, false));
     }
 
-    /// A node that stops in good order is as good as drained, and has nothing left when it ends.
+    /// Restarts nodes gracefully: each is drained, and has no roles left when it stops.
     fn restart(&mut self, hit: &[NodeId]) {
         self.set(hit, |node| node.draining = true);
         self.fail(hit);
@@ -257,7 +260,7 @@ impl Cluster {
         Evenness { owned: unevenness(|(owned, _)| *owned), all: unevenness(|(_, all)| *all), idle }
     }
 
-    /// Plays a storm over `hit`. It may cost an entry for each role that these nodes have, and no more.
+    /// Runs a storm over `hit`. It may cost at most one log entry per role of these nodes.
     fn storm(&mut self, name: &str, hit: &[NodeId], play: impl Fn(&mut Self, &[NodeId])) -> Evenness {
         let roles = self.roles_of(hit);
         (self.entries, self.bytes) = (0, 0);
@@ -266,7 +269,7 @@ impl Cluster {
         self.tell(name, hit.len(), roles)
     }
 
-    /// After a storm.
+    /// Rebalances after a storm.
     fn balance(&mut self) {
         if self.nodes.len() as u64 > BALANCED_NODES_MAX {
             return;
@@ -335,7 +338,7 @@ fn storms(nodes: u64, streams: usize) {
     (cluster.entries, cluster.bytes) = (0, 0);
     cluster.settle();
     let after = cluster.tell("a tenth more streams", 0, 0);
-    assert!(after.idle < before.idle, "new streams go to who has least");
+    assert!(after.idle < before.idle, "new streams go to the least loaded nodes");
 }
 
 #[test]
@@ -344,7 +347,7 @@ fn three_nodes() {
 }
 
 #[test]
-fn as_many_as_one_cluster_takes() {
+fn maximum_cluster_size() {
     storms(64, 10_000);
 }
 

@@ -1,4 +1,4 @@
-//! Messages that no connection has brought, and the archive that has them.
+//! Backfill: fetching messages that no connection delivered from the feed's archive.
 
 use tokio::io::AsyncWriteExt as _;
 use twinfeed_node::feed::{Subscription, backfill};
@@ -6,7 +6,7 @@ use twinfeed_writer::Numbers;
 
 use crate::kit::{Listening, QUICK, listen, request_head, subscription};
 
-/// A connector whose archive is this server.
+/// Returns a subscription that uses this server as its archive.
 fn asking(archive: &Listening, further: &[(&str, &str)]) -> Subscription {
     let url =
         archive.url.replace("ws://", "http://").replace("/feed", "/v1/{channel}/trades?after={from}&to={to}&n={count}");
@@ -21,7 +21,7 @@ fn asking(archive: &Listening, further: &[(&str, &str)]) -> Subscription {
     subscription(&archive.url, &pairs)
 }
 
-/// Asks for three messages of a symbol; what was found, and the first line that the server heard.
+/// Requests three messages of a symbol. Returns the result and the request line that the server received.
 async fn asked(further: &[(&str, &str)], status: &str, body: &str) -> (Result<Vec<String>, String>, String) {
     let archive = listen().await;
     let feed = asking(&archive, further);
@@ -39,7 +39,7 @@ async fn asked(further: &[(&str, &str)], status: &str, body: &str) -> (Result<Ve
 }
 
 #[tokio::test]
-async fn an_archive_is_asked_for_missing_numbers_and_what_it_has_becomes_messages_of_the_feed() {
+async fn missing_numbers_are_fetched_from_the_archive_and_become_feed_messages() {
     let (found, heard) = asked(&[], "200 OK", r#"[{"t":7},{"t":8, "s":"x"}]"#).await;
     assert_eq!(found.as_deref(), Ok(&[r#"{"t":7}"#.to_owned(), r#"{"t":8, "s":"x"}"#.to_owned()][..]));
     assert_eq!(heard, "GET /v1/BTC%2F%22%E2%82%AC%22/trades?after=7&to=9&n=3 HTTP/1.1");
@@ -53,7 +53,7 @@ async fn an_archive_is_asked_for_missing_numbers_and_what_it_has_becomes_message
 }
 
 #[tokio::test]
-async fn an_archive_that_gives_none_says_why() {
+async fn a_failed_backfill_reports_the_reason() {
     for (status, body, why) in [
         ("429 Too Many Requests", r#"{"msg":"slow down"}"#, "answered 429: "),
         ("200 OK", r#"{"msg":"none"}"#, "without a list of messages"),

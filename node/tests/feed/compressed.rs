@@ -10,12 +10,12 @@ use twinfeed_node::model::frame::{EndKind, FeedEvent, FrameKind};
 
 fn gzip(content: &[u8]) -> Message {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    encoder.write_all(content).expect("memory takes all");
-    Message::binary(encoder.finish().expect("memory takes all"))
+    encoder.write_all(content).expect("writing to memory succeeds");
+    Message::binary(encoder.finish().expect("writing to memory succeeds"))
 }
 
 #[tokio::test]
-async fn compressed_messages_are_opened_before_anything_looks_at_them() {
+async fn compressed_messages_are_decompressed_before_matching() {
     let server = listen().await;
     let mut pairs = QUICK.to_vec();
     pairs.extend([
@@ -33,7 +33,7 @@ async fn compressed_messages_are_opened_before_anything_looks_at_them() {
     let frames = feed.frames(2).await;
     assert_eq!(texts(&frames), ["plain", r#"{"tick":1}"#]);
     assert!(frames.iter().all(|frame| frame.kind == FrameKind::Text));
-    // Two kilobytes that stand for two megabytes.
+    // Two kilobytes that inflate to two megabytes.
     socket.send(gzip(&vec![0; 2_000_001])).await.expect("sent");
     match feed.event().await {
         FeedEvent::Closed { kind, reason, .. } => {

@@ -1,20 +1,20 @@
-//! A feed session and servers that want to be spoken to in their own way: who speaks first, how quickly, and what is an answer
-//! and no data.
+//! Subscription handshakes of different servers: which side sends first, rate limits, and responses that are not
+//! data.
 
 use std::time::{Duration, Instant};
 
 use crate::kit::{Feed, QUICK, Server, heard, listen, say, texts};
 use twinfeed_node::model::frame::{EndKind, FeedEvent};
 
-/// Long enough for a message that must not come.
+/// How long to wait for a message that must not arrive.
 const QUIET: Duration = Duration::from_millis(150);
 
 async fn says_nothing(socket: &mut Server) {
     let said = tokio::time::timeout(QUIET, heard(socket)).await;
-    assert!(said.is_err(), "said {said:?} too early");
+    assert!(said.is_err(), "sent {said:?} too early");
 }
 
-/// What became of a connection on which the subscription did not stand.
+/// Returns why a connection failed before its subscription was established.
 async fn refused(feed: &mut Feed) -> (EndKind, String) {
     match feed.event().await {
         FeedEvent::ConnectFailed { kind, reason, .. } => (kind, reason),
@@ -23,7 +23,7 @@ async fn refused(feed: &mut Feed) -> (EndKind, String) {
 }
 
 #[tokio::test]
-async fn messages_keep_the_pace_that_the_server_allows() {
+async fn subscription_messages_respect_the_rate_limit() {
     let server = listen().await;
     let pairs = [
         ("twinfeed.websocket.subscription.messages", r#"["1","2","3","4","5","6","7","8"]"#),
@@ -38,7 +38,7 @@ async fn messages_keep_the_pace_that_the_server_allows() {
         assert_eq!(heard(&mut socket).await, n.to_string());
         last = Instant::now();
     }
-    // Seven gaps of 57 ms; the first message may have been on its way for a moment.
+    // Seven intervals of 57 ms; the first message may have been in transit for a moment.
     let took = last - began;
     assert!(took >= Duration::from_millis(350), "{took:?}");
     feed.opened().await;
@@ -46,7 +46,7 @@ async fn messages_keep_the_pace_that_the_server_allows() {
 }
 
 #[tokio::test]
-async fn what_a_server_sends_while_it_is_subscribed_to_is_not_kept_waiting() {
+async fn data_received_while_subscribing_is_delivered_at_once() {
     let server = listen().await;
     let pairs = [
         ("twinfeed.websocket.subscription.messages", r#"["1","2"]"#),
@@ -59,7 +59,7 @@ async fn what_a_server_sends_while_it_is_subscribed_to_is_not_kept_waiting() {
     say(&mut socket, "data of 1").await;
     feed.opened().await;
     assert_eq!(texts(&feed.frames(1).await), ["data of 1"]);
-    // Half a subscription lacks what its twin has; that is no reason to begin anew.
+    // A partial subscription lacks messages that the other one has. That is no reason to reconnect.
     feed.handle.reconnect("behind its twin");
     assert_eq!(heard(&mut socket).await, "2");
     say(&mut socket, "data of 2").await;
@@ -68,7 +68,7 @@ async fn what_a_server_sends_while_it_is_subscribed_to_is_not_kept_waiting() {
 }
 
 #[tokio::test]
-async fn a_server_that_speaks_first_is_waited_for() {
+async fn subscribing_waits_for_the_server_greeting() {
     for (wanted, greeting) in [("*", "hello"), ("/info && 'Welcome'", r#"{"info":"Welcome to the API"}"#)] {
         let server = listen().await;
         let pairs =
@@ -80,7 +80,7 @@ async fn a_server_that_speaks_first_is_waited_for() {
         say(&mut socket, greeting).await;
         assert_eq!(heard(&mut socket).await, "subscribe");
         feed.opened().await;
-        // Only the one that was waited for is none.
+        // Only the awaited greeting is dropped; a repeat is data.
         say(&mut socket, greeting).await;
         assert_eq!(texts(&feed.frames(1).await), [greeting]);
         feed.stop().await;
@@ -102,14 +102,14 @@ async fn each_message_waits_for_the_acknowledgement_of_the_one_before() {
     say(&mut socket, r#"{"ok":true}"#).await;
     assert_eq!(heard(&mut socket).await, "a");
     says_nothing(&mut socket).await;
-    assert!(feed.events.is_empty(), "it does not stand yet");
+    assert!(feed.events.is_empty(), "the subscription is not established yet");
     say(&mut socket, r#"{"ok":true}"#).await;
     assert_eq!(heard(&mut socket).await, "b", "the last one is not acknowledged");
     feed.opened().await;
     for text in [r#"{"ok":true}"#, r#"{"ok":false}"#] {
         say(&mut socket, text).await;
     }
-    assert_eq!(texts(&feed.frames(1).await), [r#"{"ok":false}"#], "an answer is none of the data, however late");
+    assert_eq!(texts(&feed.frames(1).await), [r#"{"ok":false}"#], "an acknowledgement is never data, however late");
     feed.stop().await;
 }
 
@@ -156,7 +156,7 @@ async fn a_rejection_after_data_ends_the_subscription() {
 }
 
 #[tokio::test]
-async fn an_answer_that_does_not_come_ends_the_attempt() {
+async fn a_missing_response_ends_the_attempt() {
     for (key, kind, why) in [
         (
             "subscribe.after.match",

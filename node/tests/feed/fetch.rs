@@ -1,11 +1,11 @@
-//! A page that the node needs for itself, such as the keys of an OpenID Connect provider.
+//! Fetching a page for the node's own use, such as the keys of an OpenID Connect provider.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use twinfeed_node::feed::{DialOptions, Policy, fetch};
 
 use crate::tls::{Secured, listen};
 
-/// Asks for the page while the server answers once; what came of it, and what the server was asked.
+/// Fetches the page from a server that responds once. Returns the result and the request that the server received.
 async fn ask(server: &Secured, authorities: Option<&str>, answer: &str) -> (Result<String, String>, String) {
     let (url, options) = (format!("https://{}/certs?v=2", server.address), DialOptions::default());
     let serving = async {
@@ -13,7 +13,7 @@ async fn ask(server: &Secured, authorities: Option<&str>, answer: &str) -> (Resu
         let Ok(mut stream) = server.acceptor.accept(tcp).await else { return String::new() };
         let mut request = vec![0; 4_096];
         let read = stream.read(&mut request).await.expect("a request");
-        // A client that has read enough is gone before the end.
+        // A client that has read enough disconnects early.
         let _ = stream.write_all(answer.as_bytes()).await;
         let _ = stream.shutdown().await;
         String::from_utf8_lossy(&request[..read]).into_owned()
@@ -23,7 +23,7 @@ async fn ask(server: &Secured, authorities: Option<&str>, answer: &str) -> (Resu
 }
 
 #[tokio::test]
-async fn a_page_comes_from_a_server_of_a_private_authority() {
+async fn a_page_is_fetched_from_a_server_with_a_private_ca() {
     let server = listen("127.0.0.1").await;
     let authorities = Some(server.ca_file.as_str());
     let (page, request) = ask(&server, authorities, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}").await;
@@ -33,7 +33,7 @@ async fn a_page_comes_from_a_server_of_a_private_authority() {
 }
 
 #[tokio::test]
-async fn whatever_is_no_page_says_why() {
+async fn a_failed_fetch_reports_the_reason() {
     let server = listen("127.0.0.1").await;
     let authorities = Some(server.ca_file.as_str());
     let huge = format!("HTTP/1.1 200 OK\r\nContent-Length: 70000\r\n\r\n{}", "x".repeat(70_000));

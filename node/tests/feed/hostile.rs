@@ -16,7 +16,7 @@ use twinfeed_node::{
 const SHORT_UPGRADE: [(&str, &str); 1] = [("twinfeed.websocket.upgrade.timeout.ms", "150")];
 const SMALL_MESSAGES: [(&str, &str); 1] = [("twinfeed.websocket.message.bytes.max", "1024")];
 
-/// Runs an attack and returns what the session says about it. A stream returned by the attack stays open meanwhile.
+/// Runs an attack and returns the reason that the session reports. A stream returned by the attack stays open meanwhile.
 async fn hostile<F>(pairs: &[(&str, &str)], attack: F) -> String
 where
     F: AsyncFnOnce(&Listening) -> Option<TcpStream>,
@@ -54,7 +54,7 @@ async fn a_connect_that_nobody_answers_is_left() {
     full.bind("127.0.0.1:0".parse().expect("an address")).expect("bound");
     let full = full.listen(1).expect("a listener that accepts nothing");
     let address = full.local_addr().expect("an address");
-    // Its queue is full once a connect hangs.
+    // The accept queue is full once a connect hangs.
     let mut waiting = Vec::new();
     while let Ok(connected) = tokio::time::timeout(Duration::from_millis(300), TcpStream::connect(address)).await {
         waiting.push(connected.expect("connected"));
@@ -75,7 +75,7 @@ async fn a_server_that_answers_the_upgrade_byte_by_byte_is_left() {
             if tcp.write_all(&[*byte]).await.is_err() {
                 break;
             }
-            // The pace of the attack, not a synchronisation.
+            // Paces the attack; not used for synchronisation.
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         None
@@ -231,13 +231,13 @@ async fn no_spelling_of_a_loopback_address_gets_past_a_node_that_does_not_allow_
         public_only.dial.policy.allow.clear();
         let mut feed = Feed::start_with(public_only);
         let (reason, ..) = feed.connect_failed().await;
-        // Not every resolver knows a name with a dot at its end.
+        // Not every resolver accepts a name with a trailing dot.
         let is_unknown = host == "localhost." && reason.contains("failed to lookup");
         assert!(reason.starts_with("refused to connect to ") || is_unknown, "{host}: {reason}");
         feed.stop().await;
     }
     let accepted = tokio::time::timeout(Duration::from_millis(100), server.listener.accept()).await;
-    assert!(accepted.is_err(), "nobody has come");
+    assert!(accepted.is_err(), "no connection was made");
 }
 
 #[tokio::test]
@@ -289,7 +289,7 @@ async fn no_secret_appears_in_any_event_or_status() {
 }
 
 #[tokio::test]
-async fn a_name_a_password_and_a_subprotocol_do_not_come_back_either() {
+async fn user_password_and_subprotocol_are_redacted_from_a_refusal() {
     let token = "canaryabcdefghij1234567890";
     for pairs in [
         vec![("twinfeed.websocket.auth.user", "canary-u"), ("twinfeed.websocket.auth.password", "canary-p")],
@@ -310,7 +310,7 @@ async fn a_name_a_password_and_a_subprotocol_do_not_come_back_either() {
 }
 
 #[tokio::test]
-async fn a_burst_of_honest_frames_is_no_flood() {
+async fn a_burst_of_valid_frames_is_not_a_flood() {
     for (max, size) in [("1024", 400), ("1024", 126), ("2048", 400), ("2048", 2048)] {
         let server = listen().await;
         let pairs = [("twinfeed.websocket.message.bytes.max", max), ("websocket.message.queue.size", "300")];
@@ -324,7 +324,7 @@ async fn a_burst_of_honest_frames_is_no_flood() {
             tcp.write_all(&frame.repeat(3000)).await.expect("written");
             tcp
         });
-        // The inbox is full before it is looked at, and a backlog waits in the socket.
+        // The inbox fills before it is read, and a backlog waits in the socket.
         while feed.events.is_empty() {
             tokio::task::yield_now().await;
         }
@@ -359,14 +359,14 @@ async fn a_flood_of_messages_is_read_as_fast_as_its_connector_allows() {
         while tcp.write_all(&messages).await.is_ok() {}
     });
     feed.frames(500).await;
-    // A thousand frames, of which a hundred may come at once, and as many in the last batch.
+    // A thousand frames, of which a hundred may arrive in a burst, and as many in the last batch.
     assert!(began.elapsed() >= Duration::from_millis(700), "{:?}", began.elapsed());
     feed.stop().await;
     flood.abort();
 }
 
 #[tokio::test]
-async fn a_message_in_too_many_fragments_is_left() {
+async fn a_message_in_too_many_fragments_ends_the_connection() {
     let reason = hostile(&[("twinfeed.websocket.message.bytes.max", "1048576")], async |server| {
         let mut tcp = server.raw().await;
         tcp.write_all(&[0x01, 0x01, b'x']).await.expect("written");
@@ -379,34 +379,34 @@ async fn a_message_in_too_many_fragments_is_left() {
 }
 
 #[tokio::test]
-async fn a_server_that_takes_no_bytes_keeps_neither_the_feed_nor_a_stop_waiting() {
+async fn a_server_that_does_not_read_blocks_neither_the_feed_nor_a_stop() {
     let server = listen().await;
     let pairs = [
         ("twinfeed.websocket.ping.interval.ms", "20"),
         ("twinfeed.websocket.pong.timeout.ms", "3600000"),
-        // So many pings are no flood for it.
+        // With this limit the pings below do not count as a flood.
         ("twinfeed.websocket.message.bytes.max", "67108864"),
     ];
     let mut feed = Feed::start(&server.url, &pairs);
     let mut tcp = server.raw().await;
     feed.opened().await;
-    // The answers to these fill every buffer between.
+    // The pongs for these fill all socket buffers.
     let mut ping = vec![0x89, 125];
     ping.extend([b'p'; 125]);
     let pings = ping.repeat(128 * 1024);
     let written = tokio::time::timeout(DEADLINE, tcp.write_all(&pings)).await;
-    written.expect("the session reads on").expect("written");
+    written.expect("the session keeps reading").expect("written");
     for n in 0..50 {
         tcp.write_all(b"\x81\x02ok").await.expect("written");
         assert_eq!(texts(&feed.frames(1).await), ["ok"], "message {n}");
-        // The pace of the server: the session's own pings come due meanwhile.
+        // Paces the server, so that the session's own pings become due.
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     feed.stop().await;
 }
 
 #[tokio::test]
-async fn a_server_that_takes_no_bytes_is_left() {
+async fn a_server_that_does_not_read_is_disconnected() {
     let pairs = [
         ("twinfeed.websocket.ping.interval.ms", "20"),
         ("twinfeed.websocket.pong.timeout.ms", "300"),
@@ -416,7 +416,7 @@ async fn a_server_that_takes_no_bytes_is_left() {
         let mut tcp = server.raw().await;
         let mut ping = vec![0x89, 125];
         ping.extend([b'p'; 125]);
-        // Its messages go on, so only its deafness is left to tell.
+        // The server keeps sending, so the only symptom is that it does not read.
         let mut some = ping.repeat(1000);
         some.extend(b"\x81\x02ok");
         for _ in 0..128 {
@@ -432,7 +432,7 @@ async fn a_server_that_takes_no_bytes_is_left() {
 }
 
 #[tokio::test]
-async fn header_lists_of_an_answer_are_lists() {
+async fn upgrade_response_headers_may_be_lists() {
     for answer in [
         "HTTP/1.1 101 Switching Protocols\r\nConnection: keep-alive, Upgrade\r\nUpgrade: WebSocket\r\n\
          Sec-WebSocket-Accept: ACCEPT\r\n\r\n",
@@ -451,7 +451,7 @@ async fn header_lists_of_an_answer_are_lists() {
 }
 
 #[tokio::test]
-async fn bytes_behind_the_answer_are_the_first_message() {
+async fn bytes_after_the_upgrade_response_are_the_first_message() {
     let server = listen().await;
     let mut feed = Feed::start(&server.url, &QUICK);
     let _held = server.answering([GOOD_ANSWER.as_bytes(), b"\x01\x01a\x80\x01b"].concat()).await;
@@ -460,7 +460,7 @@ async fn bytes_behind_the_answer_are_the_first_message() {
     feed.stop().await;
 }
 
-/// What is said of a server that answers so.
+/// Returns the reason reported for a server that sends this upgrade response.
 async fn said_of(answer: &str) -> String {
     let answer = answer.to_owned();
     hostile(&[], async |server| Some(server.answering(&answer).await.0)).await
@@ -496,7 +496,7 @@ async fn a_wrong_key_and_an_unwanted_subprotocol_are_refused() {
 }
 
 #[tokio::test]
-async fn an_answer_without_end_is_refused_at_its_limit() {
+async fn an_endless_upgrade_response_is_refused_at_the_limit() {
     let reason = hostile(&[], async |server| {
         let mut tcp = server.tcp().await;
         request_head(&mut tcp).await;
@@ -509,7 +509,7 @@ async fn an_answer_without_end_is_refused_at_its_limit() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_shown_with_what_it_says() {
+async fn a_refusal_is_reported_with_its_body() {
     for (answer, expected) in [
         (
             "HTTP/1.1 403 Forbidden\r\nContent-Length: 22\r\n\r\n{\"error\":\n \"no agent\"}",
@@ -565,7 +565,7 @@ async fn a_secret_in_the_reason_of_a_close_is_hidden() {
 }
 
 #[tokio::test]
-async fn keep_alives_are_neither_records_nor_life_of_the_feed() {
+async fn keep_alives_are_not_records_and_do_not_reset_the_idle_timeout() {
     let reason = hostile(&[("twinfeed.websocket.idle.timeout.ms", "400")], async |server| {
         let mut tcp = server.raw().await;
         // Text, binary, in fragments, white space.
@@ -579,13 +579,13 @@ async fn keep_alives_are_neither_records_nor_life_of_the_feed() {
 }
 
 #[tokio::test]
-async fn keep_alives_prove_that_the_peer_lives() {
+async fn keep_alives_prove_that_the_peer_is_alive() {
     let server = listen().await;
     let pairs = [("twinfeed.websocket.ping.interval.ms", "20"), ("twinfeed.websocket.pong.timeout.ms", "150")];
     let mut feed = Feed::start(&server.url, &pairs);
     let mut tcp = server.raw().await;
     feed.opened().await;
-    // Longer than a pong may take, which never comes.
+    // Longer than the pong timeout; no pong is ever sent.
     for _ in 0..20 {
         tcp.write_all(b"\x81\x00").await.expect("the connection is kept");
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -1,5 +1,4 @@
-//! A feed session and servers that keep connections alive in their own way: texts that ping, heartbeats that are no data, hours of
-//! silence.
+//! Application-level keep-alives: text pings, heartbeats that are not data, and quiet hours.
 
 use std::time::Duration;
 
@@ -33,7 +32,7 @@ async fn a_text_ping_is_sent_until_it_is_not_answered() {
 }
 
 #[tokio::test]
-async fn a_server_that_asks_is_answered_with_what_it_said() {
+async fn a_server_ping_is_answered_with_its_value() {
     let server = listen().await;
     let pairs =
         [("twinfeed.websocket.reply.match", "/ping"), ("twinfeed.websocket.reply.message", r#"{"pong":{{/ping}}}"#)];
@@ -47,12 +46,12 @@ async fn a_server_that_asks_is_answered_with_what_it_said() {
         assert_eq!(heard(&mut socket).await, pong);
     }
     say(&mut socket, "data").await;
-    assert_eq!(texts(&feed.frames(1).await), ["data"], "a question is no data");
+    assert_eq!(texts(&feed.frames(1).await), ["data"], "a ping is not data");
     feed.stop().await;
 }
 
 #[tokio::test]
-async fn heartbeats_are_no_data_and_a_sign_of_the_feed_only_if_so_said() {
+async fn heartbeats_are_not_data_and_reset_the_idle_timeout_only_if_configured() {
     for resets in ["false", "true"] {
         let server = listen().await;
         let pairs = [
@@ -66,7 +65,7 @@ async fn heartbeats_are_no_data_and_a_sign_of_the_feed_only_if_so_said() {
         let beating = async {
             for _ in 0..20 {
                 say(&mut socket, HEARTBEAT).await;
-                // The pace of the server: a second in all.
+                // Paces the server: one second in total.
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
             say(&mut socket, "data").await;
@@ -86,14 +85,14 @@ async fn heartbeats_are_no_data_and_a_sign_of_the_feed_only_if_so_said() {
 }
 
 #[tokio::test]
-async fn silence_is_no_fault_in_quiet_hours() {
+async fn silence_is_not_a_fault_in_quiet_hours() {
     let server = listen().await;
     let pairs =
         [("twinfeed.websocket.idle.timeout.ms", "100"), ("twinfeed.websocket.idle.quiet.hours", "Mon-Fri, Sat-Sun")];
     let mut feed = Feed::start(&server.url, &pairs);
     let (mut socket, _) = server.websocket().await;
     feed.opened().await;
-    // Several times as long as it may be silent otherwise.
+    // Several times the idle timeout.
     tokio::time::sleep(Duration::from_millis(500)).await;
     say(&mut socket, "data").await;
     assert_eq!(texts(&feed.frames(1).await), ["data"]);

@@ -1,5 +1,5 @@
-//! The kit of the feed tests: a session under test, and a listener that can play any server. Conditions with a deadline,
-//! no sleeps: an event that does not come fails the test.
+//! Fixtures for the feed tests: a session under test, and a listener that can act as any server. Tests wait for
+//! conditions with a deadline instead of sleeping; a missing event fails the test.
 #![allow(dead_code, reason = "each test binary uses its part of the kit")]
 #![allow(clippy::disallowed_methods, reason = "tests spawn the session under test themselves")]
 #![allow(clippy::result_large_err, reason = "the type of tungstenite's callback")]
@@ -29,7 +29,7 @@ use twinfeed_node::{
     queue::Receiver,
 };
 
-/// Nothing here takes that long; a test that waits for it has failed.
+/// Only a failing test reaches this deadline.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 
 /// Retries quickly, so that a test sees the next attempt.
@@ -104,7 +104,7 @@ impl Feed {
         }
     }
 
-    /// The last event, and that it is the last.
+    /// Expects `GaveUp` as the final event, and returns its reason.
     pub(crate) async fn gave_up(mut self) -> String {
         let FeedEvent::GaveUp { reason } = self.event().await else { panic!("expected GaveUp") };
         assert!(self.events.recv().await.is_none(), "nothing follows");
@@ -156,7 +156,7 @@ impl Listening {
         self.answering(GOOD_ANSWER).await.0
     }
 
-    /// Answers the upgrade with `answer`, in which `ACCEPT` stands for the right key; also returns the request.
+    /// Answers the upgrade with `answer`, in which `ACCEPT` is replaced by the correct key. Also returns the request.
     pub(crate) async fn answering(&self, answer: impl AsRef<[u8]>) -> (TcpStream, String) {
         let mut tcp = self.tcp().await;
         let head = answer_upgrade(&mut tcp, answer).await;
@@ -180,7 +180,7 @@ pub(crate) async fn answer_upgrade(tcp: &mut TcpStream, answer: impl AsRef<[u8]>
 /// The server's end of a connection.
 pub(crate) type Server = WebSocketStream<TcpStream>;
 
-/// The next text of the session. Reading answers its pings.
+/// Returns the next text message from the session. Reading also answers its pings.
 pub(crate) async fn heard(socket: &mut Server) -> String {
     loop {
         let message = tokio::time::timeout(DEADLINE, socket.next()).await.expect("a message within the deadline");

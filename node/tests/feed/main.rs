@@ -1,4 +1,4 @@
-//! A feed session against servers that a test plays: what it sends, what it takes in, and what it makes of everything else.
+//! A feed session against scripted servers: what it sends, what it delivers, and how it handles everything else.
 
 #![allow(clippy::disallowed_methods, reason = "tests spawn their own servers")]
 

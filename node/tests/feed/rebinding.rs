@@ -1,5 +1,5 @@
-//! A name that changes its mind: a server of names says a public address when the node checks it, and loopback to whoever asks again. The
-//! connection must go to the address that was checked. Played in a network namespace, with names, addresses and a resolver of its own.
+//! DNS rebinding: a name resolves to a public address when the node checks it, and to loopback on the next lookup. The
+//! connection must go to the checked address. Runs in a network namespace with its own addresses and resolver.
 
 use std::{
     net::{Ipv4Addr, UdpSocket},
@@ -14,7 +14,7 @@ use std::{
 use crate::kit::{Feed, GOOD_ANSWER, QUICK, answer_upgrade, subscription};
 use tokio::net::TcpListener;
 
-/// Public, and in the namespace an address of its loopback device.
+/// A public address, assigned to the loopback device inside the namespace.
 const PUBLIC: Ipv4Addr = Ipv4Addr::new(93, 184, 215, 14);
 const INSIDE: &str = "TWINFEED_TEST_REBINDING";
 const SCRIPT: &str = r#"
@@ -33,10 +33,10 @@ fn the_address_that_was_checked_is_the_one_connected_to() {
     shell.args(["--map-root-user", "--net", "--mount", "sh", "-c", SCRIPT, "sh"]).arg(resolver.path()).arg(test);
     let output = shell.env(INSIDE, "1").output().expect("unshare runs");
     let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.contains("played inside"), "{said}");
+    assert!(output.status.success() && said.contains("ran inside"), "{said}");
 }
 
-/// An answer to a question for an address: the public one at first, and then by turns.
+/// Builds a DNS response that alternates between the public address (first) and loopback.
 fn answer(question: &[u8], asked: &AtomicUsize) -> Vec<u8> {
     let name_end = 12 + question[12..].iter().position(|byte| *byte == 0).expect("a name ends");
     let is_v4 = question[name_end + 2] == 1;
@@ -45,7 +45,7 @@ fn answer(question: &[u8], asked: &AtomicUsize) -> Vec<u8> {
     if is_v4 {
         let turn = asked.fetch_add(1, Ordering::Relaxed);
         let address = if turn.is_multiple_of(2) { PUBLIC } else { Ipv4Addr::LOCALHOST };
-        // The name again, an address, of the Internet, to be forgotten at once.
+        // Pointer to the name, type A, class IN, TTL 0.
         answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4]);
         answer.extend(address.octets());
     }
@@ -79,8 +79,8 @@ async fn inside() {
         assert!(reason.starts_with("refused to connect to feed.example: a loopback address"), "{reason}");
     }
     feed.stop().await;
-    assert!(asked.load(Ordering::Relaxed) >= ATTEMPTS, "each attempt asks once");
+    assert!(asked.load(Ordering::Relaxed) >= ATTEMPTS, "each attempt resolves the name once");
     let accepted = tokio::time::timeout(Duration::from_millis(100), victim.accept()).await;
-    assert!(accepted.is_err(), "nobody was led astray");
-    println!("played inside");
+    assert!(accepted.is_err(), "no connection went to loopback");
+    println!("ran inside");
 }

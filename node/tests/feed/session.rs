@@ -1,4 +1,4 @@
-//! A feed session and servers that mean well: order, batches, subscriptions, reconnects, backpressure, stopping.
+//! A feed session against well-behaved servers: order, batches, subscriptions, reconnects, backpressure, stopping.
 
 use std::time::{Duration, Instant};
 
@@ -134,7 +134,7 @@ async fn pings_are_answered() {
 }
 
 #[tokio::test]
-async fn a_stopped_session_says_goodbye() {
+async fn a_stopped_session_sends_a_close_frame() {
     let server = listen().await;
     let mut feed = Feed::start(&server.url, &[]);
     let (mut socket, _) = server.websocket().await;
@@ -159,18 +159,18 @@ async fn a_dropped_handle_or_inbox_ends_the_session() {
     Feed::ended(feed.running).await;
 }
 
-/// Sends messages of `bytes` until nothing takes them any more, which is how full all buffers between are. Returns how
-/// many were sent, the last one perhaps in part: it leaves the server's buffer as soon as there is room.
+/// Sends messages of `bytes` until all buffers on the way are full. Returns how many were sent. The last one may be
+/// partial: it leaves the server's buffer as soon as there is room.
 async fn fill(socket: &mut WebSocketStream<TcpStream>, bytes: usize) -> usize {
     let (mut sent, payload) = (0, "x".repeat(bytes - 6));
-    // The wait is longer than ping interval and pong timeout of the tests: not reading must not look like a dead peer.
+    // The wait exceeds the tests' ping interval and pong timeout: not reading must not look like a dead peer.
     while let Ok(result) =
         tokio::time::timeout(Duration::from_millis(500), socket.send(Message::text(format!("{sent:06}{payload}"))))
             .await
     {
         result.expect("the session holds the connection although it does not read");
         sent += 1;
-        assert!(sent < 10_000, "the session reads on although its inbox is full");
+        assert!(sent < 10_000, "the session keeps reading although its inbox is full");
     }
     sent + 1
 }
@@ -203,7 +203,7 @@ async fn a_full_inbox_stops_the_reading_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn no_more_frames_wait_than_the_key_says() {
+async fn no_more_frames_wait_than_the_configured_queue_size() {
     for size in [1, 100] {
         let server = listen().await;
         let size_text = size.to_string();
@@ -268,7 +268,7 @@ async fn without_reconnect_the_first_refusal_is_final() {
 }
 
 #[tokio::test]
-async fn connections_that_bring_no_message_use_up_the_attempts() {
+async fn connections_without_messages_use_up_the_attempts() {
     let keep_alives = [Message::text(""), Message::binary(""), Message::text(" \n"), Message::Ping(Bytes::new())];
     let server = listen().await;
     let mut pairs = QUICK.to_vec();
@@ -305,12 +305,12 @@ async fn the_attempts_are_used_up_after_a_connection_that_worked_too() {
 }
 
 #[tokio::test]
-async fn a_connection_is_made_anew_when_asked_to() {
+async fn a_session_reconnects_on_request() {
     let server = listen().await;
-    // With a backoff the test would miss its deadline, with a counted attempt the session would give up.
+    // A backoff would make the test miss its deadline; a counted attempt would make the session give up.
     let pairs = [("websocket.reconnect.interval.ms", "3600000"), ("websocket.reconnect.max.attempts", "1")];
     let mut feed = Feed::start(&server.url, &pairs);
-    // Nothing is there to be ended yet: it must not end what comes of the dial either.
+    // No connection exists yet, and the request must not end the one being dialled.
     feed.handle.reconnect("too early");
     let (mut socket, _) = server.websocket().await;
     let first = feed.opened().await;
@@ -321,8 +321,8 @@ async fn a_connection_is_made_anew_when_asked_to() {
         }
         other => panic!("expected Closed, got {other:?}"),
     }
-    assert!(matches!(socket.next().await, Some(Ok(Message::Close(Some(_))))), "the server hears of it");
-    // While the next one is being made, a request does nothing.
+    assert!(matches!(socket.next().await, Some(Ok(Message::Close(Some(_))))), "the server receives a close frame");
+    // A request during the reconnect has no effect.
     feed.handle.reconnect("once more");
     let (mut socket, _) = server.websocket().await;
     assert_ne!(feed.opened().await, first);
@@ -370,7 +370,7 @@ async fn pongs_keep_a_quiet_feed_open_and_the_idle_limit_ends_it() {
 }
 
 #[tokio::test]
-async fn the_status_says_when_a_message_last_came() {
+async fn the_status_has_the_time_of_the_last_message() {
     let server = listen().await;
     let mut feed = Feed::start(&server.url, &[]);
     let (mut socket, _) = server.websocket().await;
@@ -388,7 +388,7 @@ async fn the_status_says_when_a_message_last_came() {
 }
 
 #[tokio::test]
-async fn a_server_that_says_when_to_come_again_is_left_alone_by_all() {
+async fn retry_after_applies_to_all_sessions_of_a_host() {
     for (status, headers, seconds) in [
         (429, "Retry-After: 7", 7),
         (503, "Retry-After: Sun, 06 Nov 1994 08:49:37 GMT\r\nDate: Sun, 06 Nov 1994 08:49:07 GMT", 30),
@@ -403,7 +403,7 @@ async fn a_server_that_says_when_to_come_again_is_left_alone_by_all() {
         assert!(reason.contains(&format!("answered {status}")) && reason.contains("it asks to wait "), "{reason}");
         assert!(reason.ends_with("it says: slow"), "{reason}");
         assert_eq!((attempt, retry_in_ms), (1, seconds * 1000));
-        // Another stream of the same host and node waits with it and says so.
+        // Another stream on this node that uses the same host also waits, and reports it.
         let other = Feed::start_with(second);
         let mut status = other.handle.status();
         let waits = status.wait_for(|status| status.last_error.starts_with("waits "));
@@ -414,7 +414,7 @@ async fn a_server_that_says_when_to_come_again_is_left_alone_by_all() {
 }
 
 #[tokio::test]
-async fn a_refusal_without_a_wait_is_answered_by_the_backoff() {
+async fn a_refusal_without_a_usable_retry_after_uses_the_backoff() {
     let server = listen().await;
     let mut feed = Feed::start(&server.url, &QUICK);
     for header in ["X: y", "Retry-After: soon", "Retry-After: 0"] {
@@ -437,7 +437,7 @@ async fn a_name_and_a_path_of_any_script_are_dialed() {
 }
 
 #[tokio::test]
-async fn the_request_names_its_sender() {
+async fn the_request_has_a_user_agent() {
     let agent = format!("User-Agent: twinfeed/{}", env!("CARGO_PKG_VERSION"));
     for (headers, expected) in [("X-A: b", agent.as_str()), ("user-agent: mine/1", "user-agent: mine/1")] {
         let server = listen().await;
@@ -464,7 +464,7 @@ async fn of_several_subprotocols_any_may_be_chosen_or_none() {
 }
 
 #[tokio::test]
-async fn a_name_and_a_password_are_sent_from_where_they_are_given_first() {
+async fn credentials_are_taken_from_the_source_with_the_highest_precedence() {
     let user = ("twinfeed.websocket.auth.user", "key");
     let password = ("twinfeed.websocket.auth.password", "canary");
     let header = ("websocket.headers", "authorization: Custom x,Origin: https://example.org");
@@ -488,7 +488,7 @@ async fn a_name_and_a_password_are_sent_from_where_they_are_given_first() {
 }
 
 #[tokio::test]
-async fn a_subprotocol_that_was_asked_for_may_be_chosen_or_not() {
+async fn a_requested_subprotocol_may_be_chosen_or_not() {
     for chosen in ["", "\r\nSec-WebSocket-Protocol: v1.json"] {
         let server = listen().await;
         let mut feed = Feed::start(&server.url, &[("websocket.headers", "Sec-WebSocket-Protocol: v1.json")]);

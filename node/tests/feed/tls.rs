@@ -1,4 +1,4 @@
-//! TLS: an authority must be trusted, the certificate must name the host, and a handshake has a limit.
+//! TLS: the CA must be trusted, the certificate must name the host, and the handshake has a timeout.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -21,19 +21,19 @@ pub(crate) struct Secured {
     _dir: tempfile::TempDir,
 }
 
-/// A certificate that is its own authority, with its key.
+/// Returns a self-signed certificate, and its PEM with the key.
 fn client(name: &str) -> (CertificateDer<'static>, String) {
     let signed = rcgen::generate_simple_self_signed([name.to_owned()]).expect("a certificate");
     let pem = format!("{}{}", signed.cert.pem(), signed.signing_key.serialize_pem());
     (signed.cert.der().clone(), pem)
 }
 
-/// A TLS server whose certificate names `name` and is its own authority.
+/// Starts a TLS server with a self-signed certificate for `name`.
 pub(crate) async fn listen(name: &str) -> Secured {
     listen_to(name, WebPkiClientVerifier::no_client_auth()).await
 }
 
-/// One that lets in whom `verifier` knows.
+/// Starts such a server that accepts the clients that `verifier` accepts.
 async fn listen_to(name: &str, verifier: Arc<dyn ClientCertVerifier>) -> Secured {
     let signed = rcgen::generate_simple_self_signed([name.to_owned()]).expect("a certificate");
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(signed.signing_key.serialize_der()));
@@ -53,7 +53,7 @@ async fn listen_to(name: &str, verifier: Arc<dyn ClientCertVerifier>) -> Secured
 }
 
 impl Secured {
-    /// The first event of a session that dials this server.
+    /// Returns the first event of a session that dials this server.
     async fn attempt(&self, pairs: &[(&str, &str)]) -> FeedEvent {
         let mut all = QUICK.to_vec();
         all.extend_from_slice(pairs);
@@ -76,7 +76,7 @@ impl Secured {
 }
 
 #[tokio::test]
-async fn a_private_authority_is_trusted_when_it_is_given() {
+async fn a_private_ca_is_trusted_when_configured() {
     let server = listen("127.0.0.1").await;
     let event = server.attempt(&[("twinfeed.tls.ca.file", &server.ca_file)]).await;
     assert!(matches!(event, FeedEvent::Opened { .. }), "{event:?}");
@@ -132,7 +132,7 @@ async fn a_server_that_hangs_in_the_handshake_is_left() {
 }
 
 #[tokio::test]
-async fn an_authority_file_that_is_none_is_named_and_not_quoted() {
+async fn an_invalid_ca_file_is_named_and_not_quoted() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("other");
     std::fs::write(&file, "canary").expect("written");

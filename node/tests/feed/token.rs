@@ -1,4 +1,4 @@
-//! A feed that wants a token of OAuth 2.0, and the server that gives it.
+//! Feeds that require an OAuth 2.0 token, and the token server.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::{
 };
 use twinfeed_node::feed::Subscription;
 
-/// A configuration that asks `tokens` for a token.
+/// Returns a subscription that gets its token from `tokens`.
 fn wanting(feed: &Listening, tokens: &Listening, further: &[(&str, &str)]) -> Subscription {
     let url = tokens.url.replace("ws://", "http://").replace("/feed", "/oauth2/token");
     let mut pairs = QUICK.to_vec();
@@ -24,7 +24,7 @@ fn wanting(feed: &Listening, tokens: &Listening, further: &[(&str, &str)]) -> Su
     subscription(&feed.url, &pairs)
 }
 
-/// What a token server is asked: the head of the request and its body.
+/// Reads a token request, and returns its head and body.
 async fn asked(tcp: &mut TcpStream) -> (String, String) {
     let head = request_head(tcp).await.to_lowercase();
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).expect("a length");
@@ -33,7 +33,7 @@ async fn asked(tcp: &mut TcpStream) -> (String, String) {
     (head, String::from_utf8(body).expect("ascii"))
 }
 
-/// Plays the token server once: what it was asked, after it was answered.
+/// Answers one token request, and returns the request.
 async fn answers(tokens: &Listening, status: &str, body: &str) -> (String, String) {
     let mut tcp = tokens.tcp().await;
     let request = asked(&mut tcp).await;
@@ -52,7 +52,7 @@ fn authorization(head: &str) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn a_token_is_asked_for_once_and_sent_on_every_connection_of_the_node() {
+async fn a_token_is_requested_once_and_sent_on_every_connection_of_the_node() {
     let (server, tokens) = (listen().await, listen().await);
     let further = [
         ("twinfeed.websocket.oauth2.scope", "feed:read trades"),
@@ -84,7 +84,7 @@ async fn a_token_is_asked_for_once_and_sent_on_every_connection_of_the_node() {
 }
 
 #[tokio::test]
-async fn a_token_that_has_ended_is_followed_by_a_new_one_and_its_connection_lives_on() {
+async fn an_expired_token_is_replaced_and_its_connection_stays_open() {
     let (server, tokens) = (listen().await, listen().await);
     let post = ("twinfeed.websocket.oauth2.client.auth.method", "client_secret_post");
     let first = wanting(&server, &tokens, &[post]);
@@ -123,7 +123,7 @@ async fn a_token_that_is_refused_is_asked_for_anew_without_a_wait() {
     feed.opened().await;
     drop(tcp);
     feed.closed().await;
-    // A server that takes no token at all is not asked without end.
+    // A server that refuses every token does not cause endless token requests.
     server.answering(NO).await;
     gives(&tokens, "old-token", "3600").await;
     server.answering(NO).await;
@@ -133,7 +133,7 @@ async fn a_token_that_is_refused_is_asked_for_anew_without_a_wait() {
 }
 
 #[tokio::test]
-async fn a_subscription_message_holds_the_token_and_its_rejection_asks_for_another() {
+async fn a_subscription_message_holds_the_token_and_its_rejection_renews_it() {
     let (server, tokens) = (listen().await, listen().await);
     let further = [
         ("websocket.subscription.message", r#"{"op":"auth","token":"${oauth2:token}"}"#),
@@ -144,7 +144,7 @@ async fn a_subscription_message_holds_the_token_and_its_rejection_asks_for_anoth
     for token in ["canary-1", "canary-2"] {
         gives(&tokens, token, "3600").await;
         let (mut socket, request) = server.websocket().await;
-        assert!(request.headers().get("authorization").is_none(), "it is where it was asked for");
+        assert!(request.headers().get("authorization").is_none(), "the token is sent only where it is referenced");
         assert_eq!(heard(&mut socket).await, format!(r#"{{"op":"auth","token":"{token}"}}"#));
         say(&mut socket, &format!(r#"{{"ok":false,"of":"{token}"}}"#)).await;
         let (reason, ..) = feed.connect_failed().await;
@@ -154,7 +154,7 @@ async fn a_subscription_message_holds_the_token_and_its_rejection_asks_for_anoth
 }
 
 #[tokio::test]
-async fn what_a_token_server_says_is_the_reason_without_what_it_was_sent() {
+async fn a_token_server_error_is_reported_with_secrets_redacted() {
     let long = format!("{{\"access_token\":\"{}\"}}", "x".repeat(100_000));
     for (status, body, said) in [
         (
@@ -174,14 +174,14 @@ async fn what_a_token_server_says_is_the_reason_without_what_it_was_sent() {
         let (reason, ..) = feed.connect_failed().await;
         let expected = format!("no token from {}/oauth2/token: {said}", tokens.url.replace("ws://", "http://"));
         assert_eq!(reason, expected.replace("/feed/", "/"));
-        // Whoever asks so soon after it hears the same, and the server nothing.
+        // An immediate retry gets the cached error, without a request to the server.
         assert_eq!(feed.connect_failed().await.0, reason);
         feed.stop().await;
     }
 }
 
 #[tokio::test]
-async fn a_token_server_that_drips_its_answer_without_end_is_left() {
+async fn a_token_server_that_drips_its_response_times_out() {
     for drip in [&b"X-Padding: x\r\n"[..], b"x"] {
         let (server, tokens) = (listen().await, listen().await);
         let short = ("twinfeed.websocket.upgrade.timeout.ms", "150");
@@ -193,7 +193,7 @@ async fn a_token_server_that_drips_its_answer_without_end_is_left() {
             let head = format!("HTTP/1.1 200 OK\r\nContent-Length: 99999\r\n{end}");
             tcp.write_all(head.as_bytes()).await.expect("written");
             while tcp.write_all(drip).await.is_ok() {
-                // The pace of the attack, not a synchronisation.
+                // Paces the attack; not used for synchronisation.
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };

@@ -1,11 +1,11 @@
-//! Configurations as people have them for the original connector, unchanged but for the address, against servers that speak as
-//! the venues do. What a merge makes of two such lines is in `dedup/tests/captured_feeds.rs`.
+//! Real configurations of the original connector, unchanged except for the address, against servers that imitate the
+//! exchanges. `dedup/tests/captured_feeds.rs` tests the merge of two such subscriptions.
 
 use crate::kit::{Feed, heard, listen, say, subscription, texts};
 use serde_json::Value;
 use twinfeed_node::model::{connector::Config, spec::ConnectorSpec};
 
-/// Name of the configuration, what the server says first, and what it says once it is subscribed to.
+/// Configuration name, the server's messages before the subscription, and its messages after it.
 const VENUES: [(&str, &[&str], &[&str]); 5] = [
     ("echo", &["Request served by 1781505b56ee58"], &[r#"{"action":"subscribe","channel":"test"}"#]),
     ("binance-trades", &[], &[r#"{"result":null,"id":1}"#, r#"{"e":"trade","s":"BTCUSDT","t":1,"p":"50123.10"}"#]),

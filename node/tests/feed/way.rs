@@ -1,4 +1,4 @@
-//! The way of a session to its feed: through a proxy, and after redirects.
+//! The route from a session to its feed: proxies and redirects.
 
 use crate::kit::{Feed, GOOD_ANSWER, Listening, QUICK, answer_upgrade, listen, request_head, subscription, texts};
 use tokio::{io::AsyncWriteExt, net::TcpStream};
@@ -8,7 +8,7 @@ fn port(server: &Listening) -> u16 {
     server.listener.local_addr().expect("an address").port()
 }
 
-/// Credentials of every kind, and what is none.
+/// Credentials of every kind, and settings that are not credentials.
 const CREDENTIALS: [(&str, &str); 3] = [
     ("websocket.auth.token", "canary"),
     ("websocket.headers", "X-Key: canary,Cookie: canary,Origin: https://example.org"),
@@ -24,7 +24,7 @@ async fn redirects(server: &Listening, location: &str) -> String {
 }
 
 #[tokio::test]
-async fn redirects_are_followed_as_often_as_allowed_and_credentials_stay_home() {
+async fn redirects_are_followed_up_to_the_limit_and_credentials_stay_with_the_origin() {
     let (home, other) = (listen().await, listen().await);
     let mut pairs = QUICK.to_vec();
     pairs.extend(CREDENTIALS);
@@ -42,7 +42,7 @@ async fn redirects_are_followed_as_often_as_allowed_and_credentials_stay_home() 
     assert_eq!(texts(&feed.frames(1).await), ["ok"]);
     drop(tcp);
     feed.closed().await;
-    // The next attempt begins at home, and the third redirect is one too many.
+    // The next attempt starts at the configured URL, and the third redirect exceeds the limit.
     for location in ["/1", "/2", "/canary"] {
         redirects(&home, location).await;
     }
@@ -63,7 +63,7 @@ async fn a_redirect_does_not_lead_where_a_url_may_not() {
     feed.stop().await;
 }
 
-/// Plays the proxy: its request, after it was answered.
+/// Answers one request as the proxy, and returns the connection and the request.
 async fn proxied(proxy: &Listening, answer: &str) -> (TcpStream, String) {
     let mut tcp = proxy.tcp().await;
     let head = request_head(&mut tcp).await;
@@ -91,7 +91,7 @@ async fn a_feed_is_reached_through_a_proxy() {
     let (mut tcp, head) = proxied(&proxy, "HTTP/1.0 200 Connection established\r\n\r\n").await;
     assert!(head.starts_with("CONNECT feed.invalid:80 HTTP/1.1\r\nHost: feed.invalid:80\r\n"), "{head}");
     assert!(head.contains("\r\nProxy-Authorization: Basic bWU6Y2FuYXJ5\r\n"), "{head}");
-    // From here on it is the feed that speaks.
+    // From here on the connection is a tunnel to the feed.
     let head = answer_upgrade(&mut tcp, GOOD_ANSWER).await;
     assert!(head.starts_with("GET /x HTTP/1.1\r\nHost: feed.invalid\r\n") && !head.contains("Proxy-"), "{head}");
     feed.opened().await;
@@ -116,7 +116,7 @@ async fn a_proxy_is_no_way_to_addresses_that_are_refused() {
 }
 
 #[tokio::test]
-async fn a_proxy_itself_is_where_the_node_may_connect_to() {
+async fn the_address_policy_applies_to_the_proxy_itself() {
     let proxy = listen().await;
     let url = format!("http://127.0.0.1:{}", port(&proxy));
     let pairs = [QUICK[0], QUICK[1], ("twinfeed.websocket.proxy.url", url.as_str())];

@@ -1,4 +1,4 @@
-//! Records that transforms and converters have made, as a consumer sees them.
+//! Records produced by transforms and converters, as a consumer sees them.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ const CHAIN: &[(&str, &str)] = &[
     ("predicates.heartbeat.type", "org.apache.kafka.connect.transforms.predicates.RecordIsTombstone"),
 ];
 
-/// Dead letters have two partitions.
+/// Returns a topic spec in which dead letter topics have two partitions.
 fn topics() -> TopicSpec {
     let config = [
         ("websocket.url", "ws://h"),
@@ -74,7 +74,7 @@ fn batch_by(chain: &[(&str, &str)], target: &Target, payloads: &[&'static str], 
 }
 
 #[tokio::test]
-async fn a_consumer_sees_what_transforms_have_made_and_a_message_they_fail_with_begins_no_transaction() {
+async fn a_consumer_sees_transformed_records_and_a_failed_message_begins_no_transaction() {
     let target = topic_with("converted", &[]).await.expect("a topic");
     let warm = FencedProducer::warm(&options(), &unique("writer"), std::slice::from_ref(&target)).expect("warm");
     let mut producer = warm.open(vec![target.clone()]).await.expect("open");
@@ -137,7 +137,7 @@ async fn a_transaction_across_midnight_goes_to_two_topics_and_a_takeover_reads_b
     let acked = producer.write(vec![batch]).await.expect("written").next_offsets.remove(0).1;
     let days = [1, 2, 3].map(|day| format!("{}-1970010{day}", target.topic));
     assert_eq!([0, 1].map(|day| read_committed(&days[day]).len()), [2, 1]);
-    assert_eq!(Vec::from_iter(existing_topics(&options(), days.clone().into()).await.expect("told")), days[..2]);
+    assert_eq!(Vec::from_iter(existing_topics(&options(), days.clone().into()).await.expect("metadata")), days[..2]);
 
     let target = Target { dated: Some(Arc::new(days.into())), ..target };
     let reader = TailReader::warm(&options(), std::slice::from_ref(&target)).expect("a reader");

@@ -1,5 +1,5 @@
-//! The kafka room against a real broker: commits, fencing, takeover, the tail, topics. One broker for all tests of this
-//! binary; each test has its own topic and transactional id.
+//! The `kafka` module against a real broker: commits, fencing, takeover, the tail, topics. The tests of this binary
+//! share one broker; each has its own topic and transactional id.
 
 mod conversion;
 mod many;

@@ -1,5 +1,5 @@
-//! One producer and one reader for many streams: in one transaction, in shared partitions, and beside neighbours that are in
-//! trouble.
+//! One producer and one reader for many streams: in one transaction, in shared partitions, and beside streams that
+//! fail.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,7 +26,7 @@ impl Writer {
         Self { id, targets: targets.to_vec(), producer }
     }
 
-    /// Writes without a fault; a commit that was slow, as on a loaded machine, costs a new producer.
+    /// Writes, expecting success. A slow commit, as on a loaded machine, requires a new producer.
     async fn write(&mut self, batches: Vec<Batch>) -> Committed {
         let committed = self.producer.write(batches).await.expect("an undisturbed write");
         if committed.recycle {
@@ -35,7 +35,7 @@ impl Writer {
         committed
     }
 
-    /// What a caller does: leaves out who is at fault and writes the others, with the same producer where nothing was begun.
+    /// Writes as a real caller does: drops the streams at fault and retries the rest, with the same producer if still usable.
     async fn write_others(&mut self, mut batches: Vec<Batch>) -> (Vec<WriteError>, Committed) {
         let mut errors = Vec::new();
         loop {
@@ -55,7 +55,7 @@ impl Writer {
     }
 }
 
-/// A broker that has just made hundreds of partitions is asked again.
+/// Opens a producer with retries, because a broker that has just created hundreds of partitions may be slow.
 async fn open(id: &str, targets: &[Target]) -> FencedProducer {
     for _ in 0..5 {
         match FencedProducer::warm(&options(), id, targets).expect("warm").open(targets.to_vec()).await {
@@ -79,7 +79,7 @@ fn batches(targets: &[Target], epoch: u64, first: u64, count: u64) -> Vec<Batch>
     targets.iter().map(|target| batch(target, epoch, first, count)).collect()
 }
 
-/// Topics of so many partitions, with one stream in each partition.
+/// Creates `topics` topics of `partitions` partitions, with one stream in each partition.
 async fn new_topics(name: &str, topics: usize, partitions: i32) -> Vec<Target> {
     let names: Vec<String> = (0..topics).map(|_| unique(name)).collect();
     create(&names, partitions).await;
@@ -88,7 +88,7 @@ async fn new_topics(name: &str, topics: usize, partitions: i32) -> Vec<Target> {
     (STREAM + 1..).zip(places).map(target).collect()
 }
 
-/// The threads of this process, by name; Linux tells them.
+/// Counts the threads of this process by name, from `/proc`.
 fn threads() -> BTreeMap<String, usize> {
     let mut threads = BTreeMap::new();
     for thread in std::fs::read_dir("/proc/self/task").expect("/proc").flatten() {
@@ -134,7 +134,7 @@ async fn many_streams_and_topics_are_written_in_one_transaction_and_read_back_in
 }
 
 #[tokio::test]
-async fn streams_that_share_a_partition_are_told_apart_in_one_pass() {
+async fn streams_that_share_a_partition_are_separated_in_one_pass() {
     let first = new_topics("shared", 1, 1).await.remove(0);
     let targets: Vec<Target> = (1..=20).map(|stream| Target { stream, ..first.clone() }).collect();
     let mut writer = Writer::open(&targets).await;
@@ -153,13 +153,13 @@ async fn streams_that_share_a_partition_are_told_apart_in_one_pass() {
     }
 }
 
-/// Kafka refuses a transaction as a whole for one partition that is gone.
+/// Kafka refuses a whole transaction if one of its partitions is gone.
 #[tokio::test]
 async fn a_topic_that_is_deleted_holds_its_neighbours_up_for_a_moment_only() {
     let targets = new_topics("neighbour", 52, 1).await;
     let mut writer = Writer::open(&targets).await;
     writer.write(batches(&targets, 1, 1, 2)).await;
-    // Both at once are named at once.
+    // Both missing topics are reported in one error.
     let gone = [&targets[7], &targets[30]];
     delete(&gone.map(|target| target.topic.as_str())).await;
     let began = Instant::now();
@@ -197,7 +197,7 @@ async fn a_record_that_is_too_large_names_its_stream_among_many() {
     let blamed: Vec<u64> = errors.iter().flat_map(WriteError::streams_at_fault).collect();
     assert_eq!(blamed, [targets[5].stream, targets[50].stream]);
     assert_eq!((errors.len(), committed.next_offsets.len()), (1, 58));
-    // The limit is lowered behind the producer's back: only Kafka can refuse it.
+    // The limit is lowered without the producer's knowledge, so only Kafka can refuse the record.
     alter(&targets[0], "max.message.bytes", "50000").await;
     let mut write = batches(&targets, 1, 4, 3);
     oversize(&mut write, 9, 200_000);
@@ -208,7 +208,7 @@ async fn a_record_that_is_too_large_names_its_stream_among_many() {
     assert_eq!((errors.len(), committed.next_offsets.len()), (1, 59));
 }
 
-/// What is undone must not come back with the next commit, wherever that writes.
+/// Aborted records must not reappear with the next commit, whichever partitions it writes to.
 #[tokio::test]
 async fn nothing_of_a_write_that_failed_is_in_any_topic() {
     const ROUNDS: u64 = 4;

@@ -1,5 +1,5 @@
-//! Markers: a write is done when they are there, and a transaction whose marker Kafka has forgotten is closed by the next
-//! owner, before it can be committed with the next owner's records (docs/adr/0007).
+//! Transaction markers: a write completes when they are written. A transaction whose marker Kafka has lost is aborted by
+//! the next owner, before it can be committed with that owner's records (docs/adr/0007).
 
 use std::time::{Duration, Instant};
 
@@ -36,9 +36,9 @@ async fn a_write_returns_when_its_records_can_be_read() {
     }
 }
 
-/// The partition's only broker dies between the decision of a commit, which another broker takes, and the marker.
+/// The partition's only broker dies after the coordinator, on another broker, decides to commit and before the marker.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_forgotten_marker_left_open_is_not_committed_by_the_next_owner() {
+async fn a_transaction_with_a_lost_marker_is_not_committed_by_the_next_owner() {
     let mut brokers = BrokerCluster::start(&ClusterOptions::default()).expect("brokers");
     let options = Options::new(ClusterId("test".to_owned()), brokers.bootstrap());
     let (target, leader) = topic_away_from_the_coordinator(&brokers, &options).await;
@@ -55,32 +55,32 @@ async fn what_a_forgotten_marker_left_open_is_not_committed_by_the_next_owner() 
     brokers.pause(leader).expect("pause");
     predecessor.commit_transaction(PATIENCE).expect("the coordinator answers before the marker is written");
     brokers.kill(leader);
-    // An init is answered when the transaction before it is complete.
+    // `init_transactions` returns once the previous transaction is complete.
     let next = self::predecessor(&brokers);
     next.init_transactions(PATIENCE).expect("Kafka waits for the marker now: docs/adr/0007 is obsolete");
     brokers.restart(leader).expect("restart");
     let led_again = || (brokers.leader_of(&target.topic) == Some(leader)).then_some(());
     wait_for("the partition to be led again", PATIENCE, led_again).expect("a leader");
 
-    // Each of the brokers learns by itself that the partition is led again; until then an opening fails and is tried anew.
+    // Each broker learns of the new leader separately. Until then producer initialisation fails and is retried.
     let deadline = Instant::now() + PATIENCE;
     let (mut owner, tail) = loop {
         match open(&options, &target).await {
             Err(Error::Unreachable { .. }) if Instant::now() < deadline => {}
-            opened => break opened.expect("an opening"),
+            opened => break opened.expect("an initialised producer"),
         }
     };
-    assert_eq!(tail.foreign, 0, "the tail ends before what is open");
+    assert_eq!(tail.foreign, 0, "the tail ends before the open transaction");
     let written = owner.write(records(2, 1, 20)).await.expect("a write");
-    assert!(written.next_offsets[0].1 > 41, "20 forgotten, 1 given up, a marker, 20 written: {written:?}");
+    assert!(written.next_offsets[0].1 > 41, "20 without a marker, 1 aborted, a marker, 20 written: {written:?}");
     owner.write(records(2, 21, 5)).await.expect("another write");
     let seen = wait_and_read(brokers.bootstrap(), &target.topic);
     assert_eq!(sequences(&seen), (1..=25).collect::<Vec<_>>());
     let all = read(brokers.bootstrap(), &target.topic, "read_uncommitted");
-    assert_eq!(all.len(), 46, "the forgotten ones are there, aborted");
+    assert_eq!(all.len(), 46, "the records without a marker are in the log, aborted");
 }
 
-/// What a takeover does: a producer, and then the tail.
+/// Opens a producer and then reads the tail, as a takeover does.
 async fn open(options: &Options, target: &Target) -> Result<(FencedProducer, Tail), Error> {
     let owner = FencedProducer::warm(options, "writer", target)?.open().await?;
     let tail = TailReader::warm(options, target)?.read(&[(0, 0)]).await?;
@@ -95,12 +95,12 @@ fn predecessor(brokers: &BrokerCluster) -> BaseProducer {
         .expect("a producer")
 }
 
-/// A topic of one replica, on a broker that does not coordinate transactions.
+/// Creates a topic with one replica, on a broker that is not the transaction coordinator.
 async fn topic_away_from_the_coordinator(brokers: &BrokerCluster, options: &Options) -> (Target, usize) {
     let creation = TopicCreation { create: true, partitions: 1, replication_factor: 1, properties: [].into() };
     let first = Target::new("forgotten-0", STREAM);
     ensure_topic(options, &first.topic, &creation).await.expect("a topic");
-    // The first init makes the topic of the coordinators.
+    // The first initialisation creates the transaction state topic.
     drop(FencedProducer::warm(options, "first", &first).expect("warm").open().await.expect("open"));
     let coordinator = brokers.transaction_coordinator().expect("a coordinator");
     for attempt in 1..ATTEMPTS_MAX {

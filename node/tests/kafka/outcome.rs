@@ -1,5 +1,5 @@
-//! Each way a write can end, on rdkafka's mock broker, which can be told to answer badly or late. The mock does not
-//! fence and shows aborted records, so safety is not tested here: only which answer leads to which outcome.
+//! Each way a write can end, on rdkafka's mock broker, which can inject errors and delays. The mock does not fence and
+//! shows aborted records, so this tests only which response leads to which outcome, not safety.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ impl Mock {
         self.cluster.request_errors(request, &[answer; 3]);
         let error = producer.write(records(1, 1, 3)).await.expect_err("the broker refused");
         let after = producer.write(records(1, 4, 1)).await;
-        assert!(matches!(after, Err(Error::Closed)), "a producer lived on after: {error}");
+        assert!(matches!(after, Err(Error::Closed)), "the producer was still usable after: {error}");
         error
     }
 }
@@ -81,7 +81,7 @@ async fn fencing_is_recognised_at_every_request() {
 }
 
 #[tokio::test]
-async fn a_commit_that_fails_otherwise_is_no_outcome() {
+async fn any_other_commit_failure_is_an_unknown_outcome() {
     let mock = Mock::new();
     for answer in [Answer::RD_KAFKA_RESP_ERR_INVALID_TXN_STATE, Answer::RD_KAFKA_RESP_ERR_INVALID_PRODUCER_ID_MAPPING] {
         let error = mock.write_against(Request::EndTxn, answer).await;
@@ -91,7 +91,7 @@ async fn a_commit_that_fails_otherwise_is_no_outcome() {
 }
 
 #[tokio::test]
-async fn a_commit_that_times_out_is_no_outcome() {
+async fn a_commit_that_times_out_is_an_unknown_outcome() {
     let mut mock = Mock::new();
     mock.options.commit_ms_max = 300;
     let mut producer = mock.open().await;
@@ -102,7 +102,7 @@ async fn a_commit_that_times_out_is_no_outcome() {
 }
 
 #[tokio::test]
-async fn a_slow_commit_is_one_but_ends_its_producer() {
+async fn a_slow_commit_succeeds_but_ends_its_producer() {
     let mock = Mock::new();
     let mut producer = mock.open().await;
     mock.cluster.broker_round_trip_time(COORDINATOR, Duration::from_millis(450)).expect("a slow coordinator");
@@ -120,10 +120,10 @@ async fn records_that_fail_before_the_commit_are_aborted_not_unknown() {
     assert!(matches!(error, Error::Aborted { .. }), "{error}");
 }
 
-/// What names a record is left out of the stream by the caller: a right that was revoked, or a clock that is an hour ahead,
-/// must not cost one message for each attempt.
+/// The caller drops any record that an error names. A revoked ACL or a clock that is an hour ahead must not cost one
+/// message per attempt.
 #[tokio::test]
-async fn only_a_size_names_the_record() {
+async fn only_a_size_error_names_the_record() {
     let mock = Mock::new();
     // Three in a batch: it may be the batch that is too large.
     let error = mock.write_against(Request::Produce, Answer::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE).await;
@@ -131,7 +131,7 @@ async fn only_a_size_names_the_record() {
     mock.cluster.clear_request_errors(Request::Produce);
     let mut producer = mock.open().await;
     mock.cluster.request_errors(Request::Produce, &[Answer::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE; 3]);
-    let error = producer.write(records(1, 1, 1)).await.expect_err("alone in its batch");
+    let error = producer.write(records(1, 1, 1)).await.expect_err("the only record in its batch");
     assert!(matches!(&error, Error::Rejected { record: Some((_, 1)), .. }), "{error}");
     mock.cluster.clear_request_errors(Request::Produce);
     let error = mock.write_against(Request::Produce, Answer::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED).await;
@@ -140,7 +140,7 @@ async fn only_a_size_names_the_record() {
     let error = mock.write_against(Request::Produce, Answer::RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP).await;
     assert!(matches!(&error, Error::InvalidRecords { .. }), "{error}");
     mock.cluster.clear_request_errors(Request::Produce);
-    // Also when it is asked about one record alone: nothing that a timestamp could mend.
+    // Refused even when one record is sent by itself, so changing a timestamp could not fix it.
     let error = mock.write_against(Request::Produce, Answer::RD_KAFKA_RESP_ERR_INVALID_RECORD).await;
     assert!(matches!(&error, Error::Rejected { record: None, .. }), "{error}");
 }

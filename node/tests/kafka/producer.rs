@@ -38,7 +38,7 @@ async fn a_commit_is_visible_with_headers_timestamp_and_order() {
 }
 
 #[tokio::test]
-async fn nothing_to_write_is_no_transaction() {
+async fn an_empty_write_begins_no_transaction() {
     let target = new_topic("empty").await;
     let mut producer = open(&unique("writer"), &target).await;
     assert_eq!(producer.write(Vec::new()).await.expect("an empty write").next_offsets, []);
@@ -71,7 +71,7 @@ async fn takeover_of_an_idle_producer_fences_the_zombie_for_good() {
     assert_eq!(epochs, [vec![1; 200], vec![2; 11]].concat());
 }
 
-/// A predecessor that died within a transaction: its records are in the log, without a commit.
+/// Imitates a predecessor that died within a transaction: its records are in the log, without a commit.
 fn leave_a_transaction_open(id: &str, target: &Target) -> BaseProducer {
     let producer: BaseProducer = ClientConfig::new()
         .set("bootstrap.servers", Broker::shared().bootstrap())
@@ -118,7 +118,7 @@ async fn the_last_opener_wins_whatever_its_epoch() {
     let id = unique("writer");
     let mut high = open(&id, &target).await;
     let mut low = open(&id, &target).await;
-    low.write(records(1, 1, 1)).await.expect("fencing looks at who opened last");
+    low.write(records(1, 1, 1)).await.expect("the producer initialised last wins");
     assert!(matches!(high.write(records(9, 1, 1)).await, Err(Error::Fenced { .. })));
 }
 
@@ -136,13 +136,13 @@ async fn an_unreachable_broker_is_an_error_within_its_deadline() {
     options.open_ms_max = 700;
     let warm = FencedProducer::warm(&options, &unique("writer"), &Target::new("any", STREAM)).expect("warm");
     let waited = tokio::time::timeout(std::time::Duration::from_secs(10), warm.open()).await.expect("a bounded wait");
-    let unreachable = waited.expect_err("nobody listens on port 1");
+    let unreachable = waited.expect_err("nothing listens on port 1");
     assert!(matches!(&unreachable, Error::Unreachable { .. }), "{unreachable}");
     assert_eq!(unreachable.retry(), Retry::Backoff);
 }
 
 #[tokio::test]
-async fn a_write_given_up_half_way_ends_the_producer() {
+async fn a_cancelled_write_ends_the_producer() {
     let target = new_topic("cancelled").await;
     let mut producer = open(&unique("writer"), &target).await;
     {
@@ -152,7 +152,7 @@ async fn a_write_given_up_half_way_ends_the_producer() {
         let polled = tokio::time::timeout(std::time::Duration::ZERO, &mut write).await;
         assert!(polled.is_err(), "1,000 records were committed within one poll");
     }
-    let closed = producer.write(records(1, 1001, 1)).await.expect_err("an outcome was forgotten");
+    let closed = producer.write(records(1, 1001, 1)).await.expect_err("an unknown outcome was ignored");
     assert!(matches!(closed, Error::Closed), "{closed}");
 }
 

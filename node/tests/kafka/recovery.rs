@@ -1,5 +1,5 @@
-//! A writer against a broker that freezes and dies in the middle of its writes: whatever an error left open, a new
-//! producer and the tail decide it, record by record.
+//! A writer against a broker that freezes and dies during writes. After any error, a new producer and a tail read
+//! determine which records were written.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -21,15 +21,15 @@ use crate::{
 
 const BATCH: u64 = 20;
 const OWNERS: u32 = 30;
-/// One of them at least asks at the wrong moment.
+/// Enough readers for at least one to request metadata at the critical moment.
 const READERS: usize = 16;
-/// For metadata, in one takeover; it bounds the test.
+/// Maximum number of metadata requests in one takeover. Bounds the test.
 const QUESTIONS_MAX: u32 = 100;
 const FOUND_WITHIN: Duration = Duration::from_secs(20);
-/// A write takes about 3 ms: steps of this size meet every stage of it, the commit included.
+/// A write takes about 3 ms, so steps of this size hit every stage of it, including the commit.
 const STAGE: Duration = Duration::from_micros(200);
 
-/// What a writer of the pipeline does, reduced to the calls into Kafka.
+/// The pipeline's writer, reduced to its calls to Kafka.
 struct Writer {
     options: Options,
     target: Target,
@@ -44,7 +44,7 @@ impl Writer {
         Self { options, target, producer, acked: vec![(0, 0)], unusual: Vec::new() }
     }
 
-    /// Brings the outcome of a write to an end: everything in `batch` is in the topic once when it returns.
+    /// Resolves the outcome of a write. On return, every record of `batch` is in the topic exactly once.
     async fn finish(&mut self, mut batch: Vec<OutRecord>, mut outcome: Result<Committed, Error>) {
         loop {
             match outcome {
@@ -79,7 +79,7 @@ impl Writer {
     }
 }
 
-/// As the worker does it: an unreachable broker is asked again.
+/// Opens a producer as the worker does, retrying while the broker is unreachable.
 async fn open(options: &Options, target: &Target) -> FencedProducer {
     for _ in 0..10 {
         match FencedProducer::warm(options, "writer", target).expect("warm").open().await {
@@ -93,10 +93,10 @@ async fn open(options: &Options, target: &Target) -> FencedProducer {
 
 /// The owner vanishes at every stage of a write, the commit included; its successor reads the tail and writes the rest.
 #[tokio::test]
-async fn no_record_is_lost_or_doubled_by_owners_that_vanish() {
+async fn no_record_is_lost_or_duplicated_by_owners_that_vanish() {
     let target = new_topic("vanish").await;
     let (id, reader) = (unique("writer"), TailReader::warm(&options(), &target).expect("warm"));
-    // The first transaction of a broker also makes its state topic, which is no part of a takeover.
+    // A broker's first transaction also creates its state topic, which is not part of a takeover.
     drop(crate::support::open(&id, &target).await);
     let mut acked = vec![(0, 0)];
     let (mut written_by_predecessor, mut takeover_ms_max) = (0, 0.0_f64);
@@ -131,7 +131,7 @@ async fn no_record_is_lost_or_doubled_by_owners_that_vanish() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_record_is_lost_or_doubled_while_the_broker_freezes_and_dies() {
+async fn no_record_is_lost_or_duplicated_while_the_broker_freezes_and_dies() {
     if std::env::var_os(ADDRESS_VARIABLE).is_some() {
         return;
     }
@@ -168,9 +168,10 @@ async fn no_record_is_lost_or_doubled_while_the_broker_freezes_and_dies() {
     assert_eq!(sequences(&wait_and_read(broker.bootstrap(), &target.topic)), (1..all).collect::<Vec<_>>());
 }
 
-/// Its controller has taken it for dead, so it lists no broker for a moment, not even itself. A client that asks then would never find one again.
+/// After a freeze the controller considers the broker dead, so for a moment its metadata lists no broker, not even
+/// itself. A client that requests metadata then would never find a broker again.
 #[tokio::test(flavor = "multi_thread")]
-async fn readers_find_a_cluster_again_that_has_stood_still() {
+async fn readers_reconnect_to_a_cluster_that_was_frozen() {
     let mut broker = Broker::start_own(&BrokerOptions::default()).expect("a broker");
     let options = Options::new(ClusterId("test".to_owned()), broker.bootstrap());
     let topic = unique("t-frozen");
@@ -182,7 +183,7 @@ async fn readers_find_a_cluster_again_that_has_stood_still() {
     }
     for _ in 0..3 {
         broker.pause().expect("paused");
-        // Longer than a session of the test brokers.
+        // Longer than the session timeout of the test brokers.
         tokio::time::sleep(Duration::from_secs(4)).await;
         let asking = readers.iter().map(|reader| wait_until(reader, FOUND_WITHIN));
         let asking = futures_util::future::join_all(asking);
@@ -200,7 +201,7 @@ async fn wait_until(reader: &TailReader, within: Duration) {
     tokio::time::timeout(within, reached).await.expect("the reader reaches Kafka again");
 }
 
-/// A broker of its own, and options that lead to it through the proxy.
+/// Starts a dedicated broker behind a proxy, and returns options that connect through the proxy.
 fn proxied() -> (KafkaProxy, Broker, Options) {
     let proxy = KafkaProxy::start(([127, 0, 0, 1], 0).into()).expect("a proxy");
     let broker = BrokerOptions { proxy: Some(proxy.address()), ..BrokerOptions::default() };
@@ -210,8 +211,8 @@ fn proxied() -> (KafkaProxy, Broker, Options) {
     (proxy, broker, options)
 }
 
-/// The same moment, met for certain: by the first question of a takeover, then by the second, and so on to the last, whichever client asks it.
-/// All have more time than the test, so one that waits for a broker that it has forgotten is noticed.
+/// Injects an empty broker list into each metadata request of a takeover in turn, whichever client sends it. All client
+/// timeouts exceed the test's, so a client that waits for a broker it has forgotten is detected.
 #[test]
 fn no_client_of_a_takeover_waits_for_brokers_that_it_has_forgotten() {
     const FOR_EVER_MS: u64 = 600_000;
@@ -227,17 +228,17 @@ fn no_client_of_a_takeover_waits_for_brokers_that_it_has_forgotten() {
             let touched = proxy.touched();
             proxy.set_after(passed, Api::Metadata, Action::ListNobody, 1);
             let taken_over = tokio::time::timeout(FOUND_WITHIN, take_over(&options, &target)).await;
-            assert_eq!(taken_over, Ok(BATCH), "after {passed} questions");
+            assert_eq!(taken_over, Ok(BATCH), "after {passed} metadata requests");
             if proxy.touched() == touched {
-                assert!(passed > 0, "nobody has asked");
+                assert!(passed > 0, "no metadata request was sent");
                 return;
             }
         }
-        panic!("a takeover asks more than {QUESTIONS_MAX} times");
+        panic!("a takeover sends more than {QUESTIONS_MAX} metadata requests");
     });
 }
 
-/// Returns how many records the tail has. What fails is tried again, as by a writer.
+/// Returns the number of records in the tail. Retries on failure, as a writer does.
 async fn take_over(options: &Options, target: &Target) -> u64 {
     let _producer = open(options, target).await;
     let reader = TailReader::warm(options, target).expect("warm");
@@ -250,17 +251,17 @@ async fn take_over(options: &Options, target: &Target) -> u64 {
     panic!("the tail is not read");
 }
 
-/// A new leader refuses the first request of a write and takes the second, which was under way already.
+/// A new leader refuses the first request of a write and accepts the second, which was already in flight.
 #[test]
-fn records_that_were_refused_are_not_taken_for_written_because_later_ones_are() {
+fn refused_records_do_not_count_as_written_because_later_ones_are() {
     const TOPIC: &str = "just-made";
     let (proxy, broker, mut options) = proxied();
     options.properties.insert("batch.num.messages".to_owned(), "2".to_owned());
-    // The proxy has a runtime of its own, which cannot begin or end within another.
+    // The proxy has its own runtime, which cannot be created or dropped inside another.
     let unusual = tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
         ensure_topic(&options, TOPIC, &creation(true)).await.expect("a topic");
         let mut writer = Writer::open(options, Target::new(TOPIC, STREAM)).await;
-        // All records are handed over before the first is sent.
+        // All records are queued before the first is sent.
         proxy.set(Api::AddPartitionsToTxn, Action::Hold(Duration::from_millis(200)), 1);
         proxy.set(Api::Produce, Action::Misaddress(TOPIC), 1);
         let outcome = writer.producer.write(records(1, 1, BATCH)).await;

@@ -1,4 +1,4 @@
-//! A Kafka that asks who comes and what they may: every way to log in, the least set of rights, and what is said when one is missing.
+//! Kafka with authentication and ACLs: every login mechanism, the minimal ACLs, and the error when one is missing.
 
 use std::sync::LazyLock;
 
@@ -16,7 +16,7 @@ use crate::{
     support::{STREAM, creation, ensure_topic, records, unique},
 };
 
-/// One at a time: a right that one test takes away another would miss.
+/// Locked because one test revokes ACLs that another needs.
 static GUARDED: LazyLock<tokio::sync::Mutex<Broker>> = LazyLock::new(|| {
     let options = BrokerOptions { guarded: true, ..BrokerOptions::default() };
     tokio::sync::Mutex::new(Broker::start_own(&options).expect("a broker"))
@@ -28,7 +28,7 @@ fn options(guard: &Guard, login: Login, password: &str) -> Options {
     options
 }
 
-/// Everything that a takeover does: looks at the topic, opens a producer, reads the tail, writes.
+/// Does everything that a takeover does: checks the topic, opens a producer, reads the tail and writes.
 async fn take_over(options: &Options, topic: &str) -> Result<(), Error> {
     ensure_topic(options, topic, &creation(false)).await?;
     let target = Target::new(topic, STREAM);
@@ -42,9 +42,9 @@ async fn take_over(options: &Options, topic: &str) -> Result<(), Error> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_login_writes_with_the_least_rights_and_a_wrong_password_is_named() {
+async fn each_login_writes_with_the_minimal_acls_and_a_wrong_password_is_named() {
     let broker = GUARDED.lock().await;
-    let guard = broker.guard().expect("it was asked for");
+    let guard = broker.guard().expect("the broker has authentication");
     guard.grant(LEAST).expect("granted");
     guard.grant(FURTHER).expect("granted");
     for login in [Login::Scram256, Login::Scram512, Login::Plain, Login::Token, Login::Certificate] {
@@ -64,23 +64,24 @@ async fn each_login_writes_with_the_least_rights_and_a_wrong_password_is_named()
     let mut strange = options(guard, Login::Scram512, PASSWORD);
     strange.properties.remove("ssl.ca.location");
     strange.topic_ms_max = 5_000;
-    let refusal = take_over(&strange, "t-login").await.expect_err("an unknown authority").to_string();
+    let refusal = take_over(&strange, "t-login").await.expect_err("an unknown CA").to_string();
     assert!(refusal.contains("certificate verify failed"), "{refusal}");
     guard.revoke(FURTHER).expect("revoked");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_rights_are_the_least_and_the_error_names_the_one_that_is_missing() {
+async fn the_acls_are_minimal_and_the_error_names_the_missing_one() {
     let broker = GUARDED.lock().await;
-    let guard = broker.guard().expect("it was asked for");
+    let guard = broker.guard().expect("the broker has authentication");
     guard.grant(LEAST).expect("granted");
     let create = Right { resource: Resource::Topic, prefix: "t", operation: Operation::Create };
     let options = options(guard, Login::Scram512, PASSWORD);
     let topic = unique("t-least");
-    let refusal = ensure_topic(&options, &topic, &creation(true)).await.expect_err("no right to create").to_string();
+    let refusal =
+        ensure_topic(&options, &topic, &creation(true)).await.expect_err("no permission to create").to_string();
     assert!(refusal.contains("grant CREATE on the topic"), "{refusal}");
     guard.grant(&[create]).expect("granted");
-    ensure_topic(&options, &topic, &creation(true)).await.expect("it may now");
+    ensure_topic(&options, &topic, &creation(true)).await.expect("CREATE is granted");
     guard.revoke(&[create]).expect("revoked");
     take_over(&options, &topic).await.expect("nothing else is needed");
     for (right, named) in LEAST.iter().zip([

@@ -1,4 +1,4 @@
-//! A writer with one stream, as most tests have it: the same calls, without the lists.
+//! Single-stream wrappers of the producer and the tail reader, which most tests use.
 
 use std::sync::Arc;
 
@@ -84,6 +84,6 @@ impl TailReader {
 }
 
 fn only<T>(mut answers: Vec<T>) -> T {
-    assert_eq!(answers.len(), 1, "one question, one answer");
+    assert_eq!(answers.len(), 1, "one response per request");
     answers.remove(0)
 }

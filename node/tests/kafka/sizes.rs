@@ -1,5 +1,5 @@
-//! Records and batches that are large, and what a topic refuses as it is: known before anything is sent, as far as Kafka
-//! tells it, and never endless.
+//! Large records and batches, and records that a topic refuses. They are detected before sending where Kafka's metadata
+//! allows it, and never retried endlessly.
 
 use bytes::Bytes;
 use twinfeed_node::kafka::{Error, Options, OutRecord, Retry, Target};
@@ -21,7 +21,7 @@ fn large(epoch: u64, first: u64, sizes: &[usize]) -> Vec<OutRecord> {
         .collect()
 }
 
-/// A connector's options whose frames may be this large.
+/// Returns the options of a connector whose frames may have up to `bytes` bytes.
 fn frames_of(bytes: usize) -> Options {
     Options { message_bytes_max: bytes, ..options() }
 }
@@ -32,7 +32,7 @@ async fn open_with(options: &Options, id: &str, target: &Target) -> Result<Fence
 }
 
 #[tokio::test]
-async fn a_record_too_large_for_the_topic_costs_no_reopening() {
+async fn a_record_too_large_for_the_topic_needs_no_new_producer() {
     for (limit, oversize) in [("1048588", 3_000_000), ("20000", 30_000)] {
         let target = topic_with("oversize", &[("max.message.bytes", limit)]).await.expect("a topic");
         let mut producer = open_with(&frames_of(4 << 20), &unique("writer"), &target).await.expect("open");
@@ -72,8 +72,8 @@ async fn many_records_that_fit_a_topic_one_by_one_fit_it_together() {
     assert_eq!(sequences(&read_committed(&target.topic)), (1..=2_000).collect::<Vec<_>>());
 }
 
-/// The limit was lowered after the opening, or may not be asked for: smaller batches are tried, and no record is blamed for
-/// the size of its batch.
+/// The limit was lowered after producer initialisation, or cannot be queried. Smaller batches are tried, and no record
+/// is blamed for the size of its batch.
 #[tokio::test]
 async fn a_limit_that_is_not_known_ends_in_smaller_batches_and_costs_no_record() {
     let target = topic_with("lowered", &[("max.message.bytes", "1048588")]).await.expect("a topic");
@@ -94,8 +94,8 @@ async fn a_limit_that_is_not_known_ends_in_smaller_batches_and_costs_no_record()
             Err(error) => panic!("{error}"),
         }
         openings += 1;
-        assert!(openings <= 8, "1 MB halves to 62 kB within five openings");
-        // The topic's configuration is not asked for: what was learned by trying has to do.
+        assert!(openings <= 8, "1 MB halves to 62 kB within five new producers");
+        // The topic's configuration is not fetched, so the limit learned from failures must suffice.
         producer = FencedProducer::warm(&options, &id, &target).expect("warm").open().await.expect("open");
     }
     assert_eq!(left_out, [1_235]);
@@ -103,9 +103,9 @@ async fn a_limit_that_is_not_known_ends_in_smaller_batches_and_costs_no_record()
 }
 
 #[tokio::test]
-async fn a_compacted_topic_is_refused_when_it_is_looked_at() {
+async fn a_compacted_topic_is_refused_when_it_is_checked() {
     for policy in ["compact", "compact,delete"] {
-        let refused = topic_with("compacted", &[("cleanup.policy", policy)]).await.expect_err("it takes no record");
+        let refused = topic_with("compacted", &[("cleanup.policy", policy)]).await.expect_err("it accepts no record");
         assert!(
             matches!(&refused, Error::Rejected { what, why, record: None } if what.contains("compacted-")
             && why.contains("cleanup.policy=delete")),
@@ -115,9 +115,9 @@ async fn a_compacted_topic_is_refused_when_it_is_looked_at() {
     }
 }
 
-/// Compacted since, or nobody may ask for its configuration.
+/// The topic became compacted later, or its configuration cannot be queried.
 #[tokio::test]
-async fn records_that_a_topic_refuses_for_ever_are_a_refusal_and_no_trouble() {
+async fn records_that_a_topic_always_refuses_are_not_retried() {
     for count in [1, 5] {
         let target = new_topic("compacted-later").await;
         let id = unique("writer");
@@ -135,7 +135,7 @@ async fn records_that_a_topic_refuses_for_ever_are_a_refusal_and_no_trouble() {
 }
 
 #[tokio::test]
-async fn a_timestamp_that_kafka_refuses_is_trouble_and_no_refusal() {
+async fn a_timestamp_that_kafka_refuses_is_a_retriable_error() {
     for count in [1, 5] {
         let target = new_topic("ahead").await;
         let id = unique("writer");

@@ -1,4 +1,4 @@
-//! What the tests share: options for the test broker, records, and an independent `read_committed` reader.
+//! Shared helpers: options for the test broker, records, and an independent `read_committed` reader.
 
 use std::{
     sync::{
@@ -29,7 +29,7 @@ use twinfeed_node::{
 
 use crate::single::{Committed, FencedProducer};
 
-/// The stream that tests write, unless they say otherwise.
+/// The stream that tests write by default.
 pub(crate) const STREAM: u64 = 0x5757;
 
 /// A record as any consumer sees it.
@@ -38,7 +38,7 @@ pub(crate) struct Seen {
     pub(crate) timestamp_ms: Option<i64>,
     pub(crate) key: Option<Vec<u8>>,
     pub(crate) payload: Vec<u8>,
-    /// Besides Twinfeed's own.
+    /// Headers other than Twinfeed's own.
     pub(crate) headers: Vec<(String, Vec<u8>)>,
     pub(crate) stamp: Option<Stamp>,
 }
@@ -56,12 +56,12 @@ pub(crate) fn unique(name: &str) -> String {
 }
 
 pub(crate) fn creation(create: bool) -> TopicCreation {
-    // The records of the tests are of 2023: a broker deletes them half a minute after its start, when it first looks.
+    // Test records are dated 2023. The broker's first retention check, half a minute after start, would delete them.
     let properties = [("retention.ms".to_owned(), "-1".to_owned())].into();
     TopicCreation { create, partitions: 1, replication_factor: 1, properties }
 }
 
-/// One topic of those that `ensure_topics` takes.
+/// Calls `ensure_topics` for one topic.
 pub(crate) async fn ensure_topic(options: &Options, topic: &str, creation: &TopicCreation) -> Result<TopicInfo, Error> {
     let mut topics = ensure_topics(options, [(topic.to_owned(), creation.clone())].into()).await;
     topics.remove(topic).expect("an answer for each topic")
@@ -95,12 +95,12 @@ pub(crate) fn records(epoch: u64, first: u64, count: u64) -> Vec<OutRecord> {
         .collect()
 }
 
-/// The same of another stream.
+/// Like `records`, for another stream.
 pub(crate) fn records_of(stream: u64, epoch: u64, first: u64, count: u64) -> Vec<OutRecord> {
     records(epoch, first, count).into_iter().map(|record| OutRecord { stream, ..record }).collect()
 }
 
-/// A topic of these properties.
+/// Creates a topic with these properties.
 pub(crate) async fn topic_with(name: &str, properties: &[(&str, &str)]) -> Result<Target, Error> {
     let topic = unique(name);
     let mut creation = creation(true);
@@ -119,14 +119,14 @@ pub(crate) async fn alter(target: &Target, key: &str, value: &str) {
     loop {
         let topic = [ResourceSpecifier::Topic(&target.topic)];
         let told = admin.describe_configs(&topic, &AdminOptions::new()).await.expect("an answer").remove(0);
-        if told.expect("told").get(key).and_then(|entry| entry.value.as_deref()) == Some(value) {
+        if told.expect("described").get(key).and_then(|entry| entry.value.as_deref()) == Some(value) {
             return;
         }
         assert!(Instant::now() < deadline, "{key} of {} is not changed", target.topic);
     }
 }
 
-/// Creates topics in one go, and returns when all their partitions are led.
+/// Creates topics in one request, and returns when all their partitions have a leader.
 pub(crate) async fn create(topics: &[String], partitions: i32) {
     let admin: AdminClient<DefaultClientContext> =
         ClientConfig::new().set("bootstrap.servers", Broker::shared().bootstrap()).create().expect("an admin client");
@@ -143,11 +143,11 @@ pub(crate) async fn create(topics: &[String], partitions: i32) {
         if led == topics.len() * partitions as usize {
             return;
         }
-        assert!(Instant::now() < deadline, "only {led} partitions are led");
+        assert!(Instant::now() < deadline, "only {led} partitions have a leader");
     }
 }
 
-/// Deletes topics, and returns when the broker knows them no more.
+/// Deletes topics, and returns when the broker no longer lists them.
 pub(crate) async fn delete(topics: &[&str]) {
     let admin: AdminClient<DefaultClientContext> =
         ClientConfig::new().set("bootstrap.servers", Broker::shared().bootstrap()).create().expect("an admin client");
@@ -164,7 +164,7 @@ pub(crate) async fn delete(topics: &[&str]) {
     }
 }
 
-/// A transaction of somebody else that is open, with a record.
+/// Opens a transaction with one record, from an unrelated producer.
 pub(crate) fn open_transaction_of_another(target: &Target) -> BaseProducer {
     let producer: BaseProducer = ClientConfig::new()
         .set("bootstrap.servers", Broker::shared().bootstrap())
@@ -185,7 +185,7 @@ pub(crate) async fn open(transactional_id: &str, target: &Target) -> FencedProdu
     FencedProducer::warm(&options(), transactional_id, target).expect("warm").open().await.expect("open")
 }
 
-/// A producer that is opened again after a commit that was slow, as a loaded machine may make any of them.
+/// A producer that is reopened after a slow commit, which can happen at any time on a loaded machine.
 pub(crate) struct Steady {
     pub(crate) id: String,
     target: Target,
@@ -219,7 +219,7 @@ pub(crate) fn wait_and_read(bootstrap: &str, topic: &str) -> Vec<Seen> {
     read(bootstrap, topic, "read_committed")
 }
 
-/// Waits until no transaction is open in partition 0: one that was given up ends some time after its producer.
+/// Waits until no transaction is open in partition 0. An abandoned one ends some time after its producer.
 pub(crate) fn wait_for_markers(bootstrap: &str, topic: &str) {
     let end = |isolation| {
         let patience = Duration::from_secs(10);
@@ -236,7 +236,7 @@ fn others(headers: &BorrowedHeaders) -> Vec<(String, Vec<u8>)> {
     others.map(|header| (header.key.to_owned(), header.value.unwrap_or_default().to_vec())).collect()
 }
 
-/// Reads partition 0 from its start to its end with a consumer that shares no code with the room under test.
+/// Reads all of partition 0 with a consumer that shares no code with the module under test.
 pub(crate) fn read(bootstrap: &str, topic: &str, isolation: &str) -> Vec<Seen> {
     let consumer = consumer(bootstrap, isolation);
     let mut from = TopicPartitionList::new();

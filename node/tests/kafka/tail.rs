@@ -51,7 +51,7 @@ async fn ten_thousand_records_come_back_exactly_in_spite_of_markers() {
 }
 
 #[tokio::test]
-async fn a_tail_read_after_opening_holds_all_that_the_predecessor_committed_and_nothing_else() {
+async fn a_tail_read_after_producer_initialisation_holds_exactly_what_the_predecessor_committed() {
     let target = new_topic("handover").await;
     let mut old = Steady::open(&target).await;
     let warm = FencedProducer::warm(&options(), &old.id, &target).expect("warm");
@@ -81,10 +81,10 @@ async fn foreign_records_are_skipped_and_counted() {
     wait_for_markers(Broker::shared().bootstrap(), &target.topic);
     let tail = TailReader::warm(&options(), &target).expect("warm").read(&[(0, 0)]).await.expect("tail");
     assert_eq!((tail.records.len(), tail.foreign, tail.other_cluster), (1, 3, 2));
-    assert_eq!(tail.epoch_max, 4, "another cluster's epochs say nothing about ours");
+    assert_eq!(tail.epoch_max, 4, "another cluster's epochs are ignored");
 }
 
-/// A record of another connector in the topic is no record of ours, however equal it is, and costs nothing but its way.
+/// Another connector's records in the topic are not ours, however similar, and do not count towards the tail limit.
 #[tokio::test]
 async fn records_of_other_streams_are_skipped_and_counted() {
     let target = new_topic("shared").await;
@@ -105,7 +105,7 @@ async fn records_of_other_streams_are_skipped_and_counted() {
     assert_eq!((tail.records.len(), tail.other_stream, tail.epoch_max), (200, 10, 90));
 }
 
-/// A quiet connector beside a busy one: its last record is far back, by offsets.
+/// A quiet connector shares a topic with a busy one, so its last record is many offsets back.
 #[tokio::test]
 async fn the_last_records_of_a_stream_are_found_behind_those_of_others() {
     let target = new_topic("quiet").await;
@@ -127,9 +127,9 @@ async fn the_last_records_of_a_stream_are_found_behind_those_of_others() {
     }
 }
 
-/// Nothing can be read behind an open transaction. With several streams in a partition one is open nearly always.
+/// Nothing can be read past an open transaction, and with several streams in a partition one is nearly always open.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_the_predecessor_committed_behind_another_streams_open_transaction_is_read() {
+async fn the_predecessors_commits_behind_another_streams_open_transaction_are_read() {
     let target = new_topic("hidden").await;
     let mut old = Steady::open(&target).await;
     let reader = TailReader::warm(&options(), &target).expect("warm");
@@ -158,7 +158,7 @@ async fn a_transaction_that_does_not_end_fails_the_tail_instead_of_hiding_its_en
     let unknown = reader.read(&[(0, 0)]).await.expect_err("the end is not known");
     assert!(matches!(&unknown, Error::OutcomeUnknown { why } if why.contains("find-hanging")), "{unknown}");
     assert_eq!(unknown.retry(), Retry::Now);
-    assert!(reader.ask().await, "Kafka answers, whatever is open");
+    assert!(reader.ask().await, "Kafka responds despite the open transaction");
     drop(other);
 }
 

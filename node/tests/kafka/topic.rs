@@ -7,7 +7,7 @@ use twinfeed_node::kafka::{Error, Options, Retry};
 use crate::support::{creation, ensure_topic, options, unique};
 
 #[tokio::test]
-async fn a_missing_topic_is_created_once_and_then_taken_as_it_is() {
+async fn a_missing_topic_is_created_once_and_then_used_unchanged() {
     let topic = unique("created");
     let mut three = creation(true);
     three.partitions = 3;
@@ -16,7 +16,7 @@ async fn a_missing_topic_is_created_once_and_then_taken_as_it_is() {
 }
 
 #[tokio::test]
-async fn the_brokers_default_decides_where_nothing_is_said() {
+async fn unset_values_use_the_brokers_defaults() {
     let mut defaults = creation(true);
     (defaults.partitions, defaults.replication_factor) = (-1, -1);
     defaults.properties.insert("max.message.bytes".to_owned(), "4259840".to_owned());
@@ -35,7 +35,7 @@ async fn a_missing_topic_that_may_not_be_created_is_named() {
 }
 
 #[tokio::test]
-async fn what_the_broker_refuses_is_a_refusal() {
+async fn a_topic_that_the_broker_refuses_is_a_rejection() {
     let mut unknown = creation(true);
     unknown.properties.insert("no.such.property".to_owned(), "1".to_owned());
     let refused = ensure_topic(&options(), &unique("refused"), &unknown).await.expect_err("no such property");
@@ -49,6 +49,6 @@ async fn an_unreachable_broker_is_an_error_within_its_deadline() {
     let mut options = Options::new(options().cluster, "127.0.0.1:1");
     options.topic_ms_max = 500;
     let waited = tokio::time::timeout(Duration::from_secs(10), ensure_topic(&options, "any", &creation(true))).await;
-    let unreachable = waited.expect("a bounded wait").expect_err("nobody listens on port 1");
+    let unreachable = waited.expect("a bounded wait").expect_err("nothing listens on port 1");
     assert!(matches!(&unreachable, Error::Unreachable { .. }), "{unreachable}");
 }

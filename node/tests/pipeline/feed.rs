@@ -1,5 +1,5 @@
-//! A WebSocket feed in the test's process: one schedule, every connection gets all of it from its connect on, each path
-//! with its own delay, until it is cut. A third of the messages repeat an earlier payload.
+//! An in-process WebSocket feed with one schedule. Each connection gets every message from when it connects until it is
+//! dropped, with a delay that depends on its path. A third of the messages repeat an earlier payload.
 
 use std::{
     collections::BTreeMap,
@@ -18,7 +18,7 @@ use tokio::{
 };
 use tokio_tungstenite::tungstenite::{Message, handshake::server};
 
-/// Messages a millisecond.
+/// Messages per millisecond.
 const PER_MS: u64 = 2;
 
 /// The schedule: message `n` is due `n / PER_MS` milliseconds after the start.
@@ -26,15 +26,15 @@ const PER_MS: u64 = 2;
 pub(crate) struct Feed {
     pub(crate) port: u16,
     start: Instant,
-    /// First message that anybody was subscribed for.
+    /// First message that had a subscriber.
     first: Arc<AtomicU64>,
-    /// No message from here on.
+    /// First message that is not sent.
     end: Arc<AtomicU64>,
     log: Arc<Mutex<()>>,
     finished: Arc<AtomicBool>,
-    /// The path whose connections end.
+    /// The path whose connections are to be dropped.
     cut: Arc<watch::Sender<&'static str>>,
-    /// Each connection ends the one before.
+    /// Whether each new connection ends the previous one.
     one_session: bool,
     /// The newest connection.
     newest: watch::Sender<u64>,
@@ -50,7 +50,7 @@ pub(crate) fn payload(n: u64) -> Vec<u8> {
 }
 
 impl Feed {
-    /// One that lets in one line at a time, as for an account with one session.
+    /// Starts a feed that allows one connection at a time, as for an account with an exclusive session.
     pub(crate) async fn serve_one() -> Self {
         Self::serving(true).await
     }
@@ -82,7 +82,7 @@ impl Feed {
         feed
     }
 
-    /// Ends the connections of a path without a farewell.
+    /// Drops the connections of a path without a close handshake.
     pub(crate) fn cut(&self, path: &'static str) {
         self.cut.send_replace(path);
     }

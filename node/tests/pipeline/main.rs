@@ -1,5 +1,5 @@
-//! Two writers, their relay cut short to channels, a feed with repeats and skew, a real broker: what is written equals
-//! what was sent, whoever goes when.
+//! Two writers with channels as their relay, a feed with repeats and skew, and a real broker. The topic must equal what
+//! was sent, whichever writer fails and whenever.
 
 mod feed;
 mod twins;
@@ -17,7 +17,7 @@ use twinfeed_node::{
 use twinfeed_writer::WhenFull;
 use twins::{Twins, wait_until};
 
-/// Counts what differs: (lost, doubled).
+/// Returns the numbers of lost and of duplicated messages.
 fn differences(sent: &BTreeMap<Vec<u8>, i64>, written: &BTreeMap<Vec<u8>, i64>) -> (i64, i64) {
     let mut balance: BTreeMap<&[u8], i64> = sent.iter().map(|(k, n)| (k.as_slice(), *n)).collect();
     for (payload, n) in written {
@@ -31,7 +31,7 @@ async fn the_standby_takes_over_and_the_topic_holds_every_message_once() {
     let mut twins = Twins::start().await;
     for epoch in 2..5 {
         wait_until("redundant", || twins.owner().report().redundant).await;
-        // The owner vanishes: its task is dropped, as it is, with whatever it had in flight.
+        // The owner vanishes: its task is dropped with whatever it had in flight.
         twins.drop_owner();
         twins.promote(epoch).await;
         wait_until("delivering", || twins.owner().report().delivering).await;
@@ -53,7 +53,7 @@ async fn a_planned_move_swaps_the_roles_and_the_topic_holds_every_message_once()
         wait_until("delivering", || twins.owner().report().delivering).await;
     }
     wait_until("redundant", || twins.owner().report().redundant).await;
-    assert!(!tap.next().await.0.frames.is_empty(), "whoever listens in hears the lines");
+    assert!(!tap.next().await.0.frames.is_empty(), "a tap receives the subscriptions' frames");
     let (sent, written) = twins.finish(Duration::from_secs(20)).await;
     assert!(sent.values().sum::<i64>() > 1_000, "too little traffic to prove anything");
     assert_eq!(differences(&sent, &written), (0, 0));
@@ -63,7 +63,7 @@ async fn a_planned_move_swaps_the_roles_and_the_topic_holds_every_message_once()
 async fn an_owner_that_lost_its_assignment_writes_nothing_more() {
     let mut twins = Twins::start().await;
     wait_until("redundant", || twins.owner().report().redundant).await;
-    // Epoch 2 belongs to the standby, but the old owner has not heard of it.
+    // Epoch 2 belongs to the standby, but the old owner has not been notified.
     let (zombie, said) = (twins.owner().handle.clone(), twins.owner().report.clone());
     let written_before = {
         twins.promote(2).await;
@@ -79,24 +79,24 @@ async fn an_owner_that_lost_its_assignment_writes_nothing_more() {
     assert_eq!(differences(&sent, &written), (0, 0));
 }
 
-/// How often the first and the second connection of the owner have ended.
+/// Returns the reconnect counts of the owner's primary and of its local secondary.
 fn ended(twins: &Twins) -> (u64, u64) {
     let report = twins.owner().report();
     (report.subscription.reconnects, report.stand_in.map_or(0, |stand_in| stand_in.subscription.reconnects))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_owner_alone_loses_nothing_by_connections_that_are_cut_in_turn() {
+async fn an_owner_without_a_standby_loses_nothing_when_its_connections_drop_in_turn() {
     let mut twins = Twins::alone().await;
-    // Three in a row would look like a server that lets in one at a time.
+    // Three rounds would be mistaken for an exclusive session.
     for round in 1..=2 {
         for (path, cut) in [("/a", (round, round - 1)), ("/b", (round, round))] {
             wait_until("covered", || twins.owner().report().stand_in_covers()).await;
             twins.feed.cut(path);
-            wait_until("cut", || ended(&twins) == cut).await;
+            wait_until("dropped", || ended(&twins) == cut).await;
         }
     }
-    // A standby takes the place of the second connection, and the node goes.
+    // A standby replaces the local secondary, and then the owner fails.
     wait_until("covered", || twins.owner().report().stand_in_covers()).await;
     twins.new_standby(1);
     wait_until("redundant", || twins.owner().report().redundant).await;
@@ -112,15 +112,15 @@ async fn an_owner_alone_loses_nothing_by_connections_that_are_cut_in_turn() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_feed_that_may_block_is_not_read_while_the_buffer_is_full() {
     let mut twins = Twins::none().await;
-    // Nobody listens there.
+    // Nothing listens on this port.
     (twins.kafka, twins.buffer) = ("127.0.0.1:1".to_owned(), (64 << 10, WhenFull::Block));
     let owner = twins.twin(Role::Owner { epoch: Epoch(1) });
     wait_until("blocked", || twins.has_told("feed.blocked")).await;
     let mut received = [0; 2];
     for received in &mut received {
-        // A second of the feed: what had been taken out before is counted by then.
+        // Wait for one second of the feed, so that frames read earlier are counted.
         let now = twins.feed.now();
-        wait_until("the feed to go on", || twins.feed.now() > now + 2_000).await;
+        wait_until("the feed to advance", || twins.feed.now() > now + 2_000).await;
         *received = owner.report().frames_received;
     }
     assert!(received[0] > 100 && received[0] == received[1], "{received:?}");
@@ -128,16 +128,16 @@ async fn a_feed_that_may_block_is_not_read_while_the_buffer_is_full() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_lets_in_one_line_at_a_time_gets_one_until_that_is_gone() {
+async fn an_exclusive_session_gets_one_subscription_until_the_owner_is_gone() {
     let mut twins = Twins::start_at(Feed::serve_one().await).await;
     let stays_away = |report: WriterReport| {
         !report.subscription.connected && report.subscription.last_error.contains("twinfeed.redundancy=single")
     };
-    // A trial that the twin has disturbed is repeated after 15 s.
-    twins::wait_within(Duration::from_secs(60), "told to stay away", || stays_away(twins.standby().report())).await;
-    wait_until("the owner's line to hold", || twins.owner().report().subscription.connected).await;
+    // A trial that the other subscription has disturbed is repeated after 15 s.
+    twins::wait_within(Duration::from_secs(60), "held off", || stays_away(twins.standby().report())).await;
+    wait_until("the owner's subscription to connect", || twins.owner().report().subscription.connected).await;
     assert!(stays_away(twins.standby().report()));
-    // It has a quarter of a minute to go, and is needed now.
+    // The standby's next attempt is 15 s away, but its subscription is needed now.
     let needed_at = Instant::now();
     twins.drop_owner();
     twins.promote(2).await;

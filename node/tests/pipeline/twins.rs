@@ -1,4 +1,4 @@
-//! Two writers of one connector and the channels that stand for their relay.
+//! Two writers of one connector, with channels in place of their relay.
 
 use std::{
     collections::BTreeMap,
@@ -61,13 +61,13 @@ impl Twin {
 pub(crate) struct Twins {
     pub(crate) feed: Feed,
     topic: String,
-    /// Who the assignment names: the epoch, as a linearizable read would see it.
+    /// The epoch of the current assignment, as a linearizable read would return it.
     epoch: Arc<AtomicU64>,
     owner: Option<Twin>,
     standby: Option<Twin>,
     paths: u64,
     pub(crate) kafka: String,
-    /// Bytes that a writer may hold, and what it does beyond them.
+    /// A writer's buffer size in bytes, and its policy when the buffer is full.
     pub(crate) buffer: (usize, WhenFull),
     pub(crate) events: Arc<Mutex<Vec<Event>>>,
     _supervisor: Supervisor,
@@ -76,7 +76,7 @@ pub(crate) struct Twins {
 }
 
 impl Twins {
-    /// An owner at epoch 1 and its standby.
+    /// Starts an owner at epoch 1 and its standby.
     pub(crate) async fn start() -> Self {
         Self::start_at(Feed::serve().await).await
     }
@@ -91,7 +91,7 @@ impl Twins {
         twins
     }
 
-    /// The owner alone.
+    /// Starts an owner without a standby.
     pub(crate) async fn alone() -> Self {
         let mut twins = Self::none().await;
         let owner = twins.twin(Role::Owner { epoch: Epoch(1) });
@@ -99,7 +99,7 @@ impl Twins {
         twins
     }
 
-    /// Nobody yet.
+    /// Starts only the feed.
     pub(crate) async fn none() -> Self {
         Self::none_at(Feed::serve().await)
     }
@@ -144,7 +144,7 @@ impl Twins {
             ("twinfeed.websocket.secondary.url", format!("ws://127.0.0.1:{}/{other}", self.feed.port)),
             ("kafka.topic", self.topic.clone()),
             ("websocket.reconnect.interval.ms", "500".to_owned()),
-            // Lines that end each other while a cold broker keeps the owner waiting would be half a minute apart by the time it listens.
+            // While a cold broker delays the owner, subscriptions that end each other would back off to half a minute.
             ("websocket.reconnect.backoff.max.ms", "1000".to_owned()),
         ];
         let config = config.into_iter().map(|(k, v)| (k.to_owned(), v)).collect();
@@ -210,12 +210,12 @@ impl Twins {
         Twin { handle, report, task }
     }
 
-    /// The owner is gone as if killed.
+    /// Drops the owner as if it were killed.
     pub(crate) fn drop_owner(&mut self) {
         self.owner.take().expect("an owner").task.cancel();
     }
 
-    /// The standby becomes the owner.
+    /// Promotes the standby to owner.
     pub(crate) async fn promote(&mut self, epoch: u64) {
         self.epoch.store(epoch, Ordering::SeqCst);
         let standby = self.standby.take().expect("a standby");
@@ -229,7 +229,7 @@ impl Twins {
         self.relay(epoch);
     }
 
-    /// Owner and standby change places.
+    /// Swaps the roles of owner and standby.
     pub(crate) async fn swap(&mut self, epoch: u64) {
         let former = self.owner.take().expect("an owner");
         self.promote(epoch).await;
@@ -282,7 +282,7 @@ async fn session(owner: &mpsc::Sender<Offer>, standby: &mpsc::Sender<Offer>, epo
     }
 }
 
-/// Reads until `total` records came and half a second nothing more.
+/// Reads until `total` records have arrived and nothing more arrives for half a second.
 fn read(bootstrap: &str, topic: &str, total: i64, limit: Duration) -> BTreeMap<Vec<u8>, i64> {
     let consumer: BaseConsumer = ClientConfig::new()
         .set("bootstrap.servers", bootstrap)

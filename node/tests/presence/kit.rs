@@ -1,5 +1,5 @@
-//! One node with Raft in a temporary directory and its internal listener on a free port: served by the real presence server
-//! and coordinator, or by leaders that die.
+//! One node with Raft in a temporary directory and its internal listener on a free port. The listener is served by the
+//! real presence server and coordinator, or by fake leaders that die.
 
 use std::{
     collections::BTreeMap,
@@ -36,7 +36,7 @@ use twinfeed_proto::internal::{
     presence_service_server::{PresenceService, PresenceServiceServer},
 };
 
-/// Long enough for a loaded machine; no test waits it out unless it fails.
+/// Long enough for a loaded machine. Only a failing test reaches it.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// The smallest limit that can be configured.
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
@@ -53,7 +53,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// A node alone, which leads; `presence` answers at its internal address.
+    /// Starts a single node, which becomes leader. `presence` serves its internal address.
     pub(crate) async fn start<P: PresenceService>(presence: P) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (node, _) = Self::found(&listener).await;
@@ -78,7 +78,7 @@ impl Node {
         supervisor.spawner().spawn(TaskKind::Membership, "driver", |_| async move { Ok(driver.run().await?) });
         let mut state = raft.state();
         let joined = state.wait_for(|state| state.node_named("n1").is_some());
-        tokio::time::timeout(PATIENCE, joined).await.expect("a node alone founds its cluster").unwrap();
+        tokio::time::timeout(PATIENCE, joined).await.expect("a single node bootstraps its cluster").unwrap();
         let (leaving_sender, leaving) = watch::channel(false);
         let node = Self {
             events: EventLog::new(raft.node_id(), 1),
@@ -103,19 +103,19 @@ impl Node {
         });
     }
 
-    /// Reports to whoever leads from now on.
+    /// Starts reporting to the leader.
     pub(crate) fn live(&self) {
         let pulse = Pulse::new(tokio::time::Instant::now());
         self.beat(&pulse);
         self.report(pulse);
     }
 
-    /// Its streams get their turn from now on.
+    /// Starts feeding the watchdog, as a running stream runtime does.
     pub(crate) fn beat(&self, pulse: &Pulse) {
         pulse.beat(&self.supervisor.spawner());
     }
 
-    /// Reports as far as this pulse lets it.
+    /// Starts reporting, for as long as this watchdog allows it.
     pub(crate) fn report(&self, pulse: Pulse) {
         let (_, suspects) = mpsc::channel(1);
         let local = Local {
@@ -137,7 +137,7 @@ impl Node {
     }
 }
 
-/// Leaders that know nothing; each reads until it has an event, and dies with it. The last one lives on.
+/// A series of leaders without state. Each dies as soon as it receives an event; the last one stays alive.
 pub(crate) struct Fake {
     deaths: AtomicUsize,
     told: watch::Sender<usize>,
@@ -186,7 +186,7 @@ impl PresenceService for Fake {
     }
 }
 
-/// Of a leader that has heard of no event.
+/// Returns the view of a leader that has received no event.
 fn bulletin() -> PresenceView {
     let bulletin = json!({"view": {"leader": 1, "nodes": {}}, "through": {}, "events": []});
     PresenceView { body: serde_json::to_vec(&bulletin).unwrap().into(), more: false }
@@ -216,7 +216,7 @@ pub(crate) fn reports_of(streams: impl Iterator<Item = (String, WriterReport)>) 
     streams.map(|(name, report)| (name, watch::Sender::new(Arc::new(report)).subscribe())).collect::<BTreeMap<_, _>>()
 }
 
-/// The real leader, alone, and what its test says to it.
+/// A real single-node leader, and the test's client for it.
 pub(crate) struct Leader {
     pub(crate) node: Node,
     address: String,
@@ -229,7 +229,7 @@ impl Leader {
         let spawner = node.supervisor.spawner();
         let log = node.events.clone();
         let emit = Arc::new(move |event: twinfeed_node::model::event::Event| {
-            // Elections have their place elsewhere.
+            // Election events are tested elsewhere.
             if event.kind == "gap" {
                 log.record(event);
             }
@@ -251,12 +251,12 @@ impl Leader {
         leader
     }
 
-    /// The coordinator has noticed that it leads.
+    /// Waits until the coordinator knows that it is the leader.
     async fn leads(&self) {
         let me = self.node.raft.node_id();
         let end = tokio::time::Instant::now() + PATIENCE;
         while self.open(vec![report(&self.cluster_id(), (me, me), me)]).await.is_err() {
-            assert!(tokio::time::Instant::now() < end, "it does not lead");
+            assert!(tokio::time::Instant::now() < end, "the node does not become leader");
             tokio::task::yield_now().await;
         }
     }
@@ -265,7 +265,7 @@ impl Leader {
         self.node.raft.status().borrow().cluster_id.0.clone()
     }
 
-    /// The log of another node.
+    /// Returns an event log for another node.
     pub(crate) fn remote_log(&self) -> EventLog {
         EventLog::new(2, 1)
     }
@@ -274,7 +274,7 @@ impl Leader {
         PresenceServiceClient::connect(format!("http://{}", self.address)).await.unwrap()
     }
 
-    /// A stream that says all this and stays open.
+    /// Opens a stream that sends `reports` and stays open.
     async fn open(&self, reports: Vec<PresenceReport>) -> Result<Open, Status> {
         let (out, outbound) = mpsc::channel(16);
         for report in reports {
@@ -284,7 +284,7 @@ impl Leader {
         Ok(Open { views, _out: out })
     }
 
-    /// A stream on which another node tells its log.
+    /// Opens a stream on which another node sends its event log.
     pub(crate) async fn stream(&self, log: &EventLog, node: NodeId) -> Result<Elsewhere, Status> {
         let me = self.node.raft.node_id();
         let events: Vec<Value> = log
@@ -296,12 +296,12 @@ impl Leader {
         Ok(Elsewhere { open: self.open(vec![report]).await?, log: log.clone() })
     }
 
-    /// Why a stream ends on which nothing is said.
+    /// Opens a stream that sends nothing, and returns the result.
     pub(crate) async fn silent_stream(&self) -> Result<(), Status> {
         self.open(Vec::new()).await.map(|_| ())
     }
 
-    /// Why a stream ends that says these.
+    /// Sends these reports, and returns the status with which the stream ends.
     pub(crate) async fn ended(&self, first: PresenceReport, second: Option<PresenceReport>) -> Status {
         let mut open = match self.open([Some(first), second].into_iter().flatten().collect()).await {
             Ok(open) => open,
@@ -319,11 +319,11 @@ impl Leader {
         tokio::time::timeout(PATIENCE, ended).await.expect("it ends")
     }
 
-    /// Waits for the log to hold exactly these.
+    /// Waits until the log holds exactly the events with these timestamps.
     pub(crate) async fn await_events(&self, times: &[u64]) {
         let mut added = self.node.events.added();
         let done = added.wait_for(|_| times_of(&self.node.events) == times);
-        tokio::time::timeout(PATIENCE, done).await.expect("all are there").unwrap();
+        tokio::time::timeout(PATIENCE, done).await.expect("all events arrive").unwrap();
     }
 }
 
@@ -339,11 +339,11 @@ pub(crate) struct Elsewhere {
 }
 
 impl Elsewhere {
-    /// Hears the leader until the log holds exactly these.
+    /// Receives from the leader until the log holds exactly the events with these timestamps.
     pub(crate) async fn await_events(&mut self, times: &[u64]) {
         let heard = async {
             while times_of(&self.log) != times {
-                let view = self.open.views.message().await.unwrap().expect("it goes on");
+                let view = self.open.views.message().await.unwrap().expect("the stream continues");
                 assert!(!view.more);
                 let bulletin: Value = serde_json::from_slice(&view.body).unwrap();
                 for event in bulletin["events"].as_array().unwrap() {
@@ -351,7 +351,7 @@ impl Elsewhere {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, heard).await.expect("all are told");
+        tokio::time::timeout(PATIENCE, heard).await.expect("all events arrive");
     }
 }
 

@@ -1,5 +1,5 @@
-//! Presence over the wire: what a leader hears of a node, what a node hears of the cluster, and events that must arrive
-//! whoever dies on the way.
+//! Presence over the wire: a node's reports to the leader, the leader's view of the cluster, and events that must arrive
+//! even if leaders die.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
@@ -35,15 +35,15 @@ fn event(kind: &str, at_ms: u64) -> Event {
     }
 }
 
-/// The first leader reads the event and dies with it; so does the second. The third has not heard of it.
+/// The first two leaders each die after receiving the event. The third does not know it yet.
 #[tokio::test]
-async fn an_event_that_died_with_its_leaders_is_told_to_the_next() {
+async fn an_event_lost_with_its_leaders_is_sent_to_the_next() {
     let (told, heard) = (watch::Sender::new(0_usize), Arc::new(Mutex::new(Vec::new())));
     let node = Node::start(kit::Fake::new(3, told.clone(), heard.clone())).await;
     node.live();
     node.events.record(event("gap", 7));
     let mut done = told.subscribe();
-    tokio::time::timeout(PATIENCE, done.wait_for(|count| *count == 3)).await.expect("told to the third").unwrap();
+    tokio::time::timeout(PATIENCE, done.wait_for(|count| *count == 3)).await.expect("sent to the third").unwrap();
     let heard = heard.lock().unwrap().clone();
     assert_eq!(heard.len(), 3, "{heard:?}");
     assert!(heard.iter().all(|event| *event == heard[0]), "the same event under the same number: {heard:?}");
@@ -51,7 +51,7 @@ async fn an_event_that_died_with_its_leaders_is_told_to_the_next() {
 }
 
 #[tokio::test]
-async fn an_event_is_in_the_log_of_a_leader_once_and_comes_back_to_nobody() {
+async fn an_event_is_logged_once_by_the_leader_and_never_duplicated_at_its_origin() {
     let leader = Leader::start().await;
     leader.node.live();
     let far = leader.remote_log();
@@ -60,7 +60,7 @@ async fn an_event_is_in_the_log_of_a_leader_once_and_comes_back_to_nobody() {
     let mut stream = leader.stream(&far, 2).await.expect("accepted");
     leader.await_events(&[5, 6]).await;
     stream.await_events(&[5, 6]).await;
-    // Told again, as after a reconnection to a leader that was not finished with it.
+    // Send the log again, as after a reconnect before the leader had confirmed it.
     let mut again = leader.stream(&far, 2).await.expect("accepted");
     again.await_events(&[5, 6]).await;
     leader.await_events(&[5, 6]).await;
@@ -69,7 +69,7 @@ async fn an_event_is_in_the_log_of_a_leader_once_and_comes_back_to_nobody() {
 #[tokio::test]
 async fn a_stream_without_a_report_is_ended() {
     let leader = Leader::start().await;
-    let error = leader.silent_stream().await.expect_err("nothing was said");
+    let error = leader.silent_stream().await.expect_err("no report was sent");
     assert_eq!(error.code(), Code::DeadlineExceeded, "{error:?}");
 }
 
@@ -91,7 +91,7 @@ async fn a_report_that_is_not_the_senders_or_not_for_this_node_ends_the_stream()
     }
 }
 
-/// Whatever the limit of a message: 10,000 is the most that a cluster may have.
+/// A cluster may have 10,000 streams, whatever the message size limit.
 #[tokio::test]
 async fn ten_thousand_streams_are_reported_and_seen() {
     let leader = Leader::start().await;
@@ -117,7 +117,7 @@ async fn ten_thousand_streams_are_reported_and_seen() {
 }
 
 #[tokio::test]
-async fn a_node_whose_streams_stand_still_falls_silent_until_they_go_on() {
+async fn a_node_whose_streams_stall_stops_reporting_until_they_resume() {
     let leader = Leader::start().await;
     let (me, mut view) = (leader.node.raft.node_id(), leader.node.view.subscribe());
     let pulse = Pulse::new(tokio::time::Instant::now() - Duration::from_secs(6));
@@ -126,7 +126,7 @@ async fn a_node_whose_streams_stand_still_falls_silent_until_they_go_on() {
         let seen = view.wait_for(|view| view.nodes.get(&me).is_some_and(|node| node.up == up));
         tokio::time::timeout(PATIENCE, seen).await.is_ok()
     };
-    assert!(is_seen(false).await, "it reports on");
+    assert!(is_seen(false).await, "the node keeps reporting");
     leader.node.beat(&pulse);
-    assert!(is_seen(true).await, "it stays silent");
+    assert!(is_seen(true).await, "the node stays silent");
 }

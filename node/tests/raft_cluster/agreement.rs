@@ -1,4 +1,4 @@
-//! Three nodes remember together: founding, forwarding, restarts, loss of the leader, repeats, catching up.
+//! Replication on three nodes: bootstrap, forwarding, restarts, loss of the leader, repeated requests, catching up.
 
 use std::time::Instant;
 
@@ -16,7 +16,7 @@ fn has(node: &Node, name: &str) -> bool {
 }
 
 #[test]
-fn three_nodes_found_one_cluster_and_any_of_them_takes_a_command() {
+fn three_nodes_bootstrap_one_cluster_and_any_of_them_accepts_a_command() {
     let root = tempfile::tempdir().unwrap();
     let nodes = start_all(&places(&root, &["n1", "n2", "n3"]));
     let ids: Vec<_> = nodes.iter().map(|n| n.status().cluster_id).collect();
@@ -56,7 +56,7 @@ fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() {
         nodes[dead].create(&name);
         nodes.remove(dead).kill();
         let killed = Instant::now();
-        // Through a survivor, whoever leads by then.
+        // Through a surviving node, whichever is the leader by then.
         nodes[0].create(&format!("after-{name}"));
         println!("round {round}: a command was acknowledged {:?} after the leader was killed", killed.elapsed());
         assert!(nodes.iter().all(|n| has(n, &name)), "an acknowledged command is gone");
@@ -67,7 +67,7 @@ fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() {
 }
 
 #[test]
-fn a_node_leads_when_it_is_asked_to_and_the_one_before_follows() {
+fn a_node_becomes_leader_on_request_and_the_former_leader_follows() {
     let root = tempfile::tempdir().unwrap();
     let nodes = start_all(&places(&root, &["n1", "n2", "n3"]));
     for round in 0..4 {
@@ -76,12 +76,12 @@ fn a_node_leads_when_it_is_asked_to_and_the_one_before_follows() {
         let id = nodes[next].id();
         nodes[former].await_status("the former leader to follow", |status| status.leader == Some(id));
         nodes[former].create(&format!("c{round}"));
-        assert_eq!(leader(&nodes), next, "nobody else was elected since");
+        assert_eq!(leader(&nodes), next, "no other node was elected since");
     }
     let led = leader(&nodes);
     let term = nodes[led].status().term;
     assert!(nodes[led].run(nodes[led].handle.lead()).unwrap());
-    assert_eq!(nodes[led].status().term, term, "it led already");
+    assert_eq!(nodes[led].status().term, term, "it was already the leader");
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn a_repeated_request_has_one_effect_across_a_change_of_leader() {
 }
 
 #[test]
-fn without_a_majority_every_call_ends_and_says_so() {
+fn without_a_quorum_every_call_ends_with_an_error() {
     let root = tempfile::tempdir().unwrap();
     let mut places = places(&root, &["n1", "n2", "n3"]);
     for place in &mut places {
@@ -135,7 +135,7 @@ fn without_a_majority_every_call_ends_and_says_so() {
 }
 
 #[test]
-fn a_leader_without_a_majority_knows_no_leader_until_it_is_back() {
+fn a_leader_without_a_quorum_reports_no_leader_until_the_quorum_returns() {
     let root = tempfile::tempdir().unwrap();
     let places = places(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
@@ -143,7 +143,7 @@ fn a_leader_without_a_majority_knows_no_leader_until_it_is_back() {
     let leader = nodes.remove(alone);
     leader.await_status("it leads", |status| status.leader == Some(leader.id()));
     nodes.into_iter().for_each(Node::kill);
-    leader.await_status("nobody follows", |status| status.leader.is_none());
+    leader.await_status("no leader", |status| status.leader.is_none());
     let others: Vec<Node> =
         places.iter().enumerate().filter(|(i, _)| *i != alone).map(|(_, place)| place.start()).collect();
     let all = [&leader].into_iter().chain(&others);
@@ -159,7 +159,7 @@ fn a_node_that_was_away_for_long_catches_up_from_a_snapshot() {
     let mut nodes = start_all(&places);
     let away = (leader(&nodes) + 1) % 3;
     nodes.remove(away).kill();
-    // Beyond the snapshot and the log kept behind it: entries alone can no longer bring the node up to date.
+    // Past the snapshot and the log retained behind it, so that log entries cannot bring the node up to date.
     for i in 0..350 {
         nodes[0].create(&format!("c{i}"));
     }
@@ -174,7 +174,7 @@ fn a_node_that_was_away_for_long_catches_up_from_a_snapshot() {
 }
 
 #[test]
-fn a_node_alone_is_a_cluster_and_survives_a_kill() {
+fn a_single_node_is_a_cluster_and_survives_a_kill() {
     let root = tempfile::tempdir().unwrap();
     let place = Place::new(&root, "n1");
     let node = start_all(std::slice::from_ref(&place)).remove(0);

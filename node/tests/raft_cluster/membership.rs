@@ -1,4 +1,4 @@
-//! Who may belong to a cluster: joining, wiped disks, taken names, removed ids, wrong clusters, moved addresses.
+//! Cluster membership: joining, wiped disks, names in use, removed ids, wrong clusters, changed addresses.
 
 use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt};
 
@@ -22,7 +22,7 @@ fn newcomer(root: &tempfile::TempDir, name: &str, members: &[Place]) -> Place {
     place
 }
 
-/// What a leader answers to this node's request to join.
+/// Returns the leader's refusal of this node's join request.
 fn join_answer(place: &Place, node: &Node, cluster: &str, (id, speaks): (u64, u32)) -> tonic::Status {
     let json = format!(
         r#"{{"id":{id},"name":"{}","internal_address":"{}","admin_address":"","zone":"","draining":false,"speaks":{{"min":{speaks},"max":{speaks}}},"cluster_name":"test"}}"#,
@@ -90,7 +90,7 @@ fn a_second_node_of_the_same_name_is_refused_while_the_first_lives() {
 }
 
 #[test]
-fn a_node_that_does_not_speak_the_clusters_version_is_not_let_in() {
+fn a_node_that_does_not_support_the_cluster_version_cannot_join() {
     let root = tempfile::tempdir().unwrap();
     let node = start_all(&[Place::new(&root, "n1")]).remove(0);
     let refusal = join_answer(&Place::new(&root, "n2"), &node, &node.status().cluster_id.0, (99, 7));
@@ -116,7 +116,7 @@ fn a_floor_that_is_configured_later_raises_the_epochs_of_a_running_cluster() {
 }
 
 #[test]
-fn a_probe_tells_a_process_that_is_gone_from_a_silent_one() {
+fn a_probe_distinguishes_a_dead_process_from_a_silent_one() {
     let root = tempfile::tempdir().unwrap();
     let places = places(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
@@ -125,17 +125,17 @@ fn a_probe_tells_a_process_that_is_gone_from_a_silent_one() {
         |id: u64, address: &str, deadline_ms: u64| asking.run(asking.handle.peers().probe(id, address, deadline_ms));
     let (id, address) = (asked.id(), places[1].options.internal_address.as_str());
     assert_eq!(probe(id, address, LONG_MS), Probed::Alive);
-    assert_eq!(probe(id ^ 1, address, LONG_MS), Probed::Refused, "another node lives there");
-    // It accepts connections as the kernel does for a frozen process, and says nothing.
+    assert_eq!(probe(id ^ 1, address, LONG_MS), Probed::Refused, "another node has that address");
+    // Like a frozen process: the kernel accepts connections, but nothing responds.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     assert_eq!(probe(id, &silent.local_addr().unwrap().to_string(), 50), Probed::Unanswered);
     asked.kill();
-    // Bound and not listening, it refuses as a free port does, and no test beside this one can get it.
+    // A bound socket that does not listen refuses as a free port does, and no parallel test can take the port.
     let reserved = tokio::net::TcpSocket::new_v4().unwrap();
     reserved.set_reuseaddr(true).unwrap();
     reserved.bind(address.parse().unwrap()).unwrap();
     assert_eq!(probe(id, address, LONG_MS), Probed::Refused);
-    // It dies with the question: the broken connection alone proves nothing, the next one is refused.
+    // The process dies during the probe. A broken connection proves nothing, but the next one is refused.
     let dying = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = dying.local_addr().unwrap().to_string();
     let death = std::thread::spawn(move || {
@@ -148,7 +148,7 @@ fn a_probe_tells_a_process_that_is_gone_from_a_silent_one() {
 }
 
 #[test]
-fn a_removed_node_is_no_longer_heard_and_its_id_never_returns() {
+fn a_removed_node_is_refused_and_its_id_never_returns() {
     let root = tempfile::tempdir().unwrap();
     let places = places(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
@@ -161,7 +161,7 @@ fn a_removed_node_is_no_longer_heard_and_its_id_never_returns() {
     assert!(matches!(done, Outcome::Done { .. }));
     let state = nodes[0].run(nodes[0].handle.read()).unwrap();
     assert!(state.is_removed(gone.id()) && state.nodes().len() == 2);
-    // It still runs and still believes in its old membership; what it sends is refused.
+    // The removed node still runs with its old membership, and its messages are refused.
     let status = vote_from(gone.id(), &nodes[0], &nodes[0].status().cluster_id.0);
     assert!(status.message().contains("was removed"), "{status}");
     nodes[1].create("c");
@@ -249,7 +249,7 @@ fn nodes_that_move_one_after_the_other_find_each_other_again() {
     let root = tempfile::tempdir().unwrap();
     let places = places(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
-    // In the end no address is left under which a node once joined.
+    // In the end no node has the address with which it joined.
     for moving in 0..3 {
         nodes.remove(moving).kill();
         let place = places[moving].clone().moved();
@@ -267,10 +267,10 @@ fn nodes_that_move_one_after_the_other_find_each_other_again() {
 }
 
 #[test]
-fn a_founder_that_crashed_half_way_goes_on_with_the_same_cluster() {
+fn a_founder_that_crashed_during_bootstrap_continues_with_the_same_cluster() {
     let root = tempfile::tempdir().unwrap();
     let places = places(&root, &["n1", "n2", "n3"]);
-    // The founder has made the id and one of two members has adopted it; Raft has not been initialised.
+    // The founder has created the cluster id and one of two members has adopted it; Raft is not initialised.
     for (place, id, founder) in [(&places[0], 11, true), (&places[1], 12, false)] {
         fs::create_dir_all(&place.options.data_dir).unwrap();
         let identity = format!(

@@ -19,7 +19,7 @@ use twinfeed_node::{
     raft::{Error, Options, RaftHandle, RaftStatus, Started},
 };
 
-/// How long any condition may take to come true.
+/// Timeout for any condition.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A running node.
@@ -28,7 +28,7 @@ pub(crate) struct Node {
     pub(crate) handle: RaftHandle,
 }
 
-/// Where a node lives, running or not.
+/// A node's data directory and address, whether it is running or not.
 #[derive(Clone)]
 pub(crate) struct Place {
     pub(crate) options: Options,
@@ -53,7 +53,7 @@ impl Place {
         Self { options, port }
     }
 
-    /// The same node, reachable elsewhere from its next start on.
+    /// Returns the same node with a new address, effective from its next start.
     pub(crate) fn moved(mut self) -> Self {
         self.port = Arc::new(Port::reserve().unwrap());
         self.options.internal_address = self.port.on_loopback().to_string();
@@ -127,10 +127,10 @@ impl Node {
         }
     }
 
-    /// Ends everything this node does, without a goodbye.
+    /// Ends all of this node's tasks without a graceful shutdown.
     pub(crate) fn kill(self) {
         self.runtime.shutdown_timeout(PATIENCE);
-        // A process that ends closes its files; here the rest of the node must be seen to.
+        // A real process closes its files on exit. Here the rest of the node must be shut down explicitly.
         let closing = Builder::new_current_thread().enable_all().build().unwrap();
         closing.block_on(self.handle.shutdown());
     }
@@ -146,7 +146,7 @@ pub(crate) fn create(name: &str) -> Command {
     Command::CreateConnector { name: name.to_owned(), config: Config::new(), target: TargetState::Running }
 }
 
-/// Places of a cluster that is to be founded together.
+/// Configures nodes that bootstrap one cluster together.
 pub(crate) fn places(root: &tempfile::TempDir, names: &[&str]) -> Vec<Place> {
     let mut places: Vec<_> = names.iter().map(|name| Place::new(root, name)).collect();
     let members: Vec<_> = places.iter().map(Place::member).collect();
@@ -156,7 +156,7 @@ pub(crate) fn places(root: &tempfile::TempDir, names: &[&str]) -> Vec<Place> {
     places
 }
 
-/// Starts all and waits until every node knows all members by name.
+/// Starts all nodes and waits until each knows all members by name.
 pub(crate) fn start_all(places: &[Place]) -> Vec<Node> {
     let nodes: Vec<_> = places.iter().map(Place::start).collect();
     await_members(&nodes, places.len());
@@ -184,7 +184,7 @@ pub(crate) fn leader(nodes: &[Node]) -> usize {
             return position;
         }
         assert!(Instant::now() < deadline, "no single leader: {statuses:?}");
-        // How often to look, not how long to wait: the deadline above decides.
+        // The poll interval. The deadline above bounds the wait.
         std::thread::sleep(Duration::from_millis(5));
     }
 }

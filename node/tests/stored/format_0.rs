@@ -34,7 +34,7 @@ use crate::{DEADLINE, lock_addresses, read, unpack, unpack_archive};
 /// The data directories of three nodes, in `../shared`.
 pub(crate) const STORES: &str = "stores/33b47c6.tar.gz";
 
-/// A line of `log.jsonl`: a seeded random command, and what `State::apply` of 33b47c6 answered.
+/// A line of `log.jsonl`: a seeded random command, and what `State::apply` of 33b47c6 returned.
 #[derive(Deserialize)]
 struct Entry {
     index: u64,
@@ -42,7 +42,7 @@ struct Entry {
     outcome: Outcome,
 }
 
-/// Replicas start from snapshots at different indices, and must still agree with each other and with what the old release answered.
+/// Replicas start from snapshots at different indices, and must agree with each other and with the old release's outcomes.
 pub(crate) fn a_log_produces_the_same_state_from_every_snapshot() {
     let dir = unpack("33b47c6", "log");
     let mut replicas = vec![State::default()];

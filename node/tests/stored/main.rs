@@ -1,4 +1,4 @@
-//! What released binaries have stored, opened with the current code: data directories, a spill, and a Raft log with the state that it must
+//! Data stored by released binaries, opened with the current code: data directories, a spill, and a Raft log with the state that it must
 //! produce. `make.py` writes the fixtures with the binaries of a release. A fixture is never regenerated with later code.
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]

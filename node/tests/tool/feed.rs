@@ -1,5 +1,5 @@
-//! The tool feed: every subscriber gets every message from its connect on, whatever skew, jitter and shuffling do, and
-//! the ledger says exactly what was sent.
+//! The `feed` tool: every subscriber gets every message from when it connects, despite skew, jitter and shuffling, and
+//! the ledger records exactly what was sent.
 
 use std::{
     collections::BTreeSet,
@@ -116,7 +116,7 @@ async fn a_later_subscriber_joins_where_the_schedule_is_and_a_finish_ends_it_for
     payloads(&mut b, 100).await;
     let entry = stage.server.ledger().connections[1].clone();
     assert!(entry.path == "b" && entry.first_n > 400, "{entry:?}");
-    // The same over HTTP, as the chaos tests end a feed.
+    // Finish over HTTP, as the chaos tests do.
     let answer = http(stage.server.address(), "POST /finish").await;
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     stage.finished().await;
@@ -153,7 +153,7 @@ async fn closes_and_drops_reach_the_chosen_path_only() {
 }
 
 #[tokio::test]
-async fn orders_take_a_path_down_and_up_and_reset_it() {
+async fn commands_take_a_path_down_and_up_and_reset_it() {
     let mut args = args(500.0, None);
     args.wait_subscribers = 1;
     let stage = Stage::new(args).await;
@@ -181,7 +181,7 @@ async fn orders_take_a_path_down_and_up_and_reset_it() {
 }
 
 #[tokio::test]
-async fn a_silent_line_is_credited_with_nothing_and_speaks_again() {
+async fn a_silenced_path_is_credited_with_nothing_and_can_resume() {
     let mut args = args(2_000.0, None);
     args.pattern.channels = 3;
     let stage = Stage::new(args).await;
@@ -191,13 +191,13 @@ async fn a_silent_line_is_credited_with_nothing_and_speaks_again() {
     b.opened().await;
     payloads(&mut a, 50).await;
     let n_of = |payload: &Bytes| pattern.recognise(payload);
-    // One channel of three: what comes is of the other two, and the ledger has it from the other line.
+    // Silence one channel of three. The other two still arrive, and the ledger has the third from the other path.
     assert!(http(address, "POST /silence/a/1").await.starts_with("HTTP/1.1 200"));
     until(|| stage.server.ledger().connections[0].sent + 20 < stage.server.ledger().connections[1].sent).await;
     let speaking: Vec<Bytes> = drained(&mut a).await;
     let latest = &speaking[speaking.len() - 100..];
     assert!(latest.iter().all(|payload| !payload.windows(12).any(|part| part == b"\"channel\":1,")), "{latest:?}");
-    // All of it, on both lines: nothing is sent, so nothing is owed.
+    // Silence all channels on both paths. Nothing is sent, so the ledger expects nothing.
     for order in ["POST /silence/a", "POST /silence/b"] {
         assert!(http(address, order).await.starts_with("HTTP/1.1 200"), "{order}");
     }
@@ -212,11 +212,11 @@ async fn a_silent_line_is_credited_with_nothing_and_speaks_again() {
     drained(&mut a).await;
     let spoken = payloads(&mut a, 10).await;
     assert!(spoken.iter().all(|payload| n_of(payload).is_some()));
-    assert!(stage.server.ledger().covered.len() >= 2, "a hole where nobody was sent anything");
+    assert!(stage.server.ledger().covered.len() >= 2, "a hole where nothing was sent to any subscriber");
 }
 
 #[tokio::test]
-async fn a_muted_connection_is_cured_by_the_next() {
+async fn a_muted_connection_is_fixed_by_a_reconnect() {
     let mut args = args(1_000.0, None);
     args.wait_subscribers = 1;
     let stage = Stage::new(args).await;
@@ -233,7 +233,7 @@ async fn a_muted_connection_is_cured_by_the_next() {
 }
 
 #[tokio::test]
-async fn each_connection_says_for_itself_what_it_is_told_to() {
+async fn each_connection_sends_its_own_configured_messages() {
     let mut args = args(1.0, None);
     (args.paths, args.wait_subscribers) = (vec!["a".into()], 9);
     args.faults.manners = Manners {
@@ -279,7 +279,7 @@ async fn a_subscription_is_answered_and_opens_the_feed_unless_it_comes_before_th
 }
 
 #[tokio::test]
-async fn marked_lines_carry_the_same_messages_in_other_bytes() {
+async fn marked_connections_carry_the_same_messages_in_different_bytes() {
     let mut args = args(5_000.0, Some(500));
     (args.pattern.mark_connections, args.pattern.repeats) = (true, 0.0);
     (args.faults.lack, args.faults.fault_path) = (Some(50), Some("b".into()));
@@ -308,7 +308,7 @@ async fn a_pause_stops_the_schedule_for_all() {
     payloads(&mut b, 100).await;
     assert!(http(address, "POST /pause").await.starts_with("HTTP/1.1 200"));
     assert!(http(address, "POST /pause").await.starts_with("HTTP/1.1 409"));
-    // What nobody reads is not sent for ever.
+    // Read what has been sent, because an unread connection eventually blocks.
     drained(&mut a).await;
     drained(&mut b).await;
     let both = || stage.server.ledger().connections.iter().map(|entry| entry.next_n).collect::<Vec<_>>();
@@ -323,7 +323,7 @@ async fn a_pause_stops_the_schedule_for_all() {
 }
 
 #[tokio::test]
-async fn a_refusal_says_when_to_come_again_and_is_noted() {
+async fn a_refusal_has_retry_after_and_is_recorded() {
     let mut args = args(500.0, None);
     args.wait_subscribers = 1;
     let stage = Stage::new(args).await;
@@ -350,7 +350,7 @@ async fn a_connection_that_is_sent_nothing_is_closed() {
     assert_eq!(stage.server.ledger().sent(), 0);
 }
 
-/// Everything that has come so far.
+/// Returns all payloads that have arrived so far.
 async fn drained(feed: &mut Feed) -> Vec<Bytes> {
     let mut all = Vec::new();
     while let Ok(mut one) = tokio::time::timeout(Duration::from_millis(100), payloads(feed, 1)).await {
@@ -412,7 +412,7 @@ async fn a_capture_is_replayed_line_by_line() {
 }
 
 #[tokio::test]
-async fn anything_else_gets_an_answer() {
+async fn other_requests_get_a_response() {
     let stage = Stage::new(args(1.0, None)).await;
     let address = stage.server.address();
     assert!(http(address, "GET /nothing").await.starts_with("HTTP/1.1 404"));
@@ -455,7 +455,7 @@ fn the_command_lines_of_feed_and_verify_are_understood() {
     assert!(parse("verify --topic t --feed http://x --last 9").is_err());
 }
 
-/// Prints what a core carries; asserts only that everything arrives.
+/// Prints the throughput and CPU time; asserts only that everything arrives.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn throughput_of_two_subscriptions() {
     let mut args = args(60_000.0, Some(120_000));

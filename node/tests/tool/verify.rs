@@ -1,5 +1,5 @@
-//! The verifier end to end against an in-process broker: a feed, a subscriber that writes what it gets, and the books.
-//! Transactions and aborts are the business of the chaos tests; here the verdict must be right about what is there.
+//! The verifier end to end against an in-process broker, with a feed, its ledger, and a subscriber that writes what it
+//! receives. The chaos tests cover transactions and aborts; here the verdict must match the topic's content.
 
 use std::net::SocketAddr;
 
@@ -39,7 +39,7 @@ impl Topic {
         self.write_to("t", (index, index), payload);
     }
 
-    /// `accounts_from`: the first sequence since the record before it in the topic.
+    /// `accounts_from` is the first sequence after the previous record in this topic.
     fn write_to(&self, topic: &str, (accounts_from, index): (u64, u64), payload: &[u8]) {
         let stamp = Stamp {
             epoch: 1,
@@ -126,16 +126,16 @@ async fn run(times: fn(u64) -> usize) -> Verdict {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_complete_topic_holds() {
+async fn a_complete_topic_passes() {
     let verdict = run(|_| 1).await;
     assert!(verdict.holds(), "{verdict:?}");
     assert_eq!((verdict.sent, verdict.written, verdict.foreign), (COUNT, COUNT, 0));
     assert_eq!(verdict.epochs, [1]);
 }
 
-/// Ctrl-C or a stopped container, with the feed at work: the newest messages are on their way, and more keep coming.
+/// Ctrl-C or a stopped container while the feed runs: the newest messages are in flight, and more keep arriving.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_verdict_asked_for_while_the_feed_runs_holds() {
+async fn a_verdict_requested_while_the_feed_runs_passes() {
     let topic = Topic::new();
     let supervisor = Supervisor::default();
     let endless = feed::Args { count: None, ..feed_args() };
@@ -166,7 +166,7 @@ async fn a_verdict_asked_for_while_the_feed_runs_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn missing_and_doubled_records_are_counted() {
+async fn missing_and_duplicated_records_are_counted() {
     let verdict = run(|n| match n {
         100..=102 => 0,
         700 => 3,
@@ -214,7 +214,7 @@ async fn topics_that_a_feed_was_split_over_are_judged_as_one() {
 }
 
 #[tokio::test]
-async fn says_what_is_missing() {
+async fn a_missing_feed_or_topic_is_reported() {
     let topic = Topic::new();
     let mut args = verify_args(&topic, Some("http://127.0.0.1:1".into()));
     assert!(matches!(verdict(&args).await, Err(Error::Feed { .. })));
