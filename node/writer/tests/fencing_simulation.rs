@@ -1,8 +1,8 @@
-//! The promise against a hostile Kafka: zombies, late and doubled requests, commits without an outcome, a leader who is wrong;
-//! for streams that share a topic, lines that end for good, and channels that are slow.
+//! The delivery guarantee against a hostile Kafka: zombies, late and duplicated requests, commits with unknown outcomes,
+//! and a leader that is wrong. Includes shared topics, subscriptions that end permanently, and slow channels.
 //!
-//! `TWINFEED_SEEDS` sets the number of seeds (default 600; the slow profile is 100,000), `TWINFEED_SEEDS_FROM` the first of them, and
-//! `TWINFEED_SEED` runs a single one and prints what happens in it. A failure names its seed and the command that repeats it.
+//! `TWINFEED_SEEDS` sets the number of seeds (default 600; the slow profile is 100,000) and `TWINFEED_SEEDS_FROM` the
+//! first. `TWINFEED_SEED` runs one seed and prints its trace. A failure names its seed and the command that repeats it.
 
 #[path = "../../../dedup/tests/simulation/agenda.rs"]
 mod agenda;
@@ -24,7 +24,7 @@ fn setting(name: &str) -> Option<u64> {
     env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name}={value} is not a number")))
 }
 
-/// A single one, or so many.
+/// Returns the seeds to run: those set in the environment, or else `usual` seeds.
 fn seeds(usual: u64) -> Range<u64> {
     if let Some(seed) = setting("TWINFEED_SEED") {
         return seed..seed + 1;
@@ -33,7 +33,7 @@ fn seeds(usual: u64) -> Range<u64> {
     from..from + setting("TWINFEED_SEEDS").unwrap_or(usual)
 }
 
-/// What a number of runs came to.
+/// Totals over several runs.
 #[derive(Debug, Default)]
 struct Total {
     runs: u64,
@@ -41,7 +41,7 @@ struct Total {
     restless: u64,
     given_up: u64,
     judged_in_full: u64,
-    /// Seeds.
+    /// Seeds of single-fault runs that reported a possible loss.
     smooth_but_reported: Vec<u64>,
     records: u64,
     faults: u64,
@@ -84,9 +84,9 @@ fn no_fault_loses_repeats_or_disorders_anything() {
     let Total { runs, streams, restless, given_up, judged_in_full, smooth_but_reported, .. } = total;
     let Total { records, faults, takeovers, recoveries, fenced, refused, silence_us_max, bad, .. } = total;
     println!(
-        "{runs} runs of {streams} streams, {restless} of them restless, {given_up} had a line that gave up ({judged_in_full} judged in full, \
+        "{runs} runs of {streams} streams, {restless} of them joined or left, {given_up} had a subscription that gave up ({judged_in_full} judged in full, \
          {} single-fault ones reported a possible loss): {records} records, {faults} faults, {takeovers} takeovers, \
-         {recoveries} recoveries, {fenced} fenced, {refused} streams refused, others silent for {} ms at most; {} bad",
+         {recoveries} recoveries, {fenced} fenced, {refused} streams refused, others silent for {} ms at most; {} failed",
         smooth_but_reported.len(),
         silence_us_max / 1_000,
         bad.len()
@@ -96,7 +96,7 @@ fn no_fault_loses_repeats_or_disorders_anything() {
             println!("    seed {seed}: {}", violations.join("; "));
         }
         panic!(
-            "{} of {runs} runs are bad, first seed {seed}: {}; repeat it with TWINFEED_SEED={seed} cargo test -p \
+            "{} of {runs} runs failed, first seed {seed}: {}; repeat it with TWINFEED_SEED={seed} cargo test -p \
              twinfeed-writer --test fencing_simulation no_fault -- --nocapture",
             bad.len(),
             violations.join("; ")
@@ -107,14 +107,17 @@ fn no_fault_loses_repeats_or_disorders_anything() {
             smooth_but_reported.is_empty(),
             "a single fault was reported as a possible loss: {smooth_but_reported:?}"
         );
-        assert!(judged_in_full * 2 > runs, "too many runs excuse themselves");
+        assert!(judged_in_full * 2 > runs, "too many runs reported a possible loss and were not fully checked");
         assert!(takeovers + recoveries > runs / 2, "too little happened for the runs to count");
-        assert!(streams > runs * 3 / 2 && given_up > runs / 20, "too few streams shared a topic, or gave a line up");
+        assert!(
+            streams > runs * 3 / 2 && given_up > runs / 20,
+            "too few streams shared a topic, or had a subscription give up"
+        );
     }
 }
 
-/// With a third subscription nothing is lost or repeated by any two nodes that crash or freeze, one after the other or at once, and
-/// nothing that was reported excuses it.
+/// With a third subscription, no two nodes that crash or freeze, in sequence or at once, cause a loss or duplicate.
+/// Reports do not excuse one.
 #[test]
 fn no_two_faults_cost_a_stream_with_three_subscriptions_anything() {
     let single = setting("TWINFEED_SEED");
@@ -124,19 +127,19 @@ fn no_two_faults_cost_a_stream_with_three_subscriptions_anything() {
     }
     let Total { runs, streams, records, faults, takeovers, bad, .. } = total;
     println!(
-        "{runs} runs of {streams} streams: {records} records, {faults} faults, {takeovers} takeovers; {} bad",
+        "{runs} runs of {streams} streams: {records} records, {faults} faults, {takeovers} takeovers; {} failed",
         bad.len()
     );
     for (seed, violations) in bad.iter().take(20) {
         println!("    seed {seed}: {}", violations.join("; "));
     }
-    assert!(bad.is_empty(), "{} of {runs} runs are bad, see above: repeat one with TWINFEED_SEED", bad.len());
+    assert!(bad.is_empty(), "{} of {runs} runs failed, see above: repeat one with TWINFEED_SEED", bad.len());
     assert!(single.is_some() || faults > 2 * runs && takeovers > runs, "too little happened for the runs to count");
 }
 
 /// Every rule is needed: without it the simulation must find a violation.
 #[test]
-fn each_rule_taken_away_is_noticed() {
+fn each_omitted_rule_is_detected() {
     for bug in [
         Bug::NoFencing,
         Bug::CheckBeforeInit,

@@ -1,46 +1,46 @@
 //! A strict model of Kafka's transactions: the coordinator, the leaders of some partitions, their committed logs.
 //!
-//! The world hands it requests in the order in which they arrive, however late that is, and carries its replies. It knows no
-//! network, no time but what it is told, and nothing of Twinfeed. Its rules, and where Kafka states them:
+//! The world passes it requests in arrival order, however late, and carries its replies. It has no network, no clock of
+//! its own, and no knowledge of Twinfeed. Its rules, with their sources in Kafka:
 //! - InitProducerId (KIP-98; TransactionCoordinator.handleInitProducerId): raises the epoch; an open transaction is first
-//!   aborted under a raised epoch, and the caller is told CONCURRENT_TRANSACTIONS until its markers are written; an
+//!   aborted under a raised epoch, and the caller gets CONCURRENT_TRANSACTIONS until its markers are written; an
 //!   exhausted epoch is a new producer id with epoch 0.
 //! - AddPartitionsToTxn and EndTxn: the epoch must be the coordinator's (PRODUCER_FENCED), and the state must allow it
-//!   (CONCURRENT_TRANSACTIONS, INVALID_TXN_STATE). Nothing names the transaction that is meant: an EndTxn that comes late ends
-//!   whatever is open under that epoch. That is KIP-890's second half, which librdkafka 2.12 does not speak (EndTxn v5).
-//! - EndTxn answers once its decision is logged; the markers, and with them the last stable offset, follow later.
-//! - A partition without a leader at that moment is taken for deleted: its marker is never written, and its records stay open
-//!   until the producer's next marker, whatever that one says (TransactionMarkerChannelManager.addTxnMarkersToBrokerQueue;
-//!   docs/adr/0007).
+//!   (CONCURRENT_TRANSACTIONS, INVALID_TXN_STATE). Requests do not identify a transaction, so a late EndTxn ends
+//!   whatever is open under that epoch. KIP-890's second half (EndTxn v5) fixes that, but librdkafka 2.12 lacks it.
+//! - EndTxn responds once its decision is logged; the markers, and with them the last stable offset, follow later.
+//! - A partition without a leader at that moment is treated as deleted: its marker is never written, and its records stay
+//!   open until the producer's next marker, be it commit or abort
+//!   (TransactionMarkerChannelManager.addTxnMarkersToBrokerQueue; docs/adr/0007).
 //! - Produce (KIP-98, KIP-890's first half): epoch, then duplicates among the last five batches, then verification by the
 //!   coordinator unless the partition knows the transaction, then the dense sequence.
 //! - A transaction that lasts too long is aborted under a raised epoch (KIP-98), so its producer is fenced.
-//! - A partition can refuse what concerns it for a while, and nothing else: its topic is deleted and made anew, nobody may write to it,
-//!   it has no leader.
-//! - A topic that is made anew begins at offset 0, and the one before it had a past: it was larger than the new one becomes within a run.
-//!   What a writer does where that is not so is known (docs/adr/0011).
+//! - A single partition can refuse requests for a while: its topic is deleted and recreated, writing is not authorised,
+//!   or it has no leader.
+//! - A recreated topic starts at offset 0, and its predecessor was larger than the new topic grows within a run.
+//!   docs/adr/0011 describes what a writer does otherwise.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 
 use twinfeed_dedup::{Fingerprint, RecordId, TailRecord};
 
-/// Batches per producer that are recognised when they come again (ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
+/// Number of batches per producer that are recognised as retries (ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
 const REMEMBERED_BATCHES: usize = 5;
 
-/// Offsets in a partition before a run begins: more than a run needs.
+/// Number of offsets in a partition before a run begins; more than a run uses.
 const PAST: usize = 4_096;
 
-/// Each partition is a topic of its own, as far as anybody can tell.
+/// Partition number. Each partition behaves as a separate topic.
 pub(crate) type PartitionNo = usize;
 
 /// Names a `transactional.id`.
 pub(crate) type TransactionalId = u64;
 
-/// A record as its header says it.
+/// A record as its header describes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stamped {
-    /// What the header carries for the stream's identity; 0 without a header.
+    /// Stream id from the header; 0 without a header.
     pub(crate) stream: u64,
     pub(crate) record: TailRecord,
 }
@@ -91,7 +91,7 @@ pub(crate) enum Refusal {
     InvalidTxnState,
     InvalidProducerIdMapping,
     OutOfOrderSequence,
-    /// It is about this partition alone.
+    /// An error that concerns only this partition.
     Partition(PartitionNo, Trouble),
 }
 
@@ -100,13 +100,13 @@ pub(crate) enum Refusal {
 pub(crate) enum Trouble {
     /// TOPIC_AUTHORIZATION_FAILED for writing; it can be read.
     Forbidden,
-    /// UNKNOWN_TOPIC_OR_PARTITION: what it held is gone.
+    /// UNKNOWN_TOPIC_OR_PARTITION: its records are gone.
     Deleted,
-    /// NOT_LEADER_OR_FOLLOWER, from whomever one asks. Markers are not written, and forgotten.
+    /// NOT_LEADER_OR_FOLLOWER from every broker. Markers are dropped instead of written.
     Leaderless,
 }
 
-/// What the broker does by itself, after a while.
+/// A deferred action of the broker.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Later {
     WriteMarkers(TransactionalId),
@@ -125,7 +125,7 @@ enum State {
 struct Transaction {
     who: Identity,
     state: State,
-    /// Tells one ongoing transaction from the next; Kafka compares start times.
+    /// Distinguishes one ongoing transaction from the next; Kafka compares start times.
     number: u64,
     partitions: BTreeSet<PartitionNo>,
 }
@@ -133,7 +133,7 @@ struct Transaction {
 #[derive(Debug)]
 pub(crate) struct Broker {
     pub(crate) now_us: u64,
-    /// Epochs of one producer id before it gets a new one; 32,767 in Kafka.
+    /// Number of epochs of a producer id before it is replaced; 32,767 in Kafka.
     epoch_max: u32,
     transactions: BTreeMap<TransactionalId, Transaction>,
     producers_made: u64,
@@ -155,7 +155,7 @@ impl Broker {
         }
     }
 
-    /// The partition refuses from here on, or, with `None`, does no more.
+    /// Makes the partition refuse requests from now on, or with `None` accept them again.
     pub(crate) fn trouble(&mut self, partition: PartitionNo, trouble: Option<Trouble>) {
         let partition = &mut self.partitions[partition];
         partition.trouble = trouble;
@@ -168,7 +168,7 @@ impl Broker {
         self.partitions[partition].trouble
     }
 
-    /// Nothing is open in it, nor decided without a marker.
+    /// Returns true if the partition has no open transaction and no missing marker.
     pub(crate) fn is_quiet(&self, partition: PartitionNo) -> bool {
         self.stable_offset(partition) == self.end_offset(partition)
     }
@@ -248,7 +248,7 @@ impl Broker {
         who: Identity,
         partition: PartitionNo,
     ) -> Result<(Reply, Option<Later>), Refusal> {
-        // Without a leader it is still there.
+        // A partition without a leader still exists, so it can be added.
         if let Some(trouble @ (Trouble::Forbidden | Trouble::Deleted)) = self.partitions[partition].trouble {
             return Err(Refusal::Partition(partition, trouble));
         }
@@ -282,7 +282,7 @@ impl Broker {
         }
     }
 
-    /// Does what it said it would do later.
+    /// Performs a deferred action.
     pub(crate) fn act(&mut self, later: Later) -> Option<Later> {
         match later {
             Later::WriteMarkers(id) => {
@@ -311,7 +311,7 @@ impl Broker {
         }
     }
 
-    /// Does what it does in place of writing markers while the partition has no leader: nothing, and takes it for done.
+    /// Completes a transaction without writing its markers, as Kafka does while a partition has no leader.
     pub(crate) fn forget_markers(&mut self, id: TransactionalId) {
         if let Some(transaction) = self.transactions.get_mut(&id)
             && let State::Prepared { commit } = transaction.state
@@ -321,7 +321,7 @@ impl Broker {
         }
     }
 
-    /// Partitions in which something is open, or committed behind something open where a marker was forgotten.
+    /// Returns the partitions with an open transaction or, once a marker was lost, with committed records behind one.
     pub(crate) fn stuck(&self) -> impl Iterator<Item = (PartitionNo, usize, usize)> {
         let is_stuck = |partition: &Partition| {
             let stable = partition.stable_offset();
@@ -337,13 +337,13 @@ impl Broker {
         self.partitions[partition].stable_offset()
     }
 
-    /// Where the log ends, open transactions and all.
+    /// Returns the log end offset, including open transactions.
     pub(crate) fn end_offset(&self, partition: PartitionNo) -> usize {
         self.partitions[partition].log.len()
     }
 
-    /// What a `read_committed` reader got who was there from the beginning. What was deleted before its writer knew that it was
-    /// committed was rightly written again, and counts once.
+    /// Returns what a `read_committed` consumer that ran from the start has received. A record that was deleted before its
+    /// writer learned of the commit is correctly written again, and counts once.
     pub(crate) fn committed(&self) -> Vec<Stamped> {
         let mut committed = Vec::new();
         for partition in &self.partitions {
@@ -358,12 +358,12 @@ impl Broker {
         committed
     }
 
-    /// What such a reader gets of each topic that there was, when he reads it from its beginning.
+    /// Returns the committed records of every topic that ever existed, each from its beginning.
     pub(crate) fn topics(&self) -> impl Iterator<Item = Vec<Stamped>> {
         self.partitions.iter().flat_map(Partition::topics)
     }
 
-    /// What a `read_committed` reader gets from an offset on, with the offsets.
+    /// Returns the committed records from `offset` on, with their offsets.
     pub(crate) fn read_from(&self, partition: PartitionNo, offset: usize) -> impl Iterator<Item = (i64, &Stamped)> {
         self.partitions[partition].read_from(offset)
     }
@@ -374,11 +374,11 @@ impl Broker {
         silences.map(|(_, longest_us)| *longest_us).max().unwrap_or(0)
     }
 
-    /// Whether this record of a stream, or this content where nobody says which record, is committed by a marker: it cannot be
-    /// undone any more, and every opened producer reads it.
+    /// Returns true if this record of a stream (or, without a record id, this content) is committed by a marker. It can then
+    /// no longer be aborted, and every new owner reads it.
     ///
-    /// Where other streams write, a commit that is decided is enough: behind another's open transaction nobody can see the
-    /// marker, and the answered commit counts (docs/adr/0007).
+    /// Where other streams write, a decided commit is enough: the marker is invisible behind another open transaction, so
+    /// the acknowledged commit counts (docs/adr/0007).
     pub(crate) fn holds(&self, stream: u64, record: RecordId, fingerprint: Fingerprint) -> bool {
         let is_closed = self.partitions.iter().any(|Partition { contents, records, .. }| {
             contents.contains(&(stream, fingerprint)) && (record.epoch == 0 || records.contains(&(stream, record)))
@@ -411,17 +411,17 @@ enum Entry {
 struct Partition {
     trouble: Option<Trouble>,
     log: Vec<Entry>,
-    /// What was committed in it, each time its topic was deleted.
+    /// Committed records at each deletion of the topic.
     deleted: Vec<Vec<Stamped>>,
-    /// Per stream, when something was committed last, and the longest time between two commits.
+    /// Per stream, the time of the last commit and the longest time between two commits.
     silences: HashMap<u64, (u64, u64)>,
     producers: HashMap<u64, ProducerState>,
-    /// What is committed by a marker.
+    /// Contents and records that are committed by a marker.
     contents: HashSet<(u64, Fingerprint)>,
     records: HashSet<(u64, RecordId)>,
 }
 
-/// What the partition's leader remembers of a producer id.
+/// The partition leader's state for a producer id.
 #[derive(Debug, Default)]
 struct ProducerState {
     epoch: u32,
@@ -445,7 +445,7 @@ impl Partition {
         })
     }
 
-    /// What was committed in each topic of its name, the present one last.
+    /// Returns the committed records of each incarnation of the topic, the current one last.
     fn topics(&self) -> Vec<Vec<Stamped>> {
         let present = self.read_from(0).map(|(_, record)| *record).collect();
         self.deleted.iter().cloned().chain([present]).collect()
@@ -464,7 +464,7 @@ impl Partition {
         records: &[Stamped],
         is_verified: bool,
     ) -> Result<usize, Refusal> {
-        // Of a producer that it does not know, a partition takes any beginning: its topic may have been made anew.
+        // A partition accepts any first sequence from an unknown producer, because its topic may have been recreated.
         let is_unknown = !self.producers.contains_key(&who.producer);
         let state = self.producers.entry(who.producer).or_default();
         if who.epoch < state.epoch {

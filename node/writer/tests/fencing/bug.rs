@@ -1,76 +1,76 @@
-//! The rules that a run can leave out, one at a time, and the weather in which each is missed.
+//! Seeded bugs: the protocol rules that a run can omit, one at a time, and the conditions under which each bug shows.
 
-/// A rule of the protocol that a run leaves out, to see that the simulation notices.
+/// A protocol rule that a run omits, to check that the simulation detects it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Bug {
     None,
-    /// Every epoch has its own `transactional.id`, so that nobody fences anybody.
+    /// Every epoch has its own `transactional.id`, so no producer is ever fenced.
     NoFencing,
     /// The assignment is confirmed before the init instead of after it.
     CheckBeforeInit,
-    /// An ack for one frame stands for all frames before it.
+    /// An ack for one frame also covers all frames before it.
     PrefixAcks,
-    /// The owner resolves a frame as soon as it has it.
+    /// The owner resolves a frame on receipt, before it is committed.
     ReleaseBeforeCommit,
-    /// A commit without an outcome counts as one.
+    /// A commit with an unknown outcome counts as successful.
     UnknownIsSuccess,
-    /// A batch without an outcome is written again without a look at the tail.
+    /// A batch with an unknown outcome is written again without reading the tail.
     RetryWithoutTail,
     /// A takeover does not read what the old owner had written.
     NoTailAtTakeover,
-    /// A takeover reads from the last ack on, also where its line has no place yet, so that the ack says nothing of it.
+    /// A takeover reads from the last ack even if its subscription has no position yet, so the ack does not apply to it.
     TailFromLastAck,
     /// A standby that loses its owner takes over by itself.
     SelfPromotion,
-    /// A producer goes on after a commit that was slow enough to hide a second attempt.
+    /// A producer is kept after a commit that was slow enough to hide a retry.
     NoRecycle,
-    /// A message to the standby carries the offsets of a commit that its own content does not know of.
+    /// A message to the standby carries the offsets of a commit that its content does not reflect.
     LateStamps,
-    /// A standby that its owner has forgotten takes the owner's new messages for old ones.
+    /// A standby that its owner has forgotten mistakes the owner's new messages for old ones.
     OldNumbers,
-    /// A commit counts when it is answered, not when its marker is in the topic.
+    /// A commit counts when it is acknowledged, not when its marker is in the topic.
     AckBeforeMarker,
-    /// A new producer reads the tail and commits without a look whether something is open before its first records.
+    /// A new producer reads the tail and commits without checking for an open transaction before its first records.
     NoLookBefore,
-    /// The tail does not tell streams apart: a takeover takes the records of others for its own.
+    /// The tail does not distinguish streams, so a takeover mistakes other streams' records for its own.
     MixedStreams,
-    /// The tail ends at the first open transaction, though it is another stream's.
+    /// The tail ends at the first open transaction, even if that is another stream's.
     TailEndsEarly,
-    /// A line that gives up ends its stream, though the twin goes on.
+    /// A subscription that gives up ends its stream, although the other subscription continues.
     GiveUpEndsStream,
-    /// A stream that comes to its writer again has the writer's epoch, under which it has written before.
+    /// A stream that rejoins its writer uses the writer's epoch, under which it has written before.
     OldEpochAgain,
-    /// A feed's inbox that is full drops frames, where the socket should not be read.
+    /// A full feed inbox drops frames instead of pausing reads from the socket.
     FullInboxDrops,
-    /// A topic that cannot be looked at makes the whole opening fail.
+    /// One unreadable topic fails producer initialisation for all streams.
     AllWaitForOne,
-    /// Nobody says whose partition refuses.
+    /// A failed write does not name the stream whose partition refused it.
     NobodyAtFault,
-    /// A transaction without an outcome counts as undone, so that it is written again.
+    /// A transaction with an unknown outcome counts as aborted, so it is written again.
     UnknownIsUndone,
-    /// A stream that was refused tries again without a look at its topic.
+    /// A refused stream retries without reading its topic.
     BlindLooks,
-    /// A frame that came as a fingerprint is taken for one that came with its content.
+    /// A frame relayed as a fingerprint is treated as if it carried its content.
     DigestsForContent,
-    /// What hides a topic for good does not make the producer open anew.
+    /// A transaction that permanently hides a topic's tail does not cause a new producer initialisation.
     NeverClears,
-    /// One of the nodes compares all of a message, and not the fields that count.
+    /// One node compares whole messages instead of the identity fields.
     MarksMatter,
-    /// An owner's acks count for a reserve that has become its standby before the owner has written all that it held then.
+    /// A second standby promoted to standby relies on acks before the owner has written all that it held at that time.
     PlaceEndsEarly,
-    /// A reserve hears offsets of later records than those it is told of.
+    /// A second standby receives offsets that are ahead of the records reported with them.
     TrailsAhead,
-    /// The standby takes over though the reserve alone holds everything.
+    /// The standby takes over although only the second standby holds everything.
     StandbyFirst,
 }
 
 impl Bug {
-    /// It shows where a marker is forgotten, and nowhere else.
+    /// Returns true if the bug shows only when a marker is lost.
     pub(super) fn is_about_markers(self) -> bool {
         matches!(self, Self::AckBeforeMarker | Self::NoLookBefore)
     }
 
-    /// It shows where connections to Kafka break often.
+    /// Returns true if the bug shows when connections to Kafka break often.
     pub(super) fn is_about_storms(self) -> bool {
         matches!(
             self,
@@ -82,27 +82,27 @@ impl Bug {
         )
     }
 
-    /// It shows where three nodes read the feed, and two are struck.
+    /// Returns true if the bug shows when three nodes read the feed and two of them fail.
     pub(crate) fn is_about_reserves(self) -> bool {
         matches!(self, Self::PlaceEndsEarly | Self::TrailsAhead | Self::StandbyFirst)
     }
 
-    /// It shows where streams leave their writer and come again.
+    /// Returns true if the bug shows when streams leave their writer and rejoin.
     pub(super) fn is_about_comings(self) -> bool {
         self == Self::OldEpochAgain
     }
 
-    /// It shows where several writers share a topic.
+    /// Returns true if the bug shows when several writers share a topic.
     pub(super) fn is_about_writers(self) -> bool {
         self == Self::TailEndsEarly
     }
 
-    /// It shows where several streams share a topic.
+    /// Returns true if the bug shows when several streams share a topic.
     pub(super) fn is_about_streams(self) -> bool {
         matches!(self, Self::MixedStreams | Self::TailEndsEarly | Self::OldEpochAgain)
     }
 
-    /// It shows where Kafka refuses one of several streams.
+    /// Returns true if the bug shows when Kafka refuses one of several streams.
     pub(super) fn is_about_refusals(self) -> bool {
         matches!(self, Self::AllWaitForOne | Self::NobodyAtFault | Self::BlindLooks | Self::NeverClears)
     }

@@ -1,7 +1,7 @@
-//! The channel between a feed's session and its writer: `node/src/feed/mod.rs` and `node/src/queue.rs` for one line.
+//! The channel from a feed session to its writer. Models `node/src/feed/mod.rs` and `node/src/queue.rs`.
 //!
-//! A writer that is busy takes from it now and then, and so much at a time. What waits in it is lost with its process. One that
-//! is full is not sent to: the socket is not read meanwhile.
+//! A busy writer takes a limited number of events at intervals. Queued events are lost with the process. While the inbox
+//! is full, the socket is not read.
 
 use std::collections::VecDeque;
 
@@ -9,20 +9,20 @@ use twinfeed_writer::frame::FeedEvent;
 
 use super::prng::Prng;
 
-/// Frames that a session hands over at once, if it has read them at once.
+/// Maximum number of frames that a session delivers in one event.
 const FRAMES_MAX: usize = 8;
 
-/// How a writer takes from its feed.
+/// The rate at which a writer drains its feed inbox.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Pace {
     pub(crate) every_us: u64,
     pub(crate) events_max: usize,
-    /// Events that the inbox holds.
+    /// Capacity of the inbox, in events.
     room: usize,
 }
 
 impl Pace {
-    /// Slower than the feed for moments, and quicker in the long run, or the writer would never catch up.
+    /// Draws a pace that may lag behind the feed briefly but is faster on average, so that the writer catches up.
     pub(crate) fn draw(prng: &mut Prng) -> Self {
         Self {
             every_us: prng.between_ms(2.0, 25.0),
@@ -46,7 +46,7 @@ impl Inbox {
         self.waiting.is_empty()
     }
 
-    /// Neither the beginning of a connection nor an end waits in it.
+    /// Returns true if no connect or disconnect event is queued.
     pub(crate) fn holds_frames_only(&self) -> bool {
         self.waiting.iter().all(|event| matches!(event, FeedEvent::Frames { .. }))
     }

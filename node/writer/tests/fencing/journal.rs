@@ -1,6 +1,6 @@
-//! What a stream leaves behind besides the topic: who delivered what, who wrote under which epoch, what the system said of itself.
+//! A stream's history outside the topic: relayed frames, which node wrote under which epoch, and the system's reports.
 //!
-//! Writers and the world write it; the verdict reads it.
+//! Writers and the world fill it; the verdict reads it.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -11,7 +11,7 @@ use twinfeed_writer::relay::StandbyMessage;
 
 use super::net::NodeId;
 
-/// What the system itself reports as a possible loss or repeat, at the moment it knows.
+/// A possible loss or duplicate that the system itself reports, as soon as it knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Report {
     /// `takeover.started` with `redundant=false`.
@@ -22,20 +22,20 @@ pub(crate) enum Report {
 
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
-    /// What makes two frames copies.
+    /// How copies of a message are recognised.
     pub(crate) identity: Identity,
-    /// Content of each frame that a standby has relayed, by its index.
+    /// Fingerprint of each frame that a standby has relayed, by its index.
     pub(crate) frames: HashMap<SubscriptionId, BTreeMap<u64, Fingerprint>>,
     /// Subscriptions that an owner has aligned.
     pub(crate) aligned: HashSet<SubscriptionId>,
     pub(crate) writers: BTreeMap<u64, NodeId>,
     pub(crate) reports: Vec<Report>,
-    /// `subscription.gave_up`: a loss only if nobody else reads the feed to its end.
+    /// `subscription.gave_up` was reported. It is a loss only if no other node reads the feed to its end.
     pub(crate) has_given_up: bool,
     pub(crate) violations: Vec<String>,
-    /// A backlog came in any order, which servers do not do: what is older than a line looks like something that it lacks.
+    /// A backlog arrived out of order, which real servers do not do. Old messages then look missing from a subscription.
     pub(crate) is_scrambled: bool,
-    /// I8: frames that a standby was told to release too early, and the first of them.
+    /// I8: the number of frames that were acknowledged to a standby too early, and the first of them.
     pub(crate) released_early: (u64, Option<Resolved>),
     pub(crate) takeovers: u32,
     pub(crate) recoveries: u32,
@@ -43,7 +43,7 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// A standby relays frames, or their fingerprints.
+    /// Records the frames or fingerprints that a standby relays.
     pub(crate) fn sent(&mut self, said: &StandbyMessage) {
         let of = |frame: &Frame| self.identity.of(FrameKind::Text, &frame.payload);
         let (subscription, first_index, fingerprints) = match said {
@@ -59,7 +59,7 @@ impl Journal {
         known.extend((first_index..).zip(fingerprints));
     }
 
-    /// What is written is the content that its fingerprint stands for.
+    /// Checks that a written record's payload matches its fingerprint.
     pub(crate) fn written(&mut self, record: &OutRecord) {
         if self.identity.of(FrameKind::Text, &record.payload).as_u128() != record.fingerprint {
             self.violations.push(format!("frame {} is written without its content", record.index));

@@ -1,5 +1,5 @@
-//! What a node is to one writer: what it has seen of the assignment, and the writer that it runs because of it;
-//! `node/src/worker/` for one writer.
+//! A node's role for one writer: the last assignment that it has seen, and the writer that it runs as a result. Models
+//! `node/src/worker/`.
 
 use twinfeed_writer::{Assigned, Epoch};
 
@@ -13,23 +13,23 @@ pub(crate) struct Member {
     number: WriterNo,
     streams: Streams,
     pub(crate) seen: Option<Assignment>,
-    /// Epochs assigned up to this entry were another process's.
+    /// Epochs assigned up to this log index belonged to an earlier process.
     pub(crate) memory_starts_at: u64,
     running: Option<Running>,
-    /// The predecessor that still drains; another writer starts only after it has ended.
+    /// The predecessor that is still draining. The next writer starts only after it has ended.
     draining: Option<Writer>,
     means: Means,
 }
 
-/// Role, the node at the other end of the relay, and the reserve.
+/// Role, the node at the other end of the relay, and the second standby.
 type Spec = (Assigned, Option<NodeId>, Option<NodeId>);
 
 struct Running {
     role: Assigned,
     peer: Option<NodeId>,
-    /// Who stands by in reserve, for the owner and for that node itself.
+    /// The second standby. Set at the owner and at the second standby itself.
     reserve: Option<NodeId>,
-    /// `None`: the owner's memory is gone, and it waits for a new epoch.
+    /// `None` if the owner has lost its state and waits for a new epoch.
     writer: Option<Writer>,
 }
 
@@ -47,13 +47,13 @@ impl Member {
         self.running.as_mut()?.writer.as_mut()
     }
 
-    /// The writer with this number, running or draining.
+    /// Returns the running or draining writer for this actor.
     pub(crate) fn writer_of(&mut self, actor: Actor) -> Option<&mut Writer> {
         let running = self.running.as_mut().and_then(|running| running.writer.as_mut());
         running.into_iter().chain(self.draining.as_mut()).find(|writer| writer.actor == actor)
     }
 
-    /// The standby that this node's owner would talk to.
+    /// Returns the standby from which this node, as owner, accepts a relay session.
     pub(crate) fn registered_standby(&self) -> Option<NodeId> {
         self.running.as_ref().and_then(|running| running.peer)
     }
@@ -73,7 +73,7 @@ impl Member {
         }
     }
 
-    /// Forgets a drained predecessor; the role that waited for that begins.
+    /// Drops a drained predecessor, and starts the role that waited for it.
     pub(crate) fn after_input(&mut self, net: &mut Net) {
         if self.draining.take_if(|writer| writer.is_drained()).is_some() {
             self.reconcile(net);
@@ -142,7 +142,7 @@ impl Member {
         }
     }
 
-    /// A standby dials its owner anew.
+    /// Makes a standby reconnect to its owner.
     fn connect(&mut self, net: &mut Net) {
         let Some(Running { role, writer: Some(writer), .. }) = &self.running else { return };
         let actor = writer.actor;

@@ -1,8 +1,8 @@
 //! A deterministic simulation of the takeover protocol against a strict model of Kafka's transactions and of Raft.
 //!
-//! Three nodes run the writers that ship, each for one stream or for several, which share a partition; requests to Kafka are late, lost,
-//! repeated or answered to nobody; nodes crash, freeze and wake up as zombies at any step; lines end for good; channels are slow;
-//! the leader may be wrong.
+//! Three nodes run the production writers, each for one stream or for several that share a partition. Kafka requests
+//! are delayed, lost or repeated, or lose their response. Nodes crash, freeze and wake up as zombies at any step.
+//! Subscriptions end permanently, channels are slow, and the leader may be wrong.
 
 mod broker;
 mod bug;

@@ -1,6 +1,6 @@
-//! The event queue, and everything that takes time: what is under way between nodes, Kafka and Raft, and how long it takes.
+//! The event queue and the simulated network: messages in flight between nodes, Kafka and Raft, and their latencies.
 //!
-//! Writers and the world put events in; only the world takes them out. It decides about no content.
+//! Writers and the world enqueue events; only the world dequeues them. This module never interprets their content.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,7 +18,7 @@ pub(crate) type NodeId = usize;
 pub(crate) type StreamNo = usize;
 pub(crate) type WriterNo = usize;
 
-/// One writer actor, from its start to its end; a restart makes another.
+/// One writer actor, from its start to its end. A restart creates a new one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Actor {
     pub(crate) node: NodeId,
@@ -34,7 +34,7 @@ impl fmt::Display for Actor {
 
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// For a writer; waits while its node is frozen, and is void once the writer is gone.
+    /// Input for a writer. Delayed while its node is frozen, and dropped once the writer is gone.
     To(Actor, Input),
     Arrive {
         from: Option<(Actor, u64, u64)>,
@@ -49,26 +49,26 @@ pub(crate) enum Event {
         epoch: u64,
     },
     Apply(NodeId, WriterNo, Assignment, Streams),
-    /// A stream comes to its writer, or leaves it.
+    /// A stream joins or leaves its writer.
     Turn(StreamNo),
     EndSession(u64),
     Restart(NodeId),
     Strike(NodeId, Blow),
     Recognise(NodeId),
-    /// An operator replaces a node whose line has ended for good.
+    /// An operator replaces a node whose subscription has ended permanently.
     Relieve(StreamNo),
     LeaderLooks,
     NextFault,
-    /// A partition begins to refuse, for so long; or does no more.
+    /// A partition starts to refuse requests for this many microseconds; `Relent` ends that.
     Refuse(PartitionNo, Trouble, u64),
     Relent(PartitionNo),
 }
 
-/// Where the topic ends for a writer that opens it.
+/// The end of the topic, as a writer sees it during producer initialisation.
 #[derive(Debug, Clone)]
 pub(crate) struct Ends {
     pub(crate) next_offset: usize,
-    /// Streams of which a record is there, however long ago it was written.
+    /// Streams that have a record in the topic, however old.
     pub(crate) written: Vec<StreamNo>,
 }
 
@@ -86,7 +86,7 @@ pub(crate) enum Input {
         attempt: u64,
         reply: Reply,
     },
-    /// The connection under a request broke.
+    /// The connection broke during a request.
     Cut {
         object: u64,
         attempt: u64,
@@ -105,10 +105,10 @@ pub(crate) enum Input {
     MeasureTail {
         opening: u64,
         partition: PartitionNo,
-        /// Where the log ended at the first look, and when that was; the tail has to be readable up to there.
+        /// The log end at the first check, and the time of that check. The tail must become readable up to there.
         until: Option<(usize, u64)>,
     },
-    /// What is open in the partition does not end, or the partition refuses.
+    /// An open transaction in the partition does not end, or the partition refuses requests.
     TailHidden {
         opening: u64,
         partition: PartitionNo,
@@ -132,11 +132,11 @@ pub(crate) enum Input {
     Connect {
         stream: StreamNo,
     },
-    /// The attempts of a line are used up.
+    /// A subscription's reconnect attempts are used up.
     GiveUp {
         stream: StreamNo,
     },
-    /// The writer looks into the inbox of its feed.
+    /// The writer polls its feed inbox.
     TakeFeed {
         stream: StreamNo,
     },
@@ -161,7 +161,7 @@ pub(crate) enum Input {
         stream: StreamNo,
         said: OwnerMessage,
     },
-    /// A session that was full has room again.
+    /// A session that was full has capacity again.
     Room {
         session: u64,
     },
@@ -170,7 +170,7 @@ pub(crate) enum Input {
     },
 }
 
-/// One relay session: ordered both ways until it breaks, and then whatever is under way is gone.
+/// One relay session. It is ordered in both directions, and messages in flight are lost when it breaks.
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) owner: Actor,
@@ -179,14 +179,14 @@ pub(crate) struct Session {
     down: Way,
 }
 
-/// One direction of a session: a channel that holds so many messages.
+/// One direction of a session: a bounded channel.
 #[derive(Debug, Default)]
 struct Way {
     free_us: u64,
     under_way: usize,
 }
 
-/// Where the next blow falls: on this writer's node, or on that of whoever gets there first.
+/// A pending fault that hits at a step: on the given writer's node, or on the first node to reach the step.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ambush {
     pub(crate) whom: Option<(NodeId, WriterNo)>,
@@ -203,7 +203,7 @@ pub(crate) struct Net {
     pub(crate) ambush: Option<Ambush>,
     pub(crate) kafka_answers_from_us: u64,
     manners: Manners,
-    /// From here on connections hold, so that what is left over can be finished.
+    /// Time after which connections no longer break, so that remaining work can finish.
     calm_from_us: u64,
     numbers: u64,
     is_traced: bool,
@@ -249,7 +249,7 @@ impl Net {
         &self.journals
     }
 
-    /// A number that nothing else has.
+    /// Returns a unique number.
     pub(crate) fn number(&mut self) -> u64 {
         self.numbers += 1;
         self.numbers
@@ -261,7 +261,7 @@ impl Net {
         }
     }
 
-    /// A writer has reached a step; a blow may be waiting there.
+    /// Notes that a writer has reached a step, and triggers any fault that is pending there.
     pub(crate) fn reach(&mut self, by: Actor, step: Step) {
         if let Some(Ambush { whom, at, blow }) = self.ambush
             && at == step
@@ -275,7 +275,7 @@ impl Net {
 
     // --- Kafka -----------------------------------------------------------------------------------------------------
 
-    /// A request goes out on a connection: it arrives and is answered, or the connection breaks, and then nobody knows.
+    /// Sends a request. Either it arrives and is answered, or the connection breaks and its outcome is unknown.
     pub(crate) fn route(&mut self, by: Actor, id: TransactionalId, (object, attempt): (u64, u64), request: Request) {
         let is_broken = self.prng.chance(self.manners.break_rate) && self.now_us < self.calm_from_us;
         let usual_us = self.prng.between_ms(0.2, 1.5);
@@ -305,7 +305,7 @@ impl Net {
         session
     }
 
-    /// What is under way is lost, and both ends hear of it.
+    /// Ends a session. Messages in flight are lost, and both ends are notified.
     pub(crate) fn end_session(&mut self, session: u64) {
         if let Some(Session { owner, standby, .. }) = self.sessions.remove(&session) {
             self.after_ms((0.1, 3.0), Event::To(owner, Input::SessionEnded { session }));
@@ -313,7 +313,7 @@ impl Net {
         }
     }
 
-    /// Whether a message of this end finds room in the session.
+    /// Returns true if the session has capacity for a message from this end.
     pub(crate) fn has_room(&self, session: u64, by: Actor) -> bool {
         self.sessions.get(&session).is_some_and(|session| {
             let way = if session.owner == by { &session.down } else { &session.up };
@@ -321,7 +321,7 @@ impl Net {
         })
     }
 
-    /// A message has been taken out of the session, and whoever is at its other end has room for another.
+    /// Notes that a message has left the session, and wakes the sender if the session was full.
     pub(crate) fn taken(&mut self, number: u64, is_up: bool) {
         let Some(session) = self.sessions.get_mut(&number) else { return };
         let (way, sender) = if is_up { (&mut session.up, session.standby) } else { (&mut session.down, session.owner) };
@@ -350,7 +350,7 @@ impl Net {
 }
 
 impl Way {
-    /// When a message that is sent now arrives: none overtakes another.
+    /// Returns the arrival time of a message sent now, preserving order.
     fn next_us(&mut self, at_us: u64) -> u64 {
         self.under_way += 1;
         self.free_us = self.free_us.max(at_us);

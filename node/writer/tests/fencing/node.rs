@@ -1,6 +1,6 @@
-//! One node: whether it works, and what it is to each writer.
+//! One node: its health, and its role for each writer.
 //!
-//! The world crashes, freezes and restarts it. A node that restarts has lost everything but its place in the log.
+//! The world crashes, freezes and restarts it. A restarted node has lost everything except its position in the Raft log.
 
 use super::member::Member;
 use super::net::{Actor, Net, NodeId, WriterNo};
@@ -11,7 +11,7 @@ use super::writer::Writer;
 pub(crate) struct Node {
     pub(crate) up: bool,
     pub(crate) frozen_until_us: u64,
-    /// Taken for dead by the leader.
+    /// Considered dead by the leader.
     pub(crate) suspected: bool,
     pub(crate) members: Vec<Member>,
 }

@@ -1,4 +1,4 @@
-//! What a run is made of, drawn from its seed: streams and feeds, the manners of network and channels, the faults.
+//! The parameters of a run, drawn from its seed: streams and feeds, network and channel behaviour, and faults.
 
 use twinfeed_dedup::{Distinct, Identity, Options};
 
@@ -12,22 +12,22 @@ use super::stream::all_but_marks;
 
 pub(crate) const NODES: usize = 3;
 
-/// Epochs of a producer id in Kafka, and so few that they are exhausted within a run.
+/// Number of epochs per producer id: Kafka's value, and one small enough to be exhausted within a run.
 const EPOCHS: u32 = 32_767;
 const EPOCHS_FEW: u32 = 4;
 
-/// What happens to a node.
+/// A node failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Blow {
     Crash,
-    /// Frozen; `noticed` by the leader, who then takes it for dead.
+    /// The node freezes. If `noticed`, the leader considers it dead.
     Pause {
         lasts_us: u64,
         noticed: bool,
     },
 }
 
-/// Moments of a writer at which a blow can be made to fall.
+/// Steps of a writer at which a node failure can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Step {
     Applied,
@@ -51,14 +51,14 @@ pub(crate) enum Fault {
     StrikeOwner(Blow),
     StrikeStandby(Blow),
     StrikeReserve(Blow),
-    /// The blow falls on whoever gets to the step first.
+    /// The failure hits the first node to reach the step.
     AmbushAny(Step, Blow),
     /// The leader is wrong: it promotes the standby of a healthy owner.
     Promote,
     ReplaceStandby,
     FlapOwner,
     FlapStandby,
-    /// A line is lost and its attempts are used up: it ends for good, until an operator has its node replaced.
+    /// A subscription is lost and its attempts are used up. It stays down until an operator replaces its node.
     GiveUpOwner,
     GiveUpStandby,
     BreakRelay,
@@ -67,65 +67,65 @@ pub(crate) enum Fault {
     StallKafka {
         lasts_us: u64,
     },
-    /// The partition has no leader when the next marker is to be written, and for as long; the blow falls on the owner at a
-    /// step of the transaction that follows.
+    /// The partition has no leader for `lasts_us` from when the next marker is due. `blow` hits the owner at a step of the
+    /// following transaction.
     ForgetMarker {
         lasts_us: u64,
         blow: Option<(Step, Blow)>,
     },
-    /// The partition of a stream refuses for so long.
+    /// A stream's partition refuses requests for this many microseconds.
     Refuse(Trouble, u64),
-    /// The blow falls when the owner reaches the step.
+    /// The failure hits the owner when it reaches the step.
     Ambush(Step, Blow),
-    /// The leader promotes the standby, and the blow falls on it at a step of its opening.
+    /// The leader promotes the standby, which then fails at a step of its producer initialisation.
     AmbushOpening(Step, Blow),
 }
 
-/// What every writer of a node is made with.
+/// Settings shared by all writers of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct Means {
     pub(crate) bug: Bug,
-    /// Nodes that read the feed of a stream.
+    /// Number of nodes that read a stream's feed.
     pub(crate) feeds: u8,
-    /// What makes two frames copies.
+    /// How copies of a message are recognised.
     pub(crate) identity: Identity,
     pub(crate) options: Options,
     pub(crate) buffer_bytes_max: usize,
-    /// How its lines are taken from; `None` without a wait.
+    /// The rate at which feed inboxes are drained; `None` means immediately.
     pub(crate) pace: Option<Pace>,
     /// The partition of each stream.
     pub(crate) partitions: Vec<PartitionNo>,
-    /// Share of the refused transactions that the node does not have undone.
+    /// Share of refused transactions that the node abandons instead of aborting.
     pub(crate) hasty_rate: f64,
-    /// Share of the refusals of which the node does not know whose they are.
+    /// Share of refusals that the node cannot attribute to a stream.
     pub(crate) unnamed_rate: f64,
 }
 
-/// What streams that share a topic have in common.
+/// How similar the feeds of streams that share a topic are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Content {
     /// The same feed, configured several times.
     Same,
-    /// Equal bytes at other times, as heartbeats are.
+    /// Equal bytes at different times, as with heartbeats.
     Alike,
     Own,
 }
 
-/// How the world's channels behave.
+/// Behaviour of the simulated network.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Manners {
     /// Share of the requests to Kafka whose connection breaks.
     pub(crate) break_rate: f64,
-    /// Messages that a relay session holds in each direction.
+    /// Capacity of a relay session in each direction, in messages.
     pub(crate) relay_messages_max: usize,
-    /// How long a message takes from standby to owner, and back.
+    /// Latency range from standby to owner, and back.
     pub(crate) up_ms: (f64, f64),
     pub(crate) down_ms: (f64, f64),
 }
 
 impl Manners {
     fn draw(prng: &mut Prng) -> Self {
-        // With two places the slower way carries some seventy messages a second, fewer than there are batches.
+        // With capacity 2 the slow direction carries about 70 messages a second, fewer than there are batches.
         let mut relay_ms = || if prng.chance(0.2) { (5.0, 40.0) } else { (0.2, 3.0) };
         let (up_ms, down_ms) = (relay_ms(), relay_ms());
         let break_rate = [0.0, 0.005, 0.02][prng.below(3)];
@@ -135,30 +135,30 @@ impl Manners {
 
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
-    /// All nodes read the feeds, and two of them are struck at a time: nothing may be lost, whatever was reported.
+    /// All three nodes read the feeds, and two fail at a time. Nothing may be lost, whatever was reported.
     pub(crate) is_triple: bool,
     pub(crate) streams: usize,
-    /// The partition of each.
+    /// The partition of each stream.
     pub(crate) partitions: Vec<PartitionNo>,
-    /// Nothing happens but that Kafka refuses a partition for a while: nobody else may notice.
+    /// The only fault is that Kafka refuses a partition for a while. Other streams must be unaffected.
     pub(crate) calm: bool,
     /// The streams of each writer.
     pub(crate) writers: Vec<Vec<StreamNo>>,
-    /// When a stream comes or leaves, by turns; one of an odd number of turns comes first.
+    /// Times at which a stream alternately joins and leaves. With an odd number of times it is absent at the start.
     pub(crate) comings: Vec<(StreamNo, Vec<u64>)>,
     pub(crate) content: Content,
-    /// Each connection puts something of its own into every message.
+    /// Each connection adds its own field to every message.
     pub(crate) is_marked: bool,
-    /// Their first owners are different nodes, not one.
+    /// The writers start with different owners.
     pub(crate) is_spread: bool,
-    /// Of each stream; the more there are, the slower.
+    /// Shape of each stream's feed. The more streams there are, the slower each is.
     pub(crate) feed: Shape,
     /// A fifth of the frames is late by up to this much.
     pub(crate) reorder_ms: f64,
     pub(crate) faults: u32,
-    /// Faults also fall while another one is being repaired. Then losses may be unavoidable, and only safety is judged.
+    /// Faults also occur during recovery from another. Losses may then be unavoidable, and only safety is checked.
     pub(crate) rough: bool,
-    /// Lines may end for good.
+    /// Subscriptions may end permanently.
     pub(crate) gives_up: bool,
     pub(crate) manners: Manners,
     pub(crate) paces: [Option<Pace>; NODES],
@@ -168,7 +168,7 @@ pub(crate) struct Plan {
     pub(crate) options: Options,
 }
 
-/// Of one stream, of two, of three: together about as many messages in about the same time.
+/// Values for one, two and three streams, chosen to give about the same total of messages in about the same time.
 const MESSAGES: [usize; 3] = [700, 380, 260];
 const GAP_MS: [f64; 3] = [1.5, 2.8, 4.0];
 
@@ -179,7 +179,7 @@ impl Plan {
         let reorder_ms = if repeats <= 0.3 && prng.chance(0.4) { 3.0 } else { 0.0 };
         let rough = prng.chance(0.3);
         let mut manners = Manners::draw(prng);
-        // A bug gets the weather in which it shows; the product gets all of it.
+        // A run with a seeded bug gets the conditions that expose it; a run without one gets all conditions.
         let forgets = bug.is_about_markers();
         if bug.is_about_storms() {
             manners.break_rate = 0.1;
@@ -189,7 +189,7 @@ impl Plan {
             streams if bug.is_about_streams() || bug.is_about_refusals() => streams.max(2),
             streams => streams,
         };
-        // Most of what can go wrong between streams takes a topic that they share.
+        // Most faults between streams require a shared topic.
         let is_divided = bug.is_about_refusals() || !bug.is_about_streams() && prng.chance(0.4);
         let partitions: Vec<PartitionNo> = (0..streams).map(|stream| if is_divided { stream } else { 0 }).collect();
         let calm = is_divided && streams > 1 && !forgets && (bug.is_about_refusals() || prng.chance(0.4));
@@ -201,7 +201,7 @@ impl Plan {
         let comings = if calm { Vec::new() } else { draw_comings(streams, bug, prng) };
         let content = [Content::Same, Content::Alike, Content::Own][prng.below(3)];
         let is_marked = prng.clone().chance(0.4) || bug == Bug::MarksMatter;
-        // Where no message repeats, it makes no difference.
+        // The mode makes no difference if no message repeats.
         let distinct = if repeats == 0.0 && bug == Bug::None && prng.clone().below(2) == 0 {
             Distinct::All
         } else {
@@ -236,7 +236,7 @@ impl Plan {
         }
     }
 
-    /// The same with a third subscription of each stream, and faults that come in pairs.
+    /// Returns this plan with a third subscription per stream, and faults in pairs.
     pub(crate) fn with_reserves(self, prng: &mut Prng) -> Self {
         let messages = self.feed.messages * 4;
         Self {
@@ -247,36 +247,36 @@ impl Plan {
             comings: Vec::new(),
             feed: Shape { messages, ..self.feed },
             faults: 2 * (1 + prng.below(3) as u32),
-            // What an exhausted producer id has left open, only an administrator can close.
+            // Only an administrator can close a transaction that an exhausted producer id has left open.
             epoch_max: EPOCHS,
             ..self
         }
     }
 
-    /// The first fault of a pair, and the second: at once, or while the cluster deals with the first.
+    /// Draws the first or second fault of a pair. The second occurs at once or during recovery from the first.
     pub(crate) fn draw_of_pair(&self, is_second: bool, prng: &mut Prng) -> Fault {
         let blow = |prng: &mut Prng| if prng.chance(0.7) { Blow::Crash } else { self.draw_pause(prng) };
         match prng.below(8) {
             0..3 => Fault::StrikeOwner(blow(prng)),
             3 | 4 => Fault::StrikeStandby(blow(prng)),
             5 => Fault::StrikeReserve(blow(prng)),
-            // Nobody opens anything while nothing has happened.
+            // No producer is initialised before the first fault.
             6 if is_second => Fault::AmbushAny(Step::OPENING[prng.below(5)], blow(prng)),
             _ => Fault::AmbushAny(Step::WRITING[prng.below(4)], blow(prng)),
         }
     }
 
-    /// What makes two frames copies.
+    /// Returns how copies of a message are recognised.
     pub(crate) fn identity(&self) -> Identity {
         if self.is_marked { all_but_marks() } else { Identity::Content }
     }
 
-    /// Whether the stream is there from the beginning.
+    /// Returns true if the stream is present from the start.
     pub(crate) fn is_there_first(&self, stream: StreamNo) -> bool {
         self.comings.iter().all(|(known, turns)| *known != stream || turns.len() % 2 == 0)
     }
 
-    /// Whether nobody needs to write all of it: it leaves, and what it has read by then is nobody's; or it comes in rough weather.
+    /// Returns true if the stream need not be complete: it leaves, dropping what it has read, or joins in a rough run.
     pub(crate) fn is_restless(&self, stream: StreamNo) -> bool {
         self.comings.iter().any(|(known, turns)| *known == stream && (self.rough || turns.len() > 1))
     }
@@ -294,7 +294,7 @@ impl Plan {
 
     pub(crate) fn draw_fault(&self, prng: &mut Prng) -> Fault {
         if self.bug == Bug::LateStamps {
-            // It takes a death between two messages that leave together.
+            // This bug needs a crash between two messages that are sent together.
             return Fault::Ambush(Step::Committed, Blow::Crash);
         }
         if self.bug.is_about_markers() {
@@ -317,8 +317,8 @@ impl Plan {
             8 => Fault::FlapStandby,
             9 => Fault::BreakRelay,
             10 => Fault::StallKafka { lasts_us: prng.between_ms(20.0, 900.0) },
-            // What an exhausted producer id has left open, only an administrator can close (docs/adr/0007).
-            // Behind another writer's open transaction nobody sees that one is missing, and what is lost by it is known (there).
+            // Only an administrator can close a transaction that an exhausted producer id has left open. A missing marker
+            // is invisible behind another writer's open transaction. Both are known limits (docs/adr/0007).
             11 if self.epoch_max > EPOCHS_FEW && self.writers.len() == 1 => self.draw_forgotten_marker(prng),
             11 => Fault::BreakRelay,
             12 => Fault::ForgetStandby,
@@ -327,7 +327,7 @@ impl Plan {
                 Fault::Ambush(Step::WRITING[prng.below(4)], blow)
             }
             _ => {
-                // The death of a new owner who is still opening is a second fault.
+                // The crash of a new owner during producer initialisation counts as a second fault.
                 let blow = match self.draw_pause(prng) {
                     _ if self.rough && prng.chance(0.3) => Blow::Crash,
                     Blow::Pause { lasts_us, noticed } => Blow::Pause { lasts_us, noticed: noticed && self.rough },
@@ -340,7 +340,7 @@ impl Plan {
 
     fn draw_refusal(&self, prng: &mut Prng) -> Fault {
         let lasts_us = prng.between_ms(20.0, 1_500.0);
-        // A partition without a leader forgets markers; see above.
+        // A partition without a leader loses markers; see above.
         let may_forget = self.epoch_max > EPOCHS_FEW && self.shares_no_partition();
         let trouble = match prng.below(3) {
             0 if may_forget => Trouble::Leaderless,
@@ -350,7 +350,7 @@ impl Plan {
         Fault::Refuse(trouble, lasts_us)
     }
 
-    /// No two writers write to one partition.
+    /// Returns true if no two writers write to the same partition.
     fn shares_no_partition(&self) -> bool {
         self.writers.len() == 1 || self.partitions.iter().enumerate().all(|(stream, partition)| stream == *partition)
     }
@@ -366,7 +366,7 @@ impl Plan {
     }
 }
 
-/// Each stream has a writer of its own, or all share one, or as it comes.
+/// Assigns streams to writers: one writer each, one for all, or at random.
 fn divide(streams: usize, bug: Bug, prng: &mut Prng) -> Vec<Vec<StreamNo>> {
     let manner = match bug {
         _ if bug.is_about_writers() => 0,
@@ -383,7 +383,7 @@ fn divide(streams: usize, bug: Bug, prng: &mut Prng) -> Vec<Vec<StreamNo>> {
     writers.filter(|streams| !streams.is_empty()).collect()
 }
 
-/// Streams beside the first come late, or leave and come again: once late, or twice and back where they began.
+/// Draws join and leave times for all streams but the first. One time is a late join; two are a leave and a rejoin.
 fn draw_comings(streams: usize, bug: Bug, prng: &mut Prng) -> Vec<(StreamNo, Vec<u64>)> {
     let mut comings = Vec::new();
     for stream in 1..streams {

@@ -1,9 +1,10 @@
-//! A producer object as librdkafka 2.12 behaves: what it sends next, what it makes of an answer, and what it tells its caller.
+//! A model of a librdkafka 2.12 producer: its next request, its handling of responses, and the outcome that it returns.
 //!
-//! The writer owns one at a time; the world carries its requests. It repeats a request whose connection broke, with the
-//! same epoch and sequence and without telling, no sooner than four fifths of `retry.backoff.ms` (rdkafka_txnmgr.c); a first
-//! copy may then arrive after the second has been answered. It mirrors `node/src/kafka/{client,producer,markers}.rs` where those
-//! decide: what a refusal means in which phase, that a slow commit is the producer's last, and what the last stable offset says.
+//! The writer owns one at a time; the world carries its requests. It silently retries a request whose connection broke,
+//! with the same epoch and sequence, no sooner than four fifths of `retry.backoff.ms` (rdkafka_txnmgr.c). The first copy
+//! may then arrive after the second has been answered. It also mirrors the decisions of
+//! `node/src/kafka/{client,producer,markers}.rs`: what a refusal means in each phase, that a slow commit ends the
+//! producer, and how the last stable offset is interpreted.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -15,20 +16,20 @@ use super::bug::Bug;
 
 /// `retry.backoff.ms` of the node is 500, less 20 % of jitter: `HIDDEN_RETRY_MS` in `node/src/kafka/options.rs`.
 pub(crate) const HIDDEN_RETRY_US: u64 = 400_000;
-/// CONCURRENT_TRANSACTIONS is asked again after this (rdkafka_txnmgr.c:902).
+/// Retry delay after CONCURRENT_TRANSACTIONS (rdkafka_txnmgr.c:902).
 const BUSY_RETRY_US: u64 = 20_000;
-/// Between two looks whether a transaction's marker is there.
+/// Poll interval while waiting for a transaction's marker.
 const MARKER_LOOK_US: u64 = 1_000;
-/// How long an answer may say so. Half of the shortest life of a transaction, as in the node: what a late AddPartitionsToTxn begins
-/// after this commit is aborted when that is over, and its marker would pass for this one.
+/// Timeout for that wait: half the shortest transaction timeout, as in the node. A transaction begun by a late
+/// AddPartitionsToTxn after this commit is aborted at its timeout, and its marker would be mistaken for this one.
 const MARKER_MAX_US: u64 = 350_000;
-/// Looks of a new producer before its first commit; `CLEARS_MAX` in `node/src/kafka/client.rs`.
+/// Maximum number of checks before a new producer's first commit; `CLEARS_MAX` in `node/src/kafka/client.rs`.
 const LOOKS_MAX: u32 = 3;
-/// How long what is open in the partition may take to end by itself, as other streams' transactions do; `OTHERS_MS_MAX` there.
+/// Time allowed for an open transaction to end by itself, as those of other streams do; `OTHERS_MS_MAX` in that file.
 const OTHERS_MAX_US: u64 = 100_000;
-/// Between two looks whether it has.
+/// Poll interval during that wait.
 const OTHERS_LOOK_US: u64 = 5_000;
-/// How long a partition may be without a leader until the transaction is given up. `message.timeout.ms` there is longer.
+/// Time that a partition may lack a leader before the transaction is given up. The node's `message.timeout.ms` is longer.
 const LEADERLESS_MAX_US: u64 = 60_000;
 
 /// Records for one partition.
@@ -37,30 +38,30 @@ pub(crate) type Batch = (PartitionNo, Rc<[Stamped]>);
 #[derive(Debug)]
 pub(crate) struct Producer {
     pub(crate) transactional_id: TransactionalId,
-    /// Names the object; answers to others are not for this one.
+    /// Identifies this producer object, so that responses to earlier ones are ignored.
     pub(crate) object: u64,
-    /// Counts what was sent; a connection that broke never answers.
+    /// Counts requests sent. A request on a broken connection is never answered.
     pub(crate) attempt: u64,
     who: Option<Identity>,
     next_sequence: BTreeMap<PartitionNo, u32>,
     stage: Stage,
     batches: VecDeque<Batch>,
     unsent: VecDeque<Batch>,
-    /// Partitions that this stage has not asked yet, or whose answer it waits for.
+    /// Partitions that this stage has yet to query or is waiting for.
     ahead: VecDeque<PartitionNo>,
-    /// Where the records of this transaction are: the first, and the offset after the last.
+    /// Offsets of this transaction's records: the first, and the one after the last.
     places: BTreeMap<PartitionNo, (usize, usize)>,
-    /// A request of this transaction may still be under way: it could arrive in the next one.
+    /// A request of this transaction may still be in flight, and could arrive during the next one.
     was_cut: bool,
-    /// Since when a partition has had no leader for it.
+    /// Time since which a partition has been without a leader.
     leaderless_since_us: Option<u64>,
-    /// It ends with its transaction where that is refused, instead of having it undone.
+    /// Whether a refusal ends the producer instead of aborting the transaction.
     is_hasty: bool,
-    /// The partitions that it opens for.
+    /// The partitions for which the producer is initialised.
     opens: Vec<PartitionNo>,
-    /// Looks left whether something is open before its records: none once nothing was, or once a commit is to show.
+    /// Remaining checks for an open transaction before this producer's records. At 0 it commits without a check.
     looks: u32,
-    /// Up to where an abort is to close what a predecessor left open, before the tail is read.
+    /// Offsets up to which an abort must close a predecessor's open transaction before the tail is read.
     closes: BTreeMap<PartitionNo, usize>,
     has_closed: bool,
     bug: Bug,
@@ -72,27 +73,27 @@ pub(crate) enum Stage {
     Ready,
     Adding,
     Producing,
-    /// Opened; where does the log end?
+    /// Initialised; fetching the log end offset.
     Measuring,
-    /// Is it readable up to there? What stays open may be a predecessor's, whose marker was forgotten.
+    /// Waiting until the log is readable up to `end`. A transaction that stays open may be a predecessor's with a lost marker.
     Awaiting {
         end: usize,
         since_us: u64,
     },
-    /// Is something open before the first transaction?
+    /// Checking for an open transaction before this producer's first records.
     Looking {
         since_us: u64,
     },
-    /// Something is: this transaction's abort closes it.
+    /// Aborting this transaction, which also closes the open one before it.
     Clearing {
         since_us: u64,
     },
-    /// A partition refuses: all of it is undone, so that the others can be written.
+    /// A partition refused. Aborting the whole transaction, so that the other partitions can be written.
     Undoing {
         partition: PartitionNo,
         since_us: u64,
     },
-    /// It is; has the marker reached the others, who write again without a look?
+    /// Aborted. Waiting for the marker in the other partitions, whose streams write again without reading the tail.
     Undone {
         partition: PartitionNo,
         since_us: u64,
@@ -100,14 +101,14 @@ pub(crate) enum Stage {
     Committing {
         since_us: u64,
     },
-    /// Committed; is its marker there?
+    /// Committed; waiting for the marker.
     Settling {
         since_us: u64,
         slow: bool,
     },
 }
 
-/// What comes of an answer.
+/// The producer's reaction to a response.
 #[derive(Debug)]
 pub(crate) enum Next {
     Send,
@@ -115,7 +116,7 @@ pub(crate) enum Next {
     Over(Outcome),
 }
 
-/// What the caller learns; the writer acts as on the errors of `node/src/kafka/error.rs`.
+/// The result for the caller. The writer handles it like the errors in `node/src/kafka/error.rs`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Opened,
@@ -126,8 +127,8 @@ pub(crate) enum Outcome {
     Fenced,
     Unknown,
     Aborted,
-    /// The partition refuses its part of the transaction, and nothing of that is or will be anywhere. Unless it is `undone` the producer
-    /// has ended with it.
+    /// The partition refused its part of the transaction, none of which is or will be committed. Unless `undone`, the
+    /// producer is no longer usable.
     Refused {
         partition: PartitionNo,
         undone: bool,
@@ -162,17 +163,17 @@ impl Producer {
         self.stage
     }
 
-    /// Per partition of the transaction that was committed last, the offset after its records.
+    /// Returns the offset after the last committed transaction's records, per partition.
     pub(crate) fn next_offsets(&self) -> impl Iterator<Item = (PartitionNo, usize)> {
         self.places.iter().map(|(partition, (_, next))| (*partition, *next))
     }
 
-    /// Whether the partition has taken records of the present transaction, or of the last one.
+    /// Returns true if the partition has accepted records of the current or last transaction.
     pub(crate) fn has_written_to(&self, partition: PartitionNo) -> bool {
         self.places.contains_key(&partition)
     }
 
-    /// Begins a transaction of these batches; the first request is to be sent.
+    /// Begins a transaction with these batches. The caller then sends the first request.
     pub(crate) fn write(&mut self, batches: VecDeque<Batch>, is_hasty: bool) {
         (self.batches, self.is_hasty) = (batches, is_hasty);
         self.begin();
@@ -187,7 +188,7 @@ impl Producer {
         self.ahead = partitions.into();
     }
 
-    /// The request of its present stage, the same one every time; `None` where nothing is to be said.
+    /// Returns the request of the current stage, the same on every call, or `None` if there is nothing to send.
     pub(crate) fn request(&self) -> Option<Request> {
         if self.stage == Stage::Initialising {
             return Some(Request::InitProducerId);
@@ -211,7 +212,7 @@ impl Producer {
         }
     }
 
-    /// The request that asks, as a courtesy, for the end of a transaction that is given up.
+    /// Returns the best-effort abort request for an abandoned transaction.
     pub(crate) fn abandon(&self) -> Option<Request> {
         self.who.map(|who| Request::EndTxn { who, commit: false })
     }
@@ -300,7 +301,7 @@ impl Producer {
                 self.ahead.pop_front();
                 if self.ahead.is_empty() { self.committed(slow) } else { Next::Send }
             }
-            (stage, reply) => panic!("{reply:?} is no answer to {stage:?}"),
+            (stage, reply) => panic!("{reply:?} is not a valid reply in {stage:?}"),
         }
     }
 
@@ -312,12 +313,12 @@ impl Producer {
         Next::Over(Outcome::Refused { partition, undone: !self.was_cut && took_us < HIDDEN_RETRY_US })
     }
 
-    /// Of the partition that is asked.
+    /// Returns this transaction's offsets in the partition being queried.
     fn place(&self) -> (usize, usize) {
         self.ahead.front().and_then(|partition| self.places.get(partition)).copied().unwrap_or_default()
     }
 
-    /// What comes once all records of a transaction are delivered.
+    /// Moves to the stage that follows the delivery of all records.
     fn delivered(&mut self, now_us: u64) {
         self.ahead = self.places.keys().copied().collect();
         self.stage = if !self.closes.is_empty() {
@@ -347,7 +348,7 @@ impl Producer {
         Next::Send
     }
 
-    /// Goes through the partitions that it opens for.
+    /// Continues with the next partition for which the producer is initialised.
     fn measure(&mut self) -> Next {
         self.stage = Stage::Measuring;
         if !self.ahead.is_empty() {
@@ -365,8 +366,8 @@ impl Producer {
         Next::Send
     }
 
-    /// What is open is another stream's and ends by itself, or it is closed by an abort: with some record, for the marker behind
-    /// it. What is open still is looked for again before the first commit.
+    /// Handles the last stable offset. An open transaction is either another stream's and ends by itself, or is closed by
+    /// aborting a dummy record, whose marker ends it. Anything still open is checked again before the first commit.
     fn awaited(&mut self, end: usize, stable: usize, waited_us: u64) -> Next {
         if stable < end && waited_us < OTHERS_MAX_US {
             return Next::SendAfter { delay_us: OTHERS_LOOK_US };
@@ -397,17 +398,17 @@ impl Producer {
         }
     }
 
-    /// One partition refuses, whatever the others do.
+    /// Handles a refusal by one partition.
     fn troubled(&mut self, partition: PartitionNo, trouble: Trouble, now_us: u64) -> Next {
         match self.stage {
-            // Its streams are looked at when the others are open.
+            // Its streams are checked once the others are open.
             Stage::Measuring | Stage::Awaiting { .. } => {
                 self.ahead.pop_front();
                 return self.measure();
             }
-            // One more that cannot be asked whether it is undone there.
+            // The abort cannot be verified in this partition either.
             Stage::Undone { partition, .. } => return Next::Over(Outcome::Refused { partition, undone: false }),
-            // Committed, and nobody can see whether there, too.
+            // Committed, but the marker cannot be verified in this partition.
             Stage::Settling { .. } => return Next::Over(Outcome::Unknown),
             _ => {}
         }
@@ -418,7 +419,7 @@ impl Producer {
         if !self.closes.is_empty() || self.is_hasty {
             return Next::Over(Outcome::Refused { partition, undone: false });
         }
-        // The coordinator knows nothing of a transaction to which nothing was added.
+        // The coordinator does not know a transaction to which no partition was added.
         if self.stage == Stage::Adding && self.ahead.front() == self.batches.front().map(|(first, _)| first) {
             self.stage = Stage::Ready;
             return Next::Over(Outcome::Refused { partition, undone: !self.was_cut });
@@ -427,7 +428,7 @@ impl Producer {
         Next::Send
     }
 
-    /// The connection broke under a request; `gives_up` where the caller's patience ends before the retry.
+    /// Handles a connection that broke during a request. `gives_up` means that the caller times out before the retry.
     pub(crate) fn cut(&mut self, gives_up: bool, jitter_us: u64) -> Next {
         self.was_cut = true;
         match self.stage {
@@ -448,7 +449,7 @@ impl Producer {
     }
 }
 
-/// A record without a header, never to be committed.
+/// Returns a dummy record without a header, which is never committed.
 fn unnamed() -> Stamped {
     let id = RecordId { epoch: 0, sequence: 0 };
     let (fingerprint, subscription) = (Fingerprint::from_u128(0), SubscriptionId(0));

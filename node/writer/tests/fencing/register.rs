@@ -1,23 +1,23 @@
-//! Raft as everything else sees it: one linearizable log with the assignment of each writer.
+//! A model of Raft as its users see it: one linearizable log with the assignment of each writer.
 //!
-//! Its value changes at one point in time and strictly upwards; who learns of it when is the network's affair. Mirrors `assign` and
-//! `new_epoch` of `node/src/control/state.rs`: a new owner is a new epoch (the index of the log entry), a new standby is not.
+//! Changes are atomic and strictly ordered; the network decides when each node learns of them. Mirrors `assign` and
+//! `new_epoch` of `node/src/control/state.rs`: a new owner gets a new epoch (the log index), a new standby does not.
 
 use std::rc::Rc;
 
 use super::net::{NodeId, StreamNo, WriterNo};
 
-/// The streams of a writer, each with the index of the entry by which it came.
+/// The streams of a writer, each with the log index at which it joined.
 pub(crate) type Streams = Rc<[(StreamNo, u64)]>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Assignment {
     pub(crate) owner: NodeId,
     pub(crate) standby: Option<NodeId>,
-    /// Where a third node reads the feed.
+    /// The second standby, if a third node reads the feed.
     pub(crate) reserve: Option<NodeId>,
     pub(crate) epoch: u64,
-    /// Index of the entry that made it.
+    /// Log index of this assignment.
     pub(crate) index: u64,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Register {
 }
 
 impl Register {
-    /// One entry of the log for the first assignment of each writer.
+    /// Creates a log with one entry for the first assignment of each writer.
     pub(crate) fn new(first: impl Iterator<Item = (NodeId, NodeId)>, streams: Vec<Vec<StreamNo>>) -> Self {
         let assigned = |(index, (owner, standby))| Assignment {
             owner,
@@ -55,7 +55,7 @@ impl Register {
         Rc::clone(&self.streams[writer])
     }
 
-    /// The stream comes to its writer, or leaves it.
+    /// Adds the stream to its writer, or removes it if it is present.
     pub(crate) fn turn(&mut self, writer: WriterNo, stream: StreamNo) -> Assignment {
         self.index += 1;
         let index = self.index;

@@ -1,7 +1,7 @@
-//! One stream of a run: what its server sends, and how far behind each node's connection to it is.
+//! One stream of a run: what its server sends, and the delay of each node's connection.
 //!
-//! Servers may mark what they send with the connection, and order its members as they like: two copies of a message have different
-//! bytes then.
+//! A server may mark messages with the connection and reorder their JSON members, so that two copies of a message differ
+//! in their bytes.
 
 use bytes::Bytes;
 use twinfeed_dedup::{Fields, Fingerprint, FrameKind, Identity};
@@ -17,11 +17,11 @@ pub(crate) struct Stream {
     payloads: Vec<Bytes>,
     is_marked: bool,
     pub(crate) skews_us: [u64; NODES],
-    /// When its first subscriptions were connected, one for each node that reads it. The topic starts with one of them.
+    /// Connect time of each node's first subscription. The topic starts at one of them.
     pub(crate) starts_us: Vec<u64>,
-    /// A line of its owner or standby has read its last message. A gap that goes on beyond it cannot be told.
+    /// The owner or a standby has read the last message. A gap that extends beyond it cannot be reported.
     pub(crate) is_read_to_end: bool,
-    /// Frames that their connections deliver late: socket, moment of the feed, position.
+    /// Frames to be delivered late: socket, feed time, position.
     late: Vec<(u64, u64, usize)>,
 }
 
@@ -45,24 +45,24 @@ impl Stream {
         streams
     }
 
-    /// What a connection delivers of a message.
+    /// Returns the payload that this connection delivers for a message.
     pub(crate) fn said(&self, position: usize, socket: u64) -> Bytes {
         let payload = &self.payloads[position];
         if self.is_marked { marked(payload, socket) } else { payload.clone() }
     }
 
-    /// This frame is put behind what is sent so much later.
+    /// Delays this frame until after the messages sent `late_us` later.
     pub(crate) fn put_off(&mut self, socket: u64, position: usize, late_us: u64) {
         self.late.push((socket, self.feed[position].sent_us + late_us, position));
     }
 
-    /// Whether it has not been delivered since.
+    /// Removes a delayed frame. Returns false if it has been delivered in the meantime.
     pub(crate) fn take_late(&mut self, socket: u64, position: usize) -> bool {
         let waits = self.late.iter().position(|late| (late.0, late.2) == (socket, position));
         waits.map(|waits| self.late.remove(waits)).is_some()
     }
 
-    /// What its connection delivers before this frame, though it was put off: the order is the server's, however late a node reads.
+    /// Removes and returns the delayed frames that precede this one. The server fixes the order, however late a node reads.
     pub(crate) fn overtaken(&mut self, socket: u64, position: usize) -> Vec<usize> {
         let sent_us = self.feed[position].sent_us;
         let mut due: Vec<_> = self.late.extract_if(.., |late| late.0 == socket && late.1 < sent_us).collect();
@@ -70,7 +70,7 @@ impl Stream {
         due.into_iter().map(|(_, _, position)| position).collect()
     }
 
-    /// Whether a message with this content was sent before all first subscriptions were connected, so that it may precede the topic.
+    /// Returns true if this content was sent before all first subscriptions were connected, so it may precede the topic.
     pub(crate) fn may_precede_start(&self, fingerprint: Fingerprint) -> bool {
         let mut early =
             self.feed.iter().take_while(|message| self.starts_us.last().is_some_and(|us| message.sent_us < *us));
@@ -82,7 +82,7 @@ impl Stream {
     }
 }
 
-/// By what marked messages are recognised.
+/// Returns the identity that recognises marked messages.
 pub(crate) fn all_but_marks() -> Identity {
     Identity::Fields(Fields::all_but(&["/conn"]).expect("a pointer").into())
 }
@@ -97,7 +97,7 @@ fn marked(payload: &Bytes, socket: u64) -> Bytes {
     Bytes::from(text)
 }
 
-/// The writer recognises a frame by its payload, so each message gets one, and the fingerprint that follows from it.
+/// Gives each message a payload and the matching fingerprint, because the writer recognises frames by payload.
 fn with_payloads(feed: Vec<Message>, (tag, plan): (u8, &Plan)) -> (Vec<Message>, Vec<Bytes>) {
     let payload = |message: &Message| {
         let mut bytes = message.fingerprint.as_u128().to_be_bytes().to_vec();

@@ -1,9 +1,9 @@
-//! The verdict on a run: the promises, checked on the committed log by somebody who only knows what the feed sent.
+//! The verdict on a run: the guarantees, checked on the committed log against what the feed sent.
 //!
-//! Each stream is judged as if it were alone in the topic, by the records that carry its identity. I1 no loss, I2 no repeat, I3
-//! order and I8 honest ack (looked at during the run, in the world) are judged where the system itself reported nothing of that
-//! stream: its reports say that messages may be missing and a few doubled, and where lines deliver in order and repeat little, no
-//! more than a few may be. I4 single writer and the last stable offset are judged always.
+//! Each stream is checked separately, using the records that carry its id. I1 (no loss), I2 (no duplicate), I3 (order)
+//! and I8 (no ack before commit; checked by the world during the run) apply if the system reported nothing for that
+//! stream. A report allows missing messages and duplicates, but only a few duplicates if subscriptions deliver in order
+//! and messages rarely repeat. I4 (single writer) and the last stable offset are always checked.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -16,23 +16,23 @@ use super::plan::Plan;
 use super::stream::Stream;
 use super::writer::identity;
 
-/// While Kafka refuses a partition, and nothing else happens, no other stream is silent for longer than this, in microseconds.
+/// Maximum silence of other streams while the only fault is that Kafka refuses one partition.
 const SILENCE_US_MAX: u64 = 500_000;
-/// A few, as the reports say: an overlap that is too short, or holds too little that is unique, to be placed.
+/// Duplicates allowed after a report: an overlap that is too short, or has too few unique messages, to be aligned.
 const DOUBLED_FEW: i64 = 24;
-/// With more repeats than this, overlaps of some length hold too little that is unique.
+/// Above this share of repeats, even long overlaps have too few unique messages.
 const REPEATS_FEW: f64 = 0.3;
 
 #[derive(Debug, Default)]
 pub(crate) struct Verdict {
     pub(crate) violations: Vec<String>,
-    /// The system reported a possible loss of one stream at least: I1 was not judged there, and of I2 at most that it is a few.
+    /// The system reported a possible loss for at least one stream. For it I1 was skipped, and I2 was relaxed.
     pub(crate) is_reported: bool,
     pub(crate) is_rough: bool,
     pub(crate) streams: u64,
-    /// Of these that left their writer and came again, or came in rough weather.
+    /// Streams that left their writer and rejoined, or joined in a rough run.
     pub(crate) restless: u64,
-    /// With a line that ended for good.
+    /// Streams with a subscription that ended permanently.
     pub(crate) given_up: u64,
     pub(crate) records: u64,
     pub(crate) faults: u32,
@@ -41,7 +41,7 @@ pub(crate) struct Verdict {
     pub(crate) fenced: u32,
     /// Streams whose partition refused for a while.
     pub(crate) refused: u64,
-    /// Of the others, while nothing else happened.
+    /// Longest silence of the other streams, in runs without any other fault.
     pub(crate) silence_us_max: u64,
 }
 
@@ -58,19 +58,19 @@ pub(crate) fn judge(
             topic.iter().filter(|stamped| stamped.stream == identity(number)).map(|stamped| stamped.record).collect()
         };
         let was_deleted = refused.get(&plan.partitions[number]) == Some(&true);
-        // An owner without a memory learns from the last record when its stream was last whole.
+        // An owner without state learns from the last record when its stream was last complete.
         let is_untellable = !stream.is_read_to_end && (journal.has_given_up || plan.rough) || was_deleted && plan.rough;
-        // A feed that is over before both lines of a late stream have spoken leaves what one alone has to wait for more.
+        // If the feed ends before both subscriptions of a late stream have delivered, unmatched messages keep waiting.
         let is_restless = plan.is_restless(number) || !plan.is_there_first(number) && journal.aligned.is_empty();
         let is_reported = !plan.is_triple && (!journal.reports.is_empty() || is_untellable || is_restless);
-        // One that comes while faults fall may be handed on before it was written once: none of its lines has a place then.
+        // A stream that joins during faults may move before its first write, when no subscription has a position yet.
         let is_plain =
             plan.reorder_ms == 0.0 && plan.feed.repeats <= REPEATS_FEW && !(plan.rough && plan.is_restless(number));
-        // Without its place a line is matched with the last records of the topic, and those were deleted: all that it holds is written, and
-        // who reads the topic that was made anew gets it once.
+        // A subscription without a position is matched against the topic's last records. If those were deleted, all that
+        // it holds is written again, and a consumer of the recreated topic gets it once.
         let is_plain = is_plain && !was_deleted;
-        // What was deleted with its topic before its standby had heard of it, a takeover writes again: all that a slow relay had not carried
-        // yet. Who reads a topic from its beginning gets it once all the same.
+        // A takeover rewrites records that were deleted with their topic before a slow relay had acknowledged them to the
+        // standby. A consumer that reads one topic from its beginning still gets each once.
         let readings: Vec<Vec<TailRecord>> = match was_deleted && journal.takeovers > 0 {
             true => broker.topics().map(|topic| own(&topic)).collect(),
             false => vec![own(&topic)],
@@ -101,8 +101,8 @@ pub(crate) fn judge(
             }
         }
     }
-    // Whose marker was forgotten is closed by its producer's next transaction, which need not come: no harm, as long as nothing
-    // is to be read behind it.
+    // A transaction whose marker was lost is closed by its producer's next transaction, which may never come. That is
+    // harmless as long as nothing is committed behind it.
     for (partition, stable, end) in broker.stuck() {
         verdict.violations.push(format!("LSO: partition {partition} is stuck at {stable} of {end}"));
     }
@@ -129,7 +129,7 @@ fn judge_stream(
     };
     let doubled = readings.iter().map(|reading| balance(reading, &stream.feed, covered_from_us).1).max().unwrap_or(0);
     if doubled > few {
-        violations.push(format!("I2: {doubled} messages too many"));
+        violations.push(format!("I2: {doubled} duplicate messages"));
     }
     single_writer(topic, &mut violations);
     if let (count, Some(first)) = journal.released_early

@@ -1,6 +1,6 @@
-//! The world of a run: three nodes, Kafka, Raft with a leader who may be wrong, the feeds, and the faults.
+//! The world of a run: three nodes, Kafka, Raft with a leader that may be wrong, the feeds, and the faults.
 //!
-//! It takes events out of the net one by one and hands them to whom they concern; everything that is not a writer is decided here.
+//! It takes events from the network one by one and dispatches them. All behaviour outside the writers is decided here.
 
 mod faults;
 mod leader;
@@ -23,11 +23,11 @@ use super::verdict::{self, Verdict};
 use super::writer::identity;
 use leader::LOOKS_MS;
 
-/// Time for everything under way to arrive after the feeds' last message; an owner waits up to ten seconds for a standby that is
-/// gone before it stops to count on it.
+/// Time after the feeds' last message for everything in flight to arrive. An owner waits up to ten seconds for a lost
+/// standby before it stops relying on it.
 const AFTERMATH_US: u64 = 13_000_000;
-/// The same where a partition has refused: what hides it for good is ended after ten seconds more, pauses have grown to half a minute by
-/// then, and the next refusal, which has waited for that, costs another one.
+/// The same after a partition has refused. A transaction that hides its tail is ended after ten more seconds, the backoff
+/// has grown to half a minute by then, and a refusal queued behind that costs another backoff.
 const REFUSED_AFTERMATH_US: u64 = 80_000_000;
 
 pub(crate) struct World {
@@ -39,20 +39,20 @@ pub(crate) struct World {
     streams: Vec<Stream>,
     faults: u32,
     faults_left: u32,
-    /// The next marker is forgotten, and Kafka is silent for so long.
+    /// If set, the next marker is lost and Kafka is unresponsive for this long.
     forgets_for_us: Option<u64>,
-    /// Partitions that have refused for a while, and whether what they held was deleted.
+    /// Partitions that have refused requests, and whether their records were deleted.
     refused: BTreeMap<PartitionNo, bool>,
 }
 
-/// Runs the plan of a seed and judges what came of it.
+/// Runs the plan of a seed and returns the verdict.
 pub(crate) fn run(bug: Bug, seed: u64, is_traced: bool) -> Verdict {
     let mut prng = Prng::new(seed);
     let plan = Plan::draw(bug, &mut prng);
     play(plan, prng, is_traced)
 }
 
-/// The same where every stream has three subscriptions, and two nodes are struck at a time.
+/// Like `run`, with three subscriptions per stream and two nodes failing at a time.
 pub(crate) fn run_in_pairs(bug: Bug, seed: u64, is_traced: bool) -> Verdict {
     let mut prng = Prng::new(seed);
     let plan = Plan::draw(bug, &mut prng).with_reserves(&mut prng);
@@ -142,7 +142,7 @@ impl World {
             }
             Event::Broker(Later::WriteMarkers(id)) if self.forgets_for_us.is_some() => {
                 let lasts_us = self.forgets_for_us.take().unwrap_or(0);
-                self.net.say(|| "kafka: forgets a marker".to_owned());
+                self.net.say(|| "kafka: loses a marker".to_owned());
                 self.broker.forget_markers(id);
                 self.net.kafka_answers_from_us = self.net.now_us + lasts_us;
             }
@@ -160,7 +160,7 @@ impl World {
             Event::Turn(stream) => self.turn(stream),
             Event::Apply(node, writer, assignment, streams) => {
                 if let Some(thaws_us) = self.frozen_until(node) {
-                    // A zombie goes on at once; what it missed reaches it later.
+                    // A zombie resumes at once; the assignments that it missed reach it later.
                     let late_us = self.net.prng.between_ms(0.0, 80.0);
                     return self.net.at(thaws_us + late_us, Event::Apply(node, writer, assignment, streams));
                 }
@@ -175,7 +175,7 @@ impl World {
             Event::NextFault => self.next_fault(),
             Event::Refuse(partition, trouble, lasts_us) => self.refuse(partition, trouble, lasts_us),
             Event::Relent(partition) => {
-                self.net.say(|| format!("kafka: partition {partition} is well"));
+                self.net.say(|| format!("kafka: partition {partition} has recovered"));
                 self.broker.trouble(partition, None);
             }
         }
@@ -196,7 +196,7 @@ impl World {
         Some(self.nodes[node].frozen_until_us).filter(|until_us| *until_us > self.net.now_us)
     }
 
-    // --- what reaches a writer -------------------------------------------------------------------------------------
+    // --- writer inputs ---------------------------------------------------------------------------------------------
 
     fn deliver(&mut self, actor: Actor, input: Input) {
         if let Some(thaws_us) = self.frozen_until(actor.node) {
@@ -249,7 +249,7 @@ impl World {
         self.nodes[actor.node].members[actor.writer].after_input(&mut self.net);
     }
 
-    /// Where the tail ends; behind transactions of other streams nothing can be read, so it waits for them.
+    /// Finds the end of the tail. Nothing can be read past other streams' open transactions, so it waits for them.
     fn measure_tail(&mut self, actor: Actor, (opening, partition): (u64, PartitionNo), until: Option<(usize, u64)>) {
         let now_us = self.net.now_us;
         if let trouble @ Some(Trouble::Deleted | Trouble::Leaderless) = self.broker.troubled(partition) {
@@ -290,8 +290,8 @@ impl World {
         }
     }
 
-    /// I8: a frame may be let go of only when its content is committed in the topic. A subscription that never aligned promises
-    /// nothing: the stream is at risk until the next one has, and a takeover meanwhile is reported.
+    /// Checks I8: a frame may be released only once its content is committed. A subscription that never aligned is exempt:
+    /// the stream is at risk until the next one aligns, and a takeover in the meantime is reported.
     fn check_release(&mut self, actor: Actor, stream: StreamNo, said: &OwnerMessage) {
         let OwnerMessage::Merge { message: ToStandby::Ack(ack), .. } = said else { return };
         let journal = self.net.journal(stream);
@@ -313,6 +313,6 @@ impl World {
         *first = first.or(early.first().copied());
         early
             .iter()
-            .for_each(|resolved: &Resolved| self.net.say(|| format!("I8: {actor} is told to release {resolved:?}")));
+            .for_each(|resolved: &Resolved| self.net.say(|| format!("I8: {actor} gets an ack for {resolved:?}")));
     }
 }

@@ -1,7 +1,7 @@
-//! A writer at one node: the code that ships, run against this world instead of a real one; `node/src/pipeline/actor.rs` is its
-//! twin. What the writer asks for goes into the net, and what comes out of the net becomes its input.
+//! The driver of one production writer in the simulation, in place of `node/src/pipeline/actor.rs`. The writer's outputs
+//! go to the simulated network, and events from the network become its inputs.
 //!
-//! It decides nothing by itself. Seeded bugs are lies that it tells the writer, or that it makes of what the writer says.
+//! The driver makes no decisions. It implements seeded bugs by falsifying the writer's inputs or outputs.
 
 mod lies;
 mod line;
@@ -34,28 +34,28 @@ const LOOKS_MS: (f64, f64) = (50.0, 51.0);
 pub(crate) struct Writer {
     pub(crate) actor: Actor,
     core: twinfeed_writer::Writer,
-    /// Of the role that it has been told last.
+    /// Epoch of the last assigned role.
     epoch: Epoch,
     means: Means,
     bug: Bug,
-    /// Its streams, and by which entry each came.
+    /// The writer's streams, each with the log index at which it joined.
     wanted: Streams,
     joined: BTreeMap<StreamNo, u64>,
     lines: BTreeMap<StreamNo, Line>,
     lies: BTreeMap<StreamNo, Lies>,
     session: Option<u64>,
-    /// An owner's, with a third node.
+    /// The owner's session with the second standby.
     reserve: Option<u64>,
-    /// The owner has said something in this session.
+    /// The owner has sent a message in this session.
     stood: bool,
     producer: Option<Producer>,
-    /// A stream has left, and another of its name may come.
+    /// A stream has left, so another with the same name may join.
     has_left: bool,
     findings: Vec<Look>,
-    /// The subscription of which a standby has sent frames last.
+    /// The subscription whose frames the standby relayed last.
     frames_of: BTreeMap<StreamNo, u64>,
     is_writing: bool,
-    /// Streams of which the present batch has records.
+    /// Streams with records in the current batch.
     written: Vec<StreamNo>,
     sequence: Option<Sequence>,
     is_cut_planned: bool,
@@ -95,7 +95,7 @@ impl Writer {
         writer
     }
 
-    /// The streams that are its own from here on.
+    /// Sets the writer's streams.
     pub(crate) fn has_streams(&mut self, streams: &Streams, net: &mut Net) {
         self.wanted = Streams::clone(streams);
         let gone = |(stream, since): &(&StreamNo, &u64)| !streams.contains(&(**stream, **since));
@@ -121,7 +121,7 @@ impl Writer {
         }
     }
 
-    /// An owner that can write and counts on its standby, for the world's idea of a whole cluster.
+    /// Returns true if this is an owner that can write and is redundant. Part of the world's health check.
     pub(crate) fn owns(&self, epoch: u64) -> bool {
         let is_well = |(stream, line): (&StreamNo, &Line)| {
             let status = self.core.merge_status(StreamId(identity(*stream)));
@@ -141,7 +141,7 @@ impl Writer {
         self.core.welcomes_owner(Epoch(epoch)) && self.lines.iter().all(is_well) && self.session.is_some()
     }
 
-    /// A standby that could take over without a loss, as it says itself.
+    /// Returns true if this is a standby that reports it could take over without loss.
     pub(crate) fn holds(&self) -> bool {
         let is_redundant =
             |stream: &StreamNo| self.core.report(StreamId(identity(*stream))).is_some_and(|report| report.redundant);
@@ -152,7 +152,7 @@ impl Writer {
         self.core.welcomes_standby(Epoch(epoch))
     }
 
-    /// The epoch of the owner that this standby looks for.
+    /// Returns the epoch of the owner that this standby needs to connect to.
     pub(crate) fn dials(&self) -> Option<u64> {
         let Epoch(epoch) = self.epoch;
         (self.session.is_none() && self.core.welcomes_owner(Epoch(epoch))).then_some(epoch)
@@ -173,7 +173,7 @@ impl Writer {
         self.step(twinfeed_writer::Input::Assume(assigned), net);
     }
 
-    /// Stops for good: no more frames, and what an owner has is committed if it can be.
+    /// Stops permanently: reads no more frames and, as owner, commits what it holds if possible.
     pub(crate) fn drain(&mut self, net: &mut Net) {
         self.is_draining = true;
         self.lines.values_mut().for_each(Line::stop);
@@ -232,16 +232,16 @@ impl Writer {
             Output::Reconnect { stream, reason } => {
                 let journal = net.journal(number(stream));
                 if !journal.is_scrambled {
-                    journal.violations.push(format!("a line that speaks was connected anew: {reason}"));
+                    journal.violations.push(format!("a healthy subscription was reconnected: {reason}"));
                 }
             }
-            // No feed of the simulation has numbers.
+            // No simulated feed has sequence numbers.
             Output::Backfill { .. } => {}
-            // No outage is long enough for a spill; `steps/spilling.rs` plays those.
+            // No outage is long enough for a spill; `steps/spilling.rs` covers those.
             Output::Spill { .. } => {}
-            // A run is over before an owner has been alone for long enough; `steps/stand_in.rs` plays that.
+            // A run ends before an owner has lacked a standby for long enough; `steps/stand_in.rs` covers that.
             Output::ConnectStandIn(_) | Output::DisconnectStandIn(_) | Output::Block { .. } => {}
-            // Its servers end lines at random, which may look like a quarrel for a while; to say that it is one would be wrong.
+            // Random disconnects may resemble an exclusive session for a while. Only reporting one is a violation.
             Output::StayAway { .. } => {}
             Output::AskKafka => net.after_ms((0.5, 2.0), Event::To(self.actor, Input::KafkaAnswers)),
             Output::Event(told) => self.told(&told, net),
@@ -257,13 +257,15 @@ impl Writer {
         }
     }
 
-    /// What an operator is told is what the verdict believes.
+    /// Records an event in the journal. The verdict relies on the same events as an operator.
     fn told(&self, told: &Told, net: &mut Net) {
         net.say(|| format!("{}: {} {}", self.actor, told.kind, told.message));
         let stream: StreamNo = told.connector[1..].parse().expect("a stream's connector");
         let journal = net.journal(stream);
         match told.kind.as_str() {
-            "line.excluded" => journal.violations.push("a server that lets in both lines was said not to".to_owned()),
+            "line.excluded" => journal
+                .violations
+                .push("an exclusive session was reported for a server that allows both subscriptions".to_owned()),
             "subscription.gave_up" => journal.has_given_up = true,
             "gap" => journal.reports.push(Report::Gap),
             "takeover.started" => {
@@ -281,7 +283,7 @@ impl Writer {
         }
     }
 
-    /// Hands the sessions what they have room for.
+    /// Sends queued messages while the sessions have capacity.
     fn speak(&mut self, net: &mut Net) {
         while let Some(session) = self.reserve.filter(|session| net.has_room(*session, self.actor)) {
             let now = Now { us: net.now_us, wall_ns: net.now_us * 1_000 };
@@ -308,7 +310,7 @@ impl Writer {
 
     // --- writing ---------------------------------------------------------------------------------------------------
 
-    /// librdkafka sends what is for a partition in one request or in several.
+    /// Starts a write. Like librdkafka, it sends a partition's records in one request or in several.
     fn write(&mut self, batch: Vec<Stamped>, net: &mut Net) {
         self.written = self.lines.keys().copied().filter(|stream| holds(&batch, *stream)).collect();
         let mut partitions: BTreeMap<PartitionNo, Vec<Stamped>> = BTreeMap::new();
@@ -380,11 +382,11 @@ impl Writer {
         }
     }
 
-    /// Kafka refuses what is for one partition. Whose that is, a node knows mostly.
+    /// Handles a refusal by one partition. The node usually knows which streams are at fault.
     fn refused(&mut self, partition: PartitionNo, undone: bool, net: &mut Net) -> Failure {
         let is_named = !net.prng.chance(self.means.unnamed_rate) && self.bug != Bug::NobodyAtFault;
-        // Whoever is not named writes again without a look at its topic. So nothing may be left in the partition that refuses: nobody could
-        // ask there whether the abort has reached it, and where it has no leader its marker is forgotten.
+        // Streams that are not named retry without reading their topic. So no records may remain in the refusing partition:
+        // the abort could not be verified there, and without a leader its marker is lost.
         let is_left = self.producer.as_ref().is_some_and(|producer| producer.has_written_to(partition));
         let undone = undone && (is_named || !is_left);
         if !undone {
@@ -396,7 +398,7 @@ impl Writer {
         Failure { at_fault, undone, ..failure() }
     }
 
-    /// As a courtesy, the coordinator is asked to end the transaction that is given up.
+    /// Sends a best-effort abort for the abandoned transaction.
     fn abandon(&mut self, net: &mut Net) {
         if let Some(producer) = self.producer.take()
             && let Some(request) = producer.abandon()
@@ -407,7 +409,7 @@ impl Writer {
         }
     }
 
-    // --- Kafka's answers -------------------------------------------------------------------------------------------
+    // --- Kafka's responses -----------------------------------------------------------------------------------------
 
     fn with_producer(&mut self, object: u64, attempt: Option<u64>) -> Option<&mut Producer> {
         let opening = self.sequence.as_mut().and_then(|sequence| sequence.producer.as_mut());
@@ -441,7 +443,7 @@ impl Writer {
         }
     }
 
-    // --- everything that can happen --------------------------------------------------------------------------------
+    // --- input dispatch --------------------------------------------------------------------------------------------
 
     pub(crate) fn handle(&mut self, input: Input, net: &mut Net) {
         match input {
@@ -483,14 +485,14 @@ impl Writer {
             Input::Room { session } if self.session == Some(session) => self.speak(net),
             Input::SessionEnded { session } if self.session == Some(session) => self.session_ended(net),
             Input::SessionEnded { session } if self.reserve == Some(session) => self.reserve = None,
-            // The world's own, or overtaken by something newer.
+            // Handled by the world, or stale.
             _ => {}
         }
     }
 
     // --- relay -----------------------------------------------------------------------------------------------------
 
-    /// The standby's end of a new session; its hello makes the owner's.
+    /// Sets up the standby's end of a new session. Its `Hello` sets up the owner's end.
     pub(crate) fn owner_connected(&mut self, session: u64, in_reserve: bool, net: &mut Net) {
         (self.session, self.stood) = (Some(session), false);
         if in_reserve {
@@ -499,7 +501,7 @@ impl Writer {
         self.step(twinfeed_writer::Input::OwnerConnected { in_reserve }, net);
     }
 
-    /// The owner's end of a session with a third node, which has nothing to say.
+    /// Sets up the owner's end of a session with the second standby, which relays nothing.
     pub(crate) fn reserve_connected(&mut self, session: u64, net: &mut Net) {
         if let Some(former) = self.reserve.replace(session) {
             net.end_session(former);
@@ -553,7 +555,7 @@ impl Writer {
         }
     }
 
-    /// The owner forgets its standby of a stream: it has heard something that cannot be.
+    /// Makes the owner forget its standby for a stream, by feeding it an impossible message.
     pub(crate) fn forget_standby(&mut self, stream: StreamNo, net: &mut Net) {
         if let (Some(_), Some(&subscription)) = (self.session, self.frames_of.get(&stream)) {
             let message = StandbyMessage::Frames { subscription, first_index: u64::MAX / 2, frames: Vec::new() };
@@ -587,7 +589,7 @@ fn settings(actor: Actor, (stream, since): (StreamNo, u64), means: &Means) -> Se
     }
 }
 
-/// Hands the producer's present request to the network.
+/// Hands the producer's current request to the network.
 fn depart(actor: Actor, producer: &mut Producer, net: &mut Net) {
     producer.attempt += 1;
     let Producer { transactional_id: id, object, attempt, .. } = *producer;
@@ -596,7 +598,7 @@ fn depart(actor: Actor, producer: &mut Producer, net: &mut Net) {
     }
 }
 
-/// What the header of a record carries for a stream.
+/// Returns the stream id that record headers carry.
 pub(super) fn identity(stream: StreamNo) -> u64 {
     stream as u64 + 1
 }

@@ -35,7 +35,7 @@ enum Step {
     Subscribe(u64),
     Heartbeat(u64),
     Arrive(u64, Bytes),
-    /// The rest concern one life of a node.
+    /// A step of one incarnation of a node.
     Node(usize, u64, NodeStep),
     Dial,
     Relayed(u64, usize, Message),
@@ -55,7 +55,7 @@ struct Node {
     writer: Option<Writer>,
     life: u64,
     socket: Option<u64>,
-    /// The producer that it opened last.
+    /// The producer that the node initialised last.
     producer: u64,
     is_cut_planned: bool,
 }
@@ -72,7 +72,7 @@ pub(crate) struct Cluster {
     pub(crate) owner: usize,
     /// When each subscription took effect.
     pub(crate) subscribed_us: Vec<u64>,
-    /// Moments at which the frame counters of a merge did not add up.
+    /// Number of times that the frame counters of a merge did not add up.
     pub(crate) unaccounted: u64,
     pub(crate) is_verbose: bool,
     nodes: [Node; 2],
@@ -86,7 +86,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// The feed starts at once; no node runs yet.
+    /// Creates a cluster whose feed starts at once; no node runs yet.
     pub(crate) fn new(feed: Feed, seed: u64) -> Self {
         let mut agenda = Agenda::default();
         agenda.enter(0, Step::Dial);
@@ -165,7 +165,7 @@ impl Cluster {
         self.break_relay();
     }
 
-    /// The standby takes over, and the node comes back as the new standby.
+    /// Kills the owner. The standby takes over, and the node returns as the new standby.
     pub(crate) fn kill_owner(&mut self) {
         let node = self.owner;
         self.kill(node);
@@ -182,7 +182,7 @@ impl Cluster {
         self.start(1 - self.owner);
     }
 
-    /// Owner and standby change places, and keep their connections.
+    /// Swaps owner and standby. Both keep their connections.
     pub(crate) fn fail_over(&mut self) {
         self.note(|| "fail over".to_owned());
         (self.owner, self.epoch) = (1 - self.owner, self.epoch + 1);
@@ -190,7 +190,7 @@ impl Cluster {
         self.assume(self.owner);
     }
 
-    /// A restart of all nodes, or a pause and a resume.
+    /// Restarts all nodes, which is also equivalent to a pause and a resume.
     pub(crate) fn restart_all(&mut self, down_ms: u64) {
         (0..2).for_each(|node| self.kill(node));
         self.run_ms(down_ms);
@@ -205,7 +205,7 @@ impl Cluster {
         self.plan(node, RECONNECT_US, NodeStep::Connect);
     }
 
-    /// The server closes all connections and refuses new ones, while its stream goes on.
+    /// Makes the server close all connections and refuse new ones, while its stream continues.
     pub(crate) fn outage(&mut self, ms: u64) {
         self.away_until_us = self.now_us + ms * 1_000;
         (0..2).for_each(|node| self.disconnect(node));
@@ -388,7 +388,7 @@ impl Cluster {
         }
     }
 
-    /// Rule 5: the frame counters add up.
+    /// Checks rule 5: the frame counters add up.
     fn audit(&mut self, node: usize) {
         let Some(counts) = self.nodes[node].writer.as_ref().and_then(|writer| writer.frame_counts(STREAM)) else {
             return;

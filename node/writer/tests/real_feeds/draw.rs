@@ -41,7 +41,7 @@ pub(crate) fn draw_feed(prng: &mut Prng) -> Feed {
             tickers: prng.chance(0.3),
         },
     };
-    // A replay of one count, shortly before the same bytes of the next, cannot be told from a message that is sent again.
+    // A replay shortly before the numbers restart with the same bytes is indistinguishable from a resent message.
     let has_replay = matches!(content, Content::Trades { .. } | Content::Numbered { .. });
     let every_ms = pick(prng, &[1_000, 5_000, 30_000]);
     let latency_ms_max = pick(prng, &[5, 50, 300]);

@@ -1,4 +1,4 @@
-//! Named inputs on which a merge that takes every connection for a window on one sequence goes wrong.
+//! Named inputs that break a merge which assumes that every connection is a slice of one shared sequence.
 
 use crate::{
     cluster::Cluster,
@@ -6,7 +6,7 @@ use crate::{
     server::{Content, Feed, Health, Heartbeats},
 };
 
-/// A stream created on a running feed, and redundant.
+/// Creates a stream on a running feed, and waits until it is redundant.
 fn redundant(feed: Feed, standby_lead_ms: i64) -> Cluster {
     let mut cluster = Cluster::new(feed, 1);
     cluster.run_ms(1_000);
@@ -108,7 +108,7 @@ fn old_numbers_expire_also_while_the_standby_keeps_reconnecting() {
 }
 
 #[test]
-fn an_equal_ack_says_nothing_about_the_position() {
+fn an_equal_ack_does_not_determine_the_position() {
     let mut cluster = Cluster::new(Feed { acks: 1, ..Feed::plain(0.0) }, 1);
     cluster.create(0);
     cluster.run_ms(100);
@@ -126,7 +126,7 @@ fn an_equal_ack_says_nothing_about_the_position() {
         cluster.run_ms(200);
     }
     assert_exact(&mut cluster);
-    assert_eq!(cluster.events("subscription.lost").len(), 1, "a healthy connection was cut");
+    assert_eq!(cluster.events("subscription.lost").len(), 1, "a healthy connection was dropped");
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn heartbeats_of_each_connection_do_not_prevent_redundancy() {
 }
 
 #[test]
-fn a_feed_that_cannot_be_aligned_duplicates_no_more_than_the_event_says() {
+fn a_feed_that_cannot_be_aligned_duplicates_no_more_than_the_event_reports() {
     let faults: [fn(&mut Cluster); 2] = [Cluster::kill_owner, |cluster| cluster.disconnect(0)];
     for fault in faults {
         let mut cluster = Cluster::new(Feed { content: Content::Cycle, ..Feed::plain(50.0) }, 1);

@@ -1,4 +1,4 @@
-//! The feeds for which the bytes cannot decide (`docs/guarantee.md`), and how often each goes wrong.
+//! Feeds whose messages cannot be deduplicated by content (`docs/guarantee.md`), and the error rate of each.
 
 use crate::{
     cluster::Cluster,
@@ -13,7 +13,7 @@ struct Case {
     /// Changes a random feed.
     feed: fn(Feed, &mut Prng) -> Feed,
     fault: fn(&mut Cluster, &mut Prng),
-    /// Percent of the runs that may lose a message outside a gap, and that may duplicate one.
+    /// Maximum percentage of runs that lose a message outside a gap, and that duplicate one.
     percent_max: [usize; 2],
 }
 

@@ -1,4 +1,4 @@
-//! The guarantee on feeds as they really are: preambles, control messages, order books, sequence resets, slow and quiet streams.
+//! The delivery guarantee on realistic feeds: preambles, control messages, order books, sequence resets, slow and quiet streams.
 //!
 //! Two [`twinfeed_writer::Writer`]s run against a simulated server, relay and topic. `examples` holds named inputs; `random`,
 //! `redundancy` and `limits` draw feeds and faults from a seed. `TWINFEED_SEEDS` sets the number of seeds and `TWINFEED_SEEDS_FROM` the

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use crate::cluster::{Cluster, START_MS};
 
-/// What a run came to. Only live messages count; control messages and acknowledgements may be written or not.
+/// The result of a run. Only live messages count; control messages and acknowledgements may or may not be written.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Verdict {
     pub(crate) lost: usize,
@@ -25,7 +25,7 @@ impl Verdict {
     }
 }
 
-/// Messages are owed from the topic's first one on, and at the latest from when the second subscription took effect.
+/// Checks a run. Messages are expected from the topic's first one, and at the latest from when the second subscription took effect.
 pub(crate) fn judge(cluster: &Cluster) -> Verdict {
     let sent = &cluster.server.sent;
     let positions: HashMap<*const u8, usize> =
@@ -75,7 +75,7 @@ pub(crate) fn judge(cluster: &Cluster) -> Verdict {
     verdict
 }
 
-/// A consumer's book is right while it has applied a snapshot and every update since, and no snapshot takes it back.
+/// Counts records that corrupt a consumer's book: an update that skips or repeats one, or a snapshot older than the book.
 fn wrong_books(cluster: &Cluster) -> usize {
     let (mut book, mut wrong) = (None, 0);
     for record in &cluster.topic {

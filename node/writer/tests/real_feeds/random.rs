@@ -12,7 +12,7 @@ use crate::{
     server::{Content, Feed, Health},
 };
 
-/// What a run came to, beside its verdict.
+/// A run's verdict, feed and counters.
 struct Run {
     feed: Feed,
     verdict: Verdict,
@@ -50,7 +50,7 @@ fn run(seed: u64, is_rough: bool, options: &Options) -> Run {
 
 fn inject(cluster: &mut Cluster, prng: &mut Prng, is_rough: bool) {
     let Feed { content, interval_us, is_irregular, .. } = cluster.server.feed;
-    // Only on a steady feed is a silent subscription noticed within a known time.
+    // A silent subscription is detected within a known time only on a steady feed.
     let is_steady = interval_us <= 100_000 && !is_irregular && !matches!(content, Content::Recounted { .. });
     match prng.below(if is_rough { 11 } else { 8 }) {
         0..3 => cluster.kill_owner(),
@@ -58,14 +58,14 @@ fn inject(cluster: &mut Cluster, prng: &mut Prng, is_rough: bool) {
         4 => cluster.restart_standby(),
         5 => cluster.break_relay(),
         6 if !is_rough && is_steady => {
-            // A subscription that lacks messages right after it was alone is not trusted for that time either, which is a gap.
+            // A subscription that misses messages right after it was the only one is distrusted for that time too: a gap.
             cluster.run_ms(5_000);
             let stuck = Health::Stuck(cluster.server.sent.len().saturating_sub(1));
-            // The bytes cannot tell a connection that is stuck on a recurring payload from real repeats.
+            // By content, a connection that is stuck on a recurring payload is indistinguishable from real repeats.
             let recurs = matches!(content, Content::Trades { repeats } if repeats > 0.0);
             cluster
                 .set_health(prng.below(2), if recurs { Health::Silent } else { pick(prng, &[Health::Silent, stuck]) });
-            // Until it has been noticed, the stream is redundant only in name.
+            // Until the fault is detected, the stream is only nominally redundant.
             cluster.run_ms(14_000);
         }
         6 | 7 => cluster.disconnect(prng.below(2)),
@@ -95,7 +95,10 @@ fn check(name: &str, is_rough: bool, holds: impl Fn(&Verdict) -> bool) {
         }
     }
     let runs = seeds().count() as u64;
-    println!("{name}: {runs} runs, {faults} faults, {stalls} never redundant, {} bad; in all {total:?}", bad.len());
+    println!(
+        "{name}: {runs} runs, {faults} faults, {stalls} never redundant, {} failed; in total {total:?}",
+        bad.len()
+    );
     assert!(
         bad.is_empty(),
         "repeat one with TWINFEED_SEED={} cargo test -p twinfeed-writer --test real_feeds {name} -- --nocapture",
@@ -133,7 +136,7 @@ fn is_reported(verdict: &Verdict) -> bool {
 /// Every rule is needed: without it, a run must break what the two tests above assert, or duplicate far more.
 #[cfg(feature = "faults")]
 #[test]
-fn each_rule_taken_away_is_noticed() {
+fn each_omitted_rule_is_detected() {
     use twinfeed_dedup::Bug::{
         NoGaps, NoHolding, NoQuietCut, NoTimeBound, NumberIsIdentity, WholeBuffer, WriteBackwards,
     };

@@ -38,7 +38,7 @@ pub(crate) enum Heartbeats {
 #[derive(Debug, Clone)]
 pub(crate) struct Feed {
     pub(crate) content: Content,
-    /// Time between two live messages; 0 for none but those that a test sends.
+    /// Time between two live messages. With 0, only the messages that a test sends are published.
     pub(crate) interval_us: u64,
     /// Intervals are random, with bursts and long silences.
     pub(crate) is_irregular: bool,
@@ -49,7 +49,7 @@ pub(crate) struct Feed {
     pub(crate) heartbeats: Heartbeats,
     /// From the opening of a connection until its subscription takes effect.
     pub(crate) subscribe_ms: u64,
-    /// From the server to each node.
+    /// Latency from the server to each node.
     pub(crate) latency_ms: [u64; 2],
 }
 
@@ -116,7 +116,7 @@ impl Server {
         Self { feed, sent: Vec::new(), connections: BTreeMap::new(), number: 0, burst: 0 }
     }
 
-    /// The payloads of the next event of the live stream.
+    /// Returns the payloads of the live stream's next event.
     pub(crate) fn next_event(&mut self, prng: &mut Prng) -> Vec<String> {
         let id = self.sent.len() + 1;
         let trade = |id: usize| format!(r#"{{"type":"trade","id":{id}}}"#);
@@ -137,7 +137,7 @@ impl Server {
         }
     }
 
-    /// The time until the event after that.
+    /// Returns the time until the next event.
     pub(crate) fn next_interval_us(&mut self, prng: &mut Prng, now_us: u64) -> u64 {
         let Content::Recounted { reset_after, silence_ms, reuse_ms } = self.feed.content else {
             return self.draw_interval_us(prng);
@@ -170,7 +170,7 @@ impl Server {
         self.feed.has_welcome.then(|| format!(r#"{{"type":"welcome","connection":{socket}}}"#).into())
     }
 
-    /// What a connection gets when its subscription takes effect.
+    /// Returns the messages that a connection gets when its subscription takes effect.
     pub(crate) fn preamble(&self) -> Vec<Bytes> {
         let acks = (0..self.feed.acks).map(|ack| format!(r#"{{"type":"subscribed","channel":{ack}}}"#).into());
         let snapshot = (self.feed.content == Content::Book)

@@ -1,4 +1,4 @@
-//! A stream that Kafka refuses, beside one that has nothing to do with it, and alone.
+//! Quarantine of a stream that Kafka refuses, both beside an unrelated stream and as the writer's only stream.
 
 use twinfeed_writer::{InTopic, Input, Opened, Output, Remedy, StreamId};
 
@@ -7,7 +7,7 @@ use crate::{
     usual::{self, STREAM},
 };
 
-/// Both have a batch with the producer.
+/// Returns an owner of two streams, each with a batch in flight.
 fn writing() -> House {
     let mut house = House::of_two();
     house.frames(STREAM, 2);
@@ -18,7 +18,7 @@ fn writing() -> House {
 }
 
 #[test]
-fn who_is_not_at_fault_writes_again_at_once_by_the_same_producer() {
+fn streams_not_at_fault_write_again_at_once_with_the_same_producer() {
     let mut house = writing();
     house.refused(&[COMER], true, Remedy::Operator);
     let again: Vec<(u64, u64)> = house.cut().iter().map(|record| (record.stream, record.sequence)).collect();
@@ -30,13 +30,13 @@ fn who_is_not_at_fault_writes_again_at_once_by_the_same_producer() {
 }
 
 #[test]
-fn who_is_set_apart_tries_alone_after_a_look_at_its_topic_and_is_back_once_that_is_committed() {
+fn a_quarantined_stream_retries_separately_after_a_topic_lookup_and_returns_once_committed() {
     let mut house = writing();
     house.refused(&[COMER], true, Remedy::Wait);
     assert_eq!(house.cut_streams(), [STREAM]);
     house.written();
     house.looks_for(800, || Ok(nothing()));
-    assert!(!house.report(COMER).delivering, "it can be read, and nobody knows yet whether it can be written");
+    assert!(!house.report(COMER).delivering, "the topic is readable, but not yet known to be writable");
     house.frames(STREAM, 1);
     house.frames(COMER, 500);
     assert_eq!(house.cut_streams(), [COMER]);
@@ -46,7 +46,7 @@ fn who_is_set_apart_tries_alone_after_a_look_at_its_topic_and_is_back_once_that_
 }
 
 #[test]
-fn its_pauses_grow_and_the_others_take_turns_with_it() {
+fn a_quarantined_stream_backs_off_and_takes_turns_with_the_others() {
     let mut house = writing();
     house.refused(&[COMER], true, Remedy::Wait);
     let (mut trials, mut others) = (Vec::new(), 0);
@@ -72,13 +72,13 @@ fn its_pauses_grow_and_the_others_take_turns_with_it() {
 }
 
 #[test]
-fn a_lost_producer_is_opened_for_the_others_at_once() {
+fn a_lost_producer_is_replaced_for_the_others_at_once() {
     let mut house = writing();
     house.refused(&[COMER], false, Remedy::Operator);
     let plans: Vec<Vec<StreamId>> = house.outputs.iter().filter_map(plan).collect();
-    assert_eq!(plans, [[STREAM]], "who is refused would hold them up");
+    assert_eq!(plans, [[STREAM]], "the refused stream would delay the others");
     house.give(Input::Opened(Ok(Opened { streams: vec![(STREAM, Ok(nothing()))] })));
-    assert_eq!(house.cut_streams(), [STREAM], "the tail does not show it");
+    assert_eq!(house.cut_streams(), [STREAM], "the batch is not in the tail");
 }
 
 fn plan(output: &Output) -> Option<Vec<StreamId>> {
@@ -89,14 +89,14 @@ fn plan(output: &Output) -> Option<Vec<StreamId>> {
 }
 
 #[test]
-fn a_topic_that_cannot_be_looked_at_keeps_nobody_from_going_live() {
+fn an_unreadable_topic_does_not_keep_other_streams_from_going_live() {
     let mut house = writing();
     house.refused(&[], false, Remedy::Reopen);
     let streams = vec![(STREAM, Ok(nothing())), (COMER, Err(refused("deleted", Remedy::Operator)))];
     house.give(Input::Opened(Ok(Opened { streams })));
     assert_eq!(house.cut_streams(), [STREAM]);
     house.written();
-    assert_eq!(house.cut_streams(), [], "nobody knows whether its batch is there");
+    assert_eq!(house.cut_streams(), [], "it is unknown whether its batch was written");
     house.looks_for(4_500, || Err(refused("deleted", Remedy::Operator)));
     let report = house.report(COMER);
     assert_eq!((report.failed.as_deref(), report.stalled_ms), (Some("deleted"), 0));
@@ -107,7 +107,7 @@ fn a_topic_that_cannot_be_looked_at_keeps_nobody_from_going_live() {
 }
 
 #[test]
-fn who_is_not_named_by_an_opening_is_looked_for_next() {
+fn a_stream_missing_from_the_initialisation_result_is_looked_up_next() {
     let mut house = writing();
     house.refused(&[], false, Remedy::Reopen);
     house.give(Input::Opened(Ok(Opened { streams: vec![(STREAM, Ok(nothing()))] })));
@@ -119,7 +119,7 @@ fn who_is_not_named_by_an_opening_is_looked_for_next() {
 }
 
 #[test]
-fn what_hides_a_topic_for_good_costs_an_opening_now_and_then() {
+fn a_permanently_hidden_tail_causes_an_occasional_producer_initialisation() {
     let mut house = writing();
     house.refused(&[COMER], true, Remedy::Wait);
     assert_eq!(house.cut_streams(), [STREAM]);
@@ -141,7 +141,7 @@ fn what_hides_a_topic_for_good_costs_an_opening_now_and_then() {
 }
 
 #[test]
-fn a_record_that_is_too_large_sets_nobody_apart_and_needs_no_opening() {
+fn an_oversized_record_quarantines_no_stream_and_needs_no_new_producer() {
     let mut house = writing();
     house.refused(&[COMER], true, Remedy::LeaveOut { stream: COMER, sequence: 2 });
     let again: Vec<(u64, u64)> = house.cut().iter().map(|record| (record.stream, record.sequence)).collect();
@@ -152,9 +152,9 @@ fn a_record_that_is_too_large_sets_nobody_apart_and_needs_no_opening() {
     assert_eq!((house.told("stream.apart").len(), house.told("timestamps.refused").len()), (0, 2));
 }
 
-/// It waits no longer than it would for a producer, and its owner may be replaced.
+/// The stream waits no longer than it would for a producer, and its owner may be replaced.
 #[test]
-fn a_stream_without_others_is_tried_again_soon() {
+fn the_only_stream_of_a_writer_is_retried_soon() {
     let mut house = House::new();
     house.frames(STREAM, 2);
     assert_eq!(house.cut_streams(), [STREAM]);

@@ -1,5 +1,5 @@
-//! An owner whose two lines are never matched, as each puts a number of its connection into every message: the report and one
-//! event say where they differ. Where that number is left out of the comparison, the lines are one stream.
+//! An owner whose two subscriptions never align, because every message contains its connection's number. The report and
+//! one event show where they differ. If that field is excluded from the comparison, they merge into one stream.
 
 use std::collections::BTreeMap;
 
@@ -22,9 +22,9 @@ struct Scene {
     writer: Writer,
     now_ms: u64,
     events: Vec<Event>,
-    /// The own subscription.
+    /// The owner's subscription.
     own: u64,
-    /// How the fingerprints of all records were made.
+    /// The fingerprint mode of each written record.
     modes: Vec<u8>,
 }
 
@@ -37,7 +37,7 @@ impl Scene {
         Now { us: self.now_ms * 1_000, wall_ns: (1_700_000_000_000 + self.now_ms) * 1_000_000 }
     }
 
-    /// An owner beside whom a standby relays its line; Kafka takes everything at once.
+    /// Creates an owner with a standby that relays its subscription. Kafka commits everything at once.
     fn new(settings: Settings) -> Self {
         let (events, modes) = (Vec::new(), Vec::new());
         let mut scene = Self { writer: Writer::new([settings], 7), now_ms: 1_000, events, own: OWN, modes };
@@ -73,7 +73,7 @@ impl Scene {
         vec![Frame { kind: FrameKind::Text, payload: Bytes::from(text), received_at_ns: self.now().wall_ns }]
     }
 
-    /// Twenty messages a second on each line.
+    /// Delivers twenty messages a second on each subscription.
     fn run(&mut self, seconds: u64, says: impl Fn(u64, u64) -> String) {
         for _ in 0..seconds * 20 {
             self.now_ms += 50;
@@ -93,7 +93,7 @@ impl Scene {
 }
 
 #[test]
-fn lines_that_never_match_are_explained_without_their_messages_in_the_event() {
+fn subscriptions_that_never_match_are_explained_without_payloads_in_the_event() {
     let mut scene = Scene::new(settings());
     let numbered = |connection: u64, n: u64| format!(r#"{{"connection":{connection},"seq":"sequence-{n}"}}"#);
     scene.run(29, numbered);
@@ -105,7 +105,7 @@ fn lines_that_never_match_are_explained_without_their_messages_in_the_event() {
         event.message.contains("/connection") && event.message.contains("wsctl connector compare btc"),
         "{event:?}"
     );
-    assert!(!event.message.contains("sequence-"), "messages are not for logs: {event:?}");
+    assert!(!event.message.contains("sequence-"), "payloads must not be logged: {event:?}");
     let comparison = scene.report().comparison.clone();
     let comparison = comparison.as_deref().filter(|found| found.differs);
     assert!(comparison.is_some_and(|found| !found.pairs.is_empty() && found.pointers == ["/connection"]));
@@ -115,7 +115,7 @@ fn lines_that_never_match_are_explained_without_their_messages_in_the_event() {
 }
 
 #[test]
-fn lines_that_agree_have_nothing_to_explain() {
+fn subscriptions_that_agree_have_nothing_to_explain() {
     let mut scene = Scene::new(settings());
     scene.run(40, |_, n| format!(r#"{{"seq":{n}}}"#));
     assert!(scene.report().aligned, "{:?}", scene.report());
@@ -123,7 +123,7 @@ fn lines_that_agree_have_nothing_to_explain() {
 }
 
 #[test]
-fn lines_that_differ_in_what_is_left_out_are_one_stream() {
+fn subscriptions_that_differ_only_in_excluded_fields_are_one_stream() {
     let identity = Identity::Fields(Fields::all_but(&["/connection"]).expect("a pointer").into());
     let mut scene = Scene::new(Settings { identity, ..settings() });
     let numbered = |connection: u64, n: u64| match connection {
@@ -133,9 +133,9 @@ fn lines_that_differ_in_what_is_left_out_are_one_stream() {
     scene.run(40, numbered);
     assert!(scene.report().redundant, "{:?}", scene.report());
     assert_eq!((scene.told(), &scene.report().comparison), (Vec::new(), &None));
-    assert_eq!(scene.modes, [1; 800], "each message once, and the record says how it is recognised");
+    assert_eq!(scene.modes, [1; 800], "each message once, with its fingerprint mode in the record");
 
-    // A configuration that is taken up in place cannot change that: the standby has read under the same.
+    // A configuration applied in place cannot change the identity, because the standby has read with the old one.
     scene.put(Input::Configure(Box::new(settings())));
     scene.own = 3;
     scene.put(usual::fed(FeedEvent::Opened { subscription: 3, connect_ms: 1 }));

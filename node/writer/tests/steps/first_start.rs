@@ -1,4 +1,4 @@
-//! What an owner claims at the first start of a stream, when its own line is slower than its standby's but began before it.
+//! An owner's reports at the first start of a stream, when its subscription is slower than the standby's but began earlier.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ impl Rig {
         self.outputs.extend(self.writer.step(input, now));
     }
 
-    /// Writes until nothing is left; how many records.
+    /// Writes until nothing is left, and returns the number of records.
     fn commits(&mut self) -> usize {
         let mut records = 0;
         while self.writer.cut_at_us().is_some() {
@@ -53,7 +53,7 @@ impl Rig {
         records
     }
 
-    /// What the standby is told last of whether it could take over.
+    /// Returns the `redundant` flag of the last ack to the standby.
     fn says_redundant(&mut self) -> Option<bool> {
         let mut says = None;
         while let Some(message) = self.writer.next_message() {
@@ -66,7 +66,7 @@ impl Rig {
 }
 
 #[test]
-fn what_the_owner_received_before_the_first_record_is_discarded_and_counted() {
+fn messages_that_the_owner_received_before_the_first_record_are_discarded_and_counted() {
     let mut rig = Rig::new();
     rig.give(Input::Assume(Assigned::Owner { epoch: Epoch(1) }));
     let (tail, offsets) = (Vec::new(), BTreeMap::new());
@@ -87,7 +87,7 @@ fn what_the_owner_received_before_the_first_record_is_discarded_and_counted() {
 
 /// Kafka hangs from the beginning, and the buffer is small.
 #[test]
-fn an_owner_that_had_to_drop_messages_before_its_producer_opened_tells_it_and_goes_on_with_its_line() {
+fn an_owner_that_dropped_messages_before_its_producer_was_ready_reports_a_gap_and_continues() {
     let mut rig = Rig::new();
     rig.give(Input::Assume(Assigned::Owner { epoch: Epoch(1) }));
     rig.give(usual::fed(FeedEvent::Opened { subscription: 1, connect_ms: 1 }));

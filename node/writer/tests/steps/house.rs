@@ -1,4 +1,4 @@
-//! An owner of several streams, step by step, and all that it asked for.
+//! A fixture that drives an owner of several streams step by step, and records its outputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use twinfeed_writer::{
 
 use crate::usual;
 
-/// Beside the usual stream.
+/// A second stream, in addition to `usual::STREAM`.
 pub(crate) const COMER: StreamId = StreamId(2);
 
 pub(crate) struct House {
@@ -25,7 +25,7 @@ pub(crate) struct House {
 }
 
 impl House {
-    /// An owner of one stream at epoch 5, with a standby.
+    /// Creates an owner of one stream at epoch 5, with a standby.
     pub(crate) fn new() -> Self {
         let mut house = Self::opening();
         house.give(usual::opened(nothing()));
@@ -34,7 +34,7 @@ impl House {
         house
     }
 
-    /// The same while its producer opens.
+    /// Creates an owner whose producer is still being initialised.
     pub(crate) fn opening() -> Self {
         let writer = Writer::new([usual::settings()], 1);
         let mut house = Self { writer, at_ms: 1_000, outputs: Vec::new(), connected: BTreeSet::new() };
@@ -42,7 +42,7 @@ impl House {
         house
     }
 
-    /// An owner of both.
+    /// Creates an owner of both streams.
     pub(crate) fn of_two() -> Self {
         let mut house = Self::new();
         house.comes(8);
@@ -62,13 +62,13 @@ impl House {
         self.look();
     }
 
-    /// At all streams.
+    /// Ticks once, for all streams.
     pub(crate) fn look(&mut self) {
         let lines = [usual::STREAM, COMER].map(|stream| (stream, LineSight::default())).into();
         self.give(Input::Look(Sight { kafka_connected: false, lines }));
     }
 
-    /// Looks twenty times a second, and what the topics hold is found at once.
+    /// Ticks twenty times a second for `ms`, and answers topic lookups at once with `found`.
     pub(crate) fn looks_for(&mut self, ms: u64, found: impl Fn() -> Result<InTopic, Failure>) {
         let until_ms = self.at_ms + ms;
         while self.at_ms < until_ms {
@@ -100,7 +100,7 @@ impl House {
         self.give(Input::Fed { stream, event: FeedEvent::Frames { subscription: stream.0, frames } });
     }
 
-    /// The records of the next batch; none if none is due.
+    /// Flushes and returns the records of the next batch, or none if no batch is due.
     pub(crate) fn cut(&mut self) -> Vec<OutRecord> {
         self.at_ms += 20;
         let asked = self.outputs.len();
@@ -114,7 +114,7 @@ impl House {
         batch.into_iter().flatten().flat_map(|records| records.iter().cloned()).collect()
     }
 
-    /// The streams in the next batch.
+    /// Flushes and returns the streams in the next batch.
     pub(crate) fn cut_streams(&mut self) -> Vec<StreamId> {
         let mut streams: Vec<StreamId> = self.cut().iter().map(|record| StreamId(record.stream)).collect();
         streams.dedup();
@@ -146,7 +146,7 @@ impl House {
         self.asked(|output| matches!(output, Output::Open(_)))
     }
 
-    /// Events of this kind.
+    /// Returns the events of this kind.
     pub(crate) fn told(&self, kind: &str) -> Vec<&Event> {
         let events = self.outputs.iter().filter_map(|output| match output {
             Output::Event(event) => Some(event),

@@ -1,4 +1,4 @@
-//! A stream that holds more than it may lets messages go and says which, or stops reading.
+//! A stream that exceeds its buffer limit either drops messages and reports which, or stops reading.
 
 use twinfeed_dedup::Fingerprint;
 use twinfeed_writer::{
@@ -12,10 +12,10 @@ use crate::{
     usual::{self, STREAM},
 };
 
-/// Room for five of the messages, which weigh 275 bytes at most.
+/// Buffer size for five messages of at most 275 bytes each.
 const FIVE: usize = 1_440;
 
-/// An owner that has read twenty messages in one go, and has looked at them.
+/// Returns an owner that has read twenty messages at once and then ticked.
 fn full(when_full: WhenFull) -> House {
     let mut house = House::new();
     house.give(Input::Configure(Box::new(Settings { buffer_bytes_max: FIVE, when_full, ..usual::settings() })));
@@ -33,7 +33,7 @@ fn blocks(house: &House) -> Vec<bool> {
 }
 
 #[test]
-fn the_oldest_or_the_newest_go_and_a_gap_says_how_many() {
+fn the_oldest_or_newest_messages_are_dropped_and_a_gap_reports_how_many() {
     for (when_full, kept) in [(WhenFull::DropOldest, 15..20), (WhenFull::DropNewest, 0..5)] {
         let mut house = full(when_full);
         let left: Vec<u64> = house
@@ -47,7 +47,7 @@ fn the_oldest_or_the_newest_go_and_a_gap_says_how_many() {
         assert_eq!((gap.attributes["dropped"].as_str(), gap.attributes.contains_key("from_ms")), ("15", true));
         assert!(blocks(&house).is_empty());
 
-        // What comes later is written, whatever is missing before it.
+        // Later messages are written despite the gap before them.
         house.written();
         house.frames(STREAM, 2);
         assert_eq!(house.cut().len(), 2);
@@ -58,10 +58,10 @@ fn the_oldest_or_the_newest_go_and_a_gap_says_how_many() {
 }
 
 #[test]
-fn a_feed_that_may_block_loses_nothing_and_is_read_on_once_half_of_the_room_is_free() {
+fn a_feed_that_may_block_loses_nothing_and_resumes_once_half_the_buffer_is_free() {
     let mut house = full(WhenFull::Block);
     house.look();
-    assert_eq!(blocks(&house), [true], "told once");
+    assert_eq!(blocks(&house), [true], "blocked once");
     assert_eq!(house.cut().len(), 20);
     house.look();
     assert_eq!(blocks(&house), [true, false]);
@@ -73,15 +73,15 @@ fn a_feed_that_may_block_loses_nothing_and_is_read_on_once_half_of_the_room_is_f
     let mut house = full(WhenFull::Block);
     house.give(Input::Configure(Box::new(Settings { buffer_bytes_max: FIVE, ..usual::settings() })));
     house.look();
-    assert_eq!(blocks(&house), [true, false], "another configuration drops instead");
+    assert_eq!(blocks(&house), [true, false], "the new configuration drops instead");
     let mut house = full(WhenFull::Block);
     house.give(Input::Assume(Assigned::Standby { epoch: Epoch(6) }));
     house.look();
-    assert_eq!(blocks(&house), [true, false], "another role holds nothing yet");
+    assert_eq!(blocks(&house), [true, false], "the new role holds nothing yet");
 }
 
 #[test]
-fn what_piles_up_behind_a_missing_content_ends_the_session_and_is_asked_for_again() {
+fn a_backlog_behind_a_missing_payload_ends_the_session_and_is_requested_again() {
     let mut house = House::new();
     let subscription = 7;
     let frames = |first_index, bytes| {

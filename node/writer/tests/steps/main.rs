@@ -1,4 +1,4 @@
-//! A writer step by step: of one stream mostly.
+//! Step-by-step tests of the writer, mostly with one stream.
 
 mod apart;
 mod differing_lines;

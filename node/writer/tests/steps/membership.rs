@@ -1,4 +1,4 @@
-//! Streams that come to a writer while it runs, go on under new settings, and go, beside one that has nothing to do with it.
+//! Streams that join a running writer, get new settings, and leave, without disturbing an unrelated stream.
 
 use bytes::Bytes;
 use twinfeed_dedup::Options;
@@ -14,32 +14,32 @@ use crate::{
 };
 
 #[test]
-fn one_that_comes_is_written_under_its_own_epoch_by_the_producer_that_is_open() {
+fn a_joining_stream_is_written_under_its_own_epoch_by_the_existing_producer() {
     let mut house = House::new();
     house.comes(8);
     house.frames(usual::STREAM, 3);
     house.frames(COMER, 2);
-    assert_eq!(house.cut_streams(), [usual::STREAM], "nobody has looked at its topic");
+    assert_eq!(house.cut_streams(), [usual::STREAM], "its topic has not been looked up");
     house.written();
     house.give(found());
     let epochs: Vec<(u64, u64, u64)> = house.cut().iter().map(|r| (r.stream, r.epoch, r.sequence)).collect();
     assert_eq!(epochs, [(COMER.0, 8, 1), (COMER.0, 8, 2)]);
-    assert_eq!(house.asked(|output| matches!(output, Output::Open(_))), 0, "the others' producer goes on");
+    assert_eq!(house.asked(|output| matches!(output, Output::Open(_))), 0, "the existing producer is kept");
     assert_eq!(house.asked(|output| matches!(output, Output::EndRelay)), 0);
 }
 
 #[test]
-fn one_that_comes_while_the_producer_opens_is_looked_for_afterwards() {
+fn a_stream_that_joins_during_producer_initialisation_is_looked_up_afterwards() {
     let mut house = House::opening();
     house.comes(8);
-    assert_eq!(house.asked(|output| matches!(output, Output::Find(_))), 0, "there is nobody to find it");
+    assert_eq!(house.asked(|output| matches!(output, Output::Find(_))), 0, "there is no producer yet");
     house.give(usual::opened(nothing()));
     house.look();
     assert_eq!(house.asked(|output| matches!(output, Output::Find(plans) if plans[0].stream == COMER)), 1);
 }
 
 #[test]
-fn a_topic_that_cannot_be_looked_at_is_looked_at_again() {
+fn a_failed_topic_lookup_is_retried() {
     let mut house = House::new();
     house.comes(8);
     house.give(Input::Found(Opened { streams: vec![(COMER, Err(refused("no leader", Remedy::Wait)))] }));
@@ -54,7 +54,7 @@ fn a_topic_that_cannot_be_looked_at_is_looked_at_again() {
 }
 
 #[test]
-fn one_that_leaves_is_committed_first_and_takes_nothing_in_any_more() {
+fn a_leaving_stream_is_committed_first_and_accepts_no_more_frames() {
     let mut house = House::new();
     house.comes(8);
     house.give(found());
@@ -63,7 +63,7 @@ fn one_that_leaves_is_committed_first_and_takes_nothing_in_any_more() {
     house.frames(COMER, 2);
     house.cut();
     house.give(Input::Leave { stream: COMER, at_once: false });
-    assert_eq!(left(&house), 0, "two records are under way");
+    assert_eq!(left(&house), 0, "two records are in flight");
     house.frames(COMER, 5);
     let frame = Frame { kind: FrameKind::Text, payload: Bytes::from("of the standby"), received_at_ns: 1 };
     let message = StandbyMessage::Frames { subscription: 7, first_index: 1, frames: vec![frame] };
@@ -76,7 +76,7 @@ fn one_that_leaves_is_committed_first_and_takes_nothing_in_any_more() {
 }
 
 #[test]
-fn one_that_leaves_at_once_is_waited_for_by_nobody() {
+fn a_stream_that_leaves_at_once_is_not_waited_for() {
     let mut house = House::new();
     house.comes(8);
     house.give(found());
@@ -89,9 +89,9 @@ fn one_that_leaves_at_once_is_waited_for_by_nobody() {
     assert_eq!(house.cut().len(), 1);
 }
 
-/// Another of its name has come, and its standby does not know of it yet.
+/// A new stream with the same name has joined, and the standby does not know yet.
 #[test]
-fn what_a_standby_says_to_one_that_left_makes_it_greet_and_disturbs_no_other() {
+fn a_standby_message_for_a_departed_stream_triggers_a_greeting_and_disturbs_no_other() {
     let mut house = House::new();
     house.comes(8);
     house.give(found());

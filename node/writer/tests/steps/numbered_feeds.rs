@@ -1,5 +1,5 @@
-//! An owner of a feed whose messages are numbered: each of its two lines leaves some out. What one of them has is
-//! written once and in order, and what neither has is told, number by number.
+//! An owner of a feed with sequence numbers, where each subscription misses some messages. Messages that either one has
+//! are written once and in order, and those that neither has are reported by number.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,14 +16,14 @@ use crate::{house::nothing, usual};
 
 const OWN: u64 = 1;
 const STANDBY: u64 = 2;
-/// Between two messages of the feed.
+/// Interval between two messages of the feed.
 const EVERY_MS: u64 = 5;
-/// The standby's line is later by so many messages.
+/// Number of messages by which the standby's subscription lags.
 const SKEW: usize = 3;
 const HOLDBACK_MS: u64 = 250;
 const LOST_WAIT_MS: u64 = 1_000;
 
-/// Book updates of eight symbols in turn. Each stands for a range of numbers, and names the update before it.
+/// Returns book updates of eight symbols in turn. Each covers a range of numbers, and names the previous update.
 fn feed() -> Vec<Bytes> {
     let (mut number, mut previous) = (1_000, [0; 8]);
     let update = |position: usize| {
@@ -43,13 +43,13 @@ struct Scene {
     writer: Writer,
     identity: Identity,
     now_ms: u64,
-    /// What the standby has sent, by index.
+    /// Frames that the standby has sent, by index.
     sent: Vec<Frame>,
-    /// It sends fingerprints once it has been told that its line is matched.
+    /// The standby sends fingerprints once an ack reports its subscription as aligned.
     aligned: bool,
     written: Vec<Bytes>,
     events: Vec<Event>,
-    /// Numbers that were asked for elsewhere, and not answered yet.
+    /// Numbers of unanswered backfill requests.
     asked: Vec<Numbers>,
 }
 
@@ -148,7 +148,7 @@ impl Scene {
         }
     }
 
-    /// Plays the feed; `has` says which messages the own line brings, and which the standby's.
+    /// Runs the feed. `has` returns whether the owner's and the standby's subscriptions deliver a message.
     fn play(&mut self, feed: &[Bytes], has: impl Fn(usize) -> [bool; 2]) {
         for n in 0..feed.len() + SKEW {
             if let Some(payload) = feed.get(n).filter(|_| has(n)[0]) {
@@ -162,7 +162,7 @@ impl Scene {
         self.passes(12_000);
     }
 
-    /// Numbers that were told missing.
+    /// Returns the numbers reported in events of this kind.
     fn told(&self, kind: &str) -> BTreeSet<String> {
         let events = self.events.iter().filter(|event| event.kind == kind);
         events.flat_map(|event| event.attributes["numbers"].split(", ").map(ToOwned::to_owned)).collect()
@@ -180,14 +180,14 @@ fn name(payload: &Bytes) -> String {
     }
 }
 
-/// Not next to each other, so that each hole is one message.
+/// Returns whether each subscription misses message `n`. Holes are not adjacent, so each is one message.
 fn is_lost(n: usize) -> [bool; 2] {
     let by_both = n > 400 && n.is_multiple_of(97);
     [by_both || n > 400 && n.is_multiple_of(11), by_both || n > 400 && n.is_multiple_of(13)]
 }
 
 #[test]
-fn what_one_line_has_is_written_in_order_and_what_neither_has_is_told() {
+fn messages_of_either_subscription_are_written_in_order_and_the_missing_are_reported() {
     let feed = feed();
     let mut scene = Scene::new();
     scene.play(&feed, |n| is_lost(n).map(|lost| !lost));
@@ -211,7 +211,7 @@ fn what_one_line_has_is_written_in_order_and_what_neither_has_is_told() {
 }
 
 #[test]
-fn what_comes_late_is_put_in_its_place_or_told_when_that_was_over() {
+fn a_late_message_is_reordered_or_reported_once_the_holdback_has_expired() {
     let feed = feed();
     let is_of = |message: &&Bytes| name(message).starts_with("s3@");
     let feed: Vec<Bytes> = feed.iter().filter(is_of).take(8).cloned().collect();
@@ -223,7 +223,7 @@ fn what_comes_late_is_put_in_its_place_or_told_when_that_was_over() {
         scene.passes(EVERY_MS);
     }
     scene.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
-    let place = |message: &Bytes| feed.iter().position(|other| other == message).expect("of the feed");
+    let place = |message: &Bytes| feed.iter().position(|other| other == message).expect("a message of the feed");
     assert_eq!(scene.written.iter().map(place).collect::<Vec<_>>(), [0, 1, 2, 3, 4, 6, 7]);
     assert_eq!(scene.told("gap"), BTreeSet::from([name(&feed[5])]));
     scene.own_line(&feed[5]);
@@ -233,14 +233,14 @@ fn what_comes_late_is_put_in_its_place_or_told_when_that_was_over() {
     assert_eq!(scene.told("gap.filled"), BTreeSet::from([name(&feed[5])]));
 }
 
-/// Updates of one symbol.
+/// Returns `count` updates of one symbol.
 fn of_one(count: usize) -> Vec<Bytes> {
     let feed = feed();
     feed.iter().filter(|message| name(message).starts_with("s3@")).take(count).cloned().collect()
 }
 
 #[test]
-fn what_neither_line_has_is_asked_for_elsewhere_and_written_once() {
+fn messages_that_neither_subscription_has_are_backfilled_and_written_once() {
     let feed = of_one(8);
     let mut scene = Scene::new();
     let found = |frames: &[&Bytes], scene: &Scene| Input::Backfilled {
@@ -251,7 +251,7 @@ fn what_neither_line_has_is_asked_for_elsewhere_and_written_once() {
         scene.own_line(&feed[n]);
         scene.passes(EVERY_MS);
     }
-    assert!(scene.asked.is_empty(), "it may still come");
+    assert!(scene.asked.is_empty(), "the messages may still arrive");
     scene.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
     let numbers = |n: usize, m: usize| {
         let place = |n: usize| numbered().place(&feed[n]).expect("a number");
@@ -262,25 +262,25 @@ fn what_neither_line_has_is_asked_for_elsewhere_and_written_once() {
         std::mem::take(&mut scene.asked)
     };
     assert_eq!(asked(&mut scene), [numbers(2, 3)], "one after the other");
-    // A part of it, with what was not asked for.
+    // A partial response that also has messages which were not requested.
     scene.put(found(&[&feed[1], &feed[2], &feed[5], &Bytes::from_static(b"{}")], &scene));
     assert_eq!(asked(&mut scene), [numbers(3, 3)], "the rest");
     scene.put(found(&[&feed[2], &feed[3]], &scene));
     assert_eq!(asked(&mut scene), [numbers(6, 6)]);
     scene.put(found(&[], &scene));
-    assert_eq!(asked(&mut scene), [], "it does not have the last one");
-    let place = |message: &Bytes| feed.iter().position(|other| other == message).expect("of the feed");
+    assert_eq!(asked(&mut scene), [], "the archive lacks the last one");
+    let place = |message: &Bytes| feed.iter().position(|other| other == message).expect("a message of the feed");
     assert_eq!(scene.written.iter().map(place).collect::<Vec<_>>(), [0, 1, 4, 5, 7, 2, 3]);
     assert_eq!(scene.events.iter().filter(|event| event.kind == "backfill.failed").count(), 1);
     scene.own_line(&feed[3]);
     scene.own_line(&feed[6]);
     scene.passes(100);
     assert_eq!(scene.written.last(), Some(&feed[6]));
-    assert_eq!(scene.written.len(), 8, "a copy, though no line had brought it before");
+    assert_eq!(scene.written.len(), 8, "a duplicate, although no subscription had delivered it before");
 }
 
 #[test]
-fn whoever_reads_the_records_hears_what_is_missing_if_so_said() {
+fn gaps_are_written_as_records_if_configured() {
     let feed = of_one(4);
     for tells_gaps in [true, false] {
         let mut scene = Scene::with(|settings| Settings { tells_gaps, ..settings });
@@ -297,7 +297,7 @@ fn whoever_reads_the_records_hears_what_is_missing_if_so_said() {
 }
 
 #[test]
-fn what_has_no_number_is_written_as_often_as_it_comes() {
+fn a_message_without_a_number_is_written_each_time_it_arrives() {
     let mut scene = Scene::new();
     let (notice, first) = (Bytes::from_static(br#"{"event":"auction"}"#), &feed()[0]);
     for message in [&notice, first, &notice, first, &notice] {
@@ -309,7 +309,7 @@ fn what_has_no_number_is_written_as_often_as_it_comes() {
 }
 
 #[test]
-fn what_waits_is_written_when_its_node_stops() {
+fn held_back_messages_are_written_when_the_node_stops() {
     let mut scene = Scene::new();
     let feed = feed();
     let of_one: Vec<&Bytes> = feed.iter().filter(|message| name(message).starts_with("s3@")).take(3).collect();

@@ -1,4 +1,4 @@
-//! Two nodes with disks, a feed with repeats, and a Kafka that can be away: everything moves on once in ten milliseconds.
+//! A fixture of two nodes with disks, a feed with repeats, and a Kafka that can be down. Time advances in 10 ms ticks.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,7 +22,7 @@ const TICK_MS: u64 = 10;
 const MESSAGES_PER_TICK: usize = 5;
 /// About a second of the feed.
 pub(crate) const BUFFER_BYTES: usize = 128 << 10;
-/// So far a takeover without acks reads back.
+/// Number of records that a takeover without acks reads back.
 const RECENT: usize = 1_000;
 
 pub(crate) fn settings(bytes_max: u64) -> Settings {
@@ -32,12 +32,12 @@ pub(crate) fn settings(bytes_max: u64) -> Settings {
 struct Process {
     writer: Writer,
     line: u64,
-    /// The next message of the feed that its line brings, and by how many that is late.
+    /// The next message that its subscription delivers; `lag` is the subscription's delay in messages.
     next: usize,
     lag: usize,
     opening: Option<Plan>,
     writing: Option<Vec<OutRecord>>,
-    /// What is under way to it; its disk is never quicker than a tick.
+    /// Inputs in flight to this process. Its disk takes at least one tick to respond.
     inbox: VecDeque<Input>,
 }
 
@@ -45,12 +45,12 @@ pub(crate) struct Outage {
     pub(crate) prng: Prng,
     settings: Settings,
     now_ms: u64,
-    /// With the moment at which each was sent.
+    /// Sent messages, each with its send time.
     pub(crate) sent: Vec<(Bytes, u64)>,
     is_over: bool,
     pub(crate) topic: Vec<OutRecord>,
     pub(crate) is_kafka_up: bool,
-    /// The chance that a write ends within a tick.
+    /// Probability that a write completes within a tick.
     pub(crate) commits: f64,
     nodes: [Option<Process>; 2],
     pub(crate) disks: [BTreeMap<u64, Vec<u8>>; 2],
@@ -61,7 +61,7 @@ pub(crate) struct Outage {
 }
 
 impl Outage {
-    /// So many nodes that have written for a while, and then Kafka is away.
+    /// Starts `nodes` nodes, lets them write for a while, and then takes Kafka down.
     pub(crate) fn begin(seed: u64, nodes: usize, settings: Settings) -> Self {
         let mut outage = Self {
             prng: Prng::new(seed),
@@ -87,7 +87,7 @@ impl Outage {
         outage
     }
 
-    /// It needs a role next.
+    /// Starts a node, which has no role until one is assigned.
     pub(crate) fn start(&mut self, node: usize) {
         let (writer, line) = (Writer::new([self.settings.clone()], self.prng.next()), self.prng.next());
         let inbox = [usual::fed(FeedEvent::Opened { subscription: line, connect_ms: 1 })].into();
@@ -97,7 +97,7 @@ impl Outage {
         self.give(node, Input::Spilled { stream: STREAM, news: SpillNews::Found(found) });
     }
 
-    /// Its last batch may be in the topic or not.
+    /// Kills a node. Its last batch may or may not be in the topic.
     pub(crate) fn kill(&mut self, node: usize) {
         let writing = self.nodes[node].take().and_then(|process| process.writing);
         self.topic.extend(writing.filter(|_| self.prng.chance(0.5)).unwrap_or_default());
@@ -115,7 +115,7 @@ impl Outage {
         self.give(1 - self.owner, Input::Assume(Assigned::Standby { epoch: self.epoch }));
     }
 
-    /// The line of a node misses so many messages, and goes on.
+    /// Makes a node's subscription miss `messages` messages and then continue.
     pub(crate) fn skip(&mut self, node: usize, messages: usize) {
         self.nodes[node].iter_mut().for_each(|process| process.next += messages);
     }
@@ -124,12 +124,12 @@ impl Outage {
         (0..(ms.start + self.prng.below(ms.len())) as u64 / TICK_MS).for_each(|_| self.tick());
     }
 
-    /// Kafka is back, and after a while the feed ends.
+    /// Brings Kafka back, and ends the feed after a while.
     pub(crate) fn end(&mut self) {
         self.is_kafka_up = true;
         self.pass(4_000..4_001);
         self.is_over = true;
-        // Drops are told as a sum every ten seconds.
+        // Drops are reported as a sum every ten seconds.
         self.pass(7_000..7_001);
     }
 
@@ -153,7 +153,7 @@ impl Outage {
             self.give(self.owner, Input::StandbyConnected { node: 2 });
             self.give(1 - self.owner, Input::OwnerConnected { in_reserve: false });
         }
-        // The standby first, so that what the owner has said last is under way when it dies.
+        // The standby goes first, so that the owner's last messages are in flight when it dies.
         for node in [1 - self.owner, self.owner] {
             self.inputs(node).into_iter().for_each(|input| self.give(node, input));
             self.speak(node);

@@ -1,4 +1,4 @@
-//! What a writer puts off, and what it does not.
+//! Work that a writer defers, and work that it does at once.
 
 use twinfeed_writer::{Assigned, Epoch, Input, Output};
 
@@ -18,7 +18,7 @@ fn a_backlog_does_not_wait_for_the_interval() {
 }
 
 #[test]
-fn a_standby_connects_to_kafka_once_its_feed_has_spoken() {
+fn a_standby_connects_to_kafka_once_its_feed_has_delivered() {
     let mut house = House::opening();
     let warm_ups = |house: &House| house.asked(|output| matches!(output, Output::WarmUp));
     house.give(Input::Assume(Assigned::Standby { epoch: Epoch(6) }));

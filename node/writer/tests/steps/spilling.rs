@@ -1,4 +1,4 @@
-//! A backlog of many times the buffer, seed by seed: written in order, whoever dies meanwhile. `TWINFEED_SEEDS` sets their number.
+//! A backlog of many times the buffer is written in order, whichever node dies. `TWINFEED_SEEDS` sets the number of seeds.
 
 use std::{collections::HashSet, ops::Range};
 
@@ -9,10 +9,10 @@ use twinfeed_writer::{Input, Settings};
 use crate::outage::{BUFFER_BYTES, Outage, settings};
 
 const PLENTY: u64 = 1 << 30;
-/// A line is late by so much, and a node looks so seldom, in milliseconds.
+/// Tolerance for a subscription's lag and a node's tick interval.
 const SLACK_MS: u64 = 150;
 
-/// Each after Kafka has been away for a while.
+/// Returns one run per seed, each after Kafka has been down for a while.
 fn outages(nodes: usize, settings: Settings) -> impl Iterator<Item = Outage> {
     let seeds = std::env::var("TWINFEED_SEEDS").map_or(20, |seeds| seeds.parse().expect("a number"));
     (0..seeds).map(move |seed| {
@@ -23,7 +23,7 @@ fn outages(nodes: usize, settings: Settings) -> impl Iterator<Item = Outage> {
     })
 }
 
-/// In every other run Kafka comes back first, so that the next fault falls into the middle of the backlog.
+/// Brings Kafka back in about half the runs, so that the next fault hits in the middle of the backlog.
 fn perhaps_drain(outage: &mut Outage) {
     outage.is_kafka_up = outage.prng.chance(0.5);
     outage.pass(0..150);
@@ -33,7 +33,7 @@ fn written(outage: &Outage) -> impl DoubleEndedIterator<Item = &Bytes> {
     outage.topic.iter().map(|record| &record.payload)
 }
 
-/// The one run of the feed's messages that the topic lacks; all else must be there, once and in order.
+/// Returns the one range of messages that the topic lacks. Asserts that all others are there, once and in order.
 fn missing(outage: &Outage) -> Range<usize> {
     let sent = || outage.sent.iter().map(|(message, _)| message);
     let from = sent().zip(written(outage)).take_while(|(sent, written)| sent == written).count();
@@ -53,7 +53,7 @@ fn assert_whole(outage: &Outage) {
     }
 }
 
-/// Returns how long the gaps are, from the first to the last.
+/// Asserts that gaps cover the missing messages, and returns the time from the first gap's start to the last one's end.
 fn assert_told(outage: &Outage, missing: Range<usize>) -> u64 {
     let gaps = || outage.events.iter().filter(|event| event.kind == "gap");
     let bounds = |name: &'static str| gaps().map(move |gap| gap.attributes[name].parse::<u64>().expect("a number"));
@@ -76,9 +76,9 @@ fn memory_stays_within_the_buffer_and_the_stream_redundant() {
     }
 }
 
-/// Each batch could be no more than what the feed has pushed out of memory meanwhile, and the stream late by a buffer for ever.
+/// If each batch held only what the feed had evicted from memory meanwhile, the stream would stay a buffer behind for ever.
 #[test]
-fn a_backlog_ends_while_the_feed_goes_on() {
+fn a_backlog_drains_while_the_feed_continues() {
     for mut outage in outages(2, settings(PLENTY)) {
         (outage.is_kafka_up, outage.commits) = (true, 0.1);
         outage.pass(4_000..4_001);
@@ -93,7 +93,7 @@ fn a_backlog_ends_while_the_feed_goes_on() {
 }
 
 #[test]
-fn a_standby_takes_its_backlog_over_exactly_and_the_former_owner_lets_go_of_its_own() {
+fn a_standby_takes_over_its_backlog_exactly_and_the_former_owner_drops_its_own() {
     for mut outage in outages(2, settings(PLENTY)) {
         perhaps_drain(&mut outage);
         let is_killed = outage.prng.chance(0.7);
@@ -114,7 +114,7 @@ fn a_standby_takes_its_backlog_over_exactly_and_the_former_owner_lets_go_of_its_
 }
 
 #[test]
-fn what_only_the_standby_has_read_is_part_of_the_owners_backlog() {
+fn messages_that_only_the_standby_read_are_part_of_the_owners_backlog() {
     for mut outage in outages(2, settings(PLENTY)) {
         outage.skip(0, 1_000_000);
         outage.pass(3_000..4_000);
@@ -124,7 +124,7 @@ fn what_only_the_standby_has_read_is_part_of_the_owners_backlog() {
 }
 
 #[test]
-fn what_may_come_once_does_so_through_a_takeover() {
+fn distinct_messages_stay_distinct_through_a_takeover() {
     let merge = Options { distinct: Distinct::All, ..Options::default() };
     for mut outage in outages(2, Settings { merge, ..settings(PLENTY) }) {
         perhaps_drain(&mut outage);
@@ -154,13 +154,13 @@ fn a_restart_costs_only_what_was_sent_meanwhile() {
         outage.end();
         let missing = missing(&outage);
         assert!(missing.start + 150 >= died_at && missing.len() <= back_at - died_at + 150, "{missing:?}, {died_at}");
-        // Where the topic has passed the spill, the gap begins with the last segment.
+        // If the topic is ahead of the spill, the gap begins with the last segment.
         assert!(assert_told(&outage, missing) < 7_500, "the gap is not the whole outage");
     }
 }
 
 #[test]
-fn where_both_die_the_former_standbys_disk_will_do() {
+fn if_both_nodes_die_the_former_standbys_disk_suffices() {
     for mut outage in outages(2, settings(PLENTY)) {
         perhaps_drain(&mut outage);
         (0..2).for_each(|node| outage.kill(node));
@@ -175,7 +175,7 @@ fn where_both_die_the_former_standbys_disk_will_do() {
 }
 
 #[test]
-fn what_another_has_written_since_is_not_written_again() {
+fn records_that_another_owner_has_written_since_are_not_written_again() {
     for mut outage in outages(2, settings(PLENTY)) {
         outage.kill(0);
         outage.assign(1);
@@ -195,7 +195,7 @@ fn what_another_has_written_since_is_not_written_again() {
 }
 
 #[test]
-fn beyond_its_limit_a_spill_keeps_the_oldest_and_tells_what_goes() {
+fn beyond_its_limit_a_spill_keeps_the_oldest_and_reports_the_dropped() {
     for mut outage in outages(1, settings(100_000)) {
         assert!((99_000..=100_000).contains(&outage.disks[0].values().map(Vec::len).sum::<usize>()));
         outage.end();
@@ -207,7 +207,7 @@ fn beyond_its_limit_a_spill_keeps_the_oldest_and_tells_what_goes() {
 }
 
 #[test]
-fn a_damaged_file_costs_no_more_than_it_holds_and_is_told_to_the_message() {
+fn a_damaged_file_loses_only_its_own_messages_and_their_exact_count_is_reported() {
     for mut outage in outages(2, settings(PLENTY)) {
         let (node, at) = (outage.prng.below(2), outage.prng.below(BUFFER_BYTES));
         outage.disks[node].values_mut().nth(1).expect("a second segment")[at] ^= 1;

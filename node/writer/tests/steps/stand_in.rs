@@ -1,5 +1,5 @@
-//! An owner without a standby reads its feed twice: connections that end in turn cost nothing, and a standby that joins gets its place
-//! without a loss. The standby is a writer of its own; whatever is asked for happens at once.
+//! The local secondary of an owner without a standby. Connections that end in turn lose nothing, and a joining standby
+//! replaces the local secondary without loss. The standby is a separate writer; all outputs take effect at once.
 
 use std::collections::VecDeque;
 
@@ -16,14 +16,14 @@ use crate::{
     usual::{self, STREAM},
 };
 
-/// Between two messages of the feed.
+/// Interval between two messages of the feed.
 const TICK_MS: u64 = 10;
 /// A standby is forgotten ten seconds after it was lost.
 const FORGOTTEN_MS: u64 = 10_100;
-/// An end so long after the other connection's beginning has nothing to do with it: see `rivals`.
+/// A disconnect this long after the other connection began is unrelated to it; see the exclusive session detection.
 const APART_MS: u64 = 5_100;
 
-/// One connection to the feed, which is so many messages late.
+/// One connection to the feed, which lags by `late` messages.
 #[derive(Default)]
 struct Line {
     name: Option<u64>,
@@ -45,7 +45,7 @@ struct Rig {
     connects: usize,
 }
 
-/// A third of the messages repeat each other.
+/// Returns message `n`. A third of the messages are repeats.
 fn text(n: u64) -> String {
     if n.is_multiple_of(3) { format!("again {}", n % 5) } else { format!("message {n}") }
 }
@@ -74,7 +74,7 @@ impl Rig {
         rig
     }
 
-    /// One that its stand-in covers.
+    /// Creates an owner that is covered by its local secondary.
     fn covered() -> Self {
         let mut rig = Self::new(settings());
         rig.until("covered", |rig| rig.report().stand_in_covers());
@@ -116,7 +116,7 @@ impl Rig {
         self.relay();
     }
 
-    /// What owner and standby have to say to each other arrives.
+    /// Delivers all pending messages between owner and standby.
     fn relay(&mut self) {
         let now = self.now();
         let Some(standby) = &mut self.standby else { return };
@@ -150,7 +150,7 @@ impl Rig {
         closed(&mut self.own).into_iter().for_each(|event| self.give(usual::fed(event)));
     }
 
-    /// That of the standby or of the stand-in, whichever is the twin.
+    /// Closes the second subscription, be it the standby's or the local secondary.
     fn close_second(&mut self) {
         let now = self.now();
         if let Some(event) = self.stand_in.as_mut().and_then(closed) {
@@ -184,7 +184,7 @@ impl Rig {
         self.give(Input::RelayEnded);
     }
 
-    /// The feed sends a message, and each line brings what is due.
+    /// Sends one message of the feed, and lets each subscription deliver what is due.
     fn tick(&mut self) {
         self.now_ms += TICK_MS;
         self.sent += 1;
@@ -227,7 +227,7 @@ impl Rig {
         self.events.iter().filter(|event| event.kind == kind).count()
     }
 
-    /// All that was sent is in the topic once, in order, and nobody was told otherwise.
+    /// Asserts that everything sent is in the topic once and in order, and that no gap was reported.
     fn is_whole(&mut self) {
         self.run(100);
         let sent: Vec<String> = (1..=self.sent).map(text).collect();
@@ -262,7 +262,7 @@ fn due(line: &mut Line, n: u64, now: Now) -> Option<FeedEvent> {
 }
 
 #[test]
-fn connections_that_end_in_turn_lose_and_double_nothing() {
+fn connections_that_end_in_turn_lose_and_duplicate_nothing() {
     let mut rig = Rig::covered();
     for pause_ms in [10, 300, 2_000, 30, 700] {
         rig.close_own();
@@ -282,9 +282,9 @@ fn connections_that_end_in_turn_lose_and_double_nothing() {
     assert_eq!((rig.connects, rig.told("redundant")), (1, 0));
 }
 
-/// Only one thing at a time is lost: the next one when two lines deliver again.
+/// One fault at a time: the next occurs only when two subscriptions deliver again.
 #[test]
-fn whatever_ends_or_comes_next_nothing_is_lost_doubled_or_disordered() {
+fn any_sequence_of_single_faults_loses_duplicates_and_reorders_nothing() {
     for seed in 0..30_u64 {
         let mut rig = Rig::covered();
         let mut random = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
@@ -324,26 +324,26 @@ fn whatever_ends_or_comes_next_nothing_is_lost_doubled_or_disordered() {
 }
 
 #[test]
-fn a_standby_gets_the_place_and_leaves_it_again() {
+fn a_standby_replaces_the_local_secondary_and_is_replaced_by_it_again() {
     let mut rig = Rig::covered();
     rig.standby_joins();
     rig.until("redundant", |rig| rig.report().covered);
     assert!(rig.stand_in.is_none() && rig.report().stand_in.is_none());
     assert_eq!((rig.told("stand_in.opened"), rig.told("stand_in.closed")), (1, 1));
     rig.run(20_000);
-    assert_eq!(rig.connects, 1, "where a standby is, nothing is opened");
+    assert_eq!(rig.connects, 1, "no local secondary is opened while there is a standby");
     rig.standby_dies();
     rig.run(5_000);
-    assert_eq!(rig.connects, 1, "it may be back in a moment");
+    assert_eq!(rig.connects, 1, "the standby may return in a moment");
     rig.run(FORGOTTEN_MS - 5_000);
     rig.until("covered again", |rig| rig.report().stand_in_covers());
     assert_eq!(rig.connects, 2);
     rig.is_whole();
 }
 
-/// The stand-in alone delivers when the standby joins: it stays until somebody else does.
+/// Only the local secondary delivers when the standby joins, so it stays until another subscription does.
 #[test]
-fn a_stand_in_that_carries_the_stream_is_not_taken_from_it() {
+fn a_local_secondary_that_carries_the_stream_is_not_closed() {
     for own_comes_back in [true, false] {
         let mut rig = Rig::covered();
         rig.close_own();
@@ -365,26 +365,26 @@ fn a_stand_in_that_carries_the_stream_is_not_taken_from_it() {
 }
 
 #[test]
-fn old_connections_and_a_new_configuration_are_taken_in_turn() {
+fn old_connections_are_renewed_and_a_new_configuration_is_applied_in_turn() {
     const AGE_MS: u64 = 120_000;
     let mut rig = Rig::new(Settings { age_ms_max: AGE_MS, ..settings() });
     rig.run(2 * AGE_MS + 60_000);
     let renewed = |rig: &Rig| rig.told("subscription.lost");
-    assert!(rig.connects >= 2 && renewed(&rig) >= rig.connects, "both lines: {:?}", rig.events);
+    assert!(rig.connects >= 2 && renewed(&rig) >= rig.connects, "both subscriptions: {:?}", rig.events);
     rig.until("covered", |rig| rig.report().stand_in_covers());
 
     let connects = rig.connects;
     rig.give(Input::Configure(Box::new(Settings { revision: 2, ..settings() })));
     rig.run(100);
-    assert_eq!(rig.connects, connects, "it carries the stream until the own line is back");
+    assert_eq!(rig.connects, connects, "the local secondary carries the stream until the primary is back");
     rig.open_own();
-    rig.until("taken up", |rig| rig.connects > connects);
+    rig.until("applied", |rig| rig.connects > connects);
     rig.until("covered", |rig| rig.report().stand_in_covers());
     rig.is_whole();
 }
 
 #[test]
-fn it_ends_with_the_role_and_with_the_stream() {
+fn the_local_secondary_ends_with_the_role_and_with_the_stream() {
     let ends: [fn() -> Input; 2] =
         [|| Input::Assume(Assigned::Standby { epoch: Epoch(2) }), || Input::Leave { stream: STREAM, at_once: false }];
     for end in ends {
@@ -396,15 +396,15 @@ fn it_ends_with_the_role_and_with_the_stream() {
 }
 
 #[test]
-fn a_stream_with_one_subscription_has_none() {
+fn a_stream_with_one_subscription_has_no_local_secondary() {
     let mut rig = Rig::new(Settings { feeds: 1, ..settings() });
     rig.run(30_000);
     assert_eq!((rig.connects, &rig.report().stand_in), (0, &None));
 }
 
-/// As at a venue that allows an account one session.
+/// As at an exchange that allows one session per account.
 #[test]
-fn a_server_that_lets_in_one_connection_at_a_time_keeps_the_first() {
+fn an_exclusive_session_keeps_the_first_connection() {
     let mut rig = Rig::new(settings());
     let mut own_since_ms = rig.now_ms;
     for _ in 0..12_000 {
@@ -426,5 +426,5 @@ fn a_server_that_lets_in_one_connection_at_a_time_keeps_the_first() {
         }
     }
     assert_eq!(rig.told("line.excluded"), 1, "{:?}", rig.events);
-    assert!(rig.now_ms - own_since_ms > 30_000, "the own connection holds");
+    assert!(rig.now_ms - own_since_ms > 30_000, "the primary stays connected");
 }

@@ -1,4 +1,4 @@
-//! What a takeover tells of the messages that may be missing: from when, and until a line delivers that may be trusted.
+//! The gaps that a takeover reports: where they begin, and that they last until a trusted subscription delivers.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::usual;
 
 const LINE: u64 = 7;
 
-/// A standby that is about to take over, and all that it asked for.
+/// A standby that is about to take over, with its recorded outputs.
 struct Rig {
     writer: Writer,
     at_ms: u64,
@@ -61,12 +61,12 @@ impl Rig {
         self.give(usual::fed(FeedEvent::Opened { subscription, connect_ms: 1 }));
     }
 
-    /// The owner says that all is well with this standby's line: a takeover loses nothing.
+    /// Acks the standby's subscription as redundant, so that a takeover loses nothing.
     fn promised(&mut self) {
         self.acked(true);
     }
 
-    /// The owner has written, and has found this standby's line in the feed or not.
+    /// Acks a commit of the owner, with the standby's subscription aligned or not.
     fn acked(&mut self, aligned: bool) {
         let id = self.announced();
         let (unseen, resolved) = (Vec::new(), Vec::new());
@@ -81,21 +81,21 @@ impl Rig {
         self.give(usual::from_owner(OwnerMessage::Question { asked_at_ms, subscription, behind_ms, away_ms: 0 }));
     }
 
-    /// The id by which owner and standby speak of the live line.
+    /// Returns the id that the standby announced for its live subscription.
     fn announced(&mut self) -> SubscriptionId {
         while let Some(message) = self.writer.next_message() {
             if let twinfeed_writer::Message::ToOwner(_, StandbyMessage::Subscription(Some(id))) = message {
                 return SubscriptionId(id);
             }
         }
-        panic!("the line was not announced");
+        panic!("the subscription was not announced");
     }
 
     fn takes_over(&mut self) {
         self.give(Input::Assume(Assigned::Owner { epoch: Epoch(2) }));
     }
 
-    /// The last message in the topic was read at `last_ms`; 0 when nobody has asked.
+    /// Completes producer initialisation. The topic's last message was received at `last_ms`; 0 means unknown.
     fn opened(&mut self, last_ms: u64) {
         let (tail, offsets, payload_bytes_max) = (Vec::new(), BTreeMap::new(), 1 << 20);
         let last_received_at_ms = Some(last_ms).filter(|last_ms| *last_ms > 0);
@@ -112,7 +112,7 @@ impl Rig {
         gaps.map(|gap| (bound(gap, "from_ms"), bound(gap, "to_ms"))).collect()
     }
 
-    /// From where the topic is read.
+    /// Returns where the last producer initialisation starts to read the tail.
     fn tail_from(&self) -> &TailFrom {
         let plan = self.outputs.iter().rev().find_map(|output| match output {
             Output::Open(plan) => Some(plan),
@@ -131,7 +131,7 @@ impl Rig {
 }
 
 #[test]
-fn a_redundant_takeover_tells_no_gap() {
+fn a_redundant_takeover_reports_no_gap() {
     let mut rig = Rig::new();
     rig.promised();
     rig.at(2_000).frame(LINE);
@@ -141,9 +141,9 @@ fn a_redundant_takeover_tells_no_gap() {
     assert_eq!((rig.gaps(), rig.renewals()), (vec![], 0));
 }
 
-/// A standby's buffer is full: while the owner lives, nothing is lost by that.
+/// A full standby buffer loses nothing while the owner is alive.
 #[test]
-fn what_a_standby_had_no_room_for_is_a_gap_once_the_owner_is_gone() {
+fn messages_dropped_by_a_full_standby_are_a_gap_once_the_owner_is_gone() {
     let mut rig = Rig::of(twinfeed_writer::Settings { buffer_bytes_max: 700, ..usual::settings() });
     rig.promised();
     (1..=8).for_each(|n| rig.at(2_000 + n).frame(LINE));
@@ -153,7 +153,7 @@ fn what_a_standby_had_no_room_for_is_a_gap_once_the_owner_is_gone() {
         Output::Event(event) if event.kind == "standby.full" => Some(event.attributes["messages"].clone()),
         _ => None,
     });
-    let missing: u64 = full.expect("it says so").parse().expect("a number");
+    let missing: u64 = full.expect("a standby.full event").parse().expect("a number");
     assert!((1..8).contains(&missing));
     assert_eq!((rig.gaps(), rig.report().tally.gap_messages), (vec![], 0));
     rig.takes_over();
@@ -161,7 +161,7 @@ fn what_a_standby_had_no_room_for_is_a_gap_once_the_owner_is_gone() {
 }
 
 #[test]
-fn a_new_owner_says_how_long_its_takeover_took() {
+fn a_new_owner_reports_how_long_its_takeover_took() {
     let mut rig = Rig::new();
     rig.promised();
     rig.at(2_000).takes_over();
@@ -173,9 +173,9 @@ fn a_new_owner_says_how_long_its_takeover_took() {
     assert_eq!(live.expect("it delivers").attributes["takeover_ms"], "100");
 }
 
-/// What an owner has written before it knew where a standby's line stands may be among that one's frames.
+/// Records that the owner wrote before it knew the standby's position may be among the standby's frames.
 #[test]
-fn what_was_acked_before_the_line_had_its_place_is_read_again() {
+fn records_acked_before_the_subscription_had_a_position_are_read_again() {
     let acked = BTreeMap::from([(0, 5)]);
     for (aligned, expected) in [(true, TailFrom::Offsets(acked.clone())), (false, TailFrom::Recent(acked))] {
         let mut rig = Rig::new();
@@ -186,10 +186,10 @@ fn what_was_acked_before_the_line_had_its_place_is_read_again() {
     }
 }
 
-/// An ack is as good as its topic: one that is deleted and made anew holds nothing but what was written since.
+/// An ack is valid only for its topic. A deleted and recreated topic holds only what was written since.
 #[test]
-fn what_was_acked_of_a_deleted_topic_is_not_taken_for_what_the_new_one_holds() {
-    // Acked up to offset 5. Where the topic goes on behind that, what it holds at 0 is an older message with the same content.
+fn an_ack_for_a_deleted_topic_does_not_apply_to_the_recreated_one() {
+    // Acked up to offset 5. If the topic extends beyond that, its record at 0 is an older message with equal content.
     for (end, is_written) in [(2, false), (9, true)] {
         let mut rig = Rig::new();
         rig.at(2_000).frame(LINE);
@@ -211,9 +211,9 @@ fn what_was_acked_of_a_deleted_topic_is_not_taken_for_what_the_new_one_holds() {
     }
 }
 
-/// A node that was frozen finds in its socket what others have written meanwhile.
+/// After a freeze, a node's socket holds messages that other owners have written in the meantime.
 #[test]
-fn an_owner_that_begins_anew_with_an_older_line_reads_what_was_written() {
+fn an_owner_that_restarts_with_an_older_subscription_reads_the_tail() {
     let mut rig = Rig::new();
     rig.takes_over();
     rig.at(2_000).opened(1_000);
@@ -221,14 +221,18 @@ fn an_owner_that_begins_anew_with_an_older_line_reads_what_was_written() {
     assert_eq!(rig.tail_from(), &TailFrom::Recent(BTreeMap::new()));
     rig.closed(LINE);
     rig.give(Input::Assume(Assigned::Owner { epoch: Epoch(7) }));
-    assert_eq!(rig.tail_from(), &TailFrom::Recent(BTreeMap::new()), "it is not open yet, and holds the same");
+    assert_eq!(
+        rig.tail_from(),
+        &TailFrom::Recent(BTreeMap::new()),
+        "its producer is not ready yet, and it holds the same frames"
+    );
     let mut fresh = Rig { writer: Writer::new([usual::settings()], 1), at_ms: 1_000, outputs: Vec::new() };
     fresh.give(Input::Assume(Assigned::Owner { epoch: Epoch(1) }));
     assert_eq!(fresh.tail_from(), &TailFrom::End, "a first start has nothing to read");
 }
 
 #[test]
-fn a_line_that_delivers_ends_the_gap_with_its_first_message() {
+fn a_subscription_that_delivers_ends_the_gap_with_its_first_message() {
     let mut rig = Rig::new();
     rig.at(3_000).frame(LINE);
     rig.takes_over();
@@ -238,7 +242,7 @@ fn a_line_that_delivers_ends_the_gap_with_its_first_message() {
 }
 
 #[test]
-fn a_first_message_that_stays_alone_may_be_a_welcome_so_the_gap_is_extended() {
+fn an_isolated_first_message_may_be_a_welcome_so_the_gap_is_extended() {
     let mut rig = Rig::new();
     rig.at(3_000).frame(LINE);
     rig.takes_over();
@@ -248,7 +252,7 @@ fn a_first_message_that_stays_alone_may_be_a_welcome_so_the_gap_is_extended() {
 }
 
 #[test]
-fn what_overlaps_without_a_match_is_part_of_the_gap() {
+fn an_overlap_without_a_match_is_part_of_the_gap() {
     let mut rig = Rig::new();
     rig.at(1_500).frame(LINE);
     rig.takes_over();
@@ -257,7 +261,7 @@ fn what_overlaps_without_a_match_is_part_of_the_gap() {
 }
 
 #[test]
-fn while_no_line_delivers_the_gap_goes_on() {
+fn the_gap_continues_while_no_subscription_delivers() {
     let mut rig = Rig::new();
     rig.takes_over();
     rig.at(3_000).opened(2_000);
@@ -284,7 +288,7 @@ fn a_standby_whose_frames_are_never_written_does_not_end_the_gap() {
     usual::standby_connected(3, 5).into_iter().for_each(|input| rig.give(input));
     rig.give(usual::from_standby(StandbyMessage::Subscription(Some(9))));
     rig.at(3_500).give(relayed(1, frames(2_500, 3_500)));
-    // The own line speaks before the standby's is accepted, which is then matched with it.
+    // The owner's subscription delivers before the standby's is accepted, which is then aligned with it.
     rig.at(3_600).give(usual::fed(FeedEvent::Frames { subscription: LINE, frames: frames(3_500, 5_500) }));
     rig.at(5_500).give(relayed(101, frames(3_500, 5_500)));
     rig.give(usual::look());
@@ -293,7 +297,7 @@ fn a_standby_whose_frames_are_never_written_does_not_end_the_gap() {
 }
 
 #[test]
-fn a_line_that_was_down_before_the_owner_died_ends_the_gap_when_it_is_back() {
+fn a_subscription_that_was_down_before_the_owner_died_ends_the_gap_when_it_is_back() {
     let mut rig = Rig::new();
     rig.at(1_500).frame(LINE);
     rig.closed(LINE);
@@ -305,7 +309,7 @@ fn a_line_that_was_down_before_the_owner_died_ends_the_gap_when_it_is_back() {
 }
 
 #[test]
-fn a_line_lost_during_a_redundant_takeover_leaves_a_gap() {
+fn a_subscription_lost_during_a_redundant_takeover_leaves_a_gap() {
     let mut rig = Rig::new();
     rig.promised();
     rig.at(2_000).frame(LINE);
@@ -318,11 +322,11 @@ fn a_line_lost_during_a_redundant_takeover_leaves_a_gap() {
 }
 
 #[test]
-fn a_line_that_was_behind_is_connected_anew_and_what_it_still_says_ends_no_gap() {
+fn a_subscription_that_was_behind_is_reconnected_and_its_remaining_frames_end_no_gap() {
     let mut rig = Rig::new();
     rig.behind(3_000);
     rig.at(2_000).frame(LINE);
-    assert_eq!(rig.renewals(), 0, "its time has not come");
+    assert_eq!(rig.renewals(), 0, "the behind timeout has not expired");
     rig.takes_over();
     assert_eq!(rig.renewals(), 1);
     rig.at(3_000).opened(2_000);
@@ -334,9 +338,9 @@ fn a_line_that_was_behind_is_connected_anew_and_what_it_still_says_ends_no_gap()
     assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 6_000)]);
 }
 
-/// Nobody could know yet that the line was silent: the owner said that all was well, and died.
+/// The silence could not have been detected yet: the owner acked the standby as redundant, and then died.
 #[test]
-fn the_gap_of_a_line_that_was_silent_unnoticed_begins_before_the_takeover() {
+fn the_gap_of_an_undetected_silent_subscription_begins_before_the_takeover() {
     let mut rig = Rig::new();
     rig.promised();
     rig.at(5_000).frame(LINE);
@@ -359,7 +363,7 @@ fn the_gap_of_a_line_that_was_silent_unnoticed_begins_before_the_takeover() {
 }
 
 #[test]
-fn only_a_refusal_of_kafka_counts_as_fenced() {
+fn only_a_refusal_by_kafka_counts_as_fenced() {
     let mut rig = Rig::new();
     rig.promised();
     rig.takes_over();
@@ -378,9 +382,9 @@ fn only_a_refusal_of_kafka_counts_as_fenced() {
     assert_eq!(rig.report().tally.fenced, 1, "the assignment has moved: Kafka has refused nothing");
 }
 
-/// The owner has said that it holds what this line brings, so nothing is lost while it is connected anew.
+/// The owner has confirmed that it holds what this subscription delivers, so a reconnect loses nothing.
 #[test]
-fn a_standby_renews_an_old_connection_only_while_all_is_well() {
+fn a_standby_renews_an_old_connection_only_while_redundant() {
     for (redundant, expected) in [(true, 1), (false, 0)] {
         let settings = twinfeed_writer::Settings { age_ms_max: 60_000, ..usual::settings() };
         let mut rig = Rig::of(settings);
@@ -394,7 +398,7 @@ fn a_standby_renews_an_old_connection_only_while_all_is_well() {
     }
 }
 
-/// What is idle is moved at once, and that would be a takeover without redundancy.
+/// An idle stream is moved at once, which here would be a takeover without redundancy.
 #[test]
 fn a_feed_is_not_idle_between_two_messages_because_a_standby_has_just_connected() {
     for has_spoken in [true, false] {
@@ -417,7 +421,7 @@ fn a_feed_is_not_idle_between_two_messages_because_a_standby_has_just_connected(
 }
 
 #[test]
-fn a_standby_that_was_full_and_forgotten_is_whole_again_once_its_line_is_matched_anew() {
+fn a_standby_that_was_full_and_forgotten_is_redundant_again_once_realigned() {
     let mut rig = Rig::of(twinfeed_writer::Settings { buffer_bytes_max: 4_096, ..usual::settings() });
     rig.promised();
     (1_001..1_100).for_each(|at_ms| rig.at(at_ms).frame(LINE));

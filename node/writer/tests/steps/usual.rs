@@ -1,4 +1,4 @@
-//! What the tests of one stream take for usual.
+//! Default settings and inputs for the single-stream tests.
 
 use twinfeed_dedup::{Identity, Options};
 use twinfeed_writer::{
@@ -9,7 +9,7 @@ use twinfeed_writer::{
 
 pub(crate) const STREAM: StreamId = StreamId(1);
 
-/// Two lines, one partition, a commit every ten milliseconds.
+/// Returns settings with two subscriptions, one partition, and a commit every ten milliseconds.
 pub(crate) fn settings() -> Settings {
     Settings {
         connector: "c".to_owned(),
@@ -43,7 +43,7 @@ pub(crate) fn from_owner(message: OwnerMessage) -> Input {
     Input::FromOwner { stream: STREAM, message }
 }
 
-/// A session begins, and the standby says who it is.
+/// Returns the inputs of a new relay session: the connect, and the standby's `Hello`.
 pub(crate) fn standby_connected(node: NodeId, incarnation: u64) -> [Input; 2] {
     [Input::StandbyConnected { node }, from_standby(StandbyMessage::Hello { incarnation })]
 }
@@ -56,7 +56,7 @@ pub(crate) fn opened(found: InTopic) -> Input {
     Input::Opened(Ok(Opened { streams: vec![(STREAM, Ok(found))] }))
 }
 
-/// Kafka took the batch.
+/// Returns the input for a committed batch.
 pub(crate) fn written(timestamp_ms_max: i64) -> Input {
     Input::Written(Ok(committed(timestamp_ms_max)))
 }

@@ -1,4 +1,4 @@
-//! The faults: when one may fall, whom it hits, and what is done about it by somebody who sees it.
+//! Fault injection: when a fault may occur, which node it hits, and how an operator responds.
 
 use super::World;
 use crate::fencing::broker::{PartitionNo, Trouble};
@@ -7,13 +7,13 @@ use crate::fencing::node::Node;
 use crate::fencing::plan::{Blow, Fault};
 use crate::fencing::register::Assignment;
 
-/// No fault falls so shortly before the feeds' end: a gap is noticed, and reported, with the first frame after it.
+/// Fault-free time before the feeds end, because a gap is detected and reported only with the first frame after it.
 const QUIET_US: u64 = 200_000;
-/// How long an operator takes.
+/// An operator's response time.
 const RELIEF_MS: (f64, f64) = (50.0, 250.0);
 
 impl World {
-    /// Owners and standbys do their work, and each standby could take over without a loss.
+    /// Returns true if owners and standbys are healthy, and each standby could take over without loss.
     fn is_whole(&mut self) -> bool {
         let is_quiet = self.net.ambush.is_none()
             && self.forgets_for_us.is_none()
@@ -30,7 +30,7 @@ impl World {
         };
         let is_reserved = !self.plan.is_triple
             || now.reserve.is_some_and(|reserve| {
-                // What it says of itself before it is connected it says as what it was.
+                // Until it is connected, the node's report describes its previous role.
                 let ends = |session: &Session| {
                     (session.owner.node, session.standby.node, session.standby.writer) == (now.owner, reserve, writer)
                 };
@@ -60,15 +60,15 @@ impl World {
         } else if self.plan.rough && self.faults > 0 {
             self.net.prng.chance(0.3)
         } else {
-            // Before the first alignment the standby alone may have the feed's first messages.
+            // Before the first alignment, only the standby may have the feed's first messages.
             self.is_whole()
         };
         if !may_fall {
-            // What was to happen at a step that nobody comes to does not happen.
+            // Eventually cancel a fault that waits for a step which no writer reaches.
             self.net.ambush.take_if(|ambush| ambush.whom.is_none() && self.net.prng.chance(0.02));
             return self.net.after_ms((5.0, 15.0), Event::NextFault);
         }
-        // A lost connection costs nothing, and what one line alone had meanwhile is written later than its turn.
+        // A lost connection loses nothing, but messages that only one subscription had meanwhile are written out of order.
         if self.plan.is_triple && self.faults.is_multiple_of(2) && self.net.prng.chance(0.4) {
             let flap = [Fault::FlapOwner, Fault::FlapStandby][self.net.prng.below(2)];
             self.inflict(flap);
@@ -87,7 +87,7 @@ impl World {
         self.net.after_ms(if is_with_next { (0.0, 3.0) } else { (20.0, 300.0) }, Event::NextFault);
     }
 
-    /// The fault is meant for one stream; what befalls its writer, a node or the network, it shares with the others.
+    /// Injects a fault aimed at one stream. Its effects on a writer, a node or the network hit other streams too.
     fn inflict(&mut self, fault: Fault) {
         let stream = self.net.prng.below(self.streams.len());
         let writer = self.plan.writer_of(stream);
@@ -126,12 +126,12 @@ impl World {
         }
     }
 
-    /// A topic is deleted while nothing is under way to it: what would be lost with it nobody could keep.
+    /// Makes a partition refuse. A deletion waits until nothing is in flight to the topic, as that loss would be unavoidable.
     pub(super) fn refuse(&mut self, partition: PartitionNo, trouble: Trouble, lasts_us: u64) {
         if trouble == Trouble::Deleted && !self.broker.is_quiet(partition) {
             return self.net.after_ms((0.1, 1.0), Event::Refuse(partition, trouble, lasts_us));
         }
-        // One trouble of a partition at a time.
+        // One fault per partition at a time.
         if self.broker.troubled(partition).is_none() {
             self.net.say(|| format!("kafka: partition {partition}: {trouble:?}"));
             self.broker.trouble(partition, Some(trouble));
@@ -140,7 +140,7 @@ impl World {
         }
     }
 
-    /// A stream comes to its writer, or leaves it: an operator's wish, which waits for a whole cluster, or does not.
+    /// Adds a stream to its writer or removes it, as an operator would. Waits for a healthy cluster unless the run is rough.
     pub(super) fn turn(&mut self, stream: StreamNo) {
         if !self.plan.rough && !self.is_whole() {
             return self.net.after_ms((5.0, 15.0), Event::Turn(stream));
@@ -195,7 +195,7 @@ impl World {
         }
     }
 
-    /// An operator who sees the failure: the node whose line has ended is replaced, as soon as nothing can be lost by it.
+    /// Replaces the node whose subscription has ended, as an operator would, as soon as that loses nothing.
     pub(super) fn relieve(&mut self, stream: StreamNo) {
         let writer = self.plan.writer_of(stream);
         let Assignment { owner, standby, .. } = self.register.read(writer);
@@ -220,7 +220,7 @@ impl World {
     }
 
     pub(super) fn strike(&mut self, node: NodeId, blow: Blow) {
-        // What waits for a thaw keeps its order only if the thaw is not put off.
+        // Events queued for a frozen node keep their order only if the freeze is not extended.
         if !self.nodes[node].up || (blow != Blow::Crash && self.frozen_until(node).is_some()) {
             return;
         }
@@ -231,7 +231,7 @@ impl World {
                 let ends = |session: &Session| session.owner.node == node || session.standby.node == node;
                 let sessions = self.net.sessions.iter().filter(|(_, session)| ends(session));
                 let broken: Vec<u64> = sessions.map(|(number, _)| *number).collect();
-                // What its kernel has sent still arrives, up to a point.
+                // Data that its kernel has already sent still arrives for a short time.
                 broken.into_iter().for_each(|session| self.net.after_ms((0.0, 3.0), Event::EndSession(session)));
                 self.net.after_ms((30.0, 800.0), Event::Restart(node));
             }

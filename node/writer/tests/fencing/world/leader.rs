@@ -1,4 +1,4 @@
-//! The leader: who owns which writer, as far as it knows who is alive.
+//! The leader: assigns writers to nodes, based on its view of which nodes are alive.
 
 use super::World;
 use crate::fencing::bug::Bug;
@@ -6,7 +6,7 @@ use crate::fencing::net::{Event, NodeId, WriterNo};
 use crate::fencing::plan::NODES;
 use crate::fencing::register::Assignment;
 
-/// How long the leader waits before it looks again.
+/// Interval between the leader's placement checks.
 pub(super) const LOOKS_MS: (f64, f64) = (80.0, 120.0);
 
 impl World {
@@ -27,7 +27,7 @@ impl World {
         self.nodes[node].up && !self.nodes[node].suspected
     }
 
-    /// A standby for this owner; `last` is taken only when no other can.
+    /// Picks a standby for this owner, choosing `last` only if no other node is available.
     pub(super) fn pick_standby(&mut self, owner: NodeId, last: NodeId) -> Option<NodeId> {
         let offset = self.net.prng.below(NODES);
         let mut free = (0..NODES).map(|n| (n + offset) % NODES).filter(|n| *n != owner && self.works(*n));
@@ -40,7 +40,7 @@ impl World {
         (0..self.plan.writers.len()).for_each(|writer| self.place(writer));
     }
 
-    /// Who takes over if the owner does not work: the standby, unless the reserve alone holds everything.
+    /// Picks the successor of a failed owner: the standby, unless only the second standby holds everything.
     fn able(&mut self, writer: WriterNo, standbys: [Option<NodeId>; 2]) -> Option<NodeId> {
         let works = |node: &NodeId| self.works(*node);
         let able: Vec<NodeId> = standbys.into_iter().flatten().filter(works).collect();
@@ -51,7 +51,7 @@ impl World {
         able.iter().copied().find(holds).or(able.first().copied())
     }
 
-    /// Whoever has no other role reads the feeds as well.
+    /// Makes the node without a role the second standby.
     fn fill_reserve(&mut self, writer: WriterNo) {
         let Assignment { owner, standby, reserve, .. } = self.register.read(writer);
         if reserve.is_some_and(|reserve| self.works(reserve)) {
@@ -64,7 +64,7 @@ impl World {
         }
     }
 
-    /// `control::solve` and `restarted_owners` for one writer.
+    /// Models `control::solve` and `restarted_owners` for one writer.
     fn place(&mut self, writer: WriterNo) {
         let Assignment { owner, standby, reserve, .. } = self.register.read(writer);
         let able = self.able(writer, [standby, reserve]);

@@ -1,12 +1,12 @@
-//! What connects: each node to the feeds, and a standby to its owner.
+//! Connections: from each node to the feeds, and from a standby to its owner.
 
 use super::World;
 use crate::fencing::net::{Actor, Event, Input, StreamNo};
 use crate::fencing::register::Assignment;
 
-/// What is read so long after it was sent is a backlog; lines are apart by less.
+/// A frame read this long after it was sent is backlog. The skew between subscriptions is smaller.
 const BACKLOG_US: u64 = 50_000;
-/// Share of the attempts to connect that are the last, where lines give up at all.
+/// Share of connect attempts that fail permanently, in runs where subscriptions give up.
 const REFUSED_RATE: f64 = 0.05;
 
 impl World {
@@ -19,7 +19,7 @@ impl World {
             return;
         }
         if is_refused {
-            self.net.say(|| format!("{actor}: stream {number} is refused for good"));
+            self.net.say(|| format!("{actor}: stream {number} is refused permanently"));
             return writer.refused_for_good(number, &mut self.net);
         }
         writer.connected(number, socket, &mut self.net);
@@ -31,7 +31,7 @@ impl World {
         self.plan_frame((actor, number), socket, position);
     }
 
-    /// Another node reads the same feed. What nobody reads cannot be delivered, nor its absence be told.
+    /// Returns true if another node reads the same feed. Unread messages can be neither delivered nor reported missing.
     fn has_other_line(&mut self, actor: Actor, stream: StreamNo) -> bool {
         let now_us = self.net.now_us;
         let others = self.nodes.iter_mut().enumerate().filter(|(node, _)| *node != actor.node);
@@ -40,7 +40,7 @@ impl World {
             .any(|(_, node)| node.writer(actor.writer).is_some_and(|writer| writer.socket(stream).is_some()))
     }
 
-    /// Frames of one connection arrive in order, unless the run reorders them.
+    /// Schedules a connection's next frame. Frames arrive in order unless the run reorders them.
     fn plan_frame(&mut self, (actor, number): (Actor, StreamNo), socket: u64, position: usize) {
         let stream = &self.streams[number];
         let Some(message) = stream.feed.get(position) else { return };
@@ -59,7 +59,7 @@ impl World {
             let again = Input::Frame { stream: number, socket, position };
             return self.net.after_ms((1.0, 2.0), Event::To(actor, again));
         }
-        // What a zombie reads nobody delivers.
+        // Frames that a zombie reads are never delivered.
         let Assignment { owner, standby, reserve, .. } = self.register.read(actor.writer);
         let is_assigned = owner == actor.node || [standby, reserve].contains(&Some(actor.node));
         let stream = &mut self.streams[number];
@@ -72,7 +72,7 @@ impl World {
             let late = Input::LateFrame { stream: number, socket, position };
             self.net.at(self.net.now_us + late_us, Event::To(actor, late));
         } else {
-            // With two subscriptions a backlog may be in any order; a third one is promised for servers that keep to theirs.
+            // With two subscriptions a backlog may be in any order. The guarantee for three assumes that servers keep order.
             if self.plan.is_triple {
                 for overtaken in stream.overtaken(socket, position) {
                     writer.frame(number, stream.said(overtaken, socket), &mut self.net);
@@ -83,7 +83,7 @@ impl World {
         self.plan_frame((actor, number), socket, position + 1);
     }
 
-    /// A standby dials the owner it knows; refused, it tries again.
+    /// Connects a standby to the owner that it knows, and retries if refused.
     pub(super) fn dial(&mut self, actor: Actor) {
         let Some(seen) = self.nodes[actor.node].members[actor.writer].seen else { return };
         let Some(epoch) = self.nodes[actor.node].writer_of(actor).and_then(|writer| writer.dials()) else { return };

@@ -1,4 +1,4 @@
-//! The seeded bugs that lie between owner and standby: what a writer without the rule would have said or heard.
+//! Seeded bugs in the relay between owner and standby: what a writer without the rule would have sent or received.
 
 use std::collections::HashMap;
 
@@ -10,13 +10,13 @@ use super::Bug;
 
 pub(crate) struct Lies {
     bug: Bug,
-    /// [`Bug::ReleaseBeforeCommit`]: frames that the owner has and has not resolved too early yet.
+    /// [`Bug::ReleaseBeforeCommit`]: frames that the owner has received and will resolve early in its next ack.
     merged: Vec<Resolved>,
-    /// [`Bug::LateStamps`]: what waits for the next commit, to be said with its offset.
+    /// [`Bug::LateStamps`]: messages held until the next commit, to be sent with its offset.
     held_back: Vec<OwnerMessage>,
-    /// [`Bug::PrefixAcks`]: up to where the frames of a subscription count as resolved.
+    /// [`Bug::PrefixAcks`]: the index up to which a subscription's frames count as resolved.
     prefixes: HashMap<SubscriptionId, u64>,
-    /// [`Bug::TrailsAhead`]: what was told before.
+    /// [`Bug::TrailsAhead`]: the records of the previous message.
     trail: Vec<(RecordId, Fingerprint)>,
 }
 
@@ -25,7 +25,7 @@ impl Lies {
         Self { bug, merged: Vec::new(), held_back: Vec::new(), prefixes: HashMap::new(), trail: Vec::new() }
     }
 
-    /// What the owner makes of what its standby says.
+    /// Falsifies a message that the owner receives from its standby.
     pub(crate) fn hear(&mut self, said: StandbyMessage) -> StandbyMessage {
         let (subscription, first_index, frames) = match &said {
             StandbyMessage::Frames { subscription, first_index, frames } => (*subscription, *first_index, frames.len()),
@@ -48,7 +48,7 @@ impl Lies {
         }
     }
 
-    /// What the owner says; `None` while it is held back.
+    /// Falsifies a message that the owner sends. Returns `None` if it is held back.
     pub(crate) fn say(&mut self, said: OwnerMessage) -> Option<OwnerMessage> {
         match said {
             OwnerMessage::Merge { .. } if self.bug == Bug::LateStamps => {
@@ -63,7 +63,7 @@ impl Lies {
         }
     }
 
-    /// A commit is known: what was held back is said with its offset.
+    /// Returns the held-back messages with the offset of a completed commit.
     pub(crate) fn committed(&mut self, next_offset: (i32, i64)) -> Vec<OwnerMessage> {
         let stamped = |said| match said {
             OwnerMessage::Merge { number, message, .. } => {
@@ -74,10 +74,10 @@ impl Lies {
         std::mem::take(&mut self.held_back).into_iter().map(stamped).collect()
     }
 
-    /// What the standby makes of what its owner says.
+    /// Falsifies a message that the standby receives from its owner.
     pub(crate) fn believe(&mut self, said: OwnerMessage) -> OwnerMessage {
         match said {
-            // As if the owner remembered something: the numbers go on.
+            // Pretend that the owner remembers the standby, so that the numbering continues.
             OwnerMessage::Welcome { next } if self.bug == Bug::OldNumbers && next.is_empty() => {
                 OwnerMessage::Welcome { next: vec![(0, 1)] }
             }

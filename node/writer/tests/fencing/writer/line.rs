@@ -1,7 +1,7 @@
-//! The writer's own line of one stream: its connection, what its session has read off it and the writer has not taken yet, and
-//! its end for good.
+//! A writer's own subscription to one stream: its connection, the events read but not yet taken by the writer, and its
+//! permanent end.
 //!
-//! What a session tells keeps its order, whatever waits: `node/src/feed/session.rs` and the feed's arm of `pipeline/actor.rs`.
+//! Events keep their order however long they are queued, as in `node/src/feed/session.rs` and `pipeline/actor.rs`.
 
 use bytes::Bytes;
 use twinfeed_writer::frame::{EndKind, FeedEvent, Frame, FrameKind};
@@ -13,11 +13,11 @@ use crate::fencing::net::{Event, Input, Net, StreamNo};
 
 pub(crate) struct Line {
     socket: Option<u64>,
-    /// Its session has ended for good.
+    /// The session has ended permanently.
     has_given_up: bool,
-    /// The writer has been told so.
+    /// The writer has received that event.
     is_known_ended: bool,
-    /// What the writer says of itself is about the present connection.
+    /// The writer's report describes the current connection.
     is_reported: bool,
     pace: Option<Pace>,
     inbox: Inbox,
@@ -40,7 +40,7 @@ impl Line {
         LineSight { waiting: self.inbox.len() as u64, ..LineSight::default() }
     }
 
-    /// It is connected, and the writer knows that.
+    /// Returns true if the subscription is connected and the writer knows it.
     pub(super) fn is_known(&self) -> bool {
         self.socket.is_some() && self.inbox.holds_frames_only()
     }
@@ -49,12 +49,12 @@ impl Line {
         self.is_known() && self.is_reported
     }
 
-    /// The writer has looked, and reports what it saw.
+    /// Notes that the writer has ticked, which refreshes its report.
     pub(super) fn looked(&mut self) {
         self.is_reported = self.is_known();
     }
 
-    /// What the writer says of itself it says of another role.
+    /// Notes that the writer's report describes a previous role.
     pub(super) fn outdate(&mut self) {
         self.is_reported = false;
     }
@@ -69,7 +69,7 @@ impl Line {
 }
 
 impl Writer {
-    /// The stream is there, and not leaving.
+    /// Returns true if the stream has joined and is not leaving.
     pub(crate) fn has_line(&self, stream: StreamNo) -> bool {
         let since = self.joined.get(&stream);
         since.is_some_and(|since| self.wanted.contains(&(stream, *since)))
@@ -83,7 +83,7 @@ impl Writer {
         self.lines.get(&stream).is_some_and(|line| line.has_given_up)
     }
 
-    /// Whether the session reads the next frame off its socket now.
+    /// Returns true if the session can read the next frame from its socket now.
     pub(crate) fn reads(&self, stream: StreamNo) -> bool {
         self.lines.get(&stream).is_some_and(Line::has_room) || self.bug == Bug::FullInboxDrops
     }
@@ -94,21 +94,21 @@ impl Writer {
         self.fed(stream, FeedEvent::Opened { subscription: socket, connect_ms: 1 }, net);
     }
 
-    /// The connection is lost; another attempt follows.
+    /// Drops the connection and schedules a reconnect.
     pub(crate) fn disconnected(&mut self, stream: StreamNo, net: &mut Net) {
         if self.lose_connection(stream, net) {
             net.after_ms((10.0, 120.0), Event::To(self.actor, Input::Connect { stream }));
         }
     }
 
-    /// The connection is lost and no other is made.
+    /// Drops the connection permanently.
     pub(crate) fn end_line(&mut self, stream: StreamNo, net: &mut Net) {
         if self.lose_connection(stream, net) {
             self.refused_for_good(stream, net);
         }
     }
 
-    /// The last attempts to connect fail.
+    /// Fails the last connect attempts.
     pub(crate) fn refused_for_good(&mut self, stream: StreamNo, net: &mut Net) {
         let Some(line) = self.line(stream) else { return };
         line.has_given_up = true;
@@ -140,7 +140,7 @@ impl Writer {
         self.fed(stream, FeedEvent::Frames { subscription, frames }, net);
     }
 
-    /// The session tells something.
+    /// Delivers a session event to the writer, through the inbox if the writer is paced.
     fn fed(&mut self, stream: StreamNo, event: FeedEvent, net: &mut Net) {
         let Some(line) = self.line(stream) else { return };
         line.is_reported &= matches!(event, FeedEvent::Frames { .. });

@@ -1,6 +1,6 @@
-//! Becoming the writer of a topic: `node/src/pipeline/opening.rs` as steps.
+//! The takeover sequence of `node/src/pipeline/opening.rs`, as steps.
 //!
-//! The init fences, the check comes after it, the tail after the check; each waits for an answer out of the net.
+//! Producer initialisation fences, then the assignment is confirmed, then the tail is read. Each step awaits a response.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,16 +13,16 @@ use crate::fencing::net::{Ends, Event, Input, Net};
 use crate::fencing::plan::Step;
 use crate::fencing::producer::{Outcome, Producer, Stage};
 
-/// `QUICK_INIT_MS` and its growth in `node/src/kafka/producer.rs`; the last object waits.
+/// Timeouts of the first init attempts, as `QUICK_INIT_MS` in `node/src/kafka/producer.rs`. The next attempt has none.
 const PATIENCE_MS: [f64; 3] = [12.0, 48.0, 192.0];
 
 /// How long transactions of other streams may hide the tail; `Reader::settled` in `node/src/kafka/tail.rs`.
 pub(crate) const HIDDEN_MAX_US: u64 = 7_500_000;
 
-/// The same where others wait for it.
+/// The same limit when other streams of the writer are waiting.
 const HIDDEN_FROM_OTHERS_MAX_US: u64 = 250_000;
 
-/// A look at what partitions hold of some streams.
+/// A read of the partitions' tails for some streams.
 pub(super) struct Look {
     number: u64,
     plans: Vec<StreamPlan>,
@@ -31,7 +31,7 @@ pub(super) struct Look {
     found: Vec<(StreamId, Result<InTopic, Failure>)>,
 }
 
-/// A takeover sequence under way.
+/// A takeover sequence in progress.
 pub(super) struct Sequence {
     pub(super) number: u64,
     pub(super) plan: Plan,
@@ -179,12 +179,12 @@ impl Writer {
         opens.into_iter().chain(&self.findings).find(|look| look.number == opening)
     }
 
-    /// How long the tail of a partition may be hidden by what is open in it.
+    /// Returns how long open transactions may hide a partition's tail.
     pub(crate) fn hidden_max_us(&self) -> u64 {
         if self.lines.len() == 1 { HIDDEN_MAX_US } else { HIDDEN_FROM_OTHERS_MAX_US }
     }
 
-    /// Whether the tail ends where the log ends, whoever has a transaction open before that.
+    /// Returns true if the tail extends to the log end, even past other producers' open transactions.
     pub(crate) fn waits_for_others(&self) -> bool {
         self.bug != Bug::TailEndsEarly
     }
@@ -210,7 +210,7 @@ impl Writer {
         self.looked((opening, partition), found, net);
     }
 
-    /// From where the tail has to be read, now that its end is known; `None` where there is nothing to read.
+    /// Returns the offset from which to read a tail that ends at `end`, or `None` if there is nothing to read.
     pub(crate) fn tail_start(&self, opening: u64, partition: PartitionNo, end: usize) -> Option<usize> {
         let plans = self.look_of(opening)?.plans.iter();
         let plans = plans.filter(|plan| self.means.partitions[number(plan.stream)] == partition);
@@ -224,7 +224,7 @@ impl Writer {
             TailFrom::End => end,
             TailFrom::Recent(_) if self.bug != Bug::TailFromLastAck => 0,
             TailFrom::Recent(acked) | TailFrom::Offsets(acked) => {
-                // What is behind the end was said of a topic that was deleted.
+                // An offset beyond the end belongs to a deleted topic.
                 acked.get(&partition).map(|offset| *offset as usize).filter(|offset| *offset <= end).unwrap_or(0)
             }
         }
@@ -245,7 +245,7 @@ impl Writer {
         self.looked((opening, partition), found, net);
     }
 
-    /// A partition has been read for these streams, or cannot be.
+    /// Records that a partition has been read for these streams, or cannot be read.
     fn looked(
         &mut self,
         (opening, partition): (u64, PartitionNo),
@@ -267,7 +267,7 @@ impl Writer {
         }
     }
 
-    /// The producer may write, once all partitions have been looked at.
+    /// Lets the producer write once all partitions have been read.
     fn go_live(&mut self, net: &mut Net) {
         let is_done = |look: &Look| look.ahead.is_empty();
         let Some(sequence) = self.sequence.take_if(|sequence| sequence.look.as_ref().is_some_and(is_done)) else {
@@ -288,7 +288,7 @@ impl Writer {
         net.reach(self.actor, Step::Live);
     }
 
-    /// What was read, as far as a stream's plan asks for it.
+    /// Returns the part of the records read that a stream's plan asks for.
     fn in_topic(
         &self,
         plan: &StreamPlan,
@@ -300,8 +300,8 @@ impl Writer {
         let partition = self.means.partitions[number(plan.stream)] as i32;
         let is_own = |stamped: &Stamped| stamped.stream == plan.stream.0 || self.bug == Bug::MixedStreams;
         let own = read.iter().filter(|(offset, stamped)| *offset >= from && is_own(stamped));
-        // Nothing is written where a topic holds an epoch that is only to begin (`node/src/pipeline/tails.rs`). Who rightly begins it must
-        // never be kept back by that; a later one is that of another owner.
+        // A writer refuses to start an epoch that the topic already holds (`node/src/pipeline/tails.rs`). That check must
+        // never block a legitimate owner. A later epoch belongs to another owner.
         let begins = self.bug == Bug::None && self.core.merge_status(plan.stream).is_none();
         let is_taken = |(_, stamped): &(i64, Stamped)| stamped.record.id.epoch == plan.unwritten_from.0;
         assert!(!begins || !own.clone().any(is_taken), "{:?} has records before it begins", plan.unwritten_from);
@@ -313,7 +313,7 @@ impl Writer {
         let in_topic = InTopic {
             tail: if is_untold { Vec::new() } else { own.map(named).collect() },
             offsets,
-            // When it was read is nobody's business here.
+            // The receive time is irrelevant here.
             last_received_at_ms: ends.written.contains(&number(plan.stream)).then_some(0),
             payload_bytes_max: usize::MAX,
         };
