@@ -1,5 +1,5 @@
-//! What tests need and this repository does not hold, kept in the user's cache for the next run. A directory there is never half
-//! filled: it is renamed into place when it is complete.
+//! Test dependencies that are not in this repository, kept in the user's cache directory between runs. A cached
+//! directory is never partial: it is renamed into place once complete.
 
 use std::{
     fs::{self, File},
@@ -9,10 +9,10 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 
-/// Returns the directory `name` of the cache. At the first call on a machine `fill` puts everything into it.
+/// Returns the cache directory `name`. The first call on a machine populates it with `fill`.
 ///
 /// # Errors
-/// When there is no cache, or nothing to fill it with.
+/// If there is no cache directory, or `fill` fails.
 pub fn filled(name: &str, fill: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
     let cache = root().context("neither XDG_CACHE_HOME nor HOME is set")?;
     let wanted = cache.join(name);
@@ -32,16 +32,16 @@ pub fn filled(name: &str, fill: impl FnOnce(&Path) -> Result<()>) -> Result<Path
     Ok(wanted)
 }
 
-/// Runs what downloads something; its own words say why it did not.
+/// Runs a download command. On failure, the error quotes the command's own message.
 ///
 /// # Errors
-/// When it cannot be run, or fails.
+/// If the command cannot be run or fails.
 pub fn run(command: &mut Command) -> Result<()> {
     let program = command.get_program().to_string_lossy().into_owned();
     let output = command.output().with_context(|| format!("cannot run {program}"))?;
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     let first = said.lines().find(|line| line.to_ascii_uppercase().contains("ERR")).unwrap_or("no message");
-    ensure!(output.status.success(), "{program} could not fetch it: {first}");
+    ensure!(output.status.success(), "download with {program} failed: {first}");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! The jars of the test broker. Called by `broker` only; it never starts one.
+//! Downloads the jars of the test broker. Used only by `broker`.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use crate::{broker::Error, maven};
 pub(crate) const KAFKA_VERSION: &str = "4.3.0";
 const POM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/pom.xml");
 
-/// Returns the directory with Kafka's jars, downloading them at the first call on a machine.
+/// Returns the directory with Kafka's jars, downloading them on the first call on a machine.
 pub(crate) fn directory() -> Result<PathBuf, Error> {
     let copy = ["-f", POM, "dependency:copy-dependencies", "-DincludeScope=runtime"];
     maven::fetched(&format!("kafka-{KAFKA_VERSION}"), &copy)

@@ -1,9 +1,10 @@
-//! Drives real Twinfeed processes against a real Kafka broker and checks the promise from outside.
+//! Runs real Twinfeed processes against a real Kafka broker and checks the delivery guarantee from outside.
 //!
-//! It may start binaries, talk to brokers and read topics. It never imports the node's internals: what it asserts is
-//! what a user could see. Downwards: `run` plays a `story` on a `stage` built from the `harness` and a `broker`; what it
-//! left behind is an `observation`, judged by `invariants` into a `verdict`; `results` keeps verdicts and tells them. `bench` measures
-//! instead of judging, and alone runs the pure crates by themselves: what of a node's time is theirs cannot be seen from outside.
+//! This crate starts binaries, talks to brokers and reads topics. It never imports the node's internals, so it asserts
+//! only what a user could see. From the top: `run` runs a scenario (`story`) on a fixture (`stage`) built from the
+//! `harness` and a `broker`. The run yields an `observation`, which `invariants` turn into a `verdict`; `results` stores
+//! and tabulates verdicts. `bench` measures rather than checks. It is the only module that runs the pure crates
+//! directly, because their share of a node's CPU time cannot be seen from outside.
 
 pub mod bench;
 pub mod broker;

@@ -1,5 +1,5 @@
-//! What one run of a story left behind: the reader's books, the faults and their proofs, the cluster's own events, and
-//! how every process ended. Plain data; the invariants judge it and nothing else.
+//! The data collected in one run of a scenario: the verifier's results, the proven faults, the cluster's events, and how
+//! each process ended. Plain data, and the only input of the invariants.
 
 use std::collections::BTreeMap;
 
@@ -11,57 +11,57 @@ pub struct Fault {
     pub what: String,
     /// Milliseconds since 1970.
     pub at_ms: u64,
-    /// The same of its end, for one that lasts.
+    /// End of a lasting fault, in milliseconds since 1970.
     pub over_at_ms: u64,
 }
 
-/// How long the cluster took from the end of a fault until every stream was redundant under one leader.
+/// Time from the end of a fault until every stream was redundant under one leader.
 #[derive(Debug, Clone)]
 pub struct Recovery {
     pub after: String,
-    /// None: not within the limit; `why` says what was missing.
+    /// `None` if the cluster did not recover within the limit; `why` then gives the reason.
     pub took_ms: Option<u64>,
     pub why: String,
 }
 
-/// A line that was sent nothing, or less than it should, while the other was sent all, and what the cluster said meanwhile.
+/// A subscription that was sent some or none of the messages while the other was sent all, and the status meanwhile.
 #[derive(Debug, Clone)]
 pub struct SilentLine {
     pub what: String,
-    /// How far the two lines are apart without any fault, milliseconds.
+    /// Usual skew between the two subscriptions.
     pub skew_ms: u64,
-    /// In order of time.
+    /// Status polls, in chronological order.
     pub looks: Vec<Look>,
 }
 
-/// What the admin API said of a stream.
+/// One poll of a stream's status through the admin API.
 #[derive(Debug, Clone, Copy)]
 pub struct Look {
-    /// Since the line fell silent, milliseconds; taken before the question, so that an old answer is not held against it.
+    /// Time since the subscription fell silent. Taken before the request, so that a slow response does not count as late.
     pub after_ms: u64,
     pub redundant: bool,
 }
 
-/// Everything an invariant may look at.
+/// The input of the invariants.
 #[derive(Debug, Clone, Default)]
 pub struct Observation {
     pub books: ReaderBooks,
     pub faults: Vec<Fault>,
-    /// Silence of the topic around each fault, milliseconds; 0 when there was none worth listing.
+    /// Silence of the topic around each fault; 0 if it was too short to be listed.
     pub silence_ms: Vec<u64>,
     pub recoveries: Vec<Recovery>,
-    /// Times in which the faults cost messages by their nature, from and to, milliseconds since 1970. What is missing there
-    /// must be told, not avoided.
+    /// Periods in which the faults inevitably lose messages, as start and end in milliseconds since 1970. Loss within
+    /// them is allowed but must be reported.
     pub excused: Vec<(u64, u64)>,
     pub silent_lines: Vec<SilentLine>,
     pub nodes: Vec<NodeLife>,
-    /// Connectors beside the one of every story.
+    /// Number of connectors besides the scenario's main one.
     pub further_connectors: usize,
     /// Buffers of further connectors that the scenario fills on purpose. They raise the cap on memory.
     pub further_buffers_mib: u64,
     pub events: Vec<EventLine>,
-    /// What a story itself found wrong, in words: properties that belong to this story alone.
+    /// Problems found by the scenario's own checks.
     pub findings: Vec<String>,
-    /// Further figures of the story, by name with unit.
+    /// Further figures of the scenario. Each name includes its unit.
     pub figures: BTreeMap<String, f64>,
 }

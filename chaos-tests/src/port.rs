@@ -1,4 +1,4 @@
-//! TCP ports that stay a test's own while the server at them has yet to start, or is down.
+//! TCP ports that stay reserved for a test while its server has not started yet or is down.
 
 use std::{
     io,
@@ -7,11 +7,11 @@ use std::{
 
 use tokio::net::TcpSocket;
 
-/// A port, on every address of this machine, that the kernel gives to nobody else until this is dropped.
+/// A port, on every address of this machine, that the kernel does not hand out until this is dropped.
 ///
-/// A port that was merely free a moment ago is soon that of another test, or the source of somebody's connection. Here a socket is bound
-/// to it and never listens: Linux then picks it neither for port 0 nor for a connection, refuses who connects, and lets a server listen
-/// there that sets `SO_REUSEADDR` (socket(7)), as those of Rust, Java, Go and Twisted do.
+/// A port that was merely free a moment ago may soon be taken by another test or as a source port. So a socket is bound
+/// to it and never listens. Linux then picks it neither for port 0 nor as a source port, and refuses connections to it.
+/// A server can still listen there if it sets `SO_REUSEADDR` (socket(7)), as those of Rust, Java, Go and Twisted do.
 #[derive(Debug)]
 pub struct Port {
     number: u16,
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn its_server_comes_and_goes_and_nobody_answers_in_between() {
+    fn a_server_can_restart_on_the_port_and_connections_are_refused_in_between() {
         let port = Port::reserve().unwrap();
         for _ in 0..2 {
             assert_eq!(TcpStream::connect(port.on_loopback()).unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
@@ -60,12 +60,12 @@ mod tests {
     }
 
     #[test]
-    fn nobody_who_asks_for_any_port_gets_one_that_is_reserved() {
-        // Linux picks among some 7,000: were these free, it would hit them seventy times.
+    fn binding_port_zero_never_gets_a_reserved_port() {
+        // Linux picks among about 7,000 ports, so it would hit these 70 times if they were free.
         let reserved = Port::reserve_many(100).unwrap();
         for _ in 0..5_000 {
             let given = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap();
-            assert!(reserved.iter().all(|port| port.on_loopback() != given), "{given} was given away");
+            assert!(reserved.iter().all(|port| port.on_loopback() != given), "{given} was handed out");
         }
     }
 }

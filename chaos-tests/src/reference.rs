@@ -1,16 +1,16 @@
-//! Writes a command tree down as Markdown: what it does, its arguments, its examples, command by command. `wsctl` and
-//! `twinfeed` hold their pages in docs/ against it in their own tests. It knows clap and nothing of the commands.
+//! Renders a clap command tree as Markdown: description, arguments and examples of each command. The tests of `wsctl`
+//! and `twinfeed` compare their pages in docs/ with it. It depends on clap only, not on the commands.
 
 use std::{ffi::OsStr, fmt::Write as _, path::Path};
 
 use clap::{Arg, ArgAction, Command};
 
-/// What stands above the examples in a command's help.
+/// The heading above the examples in a command's help.
 const EXAMPLES: &str = "Examples:";
 
-/// The page of a command tree. `preface` stands between title and commands: what is true of all of them.
+/// Renders the page of a command tree. `preface` applies to all commands and follows the title.
 pub fn page(mut tree: Command, preface: &str) -> String {
-    // Usage lines with the full names of the commands come only with this.
+    // Needed for usage lines with the full command names.
     tree.build();
     let name = tree.get_name().to_owned();
     let mut text = format!("# `{name}`\n\n<!-- Written by `just docs` from the command tree. Do not edit. -->\n\n");
@@ -26,7 +26,7 @@ pub fn page(mut tree: Command, preface: &str) -> String {
     text
 }
 
-/// Arguments without help, and commands that a user types without an example.
+/// Lists the arguments without help, and the leaf commands without an example.
 pub fn undocumented(mut tree: Command) -> Vec<String> {
     tree.build();
     let mut found = Vec::new();
@@ -45,10 +45,10 @@ fn gather_undocumented(path: &str, command: &Command, found: &mut Vec<String>) {
     }
 }
 
-/// Holds a page against its file, or writes it with `TWINFEED_WRITE_DOCS=1`, as `just docs` does.
+/// Compares a page with its file. With `TWINFEED_WRITE_DOCS=1`, as set by `just docs`, writes the file instead.
 ///
 /// # Errors
-/// The first line that differs.
+/// If they differ; the error shows the first differing line.
 pub fn hold_against(path: &Path, page: &str) -> Result<(), String> {
     if std::env::var_os("TWINFEED_WRITE_DOCS").is_some() {
         return std::fs::write(path, page).map_err(|error| format!("{}: {error}", path.display()));
@@ -93,7 +93,7 @@ fn section(text: &mut String, above: &str, command: &mut Command) {
     }
 }
 
-/// A `help` that nobody wrote.
+/// Returns whether this is the `help` subcommand that clap generates.
 fn is_added_by_clap(command: &Command) -> bool {
     command.get_name() == "help" && command.get_about().is_some_and(|about| about.to_string().starts_with("Print this"))
 }
@@ -106,7 +106,7 @@ fn sentence(command: &Command) -> String {
     command.get_about().map(ToString::to_string).unwrap_or_default().trim_end_matches('.').to_owned()
 }
 
-/// The lines under `Examples:`; a line without indentation ends them.
+/// Returns the lines under `Examples:`, up to the first one without indentation.
 fn examples(command: &Command) -> Vec<String> {
     let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let lines = help.lines().skip_while(|line| line.trim() != EXAMPLES).skip(1);
@@ -120,7 +120,7 @@ fn table(text: &mut String, arguments: &[&Arg]) {
     }
 }
 
-/// How it is written: `` `-o`, `--output OUTPUT` `` or `` `NAME` ``.
+/// Formats an argument's syntax: `` `-o`, `--output OUTPUT` `` or `` `NAME` ``.
 fn form(arg: &Arg) -> String {
     let takes_value = matches!(arg.get_action(), ArgAction::Set | ArgAction::Append);
     let names: Vec<&str> = arg.get_value_names().unwrap_or_default().iter().map(|name| name.as_str()).collect();
@@ -215,14 +215,14 @@ mod tests {
     }
 
     #[test]
-    fn what_lacks_help_or_example_is_named() {
+    fn missing_help_and_examples_are_reported() {
         let mute = Command::new("pour").arg(Arg::new("cup").value_name("CUP"));
         assert_eq!(undocumented(tree()), Vec::<String>::new());
         assert_eq!(undocumented(tree().subcommand(mute)), ["tea pour: `CUP`", "tea pour: no example"]);
     }
 
     #[test]
-    fn a_page_that_drifted_is_named_with_its_line() {
+    fn a_page_that_drifted_is_reported_with_its_line() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("tea.md");
         std::fs::write(&file, "one\ntwo\n").unwrap();

@@ -1,4 +1,4 @@
-//! Runs stories: sets the stage, repeats the fault, waits for recovery, closes the books and has them judged.
+//! Runs scenarios: sets up the fixture, repeats the fault, waits for recovery, verifies the topic and checks the invariants.
 
 use std::time::Instant;
 
@@ -13,32 +13,32 @@ use crate::{
     verdict::{RunResult, Verdict},
 };
 
-/// How to run a story.
+/// Settings for running a scenario.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Faults in all.
+    /// Total number of faults.
     pub runs: usize,
-    /// Of the first stage; each further stage takes the next.
+    /// Seed of the first fixture; each further one uses the next seed.
     pub seed: u64,
-    /// Messages a second of the numbered feed, where the story leaves it open.
+    /// Messages per second of the numbered feed, unless the scenario sets a rate.
     pub rate: u64,
-    /// Connectors, each at `rate`; None leaves both to the story.
+    /// Number of connectors, each at `rate`; `None` leaves both to the scenario.
     pub streams: Option<usize>,
-    /// Topics that these write to; None leaves it to the story.
+    /// Number of topics that these write to; `None` leaves it to the scenario.
     pub topics: Option<usize>,
     pub scale: Scale,
-    /// Judge silences too: only on a quiet machine and a release build.
+    /// Also check silences. Only meaningful with a release build on an idle machine.
     pub strict: bool,
-    /// One of the seeded bugs, for the suite's check of itself.
+    /// A seeded bug to enable, for the suite's self-test.
     pub bug: Option<String>,
-    /// With TLS on all listeners, which ask who calls.
+    /// Enable TLS and authentication on all listeners.
     pub protected: bool,
-    /// Start the nodes with the binary of an older release; feed and verifier stay those of this build.
+    /// Start the nodes with the binary of an older release. The feed and the verifier still come from this build.
     pub old_node: bool,
 }
 
 impl Default for Settings {
-    /// One fault of a good node, as the test suite plays it.
+    /// One fault and no seeded bug, as in the test suite.
     fn default() -> Self {
         Self {
             runs: 1,
@@ -55,7 +55,7 @@ impl Default for Settings {
     }
 }
 
-/// Runs a story stage by stage and hands each result to `report`; the worst verdict.
+/// Runs a scenario on as many fixtures as needed and passes each result to `report`. Returns the worst verdict.
 pub fn run(story: &dyn Story, settings: &Settings, mut report: impl FnMut(&RunResult)) -> Verdict {
     let per_stage = story.facts().faults_per_stage.max(1);
     let mut worst = Verdict::Pass;
@@ -116,10 +116,10 @@ fn stage(story: &dyn Story, settings: &Settings, seed: u64, faults: usize) -> Ru
     result
 }
 
-/// Runs one stage. Once the cluster is up, the topic is verified whatever else goes wrong.
+/// Runs one fixture. Once the cluster is up, the topic is verified whatever else goes wrong.
 ///
 /// # Errors
-/// Only if the stage could not be set up.
+/// Only if the fixture could not be set up.
 fn play(story: &dyn Story, settings: &Settings, seed: u64, faults: usize) -> Result<RunResult> {
     let options = options(story, settings, seed)?;
     let mut stage = Stage::set(&options)?;
@@ -160,7 +160,7 @@ fn options(story: &dyn Story, settings: &Settings, seed: u64) -> Result<StageOpt
     options.bug.clone_from(&settings.bug);
     options.protected |= settings.protected;
     if options.faulty_node {
-        // One from an earlier state of the source would be judged in its place.
+        // Otherwise a binary built from older sources would be tested.
         harness::build_faulty_node()?;
     }
     Ok(options)
@@ -175,7 +175,7 @@ fn inject(story: &dyn Story, stage: &mut Stage, options: &StageOptions, faults: 
         story.fault(stage, &mut random).map_err(|error| stage.explain(error))?;
         ensure!(stage.faults() > before, "fault {n} did not happen");
         if !stage.converge() {
-            // What follows would be judged from a state that the story does not know.
+            // Further faults would start from a state that the scenario does not expect.
             break;
         }
     }

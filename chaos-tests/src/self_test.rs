@@ -1,5 +1,5 @@
-//! The suite's check of itself: every seeded bug makes some story red. A story that would also pass on a broken node proves
-//! nothing by passing on a good one. The nodes are `twinfeed-faulty`, each with the bug; `node/src/faults.rs` explains them.
+//! The suite's self-test: every seeded bug must make some scenario fail. A scenario that also passes on a broken node proves
+//! nothing. The nodes run `twinfeed-faulty` with the bug enabled; `node/src/faults.rs` explains the bugs.
 
 use std::{fmt, time::Instant};
 
@@ -12,12 +12,12 @@ use crate::{
     verdict::Verdict,
 };
 
-/// A seeded bug, and how it must be noticed.
+/// A seeded bug, and how it must be detected.
 struct Seeded {
     bug: &'static str,
-    /// The scenarios with their numbers of faults, the likeliest first.
+    /// The scenarios with their numbers of faults, most likely to detect it first.
     scenarios: &'static [(&'static str, usize)],
-    /// The reason of the failure must contain this. A scenario that fails for another reason has not noticed the bug.
+    /// Text that the failure reason must contain. A scenario that fails for another reason has not detected the bug.
     symptom: &'static str,
 }
 
@@ -37,16 +37,16 @@ const SEEDED: &[Seeded] = &[
     seeded("self-promotion", &[("isolate-owner-from-standby", 2), ("kill-owner", 5)], "I4 SingleWriter"),
 ];
 
-/// A bug shows when its moment comes, which no seed can promise: so many seeds of its stories before it is unnoticed.
+/// Seeds to try before a bug counts as undetected. Detection depends on timing, which no seed guarantees.
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=5;
 
-/// How a bug was noticed, or that it was not. Displayed as lines for people.
+/// Whether and how a bug was detected. `Display` gives human-readable lines.
 #[derive(Debug, Clone)]
 pub struct Outcome {
     bug: &'static str,
-    /// The story that failed.
+    /// The scenario that failed.
     noticed_by: Option<&'static str>,
-    /// One line a stage that was played: its verdict and first reason.
+    /// One line per fixture that was run: its verdict and first reason.
     played: Vec<String>,
     took_s: u64,
 }
@@ -60,16 +60,16 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// Names of the seeded bugs, in the order in which they are tried.
+/// Returns the names of the seeded bugs, in the order in which they are tried.
 pub fn bugs() -> impl Iterator<Item = &'static str> {
     SEEDED.iter().map(|seeded| seeded.bug)
 }
 
-/// Plays the stories of each bug that `wanted` picks until one fails with its symptom, and hands each outcome to `report`; whether all
-/// were noticed. `rate` is in messages a second.
+/// For each bug that `wanted` selects, runs its scenarios until one fails with the symptom, and passes the outcome to
+/// `report`. Returns whether all were detected. `rate` is in messages per second.
 ///
 /// # Errors
-/// When the faulty node cannot be built.
+/// If the faulty node cannot be built.
 pub fn run(rate: u64, wanted: impl Fn(&str) -> bool, mut report: impl FnMut(&Outcome)) -> Result<bool> {
     harness::build_faulty_node()?;
     let mut all_noticed = true;
@@ -89,7 +89,7 @@ fn try_bug(&Seeded { bug, scenarios: stories, symptom }: &Seeded, rate: u64) -> 
         let mut has_symptom = false;
         let verdict = run::run(scenarios::find(name)?, &settings, |result| {
             has_symptom |= result.reasons.iter().any(|reason| reason.contains(symptom));
-            // The first line says it; an invalid run's reason goes on for pages.
+            // Only the first line: an invalid run's reason can be pages long.
             let reason = result.reasons.first().and_then(|reason| reason.lines().next()).unwrap_or_default();
             outcome.played.push(format!("{} {name} seed={} {reason}", result.verdict, result.seed));
         });
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_bug_has_stories_and_every_story_exists() {
+    fn every_bug_has_scenarios_and_they_all_exist() {
         for Seeded { bug, scenarios: stories, .. } in SEEDED {
             assert!(!stories.is_empty(), "{bug}");
             assert!(stories.iter().all(|(story, _)| scenarios::find(story).is_ok()), "{bug}: {stories:?}");

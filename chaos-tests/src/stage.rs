@@ -1,4 +1,4 @@
-//! What every story begins and ends with: broker, nodes, feed, a redundant connector, a verifier; and the books.
+//! The fixture of every scenario: broker, nodes, feed, a redundant connector and a verifier, plus the collected observations.
 
 use std::{
     collections::BTreeSet,
@@ -21,67 +21,67 @@ use crate::{
     story::Scale,
 };
 
-/// The connector of every story.
+/// Name of the main connector of every scenario.
 pub const CONNECTOR: &str = "prices";
-/// Fewer messages a second than this before a fault prove nothing, or than half of what a slower feed sends.
+/// Minimum messages per second for a fault to be meaningful. For a slower feed, half of its rate is required.
 const TRAFFIC_MIN: f64 = 100.0;
-/// Runs of missing messages that are printed of a broken stage.
+/// Maximum number of missing message ranges printed after a failure.
 const MISSING_SHOWN_MAX: usize = 10;
-/// A silence that begins later after the end of a fault is not its.
+/// A silence that begins later than this after the end of a fault is not attributed to it.
 const SILENCE_BEGINS_MS_MAX: u64 = 5_000;
 /// `twinfeed verify` lists this many silences, the longest first, and none below this length.
 const SILENCES_LISTED_MAX: usize = 100;
 const SILENCE_LISTED_MS_MIN: u64 = 25;
 const FINISHED_MAX: Duration = Duration::from_secs(60);
 const VERDICT_MAX: Duration = Duration::from_secs(120);
-/// How long the verifier waits for what is missing.
+/// Timeout of the verifier for missing messages.
 pub const PATIENCE: Duration = Duration::from_secs(15);
-/// The same where a broker is killed: on a busy machine an owner was seen to write again only 23 s later.
+/// The same timeout where a broker may be killed: on a busy machine an owner can take 23 s to write again.
 const PATIENCE_WITH_BROKER: Duration = Duration::from_secs(45);
-/// How long a thousand connectors may take.
+/// Timeout for up to a thousand connectors to become redundant.
 const ALL_REDUNDANT_MAX: Duration = Duration::from_secs(120);
-/// Paths of a feed that are silenced before anybody comes.
+/// Feed paths that are silenced before the first subscriber connects.
 pub const QUIET: [&str; 2] = ["c", "d"];
 const NEWS_WITHIN: Duration = Duration::from_secs(30);
 
-/// What stands on the stage.
+/// Settings of a fixture.
 #[derive(Debug, Clone)]
 pub struct StageOptions {
     pub feed: FeedOptions,
     pub nodes: usize,
-    /// What the nodes write to.
+    /// The Kafka that the nodes write to.
     pub kafka: KafkaOptions,
-    /// A namespace for each node, so that it can be cut off; needs root.
+    /// Gives each node a network namespace, so that it can be partitioned. Needs root.
     pub network: bool,
-    /// So many further connectors, `shared-1` and on, that subscribe the same feed.
+    /// Number of further connectors, named `shared-1` and so on, that subscribe to the same feed.
     pub sharing: usize,
-    /// The story knows nothing of them: each fault waits until they are redundant, too.
+    /// The further connectors were added by `--streams`, not by the scenario. Each fault also waits until they are redundant.
     pub unbidden: bool,
-    /// These are created once the first connector is redundant, so each starts somewhere in the middle of the feed.
+    /// Creates the further connectors once the first is redundant, so that each starts in the middle of the feed.
     pub on_running_feed: bool,
-    /// These are stopped: the cluster knows them, and nothing runs.
+    /// Creates the further connectors stopped.
     pub declared: bool,
-    /// They share so many topics; None gives each its own. `Stage::topic_of` names them.
+    /// Number of topics that the further connectors share; `None` gives each its own. See `Stage::topic_of`.
     pub topics: Option<usize>,
-    /// They subscribe paths of the feed that send nothing.
+    /// The further connectors subscribe to silent paths of the feed.
     pub quiet: bool,
-    /// As the run wants it.
+    /// Set from the run's settings.
     pub scale: Scale,
     /// Further configuration of the connector. FEED stands for the feed's address, TOPIC for the name of the connector's topic.
     pub connector: Vec<(&'static str, String)>,
-    /// Topics besides its own that hold its records, and are judged with it: what stands behind that name.
+    /// Suffixes, appended to the main topic's name, of other topics that hold the stream's records and are verified with it.
     pub further_topics: Vec<String>,
-    /// What its transforms fail with goes to a topic beside its own, and is judged with the rest.
+    /// Sends messages on which the transforms fail to a dead letter topic, which is verified with the others.
     pub dead_letters: bool,
     /// Environment of every node.
     pub environment: Vec<(String, String)>,
-    /// The node with failpoints and seeded bugs.
+    /// Runs the node binary with failpoints and seeded bugs.
     pub faulty_node: bool,
     /// The nodes start with the binary of an older release.
     pub old_node: bool,
-    /// A seeded bug of every node.
+    /// A seeded bug to enable on every node.
     pub bug: Option<String>,
-    /// All listeners speak TLS and ask who calls.
+    /// Enables TLS and authentication on all listeners.
     pub protected: bool,
 }
 
@@ -112,7 +112,7 @@ impl Default for StageOptions {
 }
 
 impl StageOptions {
-    /// Connectors that run.
+    /// Returns the number of running connectors.
     pub fn running(&self) -> usize {
         if self.declared { 1 } else { 1 + self.sharing }
     }
@@ -125,7 +125,7 @@ impl StageOptions {
         }
     }
 
-    /// Names and configurations of the further connectors, based on those of the first.
+    /// Returns the names and configurations of the further connectors, based on those of the first.
     fn sharers(
         &self,
         topic: &str,
@@ -133,7 +133,7 @@ impl StageOptions {
         feed: &Feed,
     ) -> Vec<(String, Vec<(&'static str, String)>)> {
         let one = |n| {
-            // The later of two values of a key counts.
+            // The last value of a key wins.
             let mut config = config.to_vec();
             config.push(("kafka.topic", topic_of(topic, self.topics, n)));
             if self.quiet {
@@ -145,7 +145,7 @@ impl StageOptions {
         (1..=self.sharing).map(one).collect()
     }
 
-    /// The topics that hold all of the stream, separated by commas; what makes dead letters of some is added to its configuration.
+    /// Returns the comma-separated topics that hold the stream's records. Adds the dead letter keys to `config` if needed.
     fn judged(&self, topic: &str, config: &mut Vec<(&'static str, String)>) -> String {
         let mut judged = vec![topic.to_owned()];
         judged.extend(self.further_topics.iter().map(|further| format!("{topic}{further}")));
@@ -159,7 +159,7 @@ impl StageOptions {
     }
 }
 
-/// A running cluster under traffic, and the notes of what was done to it.
+/// A fixture: a running cluster under traffic, and the record of the faults injected into it.
 #[derive(Debug)]
 pub struct Stage {
     pub cluster: Cluster,
@@ -167,23 +167,23 @@ pub struct Stage {
     pub topic: String,
     pub kafka: Kafka,
     pub scale: Scale,
-    /// Of the feed and of everything random.
+    /// Seed of the feed and of all random choices.
     pub seed: u64,
-    /// Of the further connectors, as `StageOptions::topics`.
+    /// See `StageOptions::topics`.
     topics: Option<usize>,
     unbidden: bool,
     network: Option<Rc<Network>>,
-    /// Notes of the story: what it found wrong, and further figures.
+    /// The scenario's observations, including its own findings and figures.
     pub seen: Observation,
     verifier: Verifier,
     last_fault: String,
     traffic_min: f64,
-    /// A bug is seeded: what breaks is expected, and its trail of no use.
+    /// A bug is seeded, so failures are expected and their logs are not kept.
     broken_on_purpose: bool,
 }
 
 impl Stage {
-    /// Everything up and redundant, traffic flowing.
+    /// Starts everything and waits until all streams are redundant.
     pub fn set(options: &StageOptions) -> Result<Self> {
         static TOPICS: AtomicU64 = AtomicU64::new(0);
         let topic = format!("t{}-{}", TOPICS.fetch_add(1, Ordering::Relaxed), std::process::id());
@@ -245,35 +245,35 @@ impl Stage {
         })
     }
 
-    /// A feed beside that of every story, on loopback.
+    /// Starts an additional feed on loopback.
     pub fn further_feed(&self, options: &FeedOptions) -> Result<Feed> {
         Feed::start(self.cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), options)
     }
 
-    /// The topic of the connector `sharer(n)`.
+    /// Returns the topic of the connector `sharer(n)`.
     pub fn topic_of(&self, n: usize) -> String {
         topic_of(&self.topic, self.topics, n)
     }
 
-    /// Those of all connectors.
+    /// Returns the topics of all connectors.
     pub fn topics(&self) -> BTreeSet<String> {
         (1..=self.seen.further_connectors).map(|n| self.topic_of(n)).chain([self.topic.clone()]).collect()
     }
 
-    /// A reader of all connectors, none of which may be quiet.
+    /// Starts a consumer of all connectors' topics. None of the connectors may be silent.
     pub fn audience(&self) -> Result<Audience> {
         Audience::seat(self.kafka.direct(), &self.topics(), 1 + self.seen.further_connectors)
     }
 
-    /// The nodes' own network, where `StageOptions::network` asked for one.
+    /// Returns the nodes' private network.
     ///
     /// # Errors
-    /// When it did not.
+    /// If `StageOptions::network` was not set.
     pub fn network(&self) -> Result<Rc<Network>> {
-        self.network.clone().context("this stage has no network of its own: set StageOptions::network")
+        self.network.clone().context("this fixture has no private network: set StageOptions::network")
     }
 
-    /// Traffic flows, so that a fault means something.
+    /// Waits until enough traffic flows for a fault to be meaningful.
     pub fn wait_traffic(&self) -> Result<()> {
         wait_for("traffic before the fault", Duration::from_secs(30), || {
             let connector = self.cluster.admin.connector(CONNECTOR).ok()?;
@@ -282,49 +282,49 @@ impl Stage {
         .map_err(|error| self.explain(error))
     }
 
-    /// How far the stream has come, as the leader knows it: grows with every commit and every new owner.
+    /// Returns the stream's progress as the leader sees it. It increases with every commit and every new owner.
     fn progress(&self) -> Option<(u64, u64)> {
         let status = self.cluster.admin.connector(CONNECTOR).ok()?.status?;
         Some((status.epoch, status.records_committed))
     }
 
-    /// Waits until the stream goes on. What the first news tell may have been done before a fault that has just ended, so
-    /// it takes two.
+    /// Waits until the stream makes progress. It takes two increases, because the first may reflect work done before a
+    /// fault that has just ended.
     pub fn wait_going_on(&self) -> Result<()> {
         for _ in 0..2 {
-            let before = wait_for("news of the stream", NEWS_WITHIN, || self.progress());
+            let before = wait_for("the status of the stream", NEWS_WITHIN, || self.progress());
             let before = before.map_err(|error| self.explain(error))?;
-            wait_for("the stream to go on", NEWS_WITHIN, || (self.progress()? > before).then_some(()))
+            wait_for("the stream to make progress", NEWS_WITHIN, || (self.progress()? > before).then_some(()))
                 .map_err(|error| self.explain(error))?;
         }
         Ok(())
     }
 
-    /// Notes that a fault begins now.
+    /// Records that a fault begins now.
     pub fn fault(&mut self, what: &str) {
         self.last_fault = what.to_owned();
         let at_ms = wall_ms();
         self.seen.faults.push(Fault { what: what.to_owned(), at_ms, over_at_ms: at_ms });
     }
 
-    /// Notes that the last fault has lasted until now.
+    /// Records that the latest fault has lasted until now.
     pub fn fault_over(&mut self) {
         if let Some(fault) = self.seen.faults.last_mut() {
             fault.over_at_ms = wall_ms();
         }
     }
 
-    /// Faults noted so far.
+    /// Returns the number of faults recorded so far.
     pub fn faults(&self) -> usize {
         self.seen.faults.len()
     }
 
-    /// Notes a property of this story alone that does not hold.
+    /// Records a failed check of the scenario itself.
     pub fn found(&mut self, what: String) {
         self.seen.findings.push(what);
     }
 
-    /// Asks whether the stream is redundant, and notes the answer with the line that fell silent at `since`.
+    /// Polls whether the stream is redundant, and records the result for the subscription that fell silent at `since`.
     pub fn look(&self, line: &mut SilentLine, since: Instant) {
         let after_ms = since.elapsed().as_millis() as u64;
         if let Ok(connector) = self.cluster.admin.connector(CONNECTOR) {
@@ -332,7 +332,7 @@ impl Stage {
         }
     }
 
-    /// Owner, standby and epoch of the redundant stream.
+    /// Waits until the stream is redundant, and returns its owner, standby and epoch.
     pub fn roles(&self) -> Result<Roles> {
         if self.unbidden {
             self.cluster.wait_all_redundant(1 + self.seen.further_connectors, ALL_REDUNDANT_MAX)?;
@@ -357,7 +357,7 @@ impl Stage {
         .map_err(|error| self.explain(error))
     }
 
-    /// Waits until the living elected a leader that knows of the dead.
+    /// Waits until the surviving nodes have a leader that reports this node as down.
     pub fn wait_down(&self, name: &str) -> Result<()> {
         wait_for("the others to notice", Duration::from_secs(30), || {
             let status = self.cluster.admin.status().ok()?;
@@ -367,13 +367,14 @@ impl Stage {
         .map_err(|error| self.explain(error))
     }
 
-    /// Moves the stream to this node, make before break.
+    /// Moves the stream to this node, make-before-break.
     pub fn move_to(&self, node: &str) -> Result<()> {
         self.cluster.admin.failover(CONNECTOR, node).map_err(|error| self.explain(error))?;
         self.cluster.wait_redundant(CONNECTOR).map(drop)
     }
 
-    /// Waits until one leader knows all running nodes and the stream is redundant, and notes how long that took.
+    /// Waits until all running nodes are up under one leader and the stream is redundant. Records the time, and returns
+    /// whether that happened within the limit.
     pub fn converge(&mut self) -> bool {
         let since = Instant::now();
         let limit = Duration::from_millis(CONVERGENCE_MS_MAX);
@@ -389,12 +390,12 @@ impl Stage {
         took_ms.is_some()
     }
 
-    /// Adds what the cluster says of itself to an error.
+    /// Adds the cluster's status, events and logs to an error.
     pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
         self.cluster.explain(error)
     }
 
-    /// Ends the feed. All connectors have read it, so each must have written what that of the verifier has, in the same order.
+    /// Ends the feed, and checks that every connector has written the same records, in the same order, as the verified one.
     pub fn compare_streams(&mut self) -> Result<()> {
         self.feed.finish()?;
         self.feed.wait_finished(FINISHED_MAX)?;
@@ -405,7 +406,8 @@ impl Stage {
         let streams =
             || contents.iter().flat_map(|(topic, streams)| streams.iter().map(move |(id, has)| (topic, id, has)));
         for (topic, id, content) in streams().filter(|(.., content)| Some(**content) != verified) {
-            let (has, what) = (content.records, if content.records == sent { "others than" } else { "not just" });
+            let (has, what) =
+                (content.records, if content.records == sent { "which differ from" } else { "instead of" });
             let id = id.map(StreamId::argument).unwrap_or_default();
             self.found(format!("stream {id} wrote {has} records to {topic}, {what} the {sent} messages in order"));
         }
@@ -415,14 +417,14 @@ impl Stage {
         Ok(())
     }
 
-    /// Ends the feed, waits for the last record, and closes the books.
+    /// Ends the feed, waits for the last record, and returns the complete observation.
     pub fn close(self) -> Result<Observation> {
         self.feed.finish()?;
-        // Broker and network live to the end of this function: the verifier reads, the nodes tell.
+        // Broker and network must live to the end of this function: the verifier and the event query need them.
         let Self { mut cluster, feed, verifier, mut seen, kafka: _kafka, network: _network, broken_on_purpose, .. } =
             self;
         let books = verifier.verdict(VERDICT_MAX).map_err(|error| cluster.explain(error))?;
-        // What a story has read of other topics counts as well.
+        // Include the scenario's results from other topics.
         seen.books = books.and(seen.books);
         drop(feed);
         seen.events = cluster.admin.events().unwrap_or_default();
@@ -440,7 +442,7 @@ impl Stage {
     }
 }
 
-/// Of so many further connectors, which were created between these moments and are redundant now.
+/// Returns the initial observation. The further connectors were created between the two instants and are redundant now.
 fn first_notes(further_connectors: usize, [creating, created]: [Instant; 2], memory_before_mb: f64) -> Observation {
     let mut seen = Observation { further_connectors, ..Observation::default() };
     if further_connectors > 0 {
@@ -456,12 +458,12 @@ fn topic_of(first: &str, topics: Option<usize>, n: usize) -> String {
     format!("{first}-{}", topics.map_or(n, |topics| (n - 1) % topics + 1))
 }
 
-/// Name of a further connector, from 1.
+/// Returns the name of a further connector, numbered from 1.
 pub fn sharer(n: usize) -> String {
     format!("shared-{n}")
 }
 
-/// Who does what for the stream.
+/// The stream's role assignment.
 #[derive(Debug, Clone)]
 pub struct Roles {
     pub owner: String,
@@ -469,8 +471,8 @@ pub struct Roles {
     pub epoch: u64,
 }
 
-/// The longest silence of each fault. A silence belongs to the last fault before its end. A fault without a listed silence counts as the
-/// longest that the verifier could have left out of its list.
+/// Returns the longest silence of each fault. A silence belongs to the last fault before its end. A fault without a listed
+/// silence gets the longest one that the verifier could have omitted from its list.
 fn silences(books: &ReaderBooks, faults: &[Fault]) -> Vec<u64> {
     let unlisted_ms = books.silences.get(SILENCES_LISTED_MAX - 1).map_or(SILENCE_LISTED_MS_MIN, |shortest| shortest.ms);
     let around = |n: usize| {

@@ -1,5 +1,5 @@
-//! A story: one kind of fault, told in its file, with what it needs and what it must uphold. The frame around it (a stage,
-//! the repetition, the books, the judgement) is `run`'s.
+//! A scenario: one kind of fault, with its requirements and invariants. `run` provides the rest: the fixture, the
+//! repetition, the verification and the verdict.
 
 use anyhow::{Result, anyhow};
 use rand::rngs::StdRng;
@@ -10,13 +10,13 @@ use crate::{
     tier::{Missing, shared},
 };
 
-/// How long a story takes its time.
+/// Duration and size of a scenario.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Scale {
-    /// As long as shows it: the test suite plays every story.
+    /// Just enough to show the behaviour; used by the test suite.
     #[default]
     Quick,
-    /// As long and as many as the fault matrix asks for.
+    /// The durations and counts of the fault matrix.
     Full,
 }
 
@@ -29,25 +29,25 @@ impl Scale {
     }
 }
 
-/// What is known of a story before it runs.
+/// Static description of a scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct Facts {
-    /// Its name on the command line; says what happens.
+    /// Name on the command line.
     pub name: &'static str,
     /// Rows of the fault matrix that it covers; empty for measurements.
     pub rows: &'static [u8],
-    /// One line for lists and tables.
+    /// One-line description for lists and tables.
     pub tells: &'static str,
     pub invariants: &'static [Invariant],
-    /// Longest silence around one fault in a release build on an idle machine, milliseconds.
+    /// Maximum silence around one fault, for a release build on an idle machine.
     pub silence_ms_max: Option<u64>,
-    /// Faults of one stage; a longer run sets the stage anew, with the next seed.
+    /// Maximum number of faults per fixture. A longer run sets up a new fixture with the next seed.
     pub faults_per_stage: usize,
-    /// Own network namespaces, mounts or clocks.
+    /// Uses network namespaces, mounts or clocks.
     pub needs_root: bool,
-    /// Two cores carry no other story beside it: three brokers, dozens of connectors, or packets that may be late for its reason alone.
+    /// Must run alone on two cores: it has three brokers or dozens of connectors, or its packets must not be delayed by other load.
     pub needs_all: bool,
-    /// The node with failpoints and seeded bugs instead of the real one.
+    /// Runs the node binary with failpoints and seeded bugs instead of the real one.
     pub needs_faulty_node: bool,
     /// The nodes start with the binary of an older release.
     pub needs_old_node: bool,
@@ -56,7 +56,7 @@ pub struct Facts {
 }
 
 impl Facts {
-    /// A story that upholds everything, ten faults a stage.
+    /// Describes a scenario with all single-fault invariants and ten faults per fixture.
     pub const fn new(name: &'static str, rows: &'static [u8], tells: &'static str) -> Self {
         Self {
             name,
@@ -73,12 +73,12 @@ impl Facts {
         }
     }
 
-    /// Whether other scenarios beside it would change its verdict or its figures. `strict` says whether silences are judged.
+    /// Returns whether concurrent scenarios would change its verdict or figures. `strict` means that silences are checked.
     pub fn is_exclusive(&self, strict: bool) -> bool {
         self.needs_all || self.rows.is_empty() || strict && self.silence_ms_max.is_some()
     }
 
-    /// What the scenario needs and this machine lacks.
+    /// Returns a requirement of the scenario that this machine does not meet.
     pub fn missing(&self) -> Option<Missing> {
         let captures = self.needs_captures.then(|| Missing::data(&shared("feeds"))).flatten();
         captures.or_else(|| self.needs_root.then(Missing::root).flatten())
@@ -99,26 +99,26 @@ pub fn proof(holds: bool, otherwise: &str) -> Result<()> {
     if holds { Ok(()) } else { Err(anyhow!("{otherwise}").context(Unproven)) }
 }
 
-/// A story as its file tells it.
+/// A fault scenario.
 pub trait Story: Sync {
     fn facts(&self) -> Facts;
 
-    /// What stands on the stage; `seed` is that of the feed and of everything random.
+    /// Returns the fixture's settings. `seed` is the seed of the feed and of all random choices.
     fn stage(&self, _seed: u64) -> Result<StageOptions> {
         Ok(StageOptions::default())
     }
 
-    /// The same, where it depends on the scale.
+    /// Like `stage`, for settings that depend on the scale.
     fn stage_at(&self, _scale: Scale, seed: u64) -> Result<StageOptions> {
         self.stage(seed)
     }
 
-    /// One fault from beginning to end; traffic flows and the stream is redundant when it is called, and the frame waits for
-    /// both to come back after it. It calls `Stage::fault` at the moment the fault begins, and returns an [`Unproven`] error
-    /// if the fault cannot be proven. Any other error after that call fails the run.
+    /// Injects one fault from beginning to end. On entry traffic flows and the stream is redundant; the runner waits for both
+    /// again afterwards. It calls `Stage::fault` at the moment the fault begins, and returns an [`Unproven`] error if the
+    /// fault cannot be proven. Any other error after that call fails the run.
     fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()>;
 
-    /// What is left to look at when all faults are over and the stream is redundant again.
+    /// Runs final checks, once all faults are over and the stream is redundant again.
     fn epilogue(&self, _stage: &mut Stage) -> Result<()> {
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The three tiers of tests, and what becomes of a test that cannot run. `TWINFEED_TIER` selects the tier; `./dev test` sets it.
+//! The three test tiers, and the handling of tests that cannot run. `TWINFEED_TIER` selects the tier; `./dev test` sets it.
 
 use std::{
     env,
@@ -20,7 +20,7 @@ pub enum Tier {
     Full,
 }
 
-/// Why a test cannot run on this machine.
+/// Reason why a test cannot run on this machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Missing {
     /// A program or a privilege, which the `ci` and `full` tiers must have.
@@ -32,17 +32,17 @@ pub enum Missing {
 impl Tier {
     const NAMES: [(&str, Self); 3] = [("default", Self::Default), ("ci", Self::Ci), ("full", Self::Full)];
 
-    /// The tier that is being run.
+    /// Returns the tier that is being run.
     ///
     /// # Panics
-    /// If `TWINFEED_TIER` names none.
+    /// If `TWINFEED_TIER` is not the name of a tier.
     pub fn current() -> Self {
         let Ok(name) = env::var("TWINFEED_TIER") else { return Self::Default };
         let found = Self::NAMES.into_iter().find(|(known, _)| *known == name);
         found.unwrap_or_else(|| panic!("TWINFEED_TIER is `{name}`: expected default, ci or full")).1
     }
 
-    /// A test of this tier. It is ignored, with the reason, in a lower tier and where something is `missing`.
+    /// Creates a test of this tier. It is ignored, with the reason, in a lower tier or if something is `missing`.
     pub fn trial(
         self,
         name: impl Into<String>,
@@ -55,7 +55,7 @@ impl Tier {
         })
     }
 
-    /// An error if the test must run and cannot.
+    /// Returns the reason to ignore the test, or an error if it must run and cannot.
     fn reason_to_ignore(
         self,
         current: Self,
@@ -74,7 +74,7 @@ impl Tier {
 }
 
 impl Missing {
-    /// The first of these programs that is not on the `PATH`.
+    /// Returns the first of these programs that is not on the `PATH`.
     pub fn program(programs: &[&str]) -> Option<Self> {
         let exists = |program: &str| {
             Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
@@ -82,13 +82,13 @@ impl Missing {
         programs.iter().find(|program| !exists(program)).map(|program| Self::Tool((*program).to_owned()))
     }
 
-    /// Root, or the programs with which tests make networks and disks.
+    /// Checks for root, and for the programs with which tests create networks and disks.
     pub fn root() -> Option<Self> {
         let is_root = rustix::process::geteuid().is_root();
         if is_root { Self::program(&["ip", "iptables", "mkfs.ext4"]) } else { Some(Self::Tool("root".to_owned())) }
     }
 
-    /// The path, if it does not exist.
+    /// Returns the path if it does not exist.
     pub fn data(path: &Path) -> Option<Self> {
         (!path.exists()).then(|| Self::Data(path.to_owned()))
     }

@@ -1,4 +1,4 @@
-//! The judgement of one run and its line of results.
+//! The verdict of one run, and its result line.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{invariants::Invariant, observation::Observation, story::Facts};
 
-/// What a run says about the promise.
+/// Outcome of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Verdict {
@@ -26,7 +26,7 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// One line of results: a stage with its faults.
+/// The result of one fixture and its faults.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RunResult {
     pub story: String,
@@ -46,17 +46,17 @@ pub struct RunResult {
     pub silence_ms: Vec<u64>,
     pub figures: BTreeMap<String, f64>,
     pub took_s: u64,
-    /// The command that repeats it.
+    /// The command that reproduces the run.
     pub repeat: String,
 }
 
 impl RunResult {
-    /// A run that says nothing, and why.
+    /// Creates an INVALID result with its reason.
     pub(crate) fn invalid(facts: &Facts, seed: u64, why: String) -> Self {
         Self { reasons: vec![why], ..Self::of(facts, seed, Verdict::Invalid, &Observation::default()) }
     }
 
-    /// Judges by the story's invariants; the bound on silences only where `strict`.
+    /// Checks the scenario's invariants. The bound on silences is checked only if `strict`.
     pub(crate) fn judge(facts: &Facts, seed: u64, strict: bool, seen: &Observation) -> Self {
         let judged = |invariant: &&Invariant| strict || **invariant != Invariant::BoundedSilence;
         let broken = facts.invariants.iter().filter(judged).filter_map(|invariant| {
@@ -100,7 +100,7 @@ impl RunResult {
         }
     }
 
-    /// The line for people.
+    /// Formats the result for the terminal.
     pub fn line(&self) -> String {
         let Silences { p50, p99, max } = Silences::of(&self.silence_ms);
         let silence =
@@ -175,14 +175,14 @@ mod tests {
     }
 
     #[test]
-    fn silences_count_only_where_the_machine_is_quiet() {
+    fn silences_are_checked_only_in_strict_mode() {
         let seen = Observation { silence_ms: vec![101], ..Observation::default() };
         assert_eq!(RunResult::judge(&FACTS, 1, true, &seen).verdict, Verdict::Fail);
         assert_eq!(RunResult::judge(&FACTS, 1, false, &seen).verdict, Verdict::Pass);
     }
 
     #[test]
-    fn percentiles_are_those_of_the_nearest_rank() {
+    fn percentiles_use_the_nearest_rank() {
         let hundred: Vec<u64> = (1..=100).rev().collect();
         let Silences { p50, p99, max } = Silences::of(&hundred);
         assert_eq!((p50, p99, max), (50, 99, 100));

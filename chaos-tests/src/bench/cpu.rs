@@ -1,21 +1,21 @@
-//! Processor time of threads, by name: what a flame graph says in one line for each kind of thread. From the scheduler's own
-//! nanoseconds, as the ticks of `stat` are too coarse for a second of a quiet node.
+//! CPU time per thread name. Uses the scheduler's nanosecond counters, because the ticks of `stat` are too coarse for
+//! one second of a quiet node.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
 use anyhow::{Context as _, Result};
 
-/// Of one process so far, by thread.
+/// Cumulative CPU time of one process, by thread.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Threads(BTreeMap<String, (String, u64)>);
 
 impl Threads {
-    /// Of the process with this id.
+    /// Reads the CPU times of process `pid`.
     pub(super) fn of(pid: u32) -> Result<Self> {
         let mut threads = BTreeMap::new();
-        for task in fs::read_dir(format!("/proc/{pid}/task")).context("a process without threads")? {
+        for task in fs::read_dir(format!("/proc/{pid}/task")).context("cannot list the threads of the process")? {
             let path = task?.path();
-            // A thread may end while it is looked at.
+            // A thread may exit while it is being read.
             if let (Ok(name), Some(spent)) = (fs::read_to_string(path.join("comm")), spent_ns(&path)) {
                 threads.insert(path.display().to_string(), (kind(name.trim()).to_owned(), spent));
             }
@@ -23,7 +23,7 @@ impl Threads {
         Ok(Self(threads))
     }
 
-    /// Nanoseconds since `earlier`, by name. What a thread spent that has ended since is not in it.
+    /// Returns the nanoseconds since `earlier`, by thread name. Threads that have exited since are not counted.
     pub(super) fn since(&self, earlier: &Self) -> BTreeMap<&str, f64> {
         let mut spent = BTreeMap::new();
         for (thread, (name, ns)) in &self.0 {
@@ -33,29 +33,29 @@ impl Threads {
         spent
     }
 
-    /// The same of all threads together.
+    /// Returns the nanoseconds since `earlier`, summed over all threads.
     pub(super) fn sum_since(&self, earlier: &Self) -> f64 {
         self.since(earlier).values().sum()
     }
 }
 
-/// Of the calling thread so far, in nanoseconds.
+/// Returns the cumulative CPU time of the calling thread, in nanoseconds.
 pub(super) fn own_thread_ns() -> u64 {
     spent_ns(Path::new("/proc/thread-self")).unwrap_or(0)
 }
 
-/// Of all processors together so far, in nanoseconds: everything but idleness.
+/// Returns the cumulative busy time of all processors, in nanoseconds.
 pub(super) fn machine_ns() -> Result<f64> {
     let stat = fs::read_to_string("/proc/stat")?;
     busy_ticks(&stat).map(|ticks| ticks * NS_PER_TICK).context("/proc/stat without processors")
 }
 
-/// Linux counts there in hundredths of a second, whatever its own clock.
+/// `/proc/stat` counts in hundredths of a second, whatever the kernel's tick rate.
 const NS_PER_TICK: f64 = 1e7;
 
 fn busy_ticks(stat: &str) -> Option<f64> {
     const IDLE_AND_WAITING: [usize; 2] = [3, 4];
-    // What guests use is counted as the user's already.
+    // Guest time is already included in user time.
     const KINDS: usize = 8;
     let ticks = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace().take(KINDS).enumerate();
     ticks.filter(|(kind, _)| !IDLE_AND_WAITING.contains(kind)).map(|(_, ticks)| ticks.parse::<f64>().ok()).sum()
@@ -65,7 +65,7 @@ fn spent_ns(task: &Path) -> Option<u64> {
     fs::read_to_string(task.join("schedstat")).ok()?.split(' ').next()?.parse().ok()
 }
 
-/// Librdkafka has a thread for each broker and each client.
+/// Groups the threads of librdkafka, which has one per broker and client, under one name.
 fn kind(name: &str) -> &str {
     if name.starts_with("rdk:") { "librdkafka" } else { name }
 }
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn threads_of_one_name_are_added_and_new_ones_count_from_nothing() {
+    fn threads_of_one_name_are_summed_and_new_ones_count_from_zero() {
         let threads = |all: &[(&str, &str, u64)]| {
             Threads(all.iter().map(|(id, name, ns)| ((*id).to_owned(), (kind(name).to_owned(), *ns))).collect())
         };
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_is_not_work() {
+    fn idle_and_iowait_are_not_busy_time() {
         assert_eq!(busy_ticks("cpu  1 2 4 1000 2000 8 16 32 64 128\ncpu0 1"), Some(63.0));
     }
 }

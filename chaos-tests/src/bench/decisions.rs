@@ -1,5 +1,5 @@
-//! What a writer's decisions cost by themselves: owner and standby of one stream in one thread, with a relay that is a function call
-//! and a Kafka that takes everything. Whatever a node spends beyond it goes to sockets, threads and clients.
+//! CPU cost of the writer logic in isolation: owner and standby of one stream run on one thread, the relay is a function
+//! call, and a simulated Kafka accepts everything. The rest of a node's CPU time goes to sockets, threads and clients.
 
 use std::{
     collections::BTreeMap,
@@ -21,29 +21,29 @@ const STREAM: StreamId = StreamId(1);
 const EPOCH: Epoch = Epoch(1);
 const OWNER: usize = 0;
 const STANDBY: usize = 1;
-/// 80,000 messages a second, in events such as a socket brings.
+/// 80,000 messages a second, batched as a socket would deliver them.
 const FRAMES_PER_MS: u64 = 80;
-/// From a cut until its records are in the topic.
+/// Time from a flush until its records are in the topic.
 const COMMIT_MS: u64 = 5;
 const LOOK_EVERY_MS: u64 = 50;
 const ROUNDS: usize = 5;
 const ROUND_MS: u64 = 1_000;
 
-/// Microseconds a message; none of a standby where there is one line.
+/// Microseconds per message. There is no standby figure with a single subscription.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Deciding {
     pub(super) owner_us: Option<Figure>,
     pub(super) standby_us: Option<Figure>,
 }
 
-/// Decides about unique messages of so many bytes, which come on one line or on two.
+/// Measures the writer logic on unique messages of `size_bytes` that arrive on one or two subscriptions.
 pub(super) fn decide(lines: usize, size_bytes: usize) -> Result<Deciding> {
     let mut house = House::new(lines, size_bytes);
-    // Until the lines are matched, a standby retains and an owner compares more than usual.
+    // Warm up: until the subscriptions are aligned, the standby retains and the owner compares more than usual.
     house.live(ROUND_MS);
     let report = house.writers[OWNER].report(STREAM);
     ensure!(report.is_some_and(|report| report.records_committed > 0), "nothing was written: {report:?}");
-    ensure!(lines == 1 || report.is_some_and(|report| report.covered), "the lines do not align: {report:?}");
+    ensure!(lines == 1 || report.is_some_and(|report| report.covered), "the subscriptions do not align: {report:?}");
     let mut costs = [const { Vec::new() }; 2];
     for _ in 0..ROUNDS {
         house.spent = [Duration::ZERO; 2];
@@ -62,7 +62,7 @@ struct House {
     at_ms: u64,
     sent: u64,
     size_bytes: usize,
-    /// When the batch that is under way is in the topic.
+    /// Commit time of the batch in flight.
     committed_at_ms: Option<u64>,
 }
 
@@ -103,7 +103,7 @@ impl House {
         }
     }
 
-    /// Both lines bring the same.
+    /// Delivers the same frames to both subscriptions.
     fn feed(&mut self) {
         let received_at_ns = self.at_ms * 1_000_000;
         let frame = |n: u64| {
@@ -119,7 +119,7 @@ impl House {
         }
     }
 
-    /// Hands over what either side has to say, until both are quiet.
+    /// Exchanges relay messages until neither side has any left.
     fn relay(&mut self) {
         if self.writers.len() == 1 {
             return;
@@ -204,14 +204,14 @@ fn empty() -> InTopic {
 mod tests {
     use super::*;
 
-    /// What it measures is a stream that flows, and is redundant where it has two lines.
+    /// The measured stream must be flowing, and redundant if it has two subscriptions.
     #[test]
-    fn both_kinds_of_stream_come_to_life() {
+    fn single_and_dual_streams_flow() {
         for lines in [1, 2] {
             let mut house = House::new(lines, 100);
             house.live(500);
             let report = house.writers[OWNER].report(STREAM).expect("a stream");
-            assert!(report.records_committed > 300 * FRAMES_PER_MS, "{lines} lines: {report:?}");
+            assert!(report.records_committed > 300 * FRAMES_PER_MS, "{lines} subscriptions: {report:?}");
             assert_eq!(report.covered, lines == 2, "{report:?}");
         }
     }

@@ -1,19 +1,19 @@
-//! A measured figure: the median of a few short repetitions, and how far they lie apart. Pure.
+//! A measured figure: the median of a few short repetitions, and their spread. Pure.
 
 use std::fmt;
 
-/// Digits that are shown: the rest is noise.
+/// Significant digits shown; the rest is noise.
 const DIGITS: i32 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Figure {
     pub(super) median: f64,
-    /// The farthest repetition's distance from the median, as a part of it.
+    /// Largest distance of a repetition from the median, as a fraction of the median.
     apart: f64,
 }
 
 impl Figure {
-    /// None without a repetition that says anything.
+    /// Returns `None` if no repetition is finite.
     pub(super) fn of(repetitions: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut sorted: Vec<f64> = repetitions.into_iter().filter(|figure| figure.is_finite()).collect();
         sorted.sort_by(f64::total_cmp);
@@ -29,18 +29,18 @@ impl fmt::Display for Figure {
     }
 }
 
-/// A cell of a table; what could not be measured is a dash.
+/// Formats a table cell, with a dash for a missing measurement.
 pub(super) fn cell(measured: Option<impl fmt::Display>) -> String {
     measured.map_or_else(|| "-".to_owned(), |measured| measured.to_string())
 }
 
-/// `part` of `whole`, in percent.
+/// Formats `part` as a percentage of `whole`.
 pub(super) fn share(part: Option<f64>, whole: Option<f64>) -> Option<String> {
     let share = part? / whole.filter(|whole| *whole > 0.0)?;
     Some(format!("{:.0} %", share * 100.0))
 }
 
-/// Three digits that count, and commas between thousands: `412,000`, `23.4`, `0.231`.
+/// Formats with three significant digits and thousands separators: `412,000`, `23.4`, `0.231`.
 pub(super) fn digits(value: f64) -> String {
     if value == 0.0 {
         return "0".to_owned();
@@ -71,17 +71,17 @@ mod tests {
         let figure = Figure::of([90_000.0, 120_000.0, 100_000.0]);
         assert_eq!(cell(figure), "100,000 ±20 %");
         assert_eq!(cell(Figure::of([])), "-");
-        assert_eq!(cell(Figure::of([f64::NAN, 1.0 / 0.0])), "-", "a division by nothing is no figure");
+        assert_eq!(cell(Figure::of([f64::NAN, 1.0 / 0.0])), "-", "a division by zero gives no figure");
     }
 
     #[test]
-    fn three_digits_count() {
+    fn three_significant_digits_are_shown() {
         let shown = [0.0, 0.0123, 0.5, 2.345, 99.96, 100.4, 1_234.0, 820_499.0, 5_410_000.0].map(digits);
         assert_eq!(shown, ["0", "0.0123", "0.500", "2.35", "100.0", "100", "1,230", "820,000", "5,410,000"]);
     }
 
     #[test]
-    fn a_share_of_nothing_is_none() {
+    fn a_share_of_zero_or_of_a_missing_figure_is_none() {
         assert_eq!(share(Some(1.0), Some(4.0)).as_deref(), Some("25 %"));
         assert_eq!((share(Some(1.0), Some(0.0)), share(None, Some(1.0)), share(Some(1.0), None)), (None, None, None));
     }

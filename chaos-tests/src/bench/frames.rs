@@ -1,5 +1,5 @@
-//! How quickly frames can be read off one WebSocket connection: tokio-tungstenite as the node has it set up, and nothing behind
-//! it. The sender repeats the same bytes, so that it costs next to nothing.
+//! Frame rate of one WebSocket connection: tokio-tungstenite, configured as in the node, with no further processing.
+//! The sender repeats the same bytes, so its cost is negligible.
 
 use std::{
     io::Write as _,
@@ -17,27 +17,27 @@ use tokio_tungstenite::{
 
 use super::{cpu, figure::Figure};
 
-/// Those of `node/src/feed/dial.rs`.
+/// As in `node/src/feed/dial.rs`.
 const READ_BUFFER_BYTES: usize = 16 * 1024;
-/// What the sender writes at once.
+/// Size of each write of the sender.
 const WRITE_BYTES: usize = 256 * 1024;
 const ROUNDS: usize = 5;
 const ROUND: Duration = Duration::from_millis(200);
-/// Frames between two looks at the clock.
+/// Frames between two clock reads.
 const STRIDE: usize = 1_000;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reading {
     pub(super) per_second: Option<Figure>,
-    /// Processor time of the reading thread, microseconds a frame.
+    /// CPU time of the reading thread, in microseconds per frame.
     pub(super) cpu_us: Option<Figure>,
 }
 
-/// Reads text frames of so many bytes.
+/// Measures reading text frames of `size_bytes`.
 pub(super) fn read(size_bytes: usize) -> Result<Reading> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let address = listener.local_addr()?;
-    // It ends with the connection.
+    // The thread exits when the connection closes.
     thread::spawn(move || send(&listener, &frame(size_bytes)));
     tokio::runtime::Builder::new_current_thread().enable_io().build()?.block_on(receive(address))
 }
@@ -52,7 +52,7 @@ async fn receive(address: SocketAddr) -> Result<Reading> {
         let (began, spent_ns, mut frames) = (Instant::now(), cpu::own_thread_ns(), 0);
         while began.elapsed() < ROUND {
             for _ in 0..STRIDE {
-                socket.next().await.context("the sender is gone")??;
+                socket.next().await.context("the sender closed the connection")??;
             }
             frames += STRIDE;
         }
@@ -69,7 +69,7 @@ fn send(listener: &TcpListener, frame: &[u8]) {
     while stream.write_all(&frames).is_ok() {}
 }
 
-/// A text frame as a server sends it: unmasked.
+/// Builds an unmasked text frame, as a server sends it.
 fn frame(size_bytes: usize) -> Vec<u8> {
     const TEXT_AND_LAST: u8 = 0x81;
     const TWO_BYTES_FOLLOW: u8 = 126;

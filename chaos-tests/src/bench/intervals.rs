@@ -1,4 +1,4 @@
-//! What whoever can wait saves by fewer transactions: the usual message again, with `twinfeed.commit.interval.ms`.
+//! CPU saved by committing less often: messages of the usual size, with `twinfeed.commit.interval.ms` set.
 
 use anyhow::Result;
 
@@ -14,9 +14,9 @@ const INTERVALS_MS: [u64; 2] = [20, 100];
 
 pub(super) fn table(rig: &mut Rig) -> Result<Table> {
     let of = |rate| {
-        [format!("at {}/s, latency p50 / p99, ms", digits(rate as f64)), "… CPU of the nodes, µs a message".to_owned()]
+        [format!("at {}/s, latency p50 / p99, ms", digits(rate as f64)), "… node CPU, µs per message".to_owned()]
     };
-    let mut table = Table::new(&format!("two lines, {USUAL_BYTES} B"), [CALM, BUSY].into_iter().flat_map(of));
+    let mut table = Table::new(&format!("dual, {USUAL_BYTES} B"), [CALM, BUSY].into_iter().flat_map(of));
     for ms in INTERVALS_MS {
         let mut cells = Vec::new();
         for rate in [CALM, BUSY] {
@@ -24,7 +24,7 @@ pub(super) fn table(rig: &mut Rig) -> Result<Table> {
             let kept = Some(rig.carry(&load)?).filter(|carried| carried.fell_behind.is_none());
             cells.extend([cell(kept.as_ref().and_then(latency)), cell(kept.and_then(|kept| kept.nodes_us))]);
         }
-        table.row(&format!("a commit each {ms} ms"), cells);
+        table.row(&format!("commit every {ms} ms"), cells);
     }
     Ok(table)
 }

@@ -1,4 +1,4 @@
-//! Where and when figures were made: a figure without its machine says nothing.
+//! The machine, date and commit of a benchmark run.
 
 use std::{
     fmt, fs,
@@ -12,9 +12,9 @@ use anyhow::Result;
 use super::cpu;
 use crate::harness::let_pass;
 
-/// Looked at for so long before anything is started.
+/// Sampling time for the background load, before anything is started.
 const LOOK: Duration = Duration::from_secs(1);
-/// Part of the processors that others may use: more of it, and figures say as much of them as of Twinfeed.
+/// Maximum CPU share of other processes. Above it, the figures reflect their load as much as Twinfeed's.
 const OTHERS_MAX: f64 = 0.05;
 
 #[derive(Debug)]
@@ -23,15 +23,15 @@ pub(super) struct Machine {
     memory_gib: f64,
     processor: String,
     system: String,
-    /// Day of the run, and the state of the source.
+    /// Date of the run.
     date: String,
     commit: String,
-    /// Part of the processors that others used before the run.
+    /// CPU share of other processes before the run.
     others: f64,
 }
 
 impl Machine {
-    /// Looks at this one, while nothing of the run is there yet.
+    /// Inspects this machine. Call it before starting any process of the run.
     pub(super) fn look() -> Result<Self> {
         let cores = thread::available_parallelism()?.get();
         let (busy, since) = (cpu::machine_ns()?, Instant::now());
@@ -52,7 +52,7 @@ impl Machine {
 }
 
 impl fmt::Display for Machine {
-    /// One paragraph of a page, and another where the figures of the run are not to be believed.
+    /// Writes one paragraph, and a warning if the machine was not idle.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { cores, memory_gib, processor, system, date, commit, others } = self;
         write!(
@@ -61,16 +61,13 @@ impl fmt::Display for Machine {
         )?;
         if *others > OTHERS_MAX {
             let percent = others * 100.0;
-            write!(
-                f,
-                "\n\n**Not to be relied on**: others used {percent:.0} % of the processors before the run began."
-            )?;
+            write!(f, "\n\n**Not to be relied on**: other processes used {percent:.0} % of the CPU before the run.")?;
         }
         Ok(())
     }
 }
 
-/// The first value of that name in a file of `/proc`.
+/// Returns the first value of `name` in a `/proc` file.
 fn field(file: &str, name: &str) -> String {
     let text = fs::read_to_string(file).unwrap_or_default();
     let named = text.lines().filter_map(|line| line.split_once(':')).find(|(key, _)| key.trim() == name);

@@ -1,5 +1,5 @@
-//! What recognising a message costs by itself: the fingerprints of its two copies and their way through the window.
-//! `dedup/benches/observe.rs` looks closer, with repeats.
+//! CPU cost of deduplication in isolation: fingerprinting both copies of a message and passing them through the window.
+//! `dedup/benches/observe.rs` measures it in more detail, with repeated messages.
 
 use std::time::Instant;
 
@@ -15,14 +15,14 @@ const BATCH: u64 = 500;
 /// 80,000 a second.
 const MESSAGES_PER_MS: u64 = 80;
 
-/// Microseconds a message of so many bytes that comes on two lines.
+/// Returns the microseconds per message of `size_bytes` that arrives on two subscriptions.
 pub(super) fn merge(size_bytes: usize) -> Result<Option<Figure>> {
     let mut merge = Merge::new(Options::default(), 1);
     merge.own_subscription(Some(LINES[0]), 0);
     merge.standby_joined();
     merge.standby_subscription(Some(LINES[1]), 0);
     let (mut payload, mut rounds) = (vec![b'x'; size_bytes], Vec::new());
-    // The first round warms up, and aligns.
+    // The first round warms up and aligns the subscriptions.
     for round in 0..=ROUNDS as u64 {
         let began = Instant::now();
         for index in round * MESSAGES + 1..=(round + 1) * MESSAGES {
@@ -40,6 +40,6 @@ pub(super) fn merge(size_bytes: usize) -> Result<Option<Figure>> {
         }
         rounds.push(began.elapsed().as_secs_f64() * 1e6 / MESSAGES as f64);
     }
-    ensure!(merge.status().standby_aligned, "the lines do not align");
+    ensure!(merge.status().standby_aligned, "the subscriptions do not align");
     Ok(Figure::of(rounds.split_off(1)))
 }

@@ -1,7 +1,7 @@
-//! `chaos bench`: what this machine can do and what Twinfeed makes of it, measured in one run, so that ratios mean something.
+//! `chaos bench`: measures the machine's baseline and Twinfeed in one run, so that their ratios are meaningful.
 //!
-//! `frames`, `merging`, `decisions` and `plain` measure parts by themselves, `rig` the product. It prints figures and judges none: how
-//! quick is quick enough is nobody's to say who does not know the machine.
+//! `frames`, `merging`, `decisions` and `plain` measure components in isolation; `rig` measures the product. The figures
+//! are printed but not checked against bounds, because those would depend on the machine.
 
 mod cpu;
 mod decisions;
@@ -33,22 +33,23 @@ use self::{
     rig::{Carried, Load, Rig, Shield},
 };
 
-/// Messages a second of a usual feed, and of one that keeps a machine busy.
+/// Messages per second of a typical feed, and of one that keeps a machine busy.
 const CALM: u64 = 5_000;
 const BUSY: u64 = 80_000;
-/// Of a usual message.
+/// Size of a typical message.
 const USUAL_BYTES: usize = 200;
 const CALM_SECONDS: usize = 5;
 const BUSY_SECONDS: usize = 3;
 const TRY_SECONDS: usize = 2;
-/// Each takes some five seconds.
+/// Maximum number of attempts to find the highest rate. Each takes about five seconds.
 const TRIES_MAX: usize = 5;
-/// Of what the processors would allow at the price of the busy load: larger batches cost less, a full machine more.
+/// First rate to try, as a fraction of the rate extrapolated from the busy load. Larger batches cost less per message,
+/// a saturated machine more.
 const FIRST_TRY: f64 = 0.9;
-/// Where Twinfeed has not shown how often it commits.
+/// Commit interval of the baseline producer if Twinfeed's could not be measured.
 const COMMIT_EVERY: Duration = Duration::from_millis(10);
 
-/// Everything about messages of one size; what could not be measured is None.
+/// All measurements for one message size; `None` where a measurement failed.
 struct Column {
     size_bytes: usize,
     reading: Option<Reading>,
@@ -61,15 +62,15 @@ struct Column {
     single: Loads,
 }
 
-/// What one connector has made of the loads.
+/// Results of one connector under each load.
 struct Loads {
     calm: Option<Carried>,
     busy: Option<Carried>,
-    /// Of the highest rate that it kept.
+    /// Result at the highest sustained rate.
     highest: Option<Carried>,
 }
 
-/// Measures for messages of these sizes, prints the tables, and writes them into docs/performance.md if asked to.
+/// Measures each message size and prints the tables. With `write`, also puts them into docs/performance.md.
 pub fn run(sizes_bytes: &[usize], write: bool) -> Result<()> {
     let began = Instant::now();
     let machine = Machine::look()?;
@@ -81,9 +82,9 @@ pub fn run(sizes_bytes: &[usize], write: bool) -> Result<()> {
     drop(rig);
     let plain = columns.iter().find(|column| column.size_bytes == USUAL_BYTES).map(|column| &column.dual);
     let further = [
-        ("What patience saves", intervals),
-        ("What connectors may ask for beyond that", told("wishes", wishes::table())),
-        ("What protection costs", told("protection", shields::table(plain, machine.cores))),
+        ("Longer commit intervals", intervals),
+        ("Fingerprint modes and transforms", told("fingerprints and transforms", wishes::table())),
+        ("TLS and authentication", told("TLS", shields::table(plain, machine.cores))),
     ];
     let figures = format!("`just bench`, {machine}\n{}", sheet::sheet(idle_cores, &further, &columns));
     println!("\n{figures}");
@@ -95,7 +96,7 @@ impl Column {
     fn measure(size_bytes: usize, rig: &mut Rig, cores: usize) -> Self {
         let reading = told(&format!("{size_bytes} B, reading frames"), frames::read(size_bytes));
         let merging = told(&format!("{size_bytes} B, merging"), merging::merge(size_bytes)).flatten();
-        let deciding = told(&format!("{size_bytes} B, deciding"), decisions::decide(2, size_bytes));
+        let deciding = told(&format!("{size_bytes} B, writer logic"), decisions::decide(2, size_bytes));
         let [dual, single] = [2, 1].map(|lines| Loads::measure(lines, size_bytes, rig, cores));
         let every = dual.highest.as_ref().map_or(COMMIT_EVERY, |carried| {
             Duration::from_secs_f64(1.0 / carried.transactions_per_second.clamp(1.0, 1_000.0))
@@ -105,7 +106,7 @@ impl Column {
             told(&format!("{size_bytes} B, {what}"), produced)
         };
         let idempotent = produce("librdkafka", None);
-        let transactional = produce(&format!("librdkafka, a transaction each {every:.1?}"), Some(every));
+        let transactional = produce(&format!("librdkafka, a transaction every {every:.1?}"), Some(every));
         let paced = rig.with_topic(|kafka, topic| plain::pace(kafka, topic, size_bytes, CALM));
         let paced = told(&format!("{size_bytes} B, librdkafka, {CALM}/s"), paced);
         Self { size_bytes, reading, merging, deciding, idempotent, transactional, paced, dual, single }
@@ -116,9 +117,9 @@ impl Loads {
     fn measure(lines: usize, size_bytes: usize, rig: &mut Rig, cores: usize) -> Self {
         let mut carry = |rate, seconds| {
             let carried = rig.carry(&Load { lines, size_bytes, rate, seconds, interval_ms: None });
-            let carried = told(&format!("{size_bytes} B, {lines} lines, {rate}/s"), carried)?;
+            let carried = told(&format!("{size_bytes} B, {lines} subscriptions, {rate}/s"), carried)?;
             if let Some(why) = &carried.fell_behind {
-                eprintln!("  not kept: {why}");
+                eprintln!("  not sustained: {why}");
             }
             carried.fell_behind.is_none().then_some(carried)
         };
@@ -132,7 +133,7 @@ impl Loads {
     }
 }
 
-/// Says how far it is. A part that fails leaves a dash, and the others go on.
+/// Prints progress. A failed measurement leaves a dash in the table and does not stop the others.
 fn told<T>(what: &str, outcome: Result<T>) -> Option<T> {
     match &outcome {
         Ok(_) => eprintln!("{what}: measured"),

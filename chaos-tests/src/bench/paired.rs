@@ -12,7 +12,7 @@ use super::{
 };
 use crate::harness::OLD_NODE;
 
-/// A figure of one measurement.
+/// One row of the comparison.
 struct Row {
     name: &'static str,
     higher_is_better: bool,
@@ -26,12 +26,12 @@ const fn cost(name: &'static str, of: fn(&Loads) -> Option<f64>) -> Row {
 const ROWS: [Row; 7] = [
     cost("5,000/s: latency p50, ms", |loads| loads.calm.as_ref()?.latency_p50_ms),
     cost("5,000/s: latency p99, ms", |loads| loads.calm.as_ref()?.latency_p99_ms),
-    cost("5,000/s: node CPU, µs a message", |loads| Some(loads.calm.as_ref()?.nodes_us?.median)),
+    cost("5,000/s: node CPU, µs per message", |loads| Some(loads.calm.as_ref()?.nodes_us?.median)),
     cost("80,000/s: latency p50, ms", |loads| loads.busy.as_ref()?.latency_p50_ms),
     cost("80,000/s: latency p99, ms", |loads| loads.busy.as_ref()?.latency_p99_ms),
-    cost("80,000/s: node CPU, µs a message", |loads| Some(loads.busy.as_ref()?.nodes_us?.median)),
+    cost("80,000/s: node CPU, µs per message", |loads| Some(loads.busy.as_ref()?.nodes_us?.median)),
     Row {
-        name: "highest rate, messages a second",
+        name: "highest rate, messages per second",
         higher_is_better: true,
         of: |loads| Some(loads.highest.as_ref()?.records_per_second),
     },

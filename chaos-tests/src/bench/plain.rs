@@ -1,5 +1,5 @@
-//! The loop that anybody would write around librdkafka: one producer, one partition, as many records as it takes, with or without
-//! transactions. What Twinfeed's rates are held against.
+//! The baseline for Twinfeed's rates: a plain librdkafka loop with one producer and one partition that sends as fast as
+//! it can, with or without transactions.
 
 use std::time::{Duration, Instant};
 
@@ -17,32 +17,32 @@ const WARM_UP: Duration = Duration::from_secs(1);
 const PACED: Duration = Duration::from_secs(4);
 const ROUNDS: usize = 3;
 const ROUND: Duration = Duration::from_millis(800);
-/// Most that waits in the producer: a fraction of a second. More would be delivered long after the time is over.
+/// Producer queue limit, worth a fraction of a second. A larger queue would drain long after the round has ended.
 const QUEUE_KBYTES: &str = "65536";
-/// Kafka answers a transaction that begins sooner after the last one with a retry of 20 ms.
+/// Pause between transactions. One that begins sooner is rejected by Kafka and retried after 20 ms.
 const BREATHER: Duration = Duration::from_millis(2);
-/// Records of the first transaction, and between two looks at the clock without any.
+/// Records in the first transaction or, without transactions, between two clock reads.
 const STRIDE: u64 = 1_000;
-/// By how much a transaction may be larger or smaller than the one before.
+/// Bounds of the factor by which the transaction size changes in one step.
 const STEPS: (f64, f64) = (0.5, 2.0);
 const STEP_MAX: Duration = Duration::from_secs(10);
-/// While reports are waited for. rdkafka's own wait would poll in slices of 100 ms.
+/// Poll interval while waiting for delivery reports. rdkafka's own wait polls in slices of 100 ms.
 const MOMENT: Duration = Duration::from_micros(100);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Producing {
     pub(super) per_second: Option<Figure>,
-    /// Processor time of this process, microseconds a record.
+    /// CPU time of this process, in microseconds per record.
     pub(super) cpu_us: Option<Figure>,
 }
 
-/// What the loop makes of a steady rate.
+/// Results of the loop at a fixed rate.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pacing {
-    /// From when a record was there to the answered commit.
+    /// Time from when a record was due until its commit was acknowledged.
     pub(super) latency_p50_ms: f64,
     pub(super) latency_p99_ms: f64,
-    /// Processor time of this process, microseconds a record.
+    /// CPU time of this process, in microseconds per record.
     pub(super) cpu_us: f64,
 }
 
@@ -50,13 +50,13 @@ struct Plain {
     producer: ThreadedProducer<DefaultProducerContext>,
     topic: String,
     payload: Vec<u8>,
-    /// From one commit to the next; None without transactions.
+    /// Commit interval; `None` without transactions.
     commit_every: Option<Duration>,
-    /// Records of a transaction that takes so long.
+    /// Number of records that makes a transaction last `commit_every`.
     batch: u64,
 }
 
-/// Produces so many records a second; each transaction has what has come since the one before.
+/// Produces at a fixed rate. Each transaction holds the records that became due since the previous one.
 pub(super) fn pace(bootstrap: &str, topic: &str, size_bytes: usize, per_second: u64) -> Result<Pacing> {
     let plain = Plain::new(bootstrap, topic, size_bytes, Some(BREATHER))?;
     let (began, rate) = (Instant::now(), per_second as f64);
@@ -79,7 +79,7 @@ pub(super) fn pace(bootstrap: &str, topic: &str, size_bytes: usize, per_second: 
         }
         let_pass(BREATHER);
     }
-    let ns = Threads::of(std::process::id())?.sum_since(&spent.context("it has never written")?);
+    let ns = Threads::of(std::process::id())?.sum_since(&spent.context("nothing was written")?);
     waited_ms.sort_by(f64::total_cmp);
     let quantile = |part: f64| waited_ms[((waited_ms.len() - 1) as f64 * part) as usize];
     ensure!(!waited_ms.is_empty(), "no transaction ended in time");
@@ -90,7 +90,7 @@ pub(super) fn pace(bootstrap: &str, topic: &str, size_bytes: usize, per_second: 
     })
 }
 
-/// Produces records of so many bytes to partition 0 of the topic.
+/// Produces records of `size_bytes` to partition 0 of the topic.
 pub(super) fn produce(
     bootstrap: &str,
     topic: &str,
@@ -129,7 +129,7 @@ impl Plain {
         Ok(Self { producer, topic: topic.to_owned(), payload, commit_every, batch: STRIDE })
     }
 
-    /// Records that Kafka has taken until then.
+    /// Produces until `until` and returns the number of records that Kafka accepted.
     fn round(&mut self, until: Instant) -> Result<u64> {
         let mut records = 0;
         while Instant::now() < until {
@@ -142,7 +142,7 @@ impl Plain {
         Ok(records)
     }
 
-    /// One transaction; the next one has as many more or fewer records as make it last as long as it should.
+    /// Runs one transaction and scales the next one so that it lasts `every`.
     fn transaction(&mut self, every: Duration) -> Result<u64> {
         let began = Instant::now();
         self.producer.begin_transaction()?;
@@ -164,7 +164,7 @@ impl Plain {
         Ok(records)
     }
 
-    /// False while the queue is full.
+    /// Enqueues one record. Returns false if the queue is full.
     fn is_sent(&self) -> Result<bool> {
         let record: BaseRecord<'_, (), [u8]> = BaseRecord::to(&self.topic).partition(0).payload(&self.payload);
         match self.producer.send(record) {

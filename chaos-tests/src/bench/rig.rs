@@ -1,5 +1,5 @@
-//! The product under a steady load: three nodes, a broker, and for each load a feed, a connector and a topic of its own. It looks
-//! from outside, at metrics and at the kernel's account of threads, a second at a time, and only once everything flows.
+//! The product under a steady load: three nodes and a broker, with a separate feed, connector and topic for each load.
+//! Once the stream flows, metrics and the kernel's thread times are sampled from outside every second.
 
 use std::{
     collections::BTreeMap,
@@ -18,67 +18,67 @@ use crate::harness::{
 };
 
 const NODES: usize = 3;
-/// A stream that takes longer to come up is not kept up with.
+/// A load whose stream takes longer than this to start counts as not sustained.
 const SETTLE_MAX: Duration = Duration::from_secs(10);
-/// What was held back is written to the end before the next load comes.
+/// Timeout for a deleted connector to write its backlog, before the next load starts.
 const GONE_MAX: Duration = Duration::from_secs(30);
 const WARM_UP: Duration = Duration::from_secs(1);
 const SLICE: Duration = Duration::from_secs(1);
-/// Part of what is sent that must arrive within the measured time: a commit may fall just behind its end.
+/// Fraction of the sent messages that must arrive within the measured time. The last commit may fall just after it.
 const KEPT_MIN: f64 = 0.95;
-/// Between the two lines, as between any two connections.
+/// Skew between the two subscriptions, as between any two real connections.
 const SKEW_MS: u64 = 2;
-/// Kafka keeps the data of a deleted topic for a minute otherwise, and a run writes more than there may be room for.
+/// By default Kafka keeps a deleted topic's data for a minute, and a run could fill the disk.
 const TOPIC: [(&str, &str); 1] = [("file.delete.delay.ms", "1000")];
 
 const RELAYED: &str = "twinfeed_relay_bytes_total";
 
-/// What a connector has to carry.
+/// The load on one connector.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Load {
-    /// One, or two on two nodes.
+    /// Number of subscriptions: one, or two on two nodes.
     pub(super) lines: usize,
     pub(super) size_bytes: usize,
     pub(super) rate: u64,
-    /// Seconds that are measured, each by itself.
+    /// Number of one-second samples.
     pub(super) seconds: usize,
-    /// Between two commits; None leaves it to the writer.
+    /// Commit interval; `None` leaves it to the writer.
     pub(super) interval_ms: Option<u64>,
 }
 
-/// What became of a load.
+/// Measurements of one load.
 #[derive(Debug)]
 pub(super) struct Carried {
-    /// Why it was not kept up with, if so.
+    /// Reason why the load was not sustained, if any.
     pub(super) fell_behind: Option<String>,
     pub(super) records_per_second: f64,
-    /// From the read of the first copy to the answered commit, milliseconds.
+    /// Time from reading the first copy until the commit is acknowledged, in milliseconds.
     pub(super) latency_p50_ms: Option<f64>,
     pub(super) latency_p99_ms: Option<f64>,
     pub(super) transactions_per_second: f64,
-    /// Bytes between the nodes that have a part in the stream, for each byte of a message.
+    /// Bytes relayed between the stream's nodes per message byte.
     pub(super) relayed_share: f64,
-    /// Processor time of all nodes, microseconds a message.
+    /// CPU time of all nodes, in microseconds per message.
     pub(super) nodes_us: Option<Figure>,
     pub(super) feed_us: Option<Figure>,
-    /// None of a broker elsewhere.
+    /// `None` for an external broker.
     pub(super) broker_us: Option<Figure>,
-    /// Processors that all of them kept busy.
+    /// Cores used by nodes, feed and broker together.
     pub(super) busy_cores: f64,
-    /// By thread and by what its node is to the stream, microseconds a message.
+    /// Microseconds per message, by thread name and node role.
     pub(super) threads_us: BTreeMap<String, [f64; NODES]>,
 }
 
-/// What a node is to the stream that is measured; the columns of `Carried::threads_us`.
+/// Roles of the nodes in the measured stream; the columns of `Carried::threads_us`.
 pub(super) const PLACES: [&str; NODES] = ["owner", "standby", "third node"];
 
-/// Who is kept out.
+/// The connections that use TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Shield {
     None,
-    /// All listeners of the nodes speak TLS.
+    /// All listeners of the nodes use TLS.
     Nodes,
-    /// So does Kafka, and asks who comes.
+    /// Kafka also uses TLS, and requires authentication.
     NodesAndKafka,
 }
 
@@ -87,14 +87,14 @@ pub(super) struct Rig {
     cluster: Cluster,
 }
 
-/// Everything that is counted, at one moment.
+/// A sample of all counters.
 struct Moment {
     at: Instant,
-    /// In the order of the cluster.
+    /// In the order of `Cluster::nodes`.
     nodes: Vec<Threads>,
     feed: Threads,
     broker: Threads,
-    /// Of the connector, at all nodes, and of what the nodes exchange.
+    /// The connector's and the relay's metric series, from all nodes.
     series: String,
 }
 
@@ -121,7 +121,7 @@ impl Rig {
         self.kafka.direct()
     }
 
-    /// Processors that the nodes use with nothing to do.
+    /// Measures the cores that the idle nodes use.
     pub(super) fn idle_cores(&self) -> Result<f64> {
         let before = self.moment("", None)?;
         let_pass(2 * SLICE);
@@ -129,7 +129,7 @@ impl Rig {
         Ok(now.nodes_ns_since(&before) / now.seconds_since(&before) / 1e9)
     }
 
-    /// A topic for whoever writes without Twinfeed, gone afterwards.
+    /// Calls `write` with a temporary topic, for producers other than Twinfeed.
     pub(super) fn with_topic<T>(&mut self, write: impl FnOnce(&str, &str) -> Result<T>) -> Result<T> {
         let topic = next_topic();
         create_topic(self.bootstrap(), &topic, &TOPIC)?;
@@ -138,7 +138,7 @@ impl Rig {
         outcome
     }
 
-    /// Sets a load up, measures it, and clears it away.
+    /// Sets up a load, measures it and removes it.
     pub(super) fn carry(&mut self, load: &Load) -> Result<Carried> {
         let cluster = &self.cluster;
         let (topic, bootstrap) = (next_topic(), self.kafka.direct());
@@ -150,7 +150,7 @@ impl Rig {
             ("twinfeed.websocket.secondary.url", feed.url("b")),
             ("kafka.topic", topic.clone()),
             ("twinfeed.redundancy", redundancy.to_owned()),
-            // Its default would pass for the limit of the machine.
+            // The default limit would be mistaken for the limit of the machine.
             ("twinfeed.websocket.received.per.second.max", "10000000".to_owned()),
         ];
         config.extend(load.interval_ms.map(|ms| ("twinfeed.commit.interval.ms", ms.to_string())));
@@ -158,7 +158,7 @@ impl Rig {
         let carried = self.measure(load, &topic, &feed);
         self.cluster.admin.delete(&topic)?;
         let own = label(&topic);
-        wait_for("the end of the connector", GONE_MAX, || {
+        wait_for("the connector to stop", GONE_MAX, || {
             let is_gone = |http: &str| exposition(http).is_ok_and(|text| !text.contains(&own));
             self.cluster.nodes.iter().all(|node| is_gone(&node.http)).then_some(())
         })?;
@@ -170,7 +170,7 @@ impl Rig {
     fn measure(&self, load: &Load, connector: &str, feed: &Feed) -> Result<Carried> {
         wait_for("the stream to flow", SETTLE_MAX, || self.flowing(load, connector))?;
         let_pass(WARM_UP);
-        let roles = self.flowing(load, connector).context("the stream did not go on flowing")?;
+        let roles = self.flowing(load, connector).context("the stream stopped flowing")?;
         let mut moments = vec![self.moment(connector, Some(feed))?];
         for _ in 0..load.seconds {
             let_pass(SLICE);
@@ -185,13 +185,13 @@ impl Rig {
             (part < KEPT_MIN).then(|| format!("{:.0} % arrived in time", part * 100.0))
         });
         carried.fell_behind =
-            carried.fell_behind.or_else(|| (!is_steady).then(|| "it is not redundant any more".into()));
-        // What it has caught up of an earlier backlog is no rate that it was given.
+            carried.fell_behind.or_else(|| (!is_steady).then(|| "the stream is no longer redundant".into()));
+        // Catching up on an earlier backlog must not count as a rate above the offered one.
         carried.records_per_second = carried.records_per_second.min(load.rate as f64);
         Ok(carried)
     }
 
-    /// The stream's state, while records arrive and all lines it should have are there.
+    /// Returns the stream's status if it has committed records and has all its subscriptions.
     fn flowing(&self, load: &Load, connector: &str) -> Option<ConnectorStatus> {
         let connector = self.cluster.admin.connector(connector).ok()?;
         let is_whole = load.lines == 1 || Cluster::says_redundant(&connector);
@@ -218,7 +218,7 @@ impl Rig {
     }
 }
 
-/// A name that no other load on the shared broker has.
+/// Returns a topic name that is unique on the shared broker.
 fn next_topic() -> String {
     static LOADS: AtomicUsize = AtomicUsize::new(0);
     format!("t-bench-{}-{}", std::process::id(), LOADS.fetch_add(1, Ordering::Relaxed))
@@ -255,7 +255,7 @@ impl Moment {
         self.nodes_ns_since(earlier) + self.feed.sum_since(&earlier.feed) + self.broker.sum_since(&earlier.broker)
     }
 
-    /// How much a counter has grown, at all nodes together.
+    /// Returns the increase of a counter, summed over all nodes.
     fn count_since(&self, earlier: &Self, name: &str) -> f64 {
         let sum = |moment: &Self| values(&moment.series, name).iter().sum::<f64>();
         sum(self) - sum(earlier)
@@ -269,13 +269,13 @@ impl Moment {
 }
 
 impl Carried {
-    /// What lies between moments; `places` are the nodes that have a part in the stream.
+    /// Computes the results from samples; `places` holds the node indexes of owner and standby.
     fn of(moments: &[Moment], places: [Option<usize>; 2], size_bytes: usize) -> Result<Self> {
-        let (first, last) = (moments.first().context("no moment")?, moments.last().context("no moment")?);
+        let (first, last) = (moments.first().context("no sample")?, moments.last().context("no sample")?);
         let seconds = last.seconds_since(first);
         let records = last.count_since(first, "twinfeed_records_acked_total");
         ensure!(records > 0.0, "no record arrived");
-        // Reports are 50 ms old at worst, which is much of a second and little of all.
+        // Reports lag by up to 50 ms, too much for a one-second slice, so use the rate of the whole measurement.
         let per_second = records / seconds;
         let lost = ["twinfeed_messages_dropped_total", "twinfeed_gap_events_total"];
         let lost = lost.into_iter().find(|name| last.count_since(first, name) > 0.0);

@@ -1,12 +1,12 @@
-//! Finds the highest rate that is kept, with as few tries as will do: each takes seconds. Pure.
+//! Search for the highest sustained rate in few attempts, since each takes seconds. Pure.
 
-/// Two rates that are no further apart are the same: a machine's own ups and downs are as large.
+/// Rates within this factor count as equal: a machine's own variation is as large.
 const CLOSE_ENOUGH: f64 = 1.1;
-/// From a rate that is kept to the next, and from one that is not, while only one side is known.
+/// Factors for the next attempt after a success and after a failure, while only one bound is known.
 const UP: f64 = 1.5;
 const DOWN: f64 = 0.7;
 
-/// Tries rates from `first` on, at most so many; returns what `try_rate` made of the highest that was kept.
+/// Tries up to `tries_max` rates, starting at `first`. Returns the result of `try_rate` for the highest sustained one.
 pub(super) fn highest<T>(first: f64, tries_max: usize, mut try_rate: impl FnMut(u64) -> Option<T>) -> Option<T> {
     let (mut kept, mut broken): (Option<(f64, T)>, Option<f64>) = (None, None);
     let mut next = first;
@@ -39,7 +39,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_found_from_either_side() {
+    fn the_limit_is_found_from_above_and_below() {
         for first in [150_000.0, 300_000.0, 420_000.0] {
             let (found, tries) = found(250_000, first, 6);
             assert!(found.is_some_and(|rate| (227_000..=250_000).contains(&rate)), "{found:?} from {first}");
@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_never_kept_is_not_made_up() {
+    fn the_result_is_none_if_no_rate_is_sustained() {
         assert_eq!(found(1, 100_000.0, 4), (None, 4));
     }
 }

@@ -1,4 +1,4 @@
-//! The figures of a run as a reader meets them, in the terminal and on the page. Pure.
+//! Formats the figures of a run for the terminal and the documentation. Pure.
 
 use std::fmt::Write as _;
 
@@ -10,26 +10,26 @@ use super::{
     table::Table,
 };
 
-/// Threads that take less of a message than this are left out, in microseconds.
+/// Threads that use fewer microseconds per message than this are omitted.
 const THREAD_US_MIN: f64 = 0.02;
 
 pub(super) fn sheet(idle_cores: f64, further: &[(&str, Option<Table>)], columns: &[Column]) -> String {
-    let mut text = format!("\n### What the machine can do\n\n{}", parts(columns));
-    let dual = product("two lines", 2.0, columns, |column| &column.dual);
-    let single = product("one line", 1.0, columns, |column| &column.single);
-    let _ = write!(text, "\n### What Twinfeed makes of it\n\n{dual}\n{single}");
-    let _ = writeln!(text, "\nThree nodes with nothing to do use {:.1} % of one core together.", idle_cores * 100.0);
+    let mut text = format!("\n### Components in isolation\n\n{}", parts(columns));
+    let dual = product("dual", 2.0, columns, |column| &column.dual);
+    let single = product("single", 1.0, columns, |column| &column.single);
+    let _ = write!(text, "\n### End to end\n\n{dual}\n{single}");
+    let _ = writeln!(text, "\nThree idle nodes use {:.1} % of one core in total.", idle_cores * 100.0);
     for (title, table) in further.iter().filter_map(|(title, table)| Some((title, table.as_ref()?))) {
         let _ = write!(text, "\n### {title}\n\n{table}");
     }
     if let Some(usual) = columns.iter().find(|column| column.size_bytes == USUAL_BYTES) {
-        text.push_str("\n### Where the time goes\n");
+        text.push_str("\n### CPU time by thread\n");
         for (rate, carried) in [(CALM, &usual.dual.calm), (BUSY, &usual.dual.busy)] {
             let Some(carried) = carried else { continue };
             let (rate, transactions) = (digits(rate as f64), digits(carried.transactions_per_second));
             let _ = write!(
                 text,
-                "\nDual, {USUAL_BYTES} B, {rate} messages and {transactions} transactions a second; µs a message by thread:\n\n{}",
+                "\nDual, {USUAL_BYTES} B, {rate} messages and {transactions} transactions per second; µs per message:\n\n{}",
                 threads(carried)
             );
         }
@@ -44,17 +44,17 @@ fn sizes(columns: &[Column]) -> impl Iterator<Item = String> {
 fn parts(columns: &[Column]) -> Table {
     let mut table = Table::new("", sizes(columns));
     let mut row = |name: &str, of: &dyn Fn(&Column) -> String| table.row(name, columns.iter().map(of));
-    row("frames read off one WebSocket a second", &|c| cell(c.reading.and_then(|r| r.per_second)));
-    row("… CPU, µs a frame", &|c| cell(c.reading.and_then(|r| r.cpu_us)));
-    row("two copies recognised, CPU, µs a message", &|c| cell(c.merging));
-    row("all decisions of the owner, CPU, µs a message", &|c| cell(c.deciding.and_then(|d| d.owner_us)));
-    row("all decisions of the standby, CPU, µs a message", &|c| cell(c.deciding.and_then(|d| d.standby_us)));
-    row("librdkafka, idempotent, records a second", &|c| cell(c.idempotent.and_then(|p| p.per_second)));
-    row("librdkafka, transactions, records a second", &|c| cell(c.transactional.and_then(|p| p.per_second)));
-    row("… CPU, µs a record", &|c| cell(c.transactional.and_then(|p| p.cpu_us)));
+    row("one WebSocket, frames read per second", &|c| cell(c.reading.and_then(|r| r.per_second)));
+    row("… CPU, µs per frame", &|c| cell(c.reading.and_then(|r| r.cpu_us)));
+    row("deduplicating two copies, CPU, µs per message", &|c| cell(c.merging));
+    row("owner logic, CPU, µs per message", &|c| cell(c.deciding.and_then(|d| d.owner_us)));
+    row("standby logic, CPU, µs per message", &|c| cell(c.deciding.and_then(|d| d.standby_us)));
+    row("librdkafka, idempotent, records per second", &|c| cell(c.idempotent.and_then(|p| p.per_second)));
+    row("librdkafka, transactional, records per second", &|c| cell(c.transactional.and_then(|p| p.per_second)));
+    row("… CPU, µs per record", &|c| cell(c.transactional.and_then(|p| p.cpu_us)));
     let latency = |p: Pacing| format!("{} / {}", digits(p.latency_p50_ms), digits(p.latency_p99_ms));
-    row(&format!("the same at {}/s, latency p50 / p99, ms", digits(CALM as f64)), &|c| cell(c.paced.map(latency)));
-    row("… CPU, µs a record", &|c| cell(c.paced.map(|p| digits(p.cpu_us))));
+    row(&format!("… at {}/s, latency p50 / p99, ms", digits(CALM as f64)), &|c| cell(c.paced.map(latency)));
+    row("… CPU, µs per record", &|c| cell(c.paced.map(|p| digits(p.cpu_us))));
     table
 }
 
@@ -66,22 +66,22 @@ fn product(name: &str, lines: f64, columns: &[Column], loads: fn(&Column) -> &Lo
     let of = |carried: &Option<Carried>, us: fn(&Carried) -> Option<Figure>| cell(carried.as_ref().and_then(us));
     let (calm, busy) = (digits(CALM as f64), digits(BUSY as f64));
     row(&format!("at {calm}/s, latency p50 / p99, ms"), &|_, loads| cell(loads.calm.as_ref().and_then(latency)));
-    row("… CPU of the nodes, µs a message", &|_, loads| of(&loads.calm, |carried| carried.nodes_us));
+    row("… node CPU, µs per message", &|_, loads| of(&loads.calm, |carried| carried.nodes_us));
     row(&format!("at {busy}/s, latency p50 / p99, ms"), &|_, loads| cell(loads.busy.as_ref().and_then(latency)));
-    row("… CPU of the nodes, µs a message", &|_, loads| of(&loads.busy, |carried| carried.nodes_us));
-    row("… part that sockets and librdkafka alone need", &|column, loads| {
+    row("… node CPU, µs per message", &|_, loads| of(&loads.busy, |carried| carried.nodes_us));
+    row("… share needed by sockets and librdkafka", &|column, loads| {
         let nodes = loads.busy.as_ref().and_then(|busy| busy.nodes_us).map(|figure| figure.median);
         cell(share(least_us(column, lines), nodes))
     });
     if lines > 1.0 {
-        row("… bytes between the nodes, part of the messages'", &|_, loads| {
+        row("… relay bytes, relative to message bytes", &|_, loads| {
             cell(loads.busy.as_ref().map(|busy| format!("{:.0} %", busy.relayed_share * 100.0)))
         });
     }
-    row("… CPU of the feed, µs a message", &|_, loads| of(&loads.busy, |carried| carried.feed_us));
-    row("… CPU of the broker, µs a message", &|_, loads| of(&loads.busy, |carried| carried.broker_us));
-    row("highest rate kept, messages a second", &|_, loads| cell(highest(loads).map(digits)));
-    row("… part of librdkafka's transactions", &|column, loads| {
+    row("… feed CPU, µs per message", &|_, loads| of(&loads.busy, |carried| carried.feed_us));
+    row("… broker CPU, µs per message", &|_, loads| of(&loads.busy, |carried| carried.broker_us));
+    row("highest sustained rate, messages per second", &|_, loads| cell(highest(loads).map(digits)));
+    row("… relative to transactional librdkafka", &|column, loads| {
         let plain = column.transactional.and_then(|plain| plain.per_second).map(|figure| figure.median);
         cell(share(highest(loads), plain))
     });
@@ -96,7 +96,7 @@ pub(super) fn latency(carried: &Carried) -> Option<String> {
     Some(format!("{} / {}", digits(carried.latency_p50_ms?), digits(carried.latency_p99_ms?)))
 }
 
-/// Reading a message off every line and producing it once.
+/// Returns the minimum cost of a message: reading it on every subscription and producing it once.
 fn least_us(column: &Column, lines: f64) -> Option<f64> {
     Some(lines * column.reading?.cpu_us?.median + column.transactional?.cpu_us?.median)
 }
@@ -143,23 +143,23 @@ mod tests {
     }
 
     #[test]
-    fn what_was_measured_is_held_against_its_limits_and_the_rest_is_a_dash() {
+    fn measurements_are_compared_with_the_baseline_and_missing_ones_are_dashes() {
         let mut column = unmeasured(200);
         column.reading = Some(Reading { per_second: Figure::of([1e6]), cpu_us: Figure::of([0.5]) });
         column.transactional = Some(Producing { per_second: Figure::of([800_000.0]), cpu_us: Figure::of([1.0]) });
         column.dual = Loads { calm: None, busy: Some(carried(80_000.0)), highest: Some(carried(200_000.0)) };
         let text = sheet(0.02, &[], &[column, unmeasured(2_000)]);
-        // Of the stream with two lines, which comes first.
+        // Reads the dual stream's table, which comes first.
         let cells = |name: &str| {
             let line = text.lines().find(|line| line.contains(name)).unwrap_or_else(|| panic!("no {name} in\n{text}"));
             line.split('|').skip(2).map(|cell| cell.trim().to_owned()).take(2).collect::<Vec<_>>()
         };
-        assert_eq!(cells("highest rate kept"), ["200,000", "-"]);
-        assert_eq!(cells("… part of librdkafka's transactions"), ["25 %", "-"]);
-        assert_eq!(cells("… part that sockets"), ["20 %", "-"], "two frames and a record, of ten");
+        assert_eq!(cells("highest sustained rate"), ["200,000", "-"]);
+        assert_eq!(cells("… relative to transactional librdkafka"), ["25 %", "-"]);
+        assert_eq!(cells("… share needed by sockets"), ["20 %", "-"], "two frames and a record take 2 of 10 µs");
         assert_eq!(cells("at 80,000/s, latency"), ["4.25 / 12.0", "-"]);
-        assert_eq!(cells("… bytes between the nodes"), ["8 %", "-"]);
-        assert_eq!(cells("… CPU of the broker"), ["-", "-"]);
+        assert_eq!(cells("… relay bytes"), ["8 %", "-"]);
+        assert_eq!(cells("… broker CPU"), ["-", "-"]);
         assert_eq!(cells("`work`"), ["3.00", "1.50"]);
         assert!(!text.contains("idler"));
     }

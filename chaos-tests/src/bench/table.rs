@@ -1,4 +1,4 @@
-//! A table that reads the same in a terminal and on a page: Markdown with columns of equal width. Pure.
+//! A Markdown table with aligned columns, so that it is also readable in a terminal. Pure.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// Its first row; the first column holds names, the others figures.
+    /// Creates a table from its header row. The first column holds names, the others figures.
     pub(super) fn new(first: &str, columns: impl IntoIterator<Item = String>) -> Self {
         let mut table = Self { rows: Vec::new() };
         table.row(first, columns);

@@ -1,5 +1,5 @@
-//! What a connector may ask for beyond the bytes of a message: how copies are recognised, and what is made of a record. Processor time for
-//! one captured message of a venue, each beside the usual way of recognising it.
+//! CPU cost of optional connector features: the ways to identify a message, and converters and transforms. Each is
+//! measured on one sample message and shown next to the default fingerprint.
 
 use std::{collections::BTreeMap, hint::black_box, sync::Arc, time::Instant};
 
@@ -19,13 +19,13 @@ const MESSAGES: usize = 50_000;
 const TICKER: &str = r#"{"stream":"abcusd_perp@bookTicker","data":{"u":100000000001,"e":"bookTicker","s":"ABCUSD_PERP","ps":"ABCUSD","b":"100.25","B":"10","a":"100.50","A":"120","T":1700000000000,"E":1700000000007}}"#;
 const SMT: &str = "org.apache.kafka.connect.transforms.";
 
-/// Microseconds a message.
+/// Measures each feature, in microseconds per message.
 pub(super) fn table() -> Result<Table> {
     let mut table = Table::new(&format!("a message of {} B", TICKER.len()), ["CPU, µs".to_owned()]);
     let identities = [
-        ("recognised by all bytes, as usual", Identity::Content),
-        ("… by its fields but one", Identity::Fields(Fields::all_but(&["/data/E"])?.into())),
-        ("… by its number", Identity::Numbered(Numbered::new("/data/u", Before::Nothing, &["/stream"])?.into())),
+        ("identified by all bytes (default)", Identity::Content),
+        ("… by all fields but one", Identity::Fields(Fields::all_but(&["/data/E"])?.into())),
+        ("… by sequence number", Identity::Numbered(Numbered::new("/data/u", Before::Nothing, &["/stream"])?.into())),
     ];
     for (name, identity) in identities {
         let cost = cost(|payload| {
@@ -47,7 +47,7 @@ pub(super) fn table() -> Result<Table> {
         ("transforms.at.timestamp.field", "read"),
     ];
     let converted = [
-        ("written as JSON anew", [&json[..], &[schemaless]].concat()),
+        ("re-encoded as JSON", [&json[..], &[schemaless]].concat()),
         ("… with schemas", json.to_vec()),
         ("… with three transforms", [&json[..], &[schemaless], &transforms[..]].concat()),
     ];
@@ -70,7 +70,7 @@ fn conversion(keys: &[(&str, &str)]) -> Result<Option<Figure>> {
         let message =
             Message { topic: &topic, partition: None, timestamp_ms: 1_626_916_403_871, is_text: true, payload };
         let fate = chain.apply(&message).map_err(|failure| anyhow!("{failure:?}"))?;
-        ensure!(matches!(black_box(fate), Fate::Written(_)), "the message was left out");
+        ensure!(matches!(black_box(fate), Fate::Written(_)), "the message was filtered out");
         Ok(())
     })
 }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_wish_can_be_measured() {
+    fn every_feature_can_be_measured() {
         let table = table().expect("valid configurations").to_string();
         assert_eq!(table.lines().count(), 8, "{table}");
         assert!(!table.contains("| - |"), "{table}");

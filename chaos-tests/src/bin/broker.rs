@@ -1,5 +1,5 @@
-//! `broker`: a real Kafka broker for an afternoon of trying things out, without installing one. It ends with standard
-//! input (Ctrl-D) or Ctrl-C.
+//! `broker`: runs a real Kafka broker for experiments, without an installation. It stops at the end of standard input
+//! (Ctrl-D) or on Ctrl-C.
 
 use anyhow::Result;
 use twinfeed_chaos::broker::{Broker, BrokerOptions};

@@ -1,5 +1,5 @@
-//! `chaos NAME --runs N --seed S`: runs stories against a real broker and prints a line for each stage: verdict, seed,
-//! silences, what was lost or doubled, and the command that repeats it.
+//! `chaos NAME --runs N --seed S`: runs scenarios against a real broker. Prints one line per fixture: verdict, seed,
+//! silences, lost and duplicated messages, and the command to reproduce it.
 
 use std::{
     path::PathBuf,
@@ -23,88 +23,88 @@ use twinfeed_chaos::{
     verdict::{RunResult, Verdict},
 };
 
-/// Runs failover stories against a real broker. Exit code 0: all PASS; 1: a FAIL; 2: none, but an INVALID.
+/// Run failover scenarios against a real broker. Exit code 0: all PASS; 1: at least one FAIL; 2: no FAIL, but an INVALID.
 #[derive(Debug, Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Args {
     #[command(subcommand)]
     command: Option<Command>,
-    /// Names of scenarios, or `all` for those that need no older binary.
+    /// Scenario names, or `all` for every scenario that needs no older binary.
     #[arg(required = true)]
     names: Vec<String>,
-    /// Faults of each story.
+    /// Number of faults per scenario.
     #[arg(long, default_value_t = 3)]
     runs: usize,
-    /// Run this many scenarios at once. One that measures or judges time always runs alone.
+    /// Number of scenarios to run at once. A scenario that measures or checks timing always runs alone.
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..))]
     jobs: u16,
-    /// Seed of the first stage of each story.
+    /// Seed of each scenario's first run.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Messages a second of the feed.
+    /// Feed rate, in messages per second.
     #[arg(long, default_value_t = 5_000)]
     rate: u64,
-    /// Connectors, each at --rate. In a story that has one by itself, all must write the whole feed as it came.
+    /// Number of connectors, each at --rate. In a single-connector scenario, each must write the whole feed unchanged.
     #[arg(long)]
     streams: Option<usize>,
-    /// Topics that these connectors share; without it, what the story says.
+    /// Number of topics that these connectors share. Default: set by the scenario.
     #[arg(long, requires = "streams", value_parser = value_parser!(u16).range(1..))]
     topics: Option<u16>,
-    /// Do not judge how long the topic was silent: for debug builds and busy machines.
+    /// Do not check how long the topic was silent. For debug builds and busy machines.
     #[arg(long)]
     lenient: bool,
-    /// Faults as long and as many as the fault matrix asks for, in stories that have a shorter form for the test suite.
+    /// Use the fault durations and counts of the fault matrix, instead of the shorter ones of the test suite.
     #[arg(long)]
     full: bool,
-    /// With TLS on all listeners of the nodes, which ask who calls.
+    /// Enable TLS and authentication on all listeners of the nodes.
     #[arg(long)]
     protected: bool,
-    /// Run the nodes with this seeded bug: the story should FAIL.
+    /// Run the nodes with this seeded bug: the scenario should FAIL.
     #[arg(long)]
     bug: Option<String>,
-    /// Run the nodes with the older release that TWINFEED_BIN_TWINFEED_OLD names; feed and verifier stay those of this build.
+    /// Run the nodes from the older release in TWINFEED_BIN_TWINFEED_OLD. The feed and the verifier still come from this build.
     #[arg(long, conflicts_with = "bug")]
     old: bool,
-    /// Append results to this file, one JSON object a line.
+    /// Append results to this file, one JSON object per line.
     #[arg(long)]
     results: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Plays compositions of random faults, each with the next seed, until the time is over.
+    /// Run random combinations of faults, each with the next seed, until the time is up.
     Soak {
         #[arg(long, default_value_t = 10)]
         minutes: u64,
         #[arg(long, default_value_t = 1)]
         seed: u64,
-        /// Append results to this file, one JSON object a line.
+        /// Append results to this file, one JSON object per line.
         #[arg(long)]
         results: Option<PathBuf>,
     },
-    /// Names the stories with their rows of the fault matrix.
+    /// List the scenarios and their rows in the fault matrix.
     List,
-    /// Seeds every bug into the nodes and sees a story fail for each. Exit code 1: a bug went unnoticed.
+    /// Run the nodes with each seeded bug and check that a scenario fails. Exit code 1: a bug went undetected.
     SelfTest {
-        /// These bugs only.
+        /// Bugs to test. Default: all.
         bugs: Vec<String>,
         #[arg(long, default_value_t = 2_000)]
         rate: u64,
     },
-    /// Prints results as a Markdown table.
+    /// Print results as a Markdown table.
     Table { files: Vec<PathBuf> },
-    /// Measures this machine and what Twinfeed makes of it, side by side.
+    /// Benchmark Twinfeed against this machine's baseline.
     Bench {
-        /// Sizes of messages in bytes; each takes about a minute.
+        /// Message sizes in bytes. Each takes about a minute.
         #[arg(long, value_delimiter = ',', default_value = "100,200,1000,2000", value_parser = value_parser!(u16).range(16..))]
         sizes: Vec<u16>,
-        /// Put the tables into docs/performance.md.
+        /// Write the tables into docs/performance.md.
         #[arg(long)]
         write: bool,
     },
-    /// Compares throughput and latency with the older release that TWINFEED_BIN_TWINFEED_OLD names.
+    /// Compare throughput and latency with the older release in TWINFEED_BIN_TWINFEED_OLD.
     Compare {
-        /// Measurements of each build; a pair takes about a minute.
+        /// Number of measurements per build. A pair takes about a minute.
         #[arg(long, default_value_t = 7, value_parser = value_parser!(u16).range(1..))]
         pairs: u16,
     },
@@ -141,14 +141,14 @@ fn main() -> Result<ExitCode> {
 
 fn self_test(bugs: &[String], rate: u64) -> Result<ExitCode> {
     if let Some(unknown) = bugs.iter().find(|bug| self_test::bugs().all(|known| known != *bug)) {
-        anyhow::bail!("no bug `{unknown}`; known: {}", self_test::bugs().collect::<Vec<_>>().join(", "));
+        anyhow::bail!("unknown bug `{unknown}`; known: {}", self_test::bugs().collect::<Vec<_>>().join(", "));
     }
     let wanted = |bug: &str| bugs.is_empty() || bugs.iter().any(|wanted| wanted == bug);
     let noticed = self_test::run(rate, wanted, |outcome| println!("{outcome}"))?;
     Ok(if noticed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Prints results as they come and keeps the worst verdict.
+/// Prints results as they arrive and keeps the worst verdict.
 struct Ledger {
     results: Option<PathBuf>,
     worst: Verdict,

@@ -1,5 +1,5 @@
-//! Three brokers that replicate everything: each can be killed, frozen and brought back alone. One of them coordinates
-//! all transactions, since the tests' brokers keep transaction state in a single partition.
+//! Three fully replicated brokers that can be killed, paused and restarted individually. One of them coordinates all
+//! transactions, because the test brokers keep transaction state in a single partition.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -18,20 +18,20 @@ use super::{
 };
 use crate::port::Port;
 
-/// Brokers of a cluster; one of them may fail.
+/// Number of brokers. The cluster tolerates the failure of one.
 const BROKERS: usize = 3;
 const METADATA_MS_MAX: u64 = 3_000;
 const TRANSACTION_STATE: &str = "__transaction_state";
 
-/// Where the brokers listen.
+/// Listeners and roles of the brokers.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterOptions {
-    /// The address of all of them; loopback by default.
+    /// Listen address of all brokers; loopback by default.
     pub host: IpAddr,
-    /// Opens second listeners, each advertised as the address of the proxy in front of it (`BrokerCluster::proxied`).
+    /// Opens a second listener per broker, advertised under the address of its proxy (`BrokerCluster::proxied`).
     pub proxies: Option<[SocketAddr; BROKERS]>,
-    /// How many of them, from the first, are controllers too: with one, killing the two others leaves a cluster that
-    /// still knows which replicas are in sync.
+    /// Number of brokers, counted from the first, that are also controllers. With one controller, the cluster still
+    /// tracks in-sync replicas after the other two brokers are killed.
     pub controllers: usize,
 }
 
@@ -52,58 +52,58 @@ pub struct BrokerCluster {
 }
 
 impl BrokerCluster {
-    /// Starts three brokers and waits until all of them are members, at most 60 s.
+    /// Starts three brokers and waits up to 60 s until all have joined.
     pub fn start(options: &ClusterOptions) -> Result<Self, Error> {
         Self::start_on(&started_before()?, options)
     }
 
-    /// `host:port` of all brokers for `bootstrap.servers`.
+    /// Returns `host:port` of all brokers, for `bootstrap.servers`.
     pub fn bootstrap(&self) -> &str {
         &self.bootstrap
     }
 
-    /// The listeners behind the proxies, in the order of the brokers; empty without proxies.
+    /// Returns the listeners behind the proxies, in broker order; empty without proxies.
     pub fn proxied(&self) -> &[SocketAddr] {
         &self.proxied
     }
 
-    /// SIGKILL of one broker, numbered from 0; its data stays.
+    /// Kills one broker (SIGKILL) and keeps its data. Brokers are numbered from 0.
     pub fn kill(&mut self, broker: usize) {
         self.brokers[broker].kill();
     }
 
-    /// Stops one broker as an operator does (SIGTERM), and waits until it has handed over and ended.
+    /// Stops one broker gracefully (SIGTERM) and waits until it has handed over and exited.
     pub fn stop(&mut self, broker: usize) -> Result<(), Error> {
         self.brokers[broker].stop()
     }
 
-    /// Freezes one broker (SIGSTOP), proven by its process state.
+    /// Pauses one broker (SIGSTOP) and confirms it from the process state.
     pub fn pause(&mut self, broker: usize) -> Result<(), Error> {
         self.brokers[broker].pause()
     }
 
-    /// Thaws one broker.
+    /// Resumes a paused broker.
     pub fn resume(&mut self, broker: usize) -> Result<(), Error> {
         self.brokers[broker].resume()
     }
 
-    /// Starts a killed broker again without waiting for it; see `wait_answer`.
+    /// Restarts a killed broker without waiting for it; see `wait_answer`.
     pub fn restart(&mut self, broker: usize) -> Result<(), Error> {
         self.brokers[broker].start()
     }
 
-    /// Whether the process runs.
+    /// Returns whether the broker's process is running.
     pub fn is_alive(&self, broker: usize) -> bool {
         self.brokers[broker].is_alive()
     }
 
-    /// Waits until this broker itself answers, at most 60 s. Whether it is a member says little: one that is back before its
-    /// predecessor's session has expired was never missed.
+    /// Waits up to 60 s until this broker itself responds. Membership does not show that: a broker that restarts before
+    /// its previous session has expired never leaves the member list.
     pub fn wait_answer(&self, broker: usize) -> Result<(), Error> {
         wait_ready(&self.brokers[broker], &self.addresses[broker])
     }
 
-    /// Waits until so many brokers are members of the cluster, at most 60 s.
+    /// Waits up to 60 s until the cluster has `count` members.
     pub fn wait_members(&self, count: usize) -> Result<(), Error> {
         let deadline = Instant::now() + Duration::from_millis(READY_MS_MAX);
         while self.members() != Some(count) {
@@ -116,23 +116,23 @@ impl BrokerCluster {
         Ok(())
     }
 
-    /// The broker that leads partition 0 of a topic; None while nobody does, or nobody answers.
+    /// Returns the leader of a topic's partition 0; `None` if there is no leader or no broker responds.
     pub fn leader_of(&self, topic: &str) -> Option<usize> {
         let client = client(&self.bootstrap).ok()?;
         let metadata = client.fetch_metadata(Some(topic), Duration::from_millis(METADATA_MS_MAX)).ok()?;
         let partition = metadata.topics().first()?.partitions().iter().find(|partition| partition.id() == 0)?;
-        // Node ids begin with 1; none is -1.
+        // Node ids start at 1; -1 means no leader.
         usize::try_from(partition.leader()).ok()?.checked_sub(1)
     }
 
-    /// In-sync replicas of partition 0 of a topic; None while nobody answers.
+    /// Returns the number of in-sync replicas of a topic's partition 0; `None` if no broker responds.
     pub fn in_sync_of(&self, topic: &str) -> Option<usize> {
         let client = client(&self.bootstrap).ok()?;
         let metadata = client.fetch_metadata(Some(topic), Duration::from_millis(METADATA_MS_MAX)).ok()?;
         metadata.topics().first()?.partitions().first().map(|partition| partition.isr().len())
     }
 
-    /// The broker that coordinates all transactions; None before the first one.
+    /// Returns the broker that coordinates all transactions; `None` before the first transaction.
     pub fn transaction_coordinator(&self) -> Option<usize> {
         self.leader_of(TRANSACTION_STATE)
     }

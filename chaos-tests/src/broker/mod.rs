@@ -1,8 +1,8 @@
-//! Real Kafka brokers for tests: KRaft processes with their own directories, or one that is already there.
+//! Real Kafka brokers for tests: KRaft processes with their own directories, or an external broker.
 //!
-//! Looked for in this order: the address in `TWINFEED_TEST_KAFKA`, jars in the user's cache, Maven. Tests of any crate
-//! may use it. None outlives the test: dropping a `Broker` kills the process, and a watchdog shell kills it when the
-//! test process itself disappears, SIGKILL included.
+//! Sources, in order of preference: the address in `TWINFEED_TEST_KAFKA`, jars in the user's cache, Maven. Tests of any
+//! crate may use this module. No broker outlives its test: dropping a `Broker` kills the process, and a watchdog shell
+//! kills it if the test process dies, even by SIGKILL.
 
 mod cluster;
 mod process;
@@ -34,7 +34,7 @@ use crate::{cache, jars, port::Port};
 pub const ADDRESS_VARIABLE: &str = "TWINFEED_TEST_KAFKA";
 const READY_MS_MAX: u64 = 60_000;
 
-/// Why there is no broker.
+/// Failure to start or control a broker.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("no Kafka for this test: {why}; set {ADDRESS_VARIABLE}=host:port, or install java 17 and mvn")]
@@ -51,16 +51,16 @@ pub enum Error {
     },
 }
 
-/// Where a broker listens.
+/// Listeners and JVM settings of a broker.
 #[derive(Debug, Clone, Copy)]
 pub struct BrokerOptions {
-    /// Its address, such as that of a bridge; loopback by default.
+    /// Listen address, such as that of a bridge; loopback by default.
     pub host: IpAddr,
-    /// Opens a second listener that is advertised as this address: a proxy's, in front of `Broker::proxied`.
+    /// Opens a second listener (`Broker::proxied`), advertised under this proxy address.
     pub proxy: Option<SocketAddr>,
-    /// Opens listeners that ask who comes (`Broker::guard`), and grants nothing there.
+    /// Opens listeners that require authentication (`Broker::guard`). No permissions are granted initially.
     pub guarded: bool,
-    /// Takes its time to become quick. One that encrypts for long does little else otherwise.
+    /// Enables the optimising JIT compiler, at the cost of a longer warm-up. Without it, sustained TLS saturates the broker.
     pub long_lived: bool,
 }
 
@@ -70,7 +70,7 @@ impl Default for BrokerOptions {
     }
 }
 
-/// A broker that answers. Dropping it kills the process, if it was started here, and removes its directory.
+/// A running broker. If it was started here, dropping it kills the process and removes its directory.
 #[derive(Debug)]
 pub struct Broker {
     bootstrap: String,
@@ -81,7 +81,7 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Finds or starts a broker and waits until it answers a metadata request, at most 60 s.
+    /// Finds or starts a broker and waits up to 60 s until it answers a metadata request.
     pub fn start() -> Result<Self, Error> {
         if let Some(bootstrap) = std::env::var(ADDRESS_VARIABLE).ok().filter(|address| !address.is_empty()) {
             return if answers(&bootstrap, Duration::from_millis(READY_MS_MAX)) {
@@ -93,13 +93,13 @@ impl Broker {
         Self::start_own(&BrokerOptions::default())
     }
 
-    /// Starts a broker of one's own, to be listened to or broken in special ways.
+    /// Starts a dedicated broker, for tests that need special listeners or inject faults.
     pub fn start_own(options: &BrokerOptions) -> Result<Self, Error> {
         let software = started_before()?.long_lived(options.long_lived);
         Self::start_on(&software, options)
     }
 
-    /// Returns the broker of this test process, started at the first call. It ends with the process.
+    /// Returns the broker of this test process, started on the first call. It stops with the process.
     pub fn shared() -> &'static Self {
         static SHARED: OnceLock<Broker> = OnceLock::new();
         SHARED.get_or_init(|| Self::start().unwrap_or_else(|error| panic!("{error}")))
@@ -110,39 +110,39 @@ impl Broker {
         &self.bootstrap
     }
 
-    /// The listener behind the proxy, where `BrokerOptions::proxy` asked for one.
+    /// Returns the listener behind the proxy, if `BrokerOptions::proxy` was set.
     pub fn proxied(&self) -> Option<SocketAddr> {
         self.proxied
     }
 
-    /// The listeners that ask who comes, where `BrokerOptions::guarded` asked for them.
+    /// Returns the authenticated listeners, if `BrokerOptions::guarded` was set.
     pub fn guard(&self) -> Option<&Guard> {
         self.guard.as_ref()
     }
 
-    /// Its process; None where it was there before.
+    /// Returns the process id; `None` for an external broker.
     pub fn pid(&self) -> Option<u32> {
         self.own.as_ref().and_then(BrokerProcess::pid)
     }
 
-    /// Kills the process (SIGKILL); its data stays for `restart`.
+    /// Kills the process (SIGKILL) and keeps its data for `restart`.
     pub fn stop(&mut self) -> Result<(), Error> {
         self.own("stopped")?.kill();
         Ok(())
     }
 
-    /// Starts the process again on the same port and data, killing it first when it runs; waits until it answers.
+    /// Restarts the process with the same port and data, killing it first if needed, and waits until it responds.
     pub fn restart(&mut self) -> Result<(), Error> {
         self.own("restarted")?.start()?;
         self.wait_ready()
     }
 
-    /// Freezes the process (SIGSTOP): its connections stay open and silent.
+    /// Pauses the process (SIGSTOP). Its connections stay open but silent.
     pub fn pause(&mut self) -> Result<(), Error> {
         self.own("paused")?.pause()
     }
 
-    /// Thaws the process (SIGCONT).
+    /// Resumes the process (SIGCONT).
     pub fn resume(&mut self) -> Result<(), Error> {
         self.own("resumed")?.resume()
     }
@@ -167,7 +167,7 @@ impl Broker {
         let directory = own.directory().to_owned();
         let guard = match guarded {
             Some(_) => {
-                let tokens = tokens::serve().map_err(process("give tokens to clients of"))?;
+                let tokens = tokens::serve().map_err(process("start the token server for"))?;
                 Some(Guard { sasl: at(sasl), certificates: at(certificates), plain: at(port), tokens, directory })
             }
             None => None,
@@ -190,12 +190,12 @@ impl Broker {
     }
 }
 
-/// Kafka with what the first broker of this machine has left; that one is started here, and ended, at the first call.
+/// Returns Kafka with the start-up cache of this machine. The first call starts and stops a broker to fill the cache.
 fn started_before() -> Result<Software, Error> {
     let software = Software::new()?;
     let remembered = cache::filled(&format!("kafka-{}-started", jars::KAFKA_VERSION), |directory| {
         let mut first = Broker::start_on(&software.remembering(directory), &BrokerOptions::default())?;
-        let own = first.own("ended")?;
+        let own = first.own("stopped")?;
         Software::remember_storage(&own.directory().join("data"), directory)?;
         Ok(own.stop()?)
     });
@@ -227,7 +227,7 @@ fn client(bootstrap: &str) -> Result<BaseConsumer, rdkafka::error::KafkaError> {
         .set("bootstrap.servers", bootstrap)
         .set("reconnect.backoff.ms", "50")
         .set("reconnect.backoff.max.ms", "50")
-        // Refused connections are what waiting looks like here, not news.
+        // Refused connections are expected while the broker starts.
         .set("log_level", "0")
         .create()
 }

@@ -1,5 +1,5 @@
-//! One java process of a broker: formatted, started under a watchdog, killed, frozen, thawed. It knows neither addresses
-//! nor whether the broker answers.
+//! The Java process of one broker: format, start under a watchdog, kill, pause and resume. Addresses and readiness
+//! are the caller's concern.
 
 use std::{
     fs,
@@ -15,12 +15,12 @@ use tempfile::TempDir;
 use super::{Error, process, software::Software};
 
 const STOPPED_MS_MAX: u64 = 5_000;
-/// A controlled shutdown waits for others to lead.
+/// Timeout for a controlled shutdown, which waits until other brokers take over leadership.
 const ENDED_MS_MAX: u64 = 60_000;
 
-/// Runs java under a shell that waits on its standard input, whose end comes when the test process is gone, however it
-/// died: a child cannot ask for that itself without `unsafe`. A line is the order to kill only; at the end of input
-/// nobody is left to remove the directory, so the shell does. Its output carries java's pid.
+/// Shell script that runs Java, prints its pid, and kills it when standard input yields a line or ends. The input ends
+/// however the test process dies; a child cannot request a parent-death signal without `unsafe`. After a line the
+/// directory is kept. At the end of input the test can no longer remove it, so the shell does.
 const WATCHDOG: &str = r#"
 "$@" >>broker.log 2>&1 </dev/null &
 pid=$!
@@ -40,7 +40,7 @@ pub(super) struct BrokerProcess {
     running: Option<Running>,
 }
 
-/// Closing `stdin` is the order to kill; see `WATCHDOG`.
+/// A running broker. Writing to or closing `stdin` kills it; see `WATCHDOG`.
 #[derive(Debug)]
 struct Running {
     shell: Child,
@@ -49,8 +49,7 @@ struct Running {
 }
 
 impl BrokerProcess {
-    /// Formats a directory for a node with the properties that `properties` makes for it; nothing runs yet.
-    /// `credentials` are of users that log in by SCRAM.
+    /// Formats a directory for a node, configured by `properties`, without starting it. `credentials` are SCRAM users.
     pub(super) fn format(
         software: &Software,
         (node, credentials): (usize, &[String]),
@@ -63,25 +62,25 @@ impl BrokerProcess {
         Ok(Self { software: software.clone(), directory, running: None })
     }
 
-    /// Starts the process, killing the one that runs.
+    /// Starts the process, killing any previous one.
     pub(super) fn start(&mut self) -> Result<(), Error> {
         self.running = None;
         self.running = Some(Running::start(&self.software, self.directory.path())?);
         Ok(())
     }
 
-    /// SIGKILL, waited for; the data stays.
+    /// Sends SIGKILL and waits for the exit. The data is kept.
     pub(super) fn kill(&mut self) {
         self.running = None;
     }
 
-    /// SIGTERM, waited for: the broker hands over what it leads and ends.
+    /// Sends SIGTERM and waits until the broker has handed over its partitions and exited.
     pub(super) fn stop(&mut self) -> Result<(), Error> {
         self.signal("stop", Signal::TERM)?;
         let deadline = Instant::now() + Duration::from_millis(ENDED_MS_MAX);
         while self.is_alive() {
             if Instant::now() > deadline {
-                return Err(process("stop")(std::io::Error::other("it does not end")));
+                return Err(process("stop")(std::io::Error::other("the process did not exit")));
             }
             std::thread::park_timeout(Duration::from_millis(10));
         }
@@ -89,42 +88,42 @@ impl BrokerProcess {
         Ok(())
     }
 
-    /// Whether it has been started and has not ended by itself.
+    /// Returns whether the process was started and has not exited.
     pub(super) fn is_alive(&self) -> bool {
-        // A finished java is a zombie until its shell reaps it, and the shell reads: ask for the state, not the pid.
+        // An exited Java process stays a zombie while its shell blocks in `read`, so check the state, not the pid.
         self.running.as_ref().is_some_and(|running| running.state().is_some_and(|state| state != 'Z'))
     }
 
-    /// SIGSTOP, proven by the process state.
+    /// Sends SIGSTOP and confirms it from the process state.
     pub(super) fn pause(&mut self) -> Result<(), Error> {
         self.signal("pause", Signal::STOP)?;
-        // The signal is on its way when kill returns; the fault has happened once the kernel says so.
+        // Signal delivery is asynchronous: wait until the kernel reports the process as stopped.
         let deadline = Instant::now() + Duration::from_millis(STOPPED_MS_MAX);
         while self.running.as_ref().and_then(Running::state) != Some('T') {
             if Instant::now() > deadline {
-                return Err(process("pause")(std::io::Error::other("it does not stop")));
+                return Err(process("pause")(std::io::Error::other("the process did not stop")));
             }
             std::thread::yield_now();
         }
         Ok(())
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT.
     pub(super) fn resume(&mut self) -> Result<(), Error> {
         self.signal("resume", Signal::CONT)
     }
 
-    /// Where its properties and data are.
+    /// Returns the directory with the broker's properties and data.
     pub(super) fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// The id of the process, while it was not ended from here.
+    /// Returns the process id, unless the process was killed or stopped through this handle.
     pub(super) fn pid(&self) -> Option<u32> {
         self.running.as_ref().and_then(|running| running.java.as_raw_pid().try_into().ok())
     }
 
-    /// The last lines of its log.
+    /// Returns the last lines of the broker's log.
     pub(super) fn log_tail(&self) -> String {
         let text = fs::read_to_string(self.directory.path().join("broker.log")).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
@@ -134,7 +133,7 @@ impl BrokerProcess {
     fn signal(&self, verb: &'static str, signal: Signal) -> Result<(), Error> {
         match &self.running {
             Some(running) => kill_process(running.java, signal).map_err(|e| process(verb)(e.into())),
-            None => Err(process(verb)(std::io::Error::other("it does not run"))),
+            None => Err(process(verb)(std::io::Error::other("the process is not running"))),
         }
     }
 }
@@ -156,11 +155,11 @@ impl Running {
         BufReader::new(stdout).read_line(&mut line).map_err(process("start"))?;
         match line.trim().parse().ok().and_then(Pid::from_raw) {
             Some(java) => Ok(Self { shell, stdin, java }),
-            None => Err(process("start")(std::io::Error::other("the watchdog shell named no pid"))),
+            None => Err(process("start")(std::io::Error::other("the watchdog shell printed no pid"))),
         }
     }
 
-    /// State letter of java, from the kernel; None when it is gone.
+    /// Returns the kernel's state letter of the Java process; `None` if it no longer exists.
     fn state(&self) -> Option<char> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.java.as_raw_pid())).ok()?;
         stat.rsplit(')').next()?.trim_start().chars().next()
@@ -170,7 +169,7 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         if let Some(mut stdin) = self.stdin.take() {
-            // A line, not just the close: the directory stays. A shell that is gone already has killed java.
+            // Send a line before closing, so that the directory is kept. If the shell has exited, it already killed Java.
             let _ = stdin.write_all(b"\n");
         }
         let _ = self.shell.wait();

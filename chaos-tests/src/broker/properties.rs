@@ -1,4 +1,4 @@
-//! What a broker of the tests is configured with. Pure.
+//! Configuration of a test broker. Pure.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -7,24 +7,24 @@ use std::{
 
 use super::rights::Guarded;
 
-/// One broker of a cluster and its place in it.
+/// Settings of one broker in a cluster.
 #[derive(Debug, Clone)]
 pub(super) struct Properties<'a> {
-    /// Its node id is one more.
+    /// Index in the cluster. The node id is `position + 1`.
     pub(super) position: usize,
-    /// Where all brokers listen.
+    /// Listen address of all brokers.
     pub(super) host: IpAddr,
     pub(super) port: u16,
-    /// Brokers of the cluster.
+    /// Number of brokers in the cluster.
     pub(super) brokers: usize,
     /// Controller ports of the first brokers: each is a voter.
     pub(super) controllers: &'a [u16],
     pub(super) proxied: Option<Proxied>,
-    /// Listeners that ask who comes.
+    /// Listeners that require authentication.
     pub(super) guarded: Option<Guarded>,
 }
 
-/// A second listener, advertised as the address of a proxy, so that metadata leads clients of the proxy to it again.
+/// A second listener, advertised under a proxy's address so that metadata directs the proxy's clients back to the proxy.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Proxied {
     pub(super) port: u16,
@@ -32,10 +32,10 @@ pub(super) struct Proxied {
 }
 
 impl Properties<'_> {
-    /// Broker and controller in one process, with everything that a quick start wants: no rebalance delay, a single
-    /// partition of each internal topic (so that one broker coordinates all transactions), and a short session, since a
-    /// restarted broker is let in only when that of its killed predecessor has expired. All is replicated to all brokers,
-    /// three at most, and acknowledged by a majority.
+    /// Returns `server.properties` for a combined broker and controller, tuned for a quick start: no rebalance delay,
+    /// one partition per internal topic (so one broker coordinates all transactions), and a short session timeout,
+    /// because a restarted broker is admitted only after its previous session has expired. Data is replicated to all
+    /// brokers, at most three, and acknowledged by a majority.
     pub(super) fn text(&self, directory: &Path) -> String {
         let Self { position, host, port, brokers, controllers, proxied, guarded } = self;
         let (replicas, in_sync_min) = ((*brokers).min(3), (*brokers).min(3).div_ceil(2));
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn three_brokers_replicate_everything_and_acknowledge_by_two() {
+    fn three_brokers_replicate_everything_and_need_two_acks() {
         let host = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let one =
             Properties { position: 0, host, port: 1, brokers: 1, controllers: &[2], proxied: None, guarded: None };

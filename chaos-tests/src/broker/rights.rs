@@ -1,5 +1,5 @@
-//! A broker that asks who comes and lets nobody do more than was granted: TLS, SASL and certificates of clients, and access control lists. Its
-//! plain listener stays open to tests, who may do everything.
+//! A broker with authentication and authorisation: TLS, SASL, client certificates and ACLs. Its plaintext listener
+//! stays open to the tests, with all permissions.
 
 use std::{
     fs,
@@ -13,25 +13,25 @@ use rcgen::{CertificateParams, DnType, KeyPair};
 
 use super::{Error, process};
 
-/// Who every client logs in as, however it does.
+/// The user of every client, with any mechanism.
 pub const USER: &str = "twinfeed";
 pub const PASSWORD: &str = "canary-of-kafka";
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 const CREATE_ACLS: i16 = 30;
 const DELETE_ACLS: i16 = 31;
 
-/// How a client says who it is.
+/// Authentication mechanism of a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Login {
     Scram256,
     Scram512,
     Plain,
-    /// With a token of OAuth 2.0.
+    /// An OAuth 2.0 token.
     Token,
     Certificate,
 }
 
-/// What a right is about, by Kafka's numbers.
+/// ACL resource type, with Kafka's protocol codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource {
     Topic = 2,
@@ -40,7 +40,7 @@ pub enum Resource {
     TransactionalId = 5,
 }
 
-/// What it allows, by Kafka's numbers.
+/// ACL operation, with Kafka's protocol codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
     Read = 3,
@@ -50,7 +50,7 @@ pub enum Operation {
     DescribeConfigs = 10,
 }
 
-/// One access control entry: `USER` may do this with everything whose name begins so.
+/// One ACL: allows `USER` the operation on all resources whose name starts with `prefix`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Right {
     pub resource: Resource,
@@ -58,26 +58,26 @@ pub struct Right {
     pub operation: Operation,
 }
 
-/// All that a node needs for topics that begin with `t`; docs/operations.md lists them.
+/// Minimum permissions of a node for topics that start with `t`; docs/security.md lists them.
 pub const LEAST: &[Right] = &[
     Right { resource: Resource::Topic, prefix: "t", operation: Operation::Read },
     Right { resource: Resource::Topic, prefix: "t", operation: Operation::Write },
     Right { resource: Resource::TransactionalId, prefix: "twinfeed.", operation: Operation::Write },
 ];
-/// For a node that creates topics, and one that is to know their limits.
+/// Additional permissions to create topics and read their limits.
 pub const FURTHER: &[Right] = &[
     Right { resource: Resource::Topic, prefix: "t", operation: Operation::Create },
     Right { resource: Resource::Topic, prefix: "t", operation: Operation::DescribeConfigs },
 ];
 
-/// The ports of the listeners that ask who comes.
+/// Ports of the authenticated listeners.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Guarded {
     pub(super) sasl: u16,
     pub(super) certificates: u16,
 }
 
-/// What a client needs to reach them, and the way to change its rights.
+/// Client settings for the authenticated listeners, and control over the ACLs.
 #[derive(Debug, Clone)]
 pub struct Guard {
     pub(super) sasl: SocketAddr,
@@ -88,12 +88,12 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// `host:port` for `bootstrap.servers`.
+    /// Returns `host:port` for `bootstrap.servers`.
     pub fn bootstrap(&self, login: Login) -> String {
         if login == Login::Certificate { self.certificates.to_string() } else { self.sasl.to_string() }
     }
 
-    /// Properties of a client of librdkafka, with this password.
+    /// Returns librdkafka client properties for this mechanism and password.
     pub fn properties(&self, login: Login, password: &str) -> Vec<(String, String)> {
         let file = |name: &str| self.directory.join(name).display().to_string();
         let by_password = |mechanism: &str| {
@@ -126,17 +126,17 @@ impl Guard {
         properties.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
     }
 
-    /// Grants rights.
+    /// Creates these ACLs.
     pub fn grant(&self, rights: &[Right]) -> Result<(), Error> {
         self.ask(CREATE_ACLS, rights)
     }
 
-    /// Takes them away; the others stay.
+    /// Deletes these ACLs and keeps the others.
     pub fn revoke(&self, rights: &[Right]) -> Result<(), Error> {
         self.ask(DELETE_ACLS, rights)
     }
 
-    /// A request in version 1 of either kind: what one creates and the other filters by looks the same. librdkafka's binding has neither.
+    /// Sends `CreateAcls` or `DeleteAcls` in version 1, where both have the same layout. The rdkafka crate offers neither.
     fn ask(&self, api: i16, rights: &[Right]) -> Result<(), Error> {
         let mut request = Vec::new();
         let text = |request: &mut Vec<u8>, text: &str| {
@@ -150,7 +150,7 @@ impl Guard {
         for right in rights {
             request.push(right.resource as u8);
             text(&mut request, right.prefix);
-            // Whatever begins so.
+            // Pattern type: prefixed.
             request.push(4);
             text(&mut request, &format!("User:{USER}"));
             text(&mut request, "*");
@@ -163,16 +163,16 @@ impl Guard {
         tcp.read_exact(&mut length).map_err(process("ask"))?;
         let mut answer = vec![0; u32::from_be_bytes(length) as usize];
         tcp.read_exact(&mut answer).map_err(process("ask"))?;
-        // Behind correlation, throttling and count: the code of the first.
+        // The first entry's error code follows the correlation id, throttle time and count.
         match answer.get(12..14) {
             Some([0, 0]) => Ok(()),
-            code => Err(process("change the rights at")(std::io::Error::other(format!("it answers {code:?}")))),
+            code => Err(process("change the ACLs of")(std::io::Error::other(format!("error code {code:?}")))),
         }
     }
 }
 
 impl Guarded {
-    /// Makes certificates in the broker's directory, each its own authority.
+    /// Creates self-signed certificates in the broker's directory.
     pub(super) fn prepare(directory: &Path, host: &str) -> Result<(), Error> {
         for (name, host) in [("broker", host), ("client", USER)] {
             let failed = |error: rcgen::Error| process("certify")(std::io::Error::other(error));
@@ -191,12 +191,12 @@ impl Guarded {
         Ok(())
     }
 
-    /// `--add-scram` of the storage tool.
+    /// Returns the values for the storage tool's `--add-scram`.
     pub(super) fn credentials() -> [String; 2] {
         ["SCRAM-SHA-256", "SCRAM-SHA-512"].map(|how| format!("{how}=[name={USER},password={PASSWORD}]"))
     }
 
-    /// Properties of the broker beside its listeners. Whoever comes by the plain one, controllers included, is the nameless super user.
+    /// Returns the broker's security properties. Clients of the plaintext listener and controllers are the anonymous superuser.
     pub(super) fn text(directory: &Path) -> String {
         let file = |name: &str| directory.join(name).display().to_string();
         let module = "org.apache.kafka.common.security";

@@ -1,5 +1,5 @@
-//! How java runs Kafka here. What the first broker of a machine has loaded and formatted is kept for all that come later: they start in
-//! half the time, and the suite starts more than a hundred on two cores.
+//! The Java command line for Kafka. The classes and formatted storage of a machine's first broker are cached. This
+//! halves the start time of later brokers, of which the suite starts more than a hundred on two cores.
 
 use std::{
     fs,
@@ -13,14 +13,14 @@ use crate::jars;
 const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 /// Heap and collector as Kafka's own scripts set them.
 const LONG_LIVED: [&str; 4] = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
-/// Without the optimising compiler: it would be busy for as long as most brokers live here, at the cost of what is tested.
+/// Disables the optimising compiler, which would compete with the code under test for most of a broker's short life.
 const SHORT_LIVED: [&str; 4] = ["-Xms64m", "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
-/// Which features a cluster begins with.
+/// The file with a cluster's initial features.
 const FEATURES: &str = "bootstrap.checkpoint";
-/// Classes as java has checked them. Another java than the one that wrote it leaves it aside, and is as slow as the first.
+/// Archive of verified classes. A different Java version ignores it and starts as slowly as without it.
 const CLASSES: &str = "classes.jsa";
 
-/// Kafka's jars, and what an earlier broker has left.
+/// Kafka's jars and the start-up cache.
 #[derive(Debug, Clone)]
 pub(super) struct Software {
     jars: PathBuf,
@@ -30,12 +30,12 @@ pub(super) struct Software {
 }
 
 impl Software {
-    /// As it is on a machine that has never run it.
+    /// Returns Kafka without a start-up cache.
     pub(super) fn new() -> Result<Self, Error> {
         Ok(Self { jars: jars::directory()?, classes: None, features: None, long_lived: false })
     }
 
-    /// The same, to leave behind what it loads until it ends by itself.
+    /// Returns a copy that archives its loaded classes in `directory` on a clean exit.
     pub(super) fn remembering(&self, directory: &Path) -> Self {
         Self {
             classes: Some(format!("-XX:ArchiveClassesAtExit={}", directory.join(CLASSES).display())),
@@ -43,23 +43,23 @@ impl Software {
         }
     }
 
-    /// The same with what another has left there.
+    /// Uses the start-up cache in `directory`.
     pub(super) fn with_remembered(self, directory: &Path) -> Self {
         let classes = Some(format!("-XX:SharedArchiveFile={}", directory.join(CLASSES).display()));
         Self { classes, features: Some(directory.join(FEATURES)), ..self }
     }
 
-    /// The same for a broker that lives for minutes, or for one that does not.
+    /// Selects the JVM options for a broker that runs for minutes, or for a short-lived one.
     pub(super) fn long_lived(self, long_lived: bool) -> Self {
         Self { long_lived, ..self }
     }
 
-    /// Keeps what formatting has made of the storage in `data`.
+    /// Caches the formatted storage of `data` in `directory`.
     pub(super) fn remember_storage(data: &Path, directory: &Path) -> std::io::Result<()> {
         fs::copy(data.join(FEATURES), directory.join(FEATURES)).map(drop)
     }
 
-    /// The command line of a class of Kafka's.
+    /// Returns the command line that runs a Kafka class.
     pub(super) fn java(&self, class: &str) -> Vec<String> {
         let options = if self.long_lived { LONG_LIVED } else { SHORT_LIVED };
         let options = options.into_iter().map(str::to_owned).chain(self.classes.clone());
@@ -67,7 +67,7 @@ impl Software {
         ["java".to_owned()].into_iter().chain(options).chain(class).collect()
     }
 
-    /// Formats the storage of a node. `credentials` are of users that log in by SCRAM.
+    /// Formats a node's storage. `credentials` are SCRAM users.
     pub(super) fn format(&self, directory: &Path, node: usize, credentials: &[String]) -> Result<(), Error> {
         if let Some(features) = self.features.as_ref().filter(|_| credentials.is_empty()) {
             let data = directory.join("data");
@@ -91,7 +91,7 @@ impl Software {
         }
         let said = String::from_utf8_lossy(&output.stderr);
         Err(Error::NoKafka {
-            why: format!("kafka.tools.StorageTool failed: {}", said.lines().last().unwrap_or("silently")),
+            why: format!("kafka.tools.StorageTool failed: {}", said.lines().last().unwrap_or("no output")),
         })
     }
 }

@@ -1,5 +1,5 @@
-//! A token server of OAuth 2.0 (RFC 6749, section 4.4): who has the right secret gets a token that a guarded broker takes. The broker is
-//! one of a test and trusts tokens without a signature (RFC 7519, section 6).
+//! An OAuth 2.0 token server (RFC 6749, section 4.4). It issues tokens to clients with the right secret. The test
+//! broker accepts them without a signature (RFC 7519, section 6).
 
 use std::{
     io::{BufRead as _, BufReader, Read as _, Result, Write as _},
@@ -16,17 +16,17 @@ use serde_json::json;
 
 use super::rights::{PASSWORD, USER};
 
-/// Clients ask for the next one before the end of it.
+/// Token lifetime. Clients request a new token before it ends.
 const LIFE: Duration = Duration::from_secs(3600);
 const REQUEST_MAX: Duration = Duration::from_secs(10);
 
-/// Answers on loopback until the process ends.
+/// Serves on loopback until the process exits.
 pub(super) fn serve() -> Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let address = listener.local_addr()?;
     thread::spawn(move || {
         for client in listener.incoming().flatten() {
-            // Who breaks off asks again.
+            // A client whose request fails will retry.
             let _ = answer(client);
         }
     });

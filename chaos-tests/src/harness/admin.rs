@@ -1,4 +1,4 @@
-//! The public admin API, blocking, asked at any node that answers.
+//! A blocking client of the public admin API that uses any node that responds.
 
 use std::{collections::HashMap, fmt, time::Duration};
 
@@ -20,10 +20,10 @@ use twinfeed_proto::admin::{
 
 use super::keys::{Badge, Caller};
 
-/// A connection that says who calls.
+/// A connection that sends the caller's token.
 type Line = InterceptedService<Channel, Badge>;
 
-/// Connectors that are created at once.
+/// Maximum number of concurrent connector creations.
 const CREATIONS_MAX: usize = 16;
 const CREATIONS_WITHIN: Duration = Duration::from_secs(300);
 
@@ -36,40 +36,40 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// A client of these `host:port` admin addresses.
+    /// Creates a client of these `host:port` admin addresses.
     pub fn new(endpoints: Vec<String>) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         Ok(Self { runtime, endpoints, caller: Caller::default() })
     }
 
-    /// Calls with this token.
+    /// Authenticates with this token.
     ///
     /// # Errors
-    /// When it cannot be a header.
+    /// If the token is not a valid header value.
     pub fn with_token(mut self, token: &str) -> Result<Self> {
         self.caller = Caller { badge: Badge::new(token)?, ..Caller::default() };
         Ok(self)
     }
 
-    /// From now on calls as this one.
+    /// Uses these credentials from now on.
     pub(super) fn call_as(&mut self, caller: Caller) {
         self.caller = caller;
     }
 
-    /// The same caller at this address alone.
+    /// Returns a client with the same credentials that uses only this address.
     ///
     /// # Errors
-    /// When there is no room for another runtime.
+    /// If another runtime cannot be created.
     pub fn alone_at(&self, address: &str) -> Result<Self> {
         Ok(Self { caller: self.caller.clone(), ..Self::new(vec![address.to_owned()])? })
     }
 
-    /// From now on asks this address only when no other answers: a node that is cut off knows little, and does not know it.
+    /// Tries this address last from now on: a partitioned node has a stale view without knowing it.
     pub fn ask_last(&mut self, address: &str) {
         self.endpoints.sort_by_key(|endpoint| endpoint == address);
     }
 
-    /// Asks the first node that answers; `call` may run several times.
+    /// Calls the first node that responds; `call` may run several times.
     fn ask<T, F>(&self, limit: Duration, call: impl Fn(Line) -> F) -> Result<T>
     where
         F: Future<Output = Result<T, tonic::Status>>,
@@ -108,7 +108,7 @@ impl Admin {
         self.ask(Duration::from_secs(3), |channel| get_connector(channel, name))
     }
 
-    /// The connector as the node at this address has it.
+    /// Returns the connector as seen by the node at this address.
     pub fn connector_at(&self, address: &str, name: &str) -> Result<Connector> {
         let only = [address.to_owned()];
         self.ask_of(&only, Duration::from_secs(3), |channel| get_connector(channel, name))
@@ -120,7 +120,7 @@ impl Admin {
         })
     }
 
-    /// Creates all these connectors, some at a time, as a deployment does.
+    /// Creates all these connectors, several at a time, as a deployment would.
     pub fn create_all(&self, connectors: &[(String, Vec<(&str, String)>)], state: TargetState) -> Result<()> {
         self.ask(CREATIONS_WITHIN, |channel| async move {
             let creations = connectors.iter().map(|(name, config)| {
@@ -133,7 +133,7 @@ impl Admin {
         })
     }
 
-    /// Makes a connector that never runs, with a configuration of so many bytes.
+    /// Creates a stopped connector with a configuration of about `bytes` bytes.
     pub fn create_stopped(&self, name: &str, bytes: usize) -> Result<()> {
         let config = [
             ("websocket.url", "ws://127.0.0.1:1/".to_owned()),
@@ -147,7 +147,7 @@ impl Admin {
         })
     }
 
-    /// Changes single keys of a connector.
+    /// Updates individual keys of a connector.
     pub fn configure(&self, name: &str, keys: &[(&str, String)]) -> Result<()> {
         let config: HashMap<String, String> = keys.iter().map(|(k, v)| ((*k).to_owned(), v.clone())).collect();
         let paths = keys.iter().map(|(key, _)| format!("config.{key}")).collect();
@@ -208,7 +208,7 @@ impl Admin {
         })
     }
 
-    /// Removes a node that is gone for good.
+    /// Removes a node that is permanently gone.
     pub fn remove_node(&self, node: &str) -> Result<()> {
         self.ask(Duration::from_secs(30), |channel| async {
             let request = RemoveNodeRequest { node: node.to_owned(), ..RemoveNodeRequest::default() };
@@ -230,7 +230,7 @@ impl Admin {
         })
     }
 
-    /// The cluster's recent events.
+    /// Returns the cluster's recent events.
     pub fn events(&self) -> Result<Vec<EventLine>> {
         self.ask(Duration::from_secs(5), |channel| async {
             let request = StreamEventsRequest { last: 1_000, no_follow: true, ..Default::default() };
@@ -252,10 +252,10 @@ fn creation(name: &str, config: &[(&str, String)]) -> CreateConnectorRequest {
 async fn get_connector(channel: Line, name: &str) -> Result<Connector, tonic::Status> {
     let request = GetConnectorRequest { name: name.to_owned() };
     let response = ConnectorServiceClient::new(channel).get_connector(request).await?.into_inner();
-    response.connector.ok_or_else(|| tonic::Status::internal("an answer without its connector"))
+    response.connector.ok_or_else(|| tonic::Status::internal("the response has no connector"))
 }
 
-/// Something that the cluster says has happened.
+/// An event reported by the cluster.
 #[derive(Debug, Clone)]
 pub struct EventLine {
     /// Milliseconds since 1970.

@@ -1,5 +1,5 @@
-//! A `read_committed` consumer that follows topics while they are written: how late records reach it, and for how long each stream is
-//! silent. What nodes say of their latency ends with the commit, and is no finer than the buckets of a histogram.
+//! A `read_committed` consumer that follows topics live and measures record latency and each stream's longest silence.
+//! The nodes' own latency metric ends at the commit and is only as precise as its histogram buckets.
 
 use std::{
     collections::BTreeMap,
@@ -19,29 +19,31 @@ use super::{
 const POLL: Duration = Duration::from_millis(50);
 const SEATED_MAX: Duration = Duration::from_secs(60);
 
-/// Dropping it ends the reading.
+/// A running consumer. Dropping it stops it.
 #[derive(Debug)]
 pub struct Audience {
     stays: mpsc::Sender<()>,
     reading: JoinHandle<Heard>,
 }
 
-/// Milliseconds, in ascending order.
+/// Measurements in milliseconds, in ascending order.
 #[derive(Debug, Default)]
 pub struct Heard {
-    /// Of each record, from the read of its frame.
+    /// Latency of each record, from when its frame was read.
     latencies: Vec<f32>,
-    /// Of each stream, its longest.
+    /// Longest silence of each stream.
     silences: Vec<f32>,
 }
 
 impl Audience {
-    /// Follows partition 0 of these topics from their ends, and returns when it has heard so many streams: from then on it counts.
+    /// Follows partition 0 of these topics from the end. Returns, and starts measuring, once `streams` streams have delivered.
     pub fn seat<'a>(bootstrap: &str, topics: impl IntoIterator<Item = &'a String>, streams: usize) -> Result<Self> {
         let consumer = reader(bootstrap, topics, Offset::End)?;
         let ((stays, staying), (seated, is_seated)) = (mpsc::channel(), mpsc::channel());
         let reading = thread::spawn(move || listen(&consumer, streams, &seated, &staying));
-        is_seated.recv_timeout(SEATED_MAX).with_context(|| format!("not all of {streams} streams are heard"))?;
+        is_seated
+            .recv_timeout(SEATED_MAX)
+            .with_context(|| format!("not all of {streams} streams delivered a record"))?;
         Ok(Self { stays, reading })
     }
 
@@ -52,12 +54,12 @@ impl Audience {
 }
 
 impl Heard {
-    /// As figures of a story.
+    /// Returns the latency quantiles as scenario figures.
     pub fn latencies(&self) -> Vec<(String, f64)> {
         quantiles("reader_latency", &self.latencies)
     }
 
-    /// The same of so many streams that were silent for longest: those that a fault has not touched would flatter the median.
+    /// Returns the quantiles of the `streams` longest silences. Streams that the fault did not affect would lower the median.
     pub fn silences(&self, streams: usize) -> Vec<(String, f64)> {
         quantiles("stream_silence", &self.silences[self.silences.len().saturating_sub(streams)..])
     }
@@ -67,7 +69,7 @@ fn listen(consumer: &BaseConsumer, streams: usize, seated: &mpsc::Sender<()>, st
     let ms = |time: Duration| time.as_secs_f32() * 1e3;
     let (mut latencies, mut last) = (Vec::new(), BTreeMap::new());
     while staying.try_recv() == Err(TryRecvError::Empty) {
-        // A broker that is busy is asked again.
+        // Poll again after a timeout or an error of a busy broker.
         let Some(Ok(message)) = consumer.poll(POLL) else { continue };
         let (now, is_seated) = (Instant::now(), last.len() >= streams);
         let (at, longest) = last.entry(StreamId::of(&message)).or_insert((now, Duration::ZERO));
@@ -76,7 +78,7 @@ fn listen(consumer: &BaseConsumer, streams: usize, seated: &mpsc::Sender<()>, st
             *longest = silence.max(*longest);
             latencies.extend(received_at(&message).and_then(|at| SystemTime::now().duration_since(at).ok()).map(ms));
         } else if last.len() >= streams {
-            // Whoever has given up waiting ends this loop, too.
+            // If the caller has stopped waiting, the loop ends too.
             let _ = seated.send(());
         }
     }
@@ -86,7 +88,7 @@ fn listen(consumer: &BaseConsumer, streams: usize, seated: &mpsc::Sender<()>, st
     Heard { latencies, silences }
 }
 
-/// By nearest rank.
+/// Computes quantiles by the nearest-rank method.
 fn quantiles(of: &str, ascending: &[f32]) -> Vec<(String, f64)> {
     let figure = |(name, percent): (&str, usize)| {
         let ms = ascending.get((ascending.len() * percent).div_ceil(100).checked_sub(1)?)?;
@@ -100,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn streams_that_were_not_touched_do_not_count() {
+    fn unaffected_streams_do_not_count() {
         let heard = Heard { silences: (1..=300_u16).map(f32::from).collect(), ..Heard::default() };
         let ms: Vec<f64> = heard.silences(100).into_iter().map(|(_, ms)| ms).collect();
         assert_eq!(ms, [250.0, 299.0, 300.0]);

@@ -1,4 +1,4 @@
-//! A cluster of node processes, on loopback or each in a namespace of its own.
+//! A cluster of node processes, on loopback or each in its own network namespace.
 
 use std::{
     collections::BTreeMap,
@@ -24,46 +24,46 @@ use super::{
 };
 use crate::port::Port;
 
-/// Nodes come up, elect and align well within this, also on a loaded machine.
+/// Timeout for nodes to start, elect a leader and align; ample even on a loaded machine.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 
-/// A node that ends says why in its last lines.
+/// Number of log lines shown. A node that exits logs the reason last.
 const LOG_TAIL_LINES: usize = 25;
 
-/// What the nodes call their cluster.
+/// The cluster name.
 const CLUSTER: &str = "test";
 
-/// All connectors are looked at so often.
+/// Interval for polling the status of all connectors.
 const ASKED_EVERY: Duration = Duration::from_millis(250);
 
-/// Internal, admin, HTTP and Connect listener of a node that has a host to itself.
+/// Internal, admin, HTTP and Connect ports of a node with its own host.
 const PORTS: [u16; 4] = [7400, 9090, 9464, 8083];
 
-/// Keys of `[cluster]`: debug builds on a busy machine pause for longer than a release, and no leader is to be lost for that.
+/// Longer `[cluster]` timeouts for debug builds, whose pauses on a busy machine must not cause an election.
 pub const PATIENCE: &[(&str, &str)] = if cfg!(debug_assertions) {
     &[("heartbeat", "100ms"), ("election_min", "300ms"), ("election_max", "400ms")]
 } else {
     &[]
 };
 
-/// What a cluster is made of.
+/// Settings of a test cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterOptions {
     pub nodes: usize,
-    /// Kafka as the nodes reach it.
+    /// Kafka's address for the nodes.
     pub bootstrap: String,
     /// The node's binary: `twinfeed`, or the one with seeded faults.
     pub binary: &'static str,
-    /// Environment of every node; `{node}` in a value is its name.
+    /// Environment of every node; `{node}` in a value is replaced by the node's name.
     pub environment: Vec<(String, String)>,
-    /// With a host of every node's name; None: loopback.
+    /// A network with one host per node name; `None` for loopback.
     pub network: Option<Rc<Network>>,
-    /// All listeners speak TLS and ask who calls.
+    /// Enables TLS and authentication on all listeners.
     pub protected: bool,
 }
 
 impl ClusterOptions {
-    /// Three nodes on loopback, in plain text.
+    /// Returns the options for three plaintext nodes on loopback.
     pub fn new(bootstrap: &str) -> Self {
         let (bootstrap, environment) = (bootstrap.to_owned(), Vec::new());
         Self { nodes: 3, bootstrap, binary: "twinfeed", environment, network: None, protected: false }
@@ -76,9 +76,9 @@ pub struct Node {
     pub name: String,
     pub admin: String,
     pub http: String,
-    /// Of Kafka Connect's REST API.
+    /// Address of the Kafka Connect REST API.
     pub connect: String,
-    /// Of the other nodes.
+    /// Address for traffic between nodes.
     pub internal: String,
     config: PathBuf,
     process: Option<Process>,
@@ -108,8 +108,8 @@ impl Node {
     }
 }
 
-/// Nodes `n1`, `n2`, … with an admin client of all of them. Dropping it ends them and removes their data, except
-/// after `keep` or with `TWINFEED_KEEP=1`: then data and logs stay, and it says where.
+/// Nodes `n1`, `n2`, … with an admin client of all of them. Dropping it stops them and removes their data. After
+/// `keep`, or with `TWINFEED_KEEP=1`, data and logs are kept and their path is printed.
 #[derive(Debug)]
 pub struct Cluster {
     pub nodes: Vec<Node>,
@@ -154,10 +154,10 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// A node that the others do not list starts and finds them; for a cluster on loopback.
+    /// Starts a node that is not in the others' member lists and lets it join. Loopback clusters only.
     ///
     /// # Errors
-    /// When it has not become a member.
+    /// If the node does not become a member.
     pub fn add_node(&mut self, name: &str) -> Result<()> {
         let addresses = reserve(&mut self.ports, 1)?;
         let node = Node::new(self.dir(), name, &addresses);
@@ -173,10 +173,10 @@ impl Cluster {
         self.wait_settled()
     }
 
-    /// From its next start on each node speaks TLS, and asks who calls it.
+    /// Enables TLS and authentication on each node from its next start.
     ///
     /// # Errors
-    /// When no certificates can be made.
+    /// If the certificates cannot be created.
     pub fn protect(&mut self, tls: Tls) -> Result<&Keys> {
         let keys = match self.keys.take() {
             Some(keys) => keys,
@@ -194,39 +194,39 @@ impl Cluster {
         Ok(self.keys.insert(keys))
     }
 
-    /// Where data and logs are.
+    /// Returns the directory with data and logs.
     pub fn dir(&self) -> &Path {
         self.dir.as_ref().expect("kept until drop").path()
     }
 
-    /// Where a node keeps its data.
+    /// Returns a node's data directory.
     pub fn data(&self, name: &str) -> PathBuf {
         self.dir().join(name)
     }
 
-    /// The end of a node's log; it outlives the node.
+    /// Returns the end of a node's log, even after the node has exited.
     pub fn log_tail(&self, name: &str) -> String {
         let text = std::fs::read_to_string(self.dir().join(format!("{name}.log"))).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
     }
 
-    /// The process id of a running node.
+    /// Returns the process id of a running node.
     pub fn pid(&self, name: &str) -> Result<u32> {
         Ok(self.process(name)?.pid())
     }
 
-    /// Whether a node that was started has ended by itself.
+    /// Returns whether a started node has exited on its own.
     pub fn has_ended(&mut self, name: &str) -> bool {
         self.node_mut(name).ok().and_then(|node| node.process.as_mut()).is_some_and(|process| process.ended().is_some())
     }
 
-    /// Nodes run the binary of this name from their next start on.
+    /// Selects the binary that nodes run from their next start.
     pub fn use_binary(&mut self, name: &'static str) {
         self.options.binary = name;
     }
 
-    /// Starts a node that does not run.
+    /// Starts a node that is not running.
     pub fn start_node(&mut self, name: &str) -> Result<()> {
         let (dir, binary) = (self.dir().to_owned(), binary(self.options.binary)?);
         let own = |(key, value): &(String, String)| (key.clone(), value.replace("{node}", name));
@@ -237,7 +237,7 @@ impl Cluster {
             None => Command::new(binary),
         };
         let node = self.node_mut(name)?;
-        // A harness that is killed leaves no nodes behind.
+        // With `--exit-with-stdin`, a killed harness leaves no nodes behind.
         command.args(["node", "--exit-with-stdin", "--config"]).arg(&node.config).envs(environment);
         if faulty {
             let orders = faults::directory(&dir, name);
@@ -254,7 +254,7 @@ impl Cluster {
             .map_err(|error| self.explain(error))
     }
 
-    /// All running nodes are up under one leader.
+    /// Returns whether all running nodes are up under one leader.
     pub fn is_settled(&self) -> bool {
         let running = self.nodes.iter().filter(|n| n.process.is_some()).count();
         self.admin
@@ -262,98 +262,98 @@ impl Cluster {
             .is_ok_and(|status| !status.leader.is_empty() && status.members.iter().filter(|m| m.up).count() == running)
     }
 
-    /// kill -9; the node stays down until `start_node`.
+    /// Sends SIGKILL. The node stays down until `start_node`.
     pub fn kill(&mut self, name: &str) -> Result<()> {
         self.look_at_nodes();
-        self.node_mut(name)?.process.take().context("it does not run")?.kill()
+        self.node_mut(name)?.process.take().context("the node is not running")?.kill()
     }
 
-    /// SIGSTOP, proven by the process state.
+    /// Sends SIGSTOP and confirms it from the process state.
     pub fn pause(&self, name: &str) -> Result<()> {
         let process = self.process(name)?;
         process.signal(Signal::STOP)?;
         wait_for("the process to stop", Duration::from_secs(2), || (process.state().ok()? == 'T').then_some(()))
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT.
     pub fn resume(&self, name: &str) -> Result<()> {
         self.process(name)?.signal(Signal::CONT)
     }
 
-    /// SIGTERM, and waits for the exit.
+    /// Sends SIGTERM and waits for the exit.
     pub fn terminate(&mut self, name: &str) -> Result<i32> {
         self.look_at_nodes();
-        let mut process = self.node_mut(name)?.process.take().context("it does not run")?;
+        let mut process = self.node_mut(name)?.process.take().context("the node is not running")?;
         process.signal(Signal::TERM)?;
         process.wait(Duration::from_secs(60))
     }
 
-    /// Waits for a node to end by itself, as a fault of its host makes it; the exit code, -1 for a signal.
+    /// Waits for a node to exit on its own, as after a host fault. Returns the exit code, or -1 for a signal.
     pub fn wait_exit(&mut self, name: &str, limit: Duration) -> Result<i32> {
-        self.node_mut(name)?.process.take().context("it does not run")?.wait(limit)
+        self.node_mut(name)?.process.take().context("the node is not running")?.wait(limit)
     }
 
-    /// The node of this name.
+    /// Returns the node with this name.
     pub fn node(&self, name: &str) -> Result<&Node> {
         self.nodes.iter().find(|n| n.name == name).with_context(|| format!("no node {name}"))
     }
 
-    /// Name of the Raft leader.
+    /// Waits for a Raft leader and returns its name.
     pub fn leader(&self) -> Result<String> {
         wait_for("a leader", SETTLE_MAX, || self.admin.status().ok().map(|s| s.leader).filter(|l| !l.is_empty()))
     }
 
-    /// The connector, once its owner delivers and its standby is redundant.
+    /// Waits until the connector's owner delivers and the stream is redundant, and returns the connector.
     pub fn wait_redundant(&self, connector: &str) -> Result<Connector> {
         wait_for("a redundant stream", SETTLE_MAX, || self.is_redundant(connector)).map_err(|error| self.explain(error))
     }
 
-    /// Waits until all connectors that there are, at least so many, are redundant.
+    /// Waits until there are at least `connectors` connectors and all of them are redundant.
     pub fn wait_all_redundant(&self, connectors: usize, limit: Duration) -> Result<()> {
         let mut left = String::new();
         let mut asked = Instant::now();
         let all = wait_for("redundant streams", limit, || {
-            // The answer is long where there are many.
+            // Limit the poll rate: the response is large with many connectors.
             let_pass(ASKED_EVERY.saturating_sub(asked.elapsed()));
             asked = Instant::now();
             let status = self.admin.status().inspect_err(|error| left = format!("{error:#}")).ok()?;
             let missing: Vec<_> = status.connectors.iter().filter(|connector| !Self::is_safe(connector)).collect();
             let example = missing.first().map(|connector| format!("`{}`: {:?}", connector.name, connector.status));
-            left = format!("{} of {} are not, such as {example:?}", missing.len(), status.connectors.len());
+            left = format!("{} of {} are not redundant, such as {example:?}", missing.len(), status.connectors.len());
             (missing.is_empty() && status.connectors.len() >= connectors).then_some(())
         });
         all.map_err(|error| self.explain(error.context(left)))
     }
 
-    /// The connector, if its owner delivers and its standby is redundant.
+    /// Returns the connector if its owner delivers and the stream is redundant.
     pub fn is_redundant(&self, connector: &str) -> Option<Connector> {
         self.admin.connector(connector).ok().filter(Self::says_redundant)
     }
 
-    /// Whether this is how a redundant stream looks.
+    /// Returns whether the connector's status shows a redundant stream.
     pub fn says_redundant(connector: &Connector) -> bool {
         connector.status.as_ref().is_some_and(|s| !s.at_risk && s.aligned && !s.owner.is_empty())
     }
 
-    /// Redundant, without a message so far, or stopped.
+    /// Returns whether the connector is redundant, idle or stopped.
     fn is_safe(connector: &Connector) -> bool {
         let is_safe =
             |status: &ConnectorStatus| (status.idle && !status.at_risk) || status.state() == ConnectorState::Stopped;
         Self::says_redundant(connector) || connector.status.as_ref().is_some_and(is_safe)
     }
 
-    /// What the nodes say of a metric, all series of all nodes together.
+    /// Returns the sum of a metric over all series of all nodes.
     pub fn total(&self, metric: &str) -> Result<f64> {
         self.nodes.iter().map(|node| Ok(super::metric(&node.http, metric)?.iter().sum::<f64>())).sum()
     }
 
-    /// What all nodes hold now. Not by their metrics: with many streams, those take megabytes to write.
+    /// Returns the resident memory of all nodes. It avoids their metrics, which take megabytes to render with many streams.
     pub fn memory_mb(&self) -> f64 {
         let kib = self.nodes.iter().filter_map(|node| Some(memory_kib(node.process.as_ref()?, "VmRSS:")));
         (kib.sum::<u64>() as f64 * 1_024.0 / 1e6).round()
     }
 
-    /// Notes memory, descriptors and unasked ends of all nodes.
+    /// Records memory use, file descriptors and unexpected exits of all nodes.
     pub fn look_at_nodes(&mut self) {
         for node in &mut self.nodes {
             let Some(process) = &mut node.process else { continue };
@@ -362,18 +362,18 @@ impl Cluster {
         }
     }
 
-    /// What became of every node so far, panics and gaps in its log included.
+    /// Returns each node's history so far, including the panics and gaps in its log.
     pub fn lives(&self) -> Vec<NodeLife> {
         let dir = self.dir();
         self.lives.values().map(|life| life.clone().with_log(&dir.join(format!("{}.log", life.name)))).collect()
     }
 
-    /// Data and logs stay when the cluster is dropped.
+    /// Keeps data and logs when the cluster is dropped.
     pub fn keep(&mut self) {
         self.keep = true;
     }
 
-    /// Adds the present roles to an error, in one line.
+    /// Adds the leader and the live nodes to an error, in one line.
     pub fn explain_briefly(&self, error: &anyhow::Error) -> anyhow::Error {
         let status = self.admin.status().map(|s| {
             let up = s.members.iter().filter(|m| m.up).map(|m| m.name.as_str()).collect::<Vec<_>>().join(" ");
@@ -382,7 +382,7 @@ impl Cluster {
         anyhow::anyhow!("{error:#}; {}", status.unwrap_or_else(|e| format!("no status: {e:#}")))
     }
 
-    /// Adds what the cluster says of itself to an error.
+    /// Adds the cluster's status, events and logs to an error.
     pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
         let status = self.admin.status().map(|s| format!("{s:#?}")).unwrap_or_else(|e| e.to_string());
         let events = self.admin.events().unwrap_or_default();
@@ -396,7 +396,7 @@ impl Cluster {
     }
 
     pub(super) fn process(&self, name: &str) -> Result<&Process> {
-        self.node(name)?.process.as_ref().context("it does not run")
+        self.node(name)?.process.as_ref().context("the node is not running")
     }
 
     fn node_mut(&mut self, name: &str) -> Result<&mut Node> {
@@ -415,7 +415,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Addresses on loopback for so many more nodes.
+/// Reserves loopback addresses for `nodes` more nodes.
 fn reserve(ports: &mut Vec<Port>, nodes: usize) -> Result<Vec<SocketAddr>> {
     let more = Port::reserve_many(nodes * PORTS.len()).context("cannot reserve ports for the nodes")?;
     let addresses = more.iter().map(Port::on_loopback).collect();

@@ -1,5 +1,5 @@
-//! What streams have written, in short, so that many can be compared: how many records, and a digest of their payloads in order.
-//! Read as any consumer would; what a stream lacks is the verifier's to say.
+//! Summaries for comparing many streams: the record count and a digest of the payloads in order. They are read with an
+//! ordinary consumer. Finding out which messages a stream lacks is left to the verifier.
 
 use std::{
     collections::BTreeMap,
@@ -15,14 +15,14 @@ use rdkafka::{
 
 use super::streams::StreamId;
 
-/// Nothing more comes: where all is there, and where something is missing.
+/// Reading ends after this long without a record: if all streams are complete, and if one is not.
 const QUIET: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(15)];
 
 /// Committed records of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Content {
     pub records: u64,
-    /// Of all payloads in their order.
+    /// Digest of all payloads, in order.
     pub digest: u64,
 }
 
@@ -34,10 +34,10 @@ impl Content {
     }
 }
 
-/// Of a topic; None has the records that name no stream.
+/// The streams of a topic. The key `None` holds records without a stream id.
 pub type Streams = BTreeMap<Option<StreamId>, Content>;
 
-/// Reads partition 0 of all these topics, until so many streams have `each` records and nothing more comes.
+/// Reads partition 0 of these topics until `streams` streams have `each` records and nothing more arrives.
 pub fn contents(
     bootstrap: &str,
     topics: impl IntoIterator<Item = String>,
@@ -47,7 +47,7 @@ pub fn contents(
     let consumer = reader(bootstrap, contents.keys(), Offset::Beginning)?;
     let (mut missing, mut news) = (streams as u64 * each, Instant::now());
     while news.elapsed() < QUIET[usize::from(missing > 0)] {
-        // A broker that is busy is asked again.
+        // Poll again after a timeout or an error of a busy broker.
         let Some(Ok(message)) = consumer.poll(Duration::from_millis(100)) else { continue };
         if let Some(streams) = contents.get_mut(message.topic()) {
             let content = streams.entry(StreamId::of(&message)).or_default();
@@ -59,7 +59,7 @@ pub fn contents(
     Ok(contents)
 }
 
-/// Of partition 0 of these topics.
+/// Creates a consumer of partition 0 of these topics.
 pub(super) fn reader<'a>(
     bootstrap: &str,
     topics: impl IntoIterator<Item = &'a String>,
@@ -70,7 +70,7 @@ pub(super) fn reader<'a>(
         .set("group.id", "twinfeed-chaos-contents")
         .set("enable.auto.commit", "false")
         .set("isolation.level", "read_committed")
-        // By default a queue that was full once costs a second.
+        // By default, fetching pauses for a second whenever the queue fills.
         .set("fetch.queue.backoff.ms", "10")
         .create()?;
     let mut assignment = TopicPartitionList::new();
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_doubled_or_exchanged_shows() {
+    fn loss_duplicates_and_reordering_change_the_summary() {
         let content = |payloads: &[&str]| {
             let mut content = Content::default();
             payloads.iter().for_each(|payload| content.add(payload.as_bytes()));

@@ -1,4 +1,4 @@
-//! Clients that mean no good: each connects to a listener, does as little or as much as hurts most, and comes back when it was thrown out.
+//! Misbehaving clients: each connects to a listener, stalls or floods it, and reconnects when it is disconnected.
 
 use std::{
     sync::{
@@ -16,29 +16,29 @@ use tokio::{
     time::sleep,
 };
 
-/// After it was thrown out: a crowd that came back at once would take the machine, not the nodes.
+/// Delay before a reconnect. Reconnecting at once would load the machine rather than the nodes.
 const RETURNS_AFTER: Duration = Duration::from_secs(5);
 const DRIPS_EVERY: Duration = Duration::from_millis(200);
-/// Begins a TLS handshake: a record of 512 bytes, and in it a greeting of 508.
+/// Start of a TLS handshake: a 512-byte record with a 508-byte `ClientHello`.
 const GREETING: [u8; 9] = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc];
 
-/// What they do once they are connected.
+/// Behaviour of a client once connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manner {
     Silent,
-    /// A handshake that goes on for ever, byte by byte.
+    /// An endless TLS handshake, sent byte by byte.
     SlowHandshake,
-    /// Of HTTP/1.1, without its last line.
+    /// An HTTP/1.1 request without its final empty line.
     HalfRequest,
-    /// The first words of HTTP/2, and nothing after.
+    /// The HTTP/2 preface and nothing else.
     HalfGreeting,
-    /// Headers without end.
+    /// Endless headers.
     Headers,
-    /// A body without end.
+    /// An endless body.
     Body,
 }
 
-/// Dropping it sends them home.
+/// A group of running clients. Dropping it disconnects them.
 #[derive(Debug)]
 pub struct Crowd {
     runtime: Option<Runtime>,
@@ -46,10 +46,10 @@ pub struct Crowd {
 }
 
 impl Crowd {
-    /// So many clients, spread over these addresses.
+    /// Starts `clients` clients, spread over these addresses.
     ///
     /// # Errors
-    /// When there is no room for another runtime.
+    /// If another runtime cannot be created.
     pub fn gather(clients: usize, addresses: &[&str], manner: Manner) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let came = Arc::new(AtomicUsize::new(0));
@@ -60,7 +60,7 @@ impl Crowd {
                 loop {
                     if let Ok(tcp) = TcpStream::connect(&address).await {
                         came.fetch_add(usize::from(std::mem::take(&mut is_new)), Ordering::Relaxed);
-                        // However it ends: it was thrown out.
+                        // Any outcome means that the client was disconnected.
                         let _ = manner.act(tcp).await;
                     }
                     sleep(RETURNS_AFTER).await;
@@ -70,7 +70,7 @@ impl Crowd {
         Ok(Self { runtime: Some(runtime), came })
     }
 
-    /// How many have been let in, at least once.
+    /// Returns the number of clients that have connected at least once.
     pub fn came(&self) -> usize {
         self.came.load(Ordering::Relaxed)
     }

@@ -1,5 +1,5 @@
-//! A disk of its own for one node's data, which can be filled or lose its power. Needs root. The node must not run while
-//! its data move onto the disk or back.
+//! A separate disk for one node's data, which can be filled or lose power. Needs root. The node must be stopped while
+//! its data is moved to the disk or back.
 
 use std::{
     fs::{self, File},
@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use super::wait_for;
 
-/// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`: what was not synced is gone, every later write fails.
+/// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`: unsynced data is lost, and every later write fails.
 const CUT: &str = "import fcntl, os, struct, sys; \
     fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack('I', 2))";
 /// By default ext4 commits its journal every 5 s, which would save data that the node has not synced.
@@ -21,7 +21,7 @@ const MOUNT_OPTIONS: &str = "loop,commit=600";
 const BALLAST: &str = "ballast";
 const LET_GO_MAX: Duration = Duration::from_secs(10);
 
-/// A mounted disk with a node's data. Dropping it unmounts it, whatever is on it.
+/// A mounted disk with a node's data. Dropping it unmounts it and discards its contents.
 #[derive(Debug)]
 pub struct Disk {
     at: PathBuf,
@@ -29,14 +29,14 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// A file system in memory with room for so many mebibytes more than there are.
+    /// Moves the data to an in-memory file system with `room_mib` MiB of free space.
     pub fn small(data: &Path, room_mib: u64) -> Result<Self> {
         let used = run("du", &["-s", "--block-size=1M", &data.display().to_string()])?;
         let used_mib: u64 = used.split_whitespace().next().unwrap_or_default().parse().context("du")?;
         Self::under(data, None, &["-t", "tmpfs", "-o", &format!("size={}m", used_mib + room_mib), "none"])
     }
 
-    /// An ext4 file system in a file.
+    /// Moves the data to an ext4 file system in an image file.
     pub fn with_power(data: &Path) -> Result<Self> {
         let image = data.with_extension("image");
         let text = image.display().to_string();
@@ -59,7 +59,7 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Writes until there is no room for another byte.
+    /// Writes until the disk is completely full.
     pub fn fill(&self) -> Result<()> {
         let mut ballast = File::create(self.at.join(BALLAST))?;
         for size in [64 * 1024, 4 * 1024, 1] {
@@ -79,15 +79,15 @@ impl Disk {
         fs::remove_file(self.at.join(BALLAST)).context("no ballast")
     }
 
-    /// Cuts the power: nothing that was not synced survives.
+    /// Simulates a power failure: unsynced data is lost.
     pub fn cut(&self) -> Result<()> {
         run("python3", &["-c", CUT, &self.at.display().to_string()])?;
         let probe = File::create(self.at.join("probe")).is_err();
-        ensure!(probe, "the disk still takes writes after its power was cut");
+        ensure!(probe, "the disk still accepts writes after the power failure");
         Ok(())
     }
 
-    /// Power comes back: the file system is mounted anew and replays its journal.
+    /// Restores power: remounts the file system, which replays its journal.
     pub fn restore(&self) -> Result<()> {
         let at = self.at.display().to_string();
         run("umount", &[&at])?;
@@ -98,23 +98,23 @@ impl Disk {
                 // Removing the mount point detaches it in every namespace.
                 fs::remove_dir(&self.at)?;
                 fs::create_dir(&self.at)?;
-                wait_for("the disk without power to be let go", LET_GO_MAX, || {
+                wait_for("the failed disk to be released", LET_GO_MAX, || {
                     run("losetup", &["--associated", &image]).is_ok_and(|devices| devices.is_empty()).then_some(())
                 })?;
                 run("mount", &["-o", MOUNT_OPTIONS, &image, &at]).map(drop)
             }
-            None => bail!("a disk in memory does not survive its power"),
+            None => bail!("an in-memory disk does not survive a power failure"),
         }
     }
 
-    /// Moves the data back to where they came from.
+    /// Moves the data back to the original file system.
     pub fn give_back(self) -> Result<()> {
         let aside = self.at.with_extension("aside");
         fs::create_dir(&aside)?;
         copy(&self.at, &aside)?;
         let at = self.at.clone();
         drop(self);
-        // Of an ext4 image, not of the node.
+        // This directory belongs to the ext4 image, not to the node.
         let _ = fs::remove_dir(aside.join("lost+found"));
         fs::remove_dir(&at)?;
         Ok(fs::rename(aside, at)?)
@@ -124,7 +124,7 @@ impl Disk {
 impl Drop for Disk {
     fn drop(&mut self) {
         let at = self.at.display().to_string();
-        // A node that still runs keeps its files; they go with it.
+        // A running node keeps its files open, so fall back to a lazy unmount.
         if run("umount", &[&at]).is_err() {
             let _ = run("umount", &["-l", &at]);
         }

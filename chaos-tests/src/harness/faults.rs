@@ -1,5 +1,5 @@
-//! Failpoints of `twinfeed-faulty` nodes, from outside: arm a point of a node, wait for the proof that it was met and did
-//! what was ordered, let the node go on. Stories use it; how a node obeys is in node/src/faults.rs.
+//! External control of the failpoints of `twinfeed-faulty` nodes: arm a point, wait for proof that it fired, and resume
+//! the node. Scenarios use this module; the node's side is in node/src/faults.rs.
 
 use std::{
     env, fs,
@@ -15,22 +15,22 @@ use super::{cluster::Cluster, process::wait_for};
 
 /// The node's binary with failpoints and seeded bugs.
 pub(super) const FAULTY_NODE: &str = "twinfeed-faulty";
-/// The build of it, beside the tests of a debug build and beside the binaries of a release: Cargo must unify the features
-/// of dependencies as it did for these, or all of them would be compiled again for the sake of one feature of tokio's.
+/// Arguments to build it, next to debug tests or release binaries. Cargo must unify dependency features as it did for
+/// those, or one extra tokio feature would recompile all dependencies.
 const BUILD: &[&str] = &["build", "--workspace", "--features", "twinfeed-node/faults", "--bin", FAULTY_NODE];
-/// A point on the way of every batch or takeover is met within this, also on a loaded machine.
+/// Timeout for hitting a point that every batch or takeover passes; ample even on a loaded machine.
 const HIT_MAX: Duration = Duration::from_secs(30);
-/// A signal to oneself is obeyed within this.
+/// Timeout for a signal that the node sends to itself to take effect.
 const OBEYED_MAX: Duration = Duration::from_secs(5);
 
-/// What a node does to itself at a point, once.
+/// The action that a node performs once at a failpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     /// SIGKILL.
     Kill,
     /// SIGSTOP.
     Stop,
-    /// It waits there, and goes on with everything else.
+    /// Wait at the point while the rest of the node keeps running.
     Pause,
 }
 
@@ -44,9 +44,9 @@ impl Action {
     }
 }
 
-/// An order to a node, carried out or not.
+/// An armed failpoint, which may or may not have fired.
 #[derive(Debug)]
-#[must_use = "an armed point proves nothing before it was met"]
+#[must_use = "an armed point proves nothing until it is hit"]
 pub struct Armed {
     node: String,
     point: &'static str,
@@ -55,10 +55,10 @@ pub struct Armed {
 }
 
 impl Armed {
-    /// Orders the node to do this at a point, such as `opening.after_init`, the next time it comes by.
+    /// Arms a point, such as `opening.after_init`, so that the node performs `action` the next time it gets there.
     ///
     /// # Errors
-    /// When the node has no such point, or no points at all.
+    /// If the node has no such point, or was built without failpoints.
     pub fn new(cluster: &Cluster, node: &str, point: &'static str, action: Action) -> Result<Self> {
         let directory = directory(cluster.dir(), node);
         let known =
@@ -70,7 +70,7 @@ impl Armed {
         Ok(armed)
     }
 
-    /// Lets a pausing node go on, with something else to do the next time it comes by.
+    /// Resumes a node that waits at the point, and re-arms the point with another action.
     pub fn then(self, action: Action) -> Result<Self> {
         let next = Self { action, ..self };
         next.order()?;
@@ -79,22 +79,22 @@ impl Armed {
     }
 
     fn order(&self) -> Result<()> {
-        // Complete before it can be seen.
+        // Write and rename, so that the node never sees a partial file.
         let draft = self.directory.join(format!("{}.draft", self.point));
         fs::write(&draft, self.action.word())?;
         Ok(fs::rename(&draft, self.directory.join(self.point))?)
     }
 
-    /// Waits until the node has met the point and, as the kernel says, is dead or stopped.
+    /// Waits until the node has hit the point and the kernel reports it as dead or stopped.
     ///
     /// # Errors
-    /// When it did not happen: then the fault is not proven.
+    /// If that does not happen, which leaves the fault unproven.
     pub fn wait_hit(&self, cluster: &mut Cluster) -> Result<()> {
         let Self { node, point, action, .. } = self;
-        let what = format!("{node} to meet {point}");
+        let what = format!("{node} to hit {point}");
         let pid = wait_for(&what, HIT_MAX, || fs::read_to_string(self.proof()).ok())?;
         let process = cluster.process(node)?;
-        ensure!(pid.trim() == process.pid().to_string(), "{point} was met by process {pid}, not by {node}");
+        ensure!(pid.trim() == process.pid().to_string(), "{point} was hit by process {pid}, not by {node}");
         match action {
             Action::Kill => {
                 let code = cluster.wait_exit(node, OBEYED_MAX)?;
@@ -108,7 +108,7 @@ impl Armed {
         }
     }
 
-    /// Lets a stopped or pausing node go on from the point.
+    /// Resumes a node that is stopped or waiting at the point.
     pub fn release(self, cluster: &Cluster) -> Result<()> {
         fs::remove_file(self.proof())?;
         if self.action == Action::Stop { cluster.resume(&self.node) } else { Ok(()) }
@@ -119,16 +119,16 @@ impl Armed {
     }
 }
 
-/// Where a node finds its orders.
+/// Returns the directory from which a node reads its armed points.
 pub(super) fn directory(cluster: &Path, node: &str) -> PathBuf {
     cluster.join(format!("{node}.faults"))
 }
 
-/// Builds `twinfeed-faulty` beside the running test, once per process. Nothing to do costs Cargo half a second; after
+/// Builds `twinfeed-faulty` next to the running test, once per process. An up-to-date build takes half a second; after
 /// `cargo test` only three crates are compiled.
 ///
 /// # Errors
-/// When Cargo fails; with what it said.
+/// If Cargo fails; the error includes its output.
 pub fn build_faulty_node() -> Result<()> {
     static BUILT: OnceLock<Result<(), String>> = OnceLock::new();
     BUILT.get_or_init(|| build().map_err(|error| format!("{error:#}"))).clone().map_err(anyhow::Error::msg)
@@ -144,10 +144,10 @@ fn build() -> Result<()> {
     let profile = profile.with_context(|| format!("{} is in no target directory", me.display()))?;
     let target = profile.parent().context("a target directory")?;
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| env!("CARGO").into()));
-    // There are no examples; asking for them makes Cargo count what tests need.
+    // There are no examples, but `--examples` makes Cargo include dev-dependencies in feature unification.
     command.args(BUILD).arg("--locked").arg(if profile.ends_with("release") { "--release" } else { "--examples" });
     command.arg("--target-dir").arg(target).current_dir(env!("CARGO_MANIFEST_DIR"));
-    // What Cargo tells a test about its package is none of a build's environment.
+    // The package variables that Cargo sets for a test must not leak into the build's environment.
     for (name, _) in env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") || text.starts_with("CARGO_BIN_") {
@@ -159,7 +159,7 @@ fn build() -> Result<()> {
     Ok(())
 }
 
-/// How a person builds it.
+/// Returns the command to build it by hand.
 pub(super) fn build_command() -> String {
     format!("cargo {}", BUILD.join(" "))
 }

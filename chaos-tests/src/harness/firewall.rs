@@ -1,42 +1,42 @@
-//! What a cut is, as iptables rules, and how many packets it dropped. Pure: `network` runs the rules inside a host's
-//! namespace, where they hold for that node alone.
+//! Network partitions as iptables rules, and their drop counts. Pure: `network` applies the rules inside a host's
+//! namespace, where they affect only that node.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-/// Which packets of the node are dropped.
+/// Direction of the dropped packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
-    /// What the peer sends to the node.
+    /// From the peer to the node.
     In,
-    /// What the node sends to the peer.
+    /// From the node to the peer.
     Out,
     Both,
 }
 
-/// From whom the node is cut off.
+/// The peer that the node is partitioned from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Peer {
     /// Everything at the address.
     Host(Ipv4Addr),
     /// Only the TCP service on this port of the address.
     Service(SocketAddr),
-    /// Whoever is not this node itself.
+    /// Everything except the node itself.
     Anyone,
 }
 
-/// How many of the packets.
+/// The share of packets to drop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Share {
     All,
-    /// As many of a hundred, at random; 1 to 99.
+    /// This percentage, at random; 1 to 99.
     Percent(u8),
-    /// What exceeds this rate, for each direction and peer.
+    /// Packets above this rate, per direction and peer.
     Above {
         kilobytes_a_second: u32,
     },
 }
 
-/// A silent cut: packets vanish, nobody is told.
+/// A silent partition: packets are dropped without notifying either end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cut {
     pub direction: Direction,
@@ -45,12 +45,12 @@ pub struct Cut {
 }
 
 impl Cut {
-    /// Nothing gets through in either direction.
+    /// Drops all packets in both directions.
     pub fn both(peer: impl Into<Peer>) -> Self {
         Self { direction: Direction::Both, peer: peer.into(), share: Share::All }
     }
 
-    /// Arguments of iptables, one call a rule. Inserted in front: nothing that was there can let a packet through.
+    /// Returns iptables arguments, one call per rule. Rules are inserted first, so no existing rule can accept a packet.
     pub(super) fn rules(self) -> Vec<Vec<String>> {
         let rule = |chain: &str, address: &str, port: &str, interface: char| {
             let peer = match self.peer {
@@ -70,7 +70,7 @@ impl Cut {
         rules.iter().map(|rule| rule.split(' ').map(str::to_owned).collect()).collect()
     }
 
-    /// The match for some of the packets. Each rule has a table of rates of its own, by its name.
+    /// Returns the match that selects the share of packets. Each rule has its own named rate table.
     fn share(self, direction: char) -> String {
         match self.share {
             Share::All => String::new(),
@@ -88,7 +88,7 @@ impl Cut {
     }
 }
 
-/// Sum of the packets of all DROP rules in a listing with exact numbers (`-nvxL`).
+/// Sums the packet counts of all DROP rules in a listing with exact numbers (`-nvxL`).
 pub(super) fn dropped(listing: &str) -> u64 {
     let packets = |line: &str| {
         let mut words = line.split_whitespace();
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_one_way_cut_of_a_service_leaves_its_neighbours_alone() {
+    fn a_one_way_partition_from_a_service_does_not_affect_other_ports() {
         let at = SocketAddr::from(([10, 213, 0, 1], 9092));
         let cut = Cut { direction: Direction::In, ..Cut::both(at) };
         assert_eq!(cut.rules(), ["-I INPUT -p tcp -s 10.213.0.1 --sport 9092 -j DROP".split(' ').collect::<Vec<_>>()]);
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_a_match_before_the_verdict() {
+    fn a_share_is_a_match_before_the_target() {
         let rule = |cut: Cut| cut.rules()[0].join(" ");
         let lossy = Cut { share: Share::Percent(7), ..Cut::both(Peer::Anyone) };
         assert_eq!(rule(lossy), "-I INPUT ! -i lo -m statistic --mode random --probability 0.07 -j DROP");

@@ -1,5 +1,5 @@
-//! The front of a proxy: accepts connections in a thread of its own and dials the service behind. What is carried
-//! between the two is the business of `proxy` and `kafka_proxy`.
+//! The listener of a proxy: accepts connections on its own thread and connects to the target service. `proxy` and
+//! `kafka_proxy` do the forwarding.
 
 use std::{future::Future, net::SocketAddr};
 
@@ -10,7 +10,7 @@ use tokio::{
     task::JoinSet,
 };
 
-/// A listener with its connections. Dropping it ends all of them.
+/// A listener and its connections. Dropping it closes all of them.
 #[derive(Debug)]
 pub(super) struct Gate {
     address: SocketAddr,
@@ -19,7 +19,7 @@ pub(super) struct Gate {
 }
 
 impl Gate {
-    /// Listens on `listen`, port 0 for a free one, and has every connection served by a task of its own.
+    /// Listens on `listen` (port 0 picks a free one) and serves each connection in its own task.
     pub(super) fn open<F, S>(listen: SocketAddr, serve: F) -> Result<Self>
     where
         F: Fn(TcpStream) -> S + Send + 'static,
@@ -55,19 +55,19 @@ impl Drop for Gate {
     }
 }
 
-/// Connects to the service. Where nobody listens the client learns it as from a closed port: with a reset.
+/// Connects to the service. If that fails, the client gets a reset, as from a closed port.
 pub(super) async fn dial(client: &TcpStream, target: SocketAddr) -> Option<TcpStream> {
     let Ok(server) = TcpStream::connect(target).await else {
         reset(client);
         return None;
     };
-    // A socket that is gone already ends with its first read.
+    // A socket that is already closed fails on its first read.
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
     Some(server)
 }
 
-/// Makes the end of a connection a reset: without linger the kernel resets instead of closing.
+/// Sets zero linger, so that the kernel sends a reset when the connection is closed.
 pub(super) fn reset(connection: &TcpStream) {
-    // A socket that is gone needs neither.
+    // A socket that is already closed needs no reset.
     let _ = connection.set_zero_linger();
 }

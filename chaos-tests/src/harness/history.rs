@@ -1,8 +1,8 @@
-//! A recorder of admin histories: several clients at once, each at another node, creating, changing, deleting and reading the same
-//! few connectors while a story does its worst. What they were told is judged by `linearizability`.
+//! Records admin API histories: concurrent clients at different nodes create, update, delete and read the same few
+//! connectors while a scenario injects faults. `linearizability` checks the responses.
 //!
-//! Its connectors are created stopped: they read no feed and write no record. A call that was not answered within its deadline,
-//! or with anything that leaves the outcome open, is unknown and never repeated.
+//! The connectors are created stopped, so they read no feed and write no record. A call that times out, or whose
+//! response leaves the outcome open, is recorded as unknown and never retried.
 
 use std::{
     collections::HashMap,
@@ -27,19 +27,19 @@ use twinfeed_proto::admin::{
 
 use crate::linearizability::{Call, Found, History, Operation, Outcome, Refusal};
 
-/// Longer than an election, shorter than a client's patience.
+/// Call timeout: longer than an election, shorter than a typical client timeout.
 const DEADLINE: Duration = Duration::from_millis(1_500);
 const CONNECT_MAX: Duration = Duration::from_millis(300);
-/// Few, so that clients meet.
+/// Few, so that clients contend for them.
 const CONNECTORS: usize = 3;
-/// Calls of one client; it stops by itself then, as the check gets slower with every call.
+/// Maximum number of calls per client, because the check gets slower with every call.
 const CALLS_PER_CLIENT_MAX: usize = 400;
-/// Between two calls of one client.
+/// Pause between two calls of one client.
 const PAUSE_MS: std::ops::RangeInclusive<u64> = 2..=30;
-/// The value travels in a key that any configuration may have.
+/// The key that carries the register value; any configuration may have it.
 const VALUE_KEY: &str = "websocket.reconnect.interval.ms";
 
-/// Clients at work until `stop`.
+/// Clients that run until `stop`.
 #[derive(Debug)]
 pub struct Recorder {
     runtime: Runtime,
@@ -48,24 +48,24 @@ pub struct Recorder {
     answered: Arc<AtomicUsize>,
 }
 
-/// What all clients share.
+/// State shared by all clients.
 #[derive(Debug, Clone)]
 struct Shared {
     endpoints: Vec<String>,
     prefix: String,
     began: Instant,
     stop: Arc<AtomicBool>,
-    /// Every write has a value of its own.
+    /// Source of a unique value for each write.
     values: Arc<AtomicU64>,
     answered: Arc<AtomicUsize>,
 }
 
 impl Recorder {
-    /// Starts `clients` clients of these `host:port` admin addresses. Connectors are named after `seed`, so that recorders
-    /// of one cluster do not meet.
+    /// Starts `clients` clients of these `host:port` admin addresses. Connector names include `seed`, so that recorders
+    /// on one cluster do not interfere.
     ///
     /// # Errors
-    /// When the machine has no thread left.
+    /// If a thread cannot be started.
     pub fn start(endpoints: Vec<String>, clients: usize, seed: u64) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let stop = Arc::new(AtomicBool::new(false));
@@ -88,20 +88,20 @@ impl Recorder {
         Ok(Self { runtime, clients, stop, answered })
     }
 
-    /// Calls so far whose outcome is known.
+    /// Returns the number of calls so far with a known outcome.
     pub fn answered(&self) -> usize {
         self.answered.load(Ordering::Relaxed)
     }
 
-    /// Lets every client finish its call and returns what all of them did.
+    /// Lets every client finish its call and returns the combined history.
     ///
     /// # Errors
-    /// When a client panicked.
+    /// If a client panicked.
     pub fn stop(self) -> Result<History> {
         self.stop.store(true, Ordering::Relaxed);
         let mut history = History::default();
         for client in self.clients {
-            history.operations.extend(self.runtime.block_on(client).context("a client of the recorder ended badly")?);
+            history.operations.extend(self.runtime.block_on(client).context("a client of the recorder panicked")?);
         }
         Ok(history)
     }
@@ -110,7 +110,7 @@ impl Recorder {
 struct Client {
     number: usize,
     random: StdRng,
-    /// What it last read of each connector: the etags that it may use.
+    /// The last read of each connector, which provides the etags for conditional calls.
     read: HashMap<String, Found>,
     shared: Shared,
 }
@@ -179,7 +179,7 @@ async fn send(mut client: ConnectorServiceClient<Channel>, name: &str, call: &Ca
         Call::Update { value, expected } => {
             let config = config(&name, *value);
             let request = UpdateConnectorRequest { name, config, etag, ..UpdateConnectorRequest::default() };
-            // NOT_FOUND may come from before the change or from after it, when the connector is shown: it says nothing.
+            // NOT_FOUND is inconclusive: it may come before the update, or after it, when the connector is read back.
             let refusals: &[_] = if expected.is_some() { &[(Code::Aborted, Refusal::Changed)] } else { &[] };
             done(client.update_connector(request).await.map(drop), refusals)
         }
@@ -202,7 +202,7 @@ async fn send(mut client: ConnectorServiceClient<Channel>, name: &str, call: &Ca
     }
 }
 
-/// Only these codes say that nothing was done; every other leaves it open.
+/// Classifies a response. Only the codes in `refusals` prove that nothing changed; any other error leaves it unknown.
 fn done(answer: Result<(), Status>, refusals: &[(Code, Refusal)]) -> Outcome {
     match answer {
         Ok(()) => Outcome::Done,

@@ -1,4 +1,4 @@
-//! One request over one connection, as a script would send it.
+//! A minimal HTTP client: one request per connection, as a script would send it.
 
 use std::{
     io::{Read as _, Write as _},
@@ -9,21 +9,21 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
-/// Longer than an election is waited for.
+/// Longer than a node waits for an election.
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 
 pub struct Request<'a> {
     pub method: &'a str,
     pub path: &'a str,
     pub body: Option<String>,
-    /// Empty: none is sent.
+    /// If empty, the header is omitted.
     pub content_type: &'a str,
     pub accept: &'a str,
     pub headers: &'a [(&'a str, &'a str)],
 }
 
 impl<'a> Request<'a> {
-    /// A body that is added to it is JSON.
+    /// Creates a GET request. A body added later is sent as JSON.
     pub fn get(path: &'a str) -> Self {
         Self { method: "GET", path, body: None, content_type: "application/json", accept: "*/*", headers: &[] }
     }
@@ -33,7 +33,7 @@ impl<'a> Request<'a> {
 pub struct Answer {
     pub status: u16,
     pub location: Option<String>,
-    /// Null where there is none; a text where it is no JSON.
+    /// Null if there is no body; a string if it is not JSON.
     pub body: Value,
 }
 
@@ -56,8 +56,8 @@ pub fn ask(address: &str, request: &Request<'_>) -> Result<Answer> {
         let mut headers = head.lines().filter_map(|line| line.split_once(": "));
         headers.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value.to_owned())
     };
-    // A server that is told to close has no need of them.
-    ensure!(header("transfer-encoding").is_none(), "an answer in chunks");
+    // With `connection: close`, the server does not need chunked encoding.
+    ensure!(header("transfer-encoding").is_none(), "unexpected chunked response");
     let location = header("location");
     let body = match body {
         "" => Value::Null,

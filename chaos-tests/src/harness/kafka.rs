@@ -1,5 +1,5 @@
-//! What the nodes of a stage write to: the broker of the whole process, one of the stage's own, or three, with or without
-//! proxies between. The verifier always reads past the proxies, so that a fault never blinds it.
+//! The Kafka of a fixture: the process-wide broker, a dedicated one, or a cluster of three, optionally behind proxies.
+//! The verifier always bypasses the proxies, so that faults never affect it.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -11,26 +11,26 @@ use crate::broker::{
     rights::{FURTHER, LEAST, Login, PASSWORD},
 };
 
-/// Which broker.
+/// Choice of broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KafkaOptions {
-    /// The one of this process, on loopback, which no story may break. With a network of its own, the stage gets an own
-    /// one all the same: loopback is not reached from a namespace.
+    /// The process-wide broker on loopback, which no scenario may break. A fixture with its own network gets a dedicated
+    /// broker instead, because loopback is unreachable from a namespace.
     Shared,
-    /// One of the stage's own, which the story may break.
+    /// A dedicated broker, which the scenario may break.
     Own { proxied: bool },
-    /// One of the stage's own, with TLS, a login by SCRAM, and the least rights that a node needs. It may live for minutes.
+    /// A dedicated broker with TLS, SCRAM and only the permissions that a node needs. It may run for minutes.
     Guarded { long_lived: bool },
-    /// Three that replicate everything and acknowledge by two; the first `controllers` of them are controllers too.
+    /// Three fully replicated brokers that need two acks. The first `controllers` of them are also controllers.
     Three { proxied: bool, controllers: usize },
 }
 
-/// Running brokers and proxies. Dropping it ends those of the stage's own.
+/// Running brokers and proxies. Dropping it stops all but the shared broker.
 #[derive(Debug)]
 pub struct Kafka {
     bootstrap: String,
     direct: String,
-    /// What nodes need to log in.
+    /// Environment variables that nodes need to authenticate.
     pub environment: Vec<(String, String)>,
     /// In the order of the brokers; empty without proxies.
     pub proxies: Vec<KafkaProxy>,
@@ -39,7 +39,7 @@ pub struct Kafka {
 }
 
 impl Kafka {
-    /// Starts what is asked for; brokers and proxies listen on `host`.
+    /// Starts the brokers and proxies, listening on `host`.
     pub fn start(options: KafkaOptions, host: IpAddr) -> Result<Self> {
         if options == KafkaOptions::Shared && host.is_loopback() {
             let bootstrap = Broker::shared().bootstrap().to_owned();
@@ -84,12 +84,12 @@ impl Kafka {
         Ok(Self { bootstrap, direct, environment, proxies, one, three })
     }
 
-    /// Kafka as the nodes reach it.
+    /// Returns Kafka's address for the nodes.
     pub fn bootstrap(&self) -> &str {
         &self.bootstrap
     }
 
-    /// The process of a single broker; None where it was there before.
+    /// Returns the process id of a single broker; `None` for an external one.
     pub fn pid(&self) -> Option<u32> {
         match (&self.one, &self.three) {
             (None, None) => Broker::shared().pid(),
@@ -97,29 +97,29 @@ impl Kafka {
         }
     }
 
-    /// Kafka past the proxies.
+    /// Returns Kafka's address bypassing the proxies.
     pub fn direct(&self) -> &str {
         &self.direct
     }
 
-    /// The addresses of all brokers past the proxies.
+    /// Returns the direct addresses of all brokers.
     pub fn addresses(&self) -> Result<Vec<SocketAddr>> {
         self.direct.split(',').map(|at| at.parse().with_context(|| format!("not an address: {at}"))).collect()
     }
 
-    /// The stage's own single broker.
+    /// Returns the fixture's dedicated broker.
     ///
     /// # Errors
-    /// When the stage has none.
+    /// If the fixture has none.
     pub fn one(&mut self) -> Result<&mut Broker> {
-        self.one.as_mut().context("this stage has no broker of its own: set KafkaOptions::Own")
+        self.one.as_mut().context("this fixture has no dedicated broker: set KafkaOptions::Own")
     }
 
-    /// The stage's three brokers.
+    /// Returns the fixture's three brokers.
     ///
     /// # Errors
-    /// When the stage has none.
+    /// If the fixture has no broker cluster.
     pub fn three(&mut self) -> Result<&mut BrokerCluster> {
-        self.three.as_mut().context("this stage has no three brokers: set KafkaOptions::Three")
+        self.three.as_mut().context("this fixture has no broker cluster: set KafkaOptions::Three")
     }
 }

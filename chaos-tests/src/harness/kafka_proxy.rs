@@ -1,9 +1,9 @@
-//! A proxy in front of one Kafka broker that knows where requests begin and end, and of which kind they are: it holds,
-//! doubles, misaddresses or loses chosen ones. It understands request headers, and the list of brokers; the broker's own listener for
-//! proxies (`BrokerOptions::proxy`) leads clients back here.
+//! A protocol-aware proxy in front of one Kafka broker. It delays, duplicates or misaddresses selected requests, or
+//! drops their responses. It parses only request headers and the broker list. The broker advertises the proxy's address
+//! on a separate listener (`BrokerOptions::proxy`), which directs clients back here.
 //!
-//! A held request is delivered even when its client has given up and left: that is what a slow network does. Requests
-//! behind a held one of the same connection wait with it.
+//! A held request is delivered even after its client has disconnected, as on a slow network. Later requests on the same
+//! connection wait behind it.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -30,16 +30,16 @@ use tokio::{
 
 use super::gate::{Gate, dial, reset};
 
-/// Largest request or response, bytes.
+/// Maximum size of a request or response.
 const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Requests of one connection under way; librdkafka has far fewer.
+/// Maximum number of requests in flight per connection; librdkafka has far fewer.
 const REQUESTS_MAX: usize = 1024;
-/// How long responses of a client that has left are waited for, so that the broker surely acted.
+/// Timeout for outstanding responses after a client has disconnected. They prove that the broker processed the requests.
 const LAST_RESPONSES_MAX: Duration = Duration::from_secs(5);
-/// Kinds of requests that are counted; Kafka has fewer than a hundred.
+/// Number of request types counted; Kafka has fewer than a hundred.
 const APIS: usize = 128;
 
-/// Kinds of requests that stories care about, by Kafka's `api_key`.
+/// Request types that scenarios use, by Kafka's `api_key`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Api {
     Produce = 0,
@@ -49,20 +49,20 @@ pub enum Api {
     EndTxn = 26,
 }
 
-/// What happens to a request.
+/// The fault applied to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     /// Delivered after this time.
     Hold(Duration),
     /// Delivered when `release` is called.
     HoldUntilReleased,
-    /// Delivered at once, and a copy after this time, whose response nobody sees.
+    /// Delivered at once, and again after this time. The second response is dropped.
     Duplicate(Duration),
     /// Delivered; instead of the response the client gets a reset.
     LoseResponse,
-    /// Delivered with this name of a topic misspelt: the broker refuses it, as one does that has yet to hear of the topic.
+    /// Delivered with this topic name misspelt, so that the broker rejects it like one that does not know the topic yet.
     Misaddress(&'static str),
-    /// For `Metadata`. Delivered; the response lists no broker, as those of a Kafka do that has just woken from a standstill.
+    /// For `Metadata`: the response lists no brokers, as happens when Kafka has just resumed from a pause.
     ListNobody,
 }
 
@@ -73,10 +73,10 @@ pub struct KafkaProxy {
     shared: Arc<Shared>,
 }
 
-/// What all connections share.
+/// State shared by all connections.
 #[derive(Debug)]
 struct Shared {
-    /// None until the broker is up: connections are closed.
+    /// `None` until the broker is up; until then connections are closed.
     target: watch::Sender<Option<SocketAddr>>,
     rules: Mutex<HashMap<i16, Rule>>,
     /// Number of the last release.
@@ -91,14 +91,14 @@ struct Shared {
 
 #[derive(Debug, Clone, Copy)]
 struct Rule {
-    /// So many requests are still left alone.
+    /// Number of requests to let through before the rule applies.
     passed: u32,
     action: Action,
     times: u32,
 }
 
 impl KafkaProxy {
-    /// Listens on a free port of `listen`; connections are accepted once `lead_to` names the broker.
+    /// Listens on a free port of `listen`. Connections are served once `lead_to` has set the broker.
     pub fn start(listen: SocketAddr) -> Result<Self> {
         let shared = Arc::new(Shared {
             target: watch::Sender::new(None),
@@ -118,47 +118,47 @@ impl KafkaProxy {
         self.gate.address()
     }
 
-    /// Names the broker's listener for this proxy.
+    /// Sets the broker listener to forward to.
     pub fn lead_to(&self, target: SocketAddr) {
         self.shared.target.send_replace(Some(target));
     }
 
-    /// Does `action` to the next `times` requests of this kind; takes the place of the rule before.
+    /// Applies `action` to the next `times` requests of this type, replacing any previous rule.
     pub fn set(&self, api: Api, action: Action, times: u32) {
         self.set_after(0, api, action, times);
     }
 
-    /// The same once so many of this kind have passed.
+    /// Like `set`, but first lets `passed` requests of this type through.
     pub fn set_after(&self, passed: u32, api: Api, action: Action, times: u32) {
         self.shared.rules().insert(api as i16, Rule { passed, action, times });
     }
 
-    /// Forgets all rules; what is held stays held.
+    /// Removes all rules. Held requests stay held.
     pub fn clear(&self) {
         self.shared.rules().clear();
     }
 
-    /// Delivers what is held until now.
+    /// Delivers the requests that are currently held.
     pub fn release(&self) {
         self.shared.released.send_modify(|number| *number += 1);
     }
 
-    /// Requests of this kind so far.
+    /// Returns the number of requests of this type so far.
     pub fn seen(&self, api: Api) -> u64 {
         self.shared.seen[api as usize].load(Ordering::Relaxed)
     }
 
-    /// Requests to which something was done so far: the proof of the fault.
+    /// Returns the number of requests that a rule has affected, which proves that the fault occurred.
     pub fn touched(&self) -> u64 {
         self.shared.touched.load(Ordering::Relaxed)
     }
 
-    /// Requests that are held now.
+    /// Returns the number of requests currently held.
     pub fn held(&self) -> u64 {
         self.shared.held.load(Ordering::Relaxed)
     }
 
-    /// Held requests and copies that the broker has answered so far.
+    /// Returns the number of held and duplicated requests that the broker has answered.
     pub fn late(&self) -> u64 {
         self.shared.late.load(Ordering::Relaxed)
     }
@@ -166,11 +166,11 @@ impl KafkaProxy {
 
 impl Shared {
     fn rules(&self) -> std::sync::MutexGuard<'_, HashMap<i16, Rule>> {
-        // Rules are whole at every moment, poisoned or not.
+        // The rules are always consistent, even if the lock is poisoned.
         self.rules.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts a request and says what happens to it.
+    /// Counts a request and returns the action to apply.
     fn judge(&self, api_key: i16) -> Option<Action> {
         if let Some(seen) = usize::try_from(api_key).ok().and_then(|key| self.seen.get(key)) {
             seen.fetch_add(1, Ordering::Relaxed);
@@ -201,18 +201,18 @@ enum Wait {
     Release,
 }
 
-/// What becomes of a response.
+/// Handling of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Deliver,
-    /// To a held request: its client may still be there.
+    /// Response to a held request, whose client may still be connected.
     DeliverLate,
     WithoutBrokers,
     Swallow,
     Lose,
 }
 
-/// Responses that are owed, by correlation id; a copy has that of its original.
+/// Outstanding responses, by correlation id. A duplicate shares the id of its original.
 #[derive(Debug, Default)]
 struct Owed {
     fates: Mutex<HashMap<i32, VecDeque<Fate>>>,
@@ -266,7 +266,7 @@ async fn run(mut client: TcpStream, shared: Arc<Shared>) {
     }
 }
 
-/// Reads requests until the client leaves, and says what happens to each. Copies are sent by themselves, later.
+/// Reads requests until the client disconnects and applies the rules. Duplicates are sent later by separate tasks.
 async fn read_requests(mut from: ReadHalf<'_>, to: mpsc::Sender<Request>, shared: &Shared) {
     let mut copies = JoinSet::new();
     while let Ok(mut frame) = read_frame(&mut from).await {
@@ -293,7 +293,7 @@ async fn read_requests(mut from: ReadHalf<'_>, to: mpsc::Sender<Request>, shared
                 )]
                 copies.spawn(async move {
                     sleep(after).await;
-                    // A connection that is gone takes its copies with it.
+                    // If the connection has closed, the duplicate is dropped.
                     let _ = to.send(copy).await;
                 });
             }
@@ -306,7 +306,7 @@ async fn read_requests(mut from: ReadHalf<'_>, to: mpsc::Sender<Request>, shared
     while copies.join_next().await.is_some() {}
 }
 
-/// Writes requests when they are due, to the last one, and waits for the responses that are owed.
+/// Writes each request when it is due, then waits for the outstanding responses.
 async fn write_requests(
     mut requests: mpsc::Receiver<Request>,
     mut to: WriteHalf<'_>,
@@ -319,7 +319,7 @@ async fn write_requests(
             match request.wait {
                 Wait::Until(due) => sleep_until(due).await,
                 _ => {
-                    // The sender lives in `shared`: a change is all that can happen.
+                    // The sender lives in `shared`, so this cannot fail.
                     let _ = shared.released.subscribe().changed().await;
                 }
             }
@@ -328,12 +328,12 @@ async fn write_requests(
         owed.owe(request.correlation_id, request.fate);
         to.write_all(&request.frame).await?;
     }
-    // The client has left; the broker must have acted before it is left too.
+    // The client has disconnected. Keep the broker connection open until the broker has processed everything.
     let _ = timeout(LAST_RESPONSES_MAX, owed.count.subscribe().wait_for(|count| *count == 0)).await;
     Ok(())
 }
 
-/// Carries responses until the broker leaves, or until one is lost on purpose.
+/// Forwards responses until the broker disconnects or a response is deliberately lost.
 async fn read_responses(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, owed: &Owed, shared: &Shared) -> io::Result<()> {
     loop {
         let frame = read_frame(&mut from).await?;
@@ -345,7 +345,7 @@ async fn read_responses(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, owed: &Ow
             shared.late.fetch_add(1, Ordering::Relaxed);
         }
         match fate {
-            // A client that has left gets nothing, but its requests are still answered for.
+            // Writes to a disconnected client fail, but its responses must still be accounted for.
             Fate::Deliver | Fate::DeliverLate => drop(to.write_all(&frame).await),
             Fate::WithoutBrokers => {
                 drop(to.write_all(&without_brokers(&frame).ok_or(io::ErrorKind::InvalidData)?).await);
@@ -356,18 +356,18 @@ async fn read_responses(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, owed: &Ow
     }
 }
 
-/// A response to `Metadata`, version 9 or later, of one broker without a rack.
+/// Empties the broker list of a `Metadata` response (version 9 or later) that lists one broker without a rack.
 fn without_brokers(frame: &[u8]) -> Option<Vec<u8>> {
-    // Behind size, correlation id, no tagged fields and the throttle time. Lengths are one more than what they count.
+    // The list follows size, correlation id, empty tagged fields and throttle time. Lengths are encoded plus one.
     const LIST: usize = 13;
     let [2, _, _, _, _, host, rest @ ..] = frame.get(LIST..)? else { return None };
-    // The host's name, the port, no rack, no tagged fields.
+    // Skip the host name, the port, the null rack and the empty tagged fields.
     let rest = rest.get(usize::from(*host).checked_sub(1)? + 6..)?;
     let size = i32::try_from(LIST - 4 + 1 + rest.len()).ok()?;
     Some([&size.to_be_bytes(), &frame[4..LIST], &[1], rest].concat())
 }
 
-/// A frame with its four bytes of size.
+/// Reads a frame, including its four-byte size prefix.
 async fn read_frame(from: &mut ReadHalf<'_>) -> io::Result<Vec<u8>> {
     let size = from.read_i32().await?;
     let bytes = usize::try_from(size).ok().filter(|bytes| *bytes <= FRAME_BYTES_MAX);
@@ -377,7 +377,7 @@ async fn read_frame(from: &mut ReadHalf<'_>) -> io::Result<Vec<u8>> {
     Ok(frame)
 }
 
-/// Api key and correlation id of a request.
+/// Returns the API key and correlation id of a request.
 fn header(frame: &[u8]) -> Option<(i16, i32)> {
     let at = frame.get(4..12)?;
     Some((i16::from_be_bytes([at[0], at[1]]), i32::from_be_bytes([at[4], at[5], at[6], at[7]])))
@@ -388,14 +388,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_is_read_behind_the_size() {
+    fn the_header_is_read_after_the_size() {
         let frame = [0, 0, 0, 9, 0, 26, 0, 3, 0, 0, 1, 2, 0xff];
         assert_eq!(header(&frame), Some((26, 258)));
         assert_eq!(header(&frame[..11]), None);
     }
 
     #[test]
-    fn a_copy_is_swallowed_and_its_original_delivered() {
+    fn the_response_to_a_duplicate_is_dropped_and_the_original_delivered() {
         let owed = Owed::default();
         owed.owe(7, Fate::Deliver);
         owed.owe(7, Fate::Swallow);

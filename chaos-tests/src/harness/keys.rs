@@ -1,4 +1,4 @@
-//! What the nodes of a protected cluster show each other, and what their callers show them: made by `twinfeed tls`, as an operator does it.
+//! Certificates and tokens of a protected cluster and its clients, created with `twinfeed tls` as an operator would.
 
 use std::path::{Path, PathBuf};
 
@@ -12,30 +12,30 @@ use twinfeed_wire::{Credentials, Dialer, Files, Protection, Whom};
 
 use super::process::binary;
 
-/// Opens every node of a protected cluster.
+/// The root token of every node in a protected cluster.
 const ROOT_TOKEN: &str = "root-token-of-the-test-suite";
-/// Who the suite is, by its certificate.
+/// The name in the suite's client certificate.
 const CLIENT: &str = "suite";
-/// What a cluster is protected by begins so in its nodes' environment.
+/// Prefixes of the environment variables that configure TLS and authentication.
 const PREFIXES: [&str; 2] = ["TWINFEED_TLS__", "TWINFEED_ACCESS__"];
 
-/// Who may speak plain text to a protected node.
+/// Whether a protected node also accepts plaintext.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tls {
-    /// Whoever speaks no TLS yet.
+    /// Peers that do not use TLS yet are accepted.
     Optional,
-    /// Nobody.
+    /// Plaintext is refused.
     Required,
 }
 
-/// A directory with an authority, and with what each node and the suite have of it.
+/// A directory with a CA and the certificates of each node and of the suite.
 #[derive(Debug, Clone)]
 pub struct Keys {
     directory: PathBuf,
 }
 
 impl Keys {
-    /// Makes an authority for the cluster, and certificates for nodes at these hosts.
+    /// Creates a CA for the cluster, and certificates for nodes at these hosts.
     pub(super) fn make(directory: PathBuf, cluster: &str, nodes: &[(&str, &str)]) -> Result<Self> {
         let keys = Self { directory };
         let nodes: Vec<String> = nodes.iter().map(|(name, host)| format!("{name}={host}")).collect();
@@ -54,19 +54,19 @@ impl Keys {
         Ok(())
     }
 
-    /// Puts what protects a node into its environment, instead of what was there; `{node}` stands for its name.
+    /// Replaces the TLS and access settings in a node's environment; `{node}` stands for the node's name.
     pub(super) fn protect(&self, environment: &mut Vec<(String, String)>, tls: Tls) {
         let of_node = self.directory.join("{node}").display().to_string();
         let mode = if tls == Tls::Required { "required" } else { "optional" };
         environment.retain(|(name, _)| !PREFIXES.iter().any(|prefix| name.starts_with(prefix)));
-        // The suite reads metrics in plain text.
+        // The suite reads metrics in plaintext.
         let set = [("DIRECTORY", of_node.as_str()), ("INTERNAL", mode), ("ADMIN", mode), ("HTTP", "optional")];
         environment.extend(set.map(|(key, value)| (format!("TWINFEED_TLS__{key}"), value.to_owned())));
         environment.push(("TWINFEED_ACCESS__ROOT_TOKEN".to_owned(), ROOT_TOKEN.to_owned()));
         environment.push(("TWINFEED_ACCESS__METRICS".to_owned(), "open".to_owned()));
     }
 
-    /// How the suite calls a node, whether that speaks TLS already or not yet.
+    /// Returns the suite's credentials, which work whether or not a node uses TLS yet.
     pub(super) fn caller(&self) -> Result<Caller> {
         let own = self.directory.join(CLIENT);
         let file = |name: &str| own.join(name);
@@ -76,13 +76,13 @@ impl Keys {
         Ok(Caller { protection, badge: Badge::new(ROOT_TOKEN)? })
     }
 
-    /// Where all of it is.
+    /// Returns the directory with all certificates and keys.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 }
 
-/// Who calls, and how.
+/// A client's TLS settings and token.
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
     pub(super) protection: Protection,
@@ -90,7 +90,7 @@ pub(super) struct Caller {
 }
 
 impl Default for Caller {
-    /// Nobody, in plain text.
+    /// An anonymous plaintext client.
     fn default() -> Self {
         Self { protection: Protection::Off, badge: Badge(None) }
     }
@@ -99,20 +99,20 @@ impl Default for Caller {
 impl Caller {
     pub(super) fn dialer(&self) -> Dialer {
         if let Some(credentials) = self.protection.credentials() {
-            // While an authority is exchanged, between two of its files: what was read before still counts.
+            // During a CA rotation the files can be inconsistent; the previously loaded ones then stay in use.
             let _ = credentials.refresh();
         }
         Dialer::new(self.protection.clone(), Whom::Host)
     }
 }
 
-/// Says in every request who calls.
+/// Adds the bearer token to every request.
 #[derive(Debug, Clone)]
 pub(super) struct Badge(Option<MetadataValue<Ascii>>);
 
 impl Badge {
     pub(super) fn new(token: &str) -> Result<Self> {
-        Ok(Self(Some(format!("Bearer {token}").parse().context("a token that is a header")?)))
+        Ok(Self(Some(format!("Bearer {token}").parse().context("the token is not a valid header value")?)))
     }
 }
 

@@ -1,8 +1,8 @@
-//! The feed's account of who was sent what, as it serves it: the fields that stories look at.
+//! The test feed's record of which messages it sent to which connection, limited to the fields that scenarios use.
 
 use serde::Deserialize;
 
-/// What was sent so far.
+/// The messages sent so far.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Ledger {
     pub finished: bool,
@@ -16,18 +16,18 @@ pub struct Ledger {
     pub refusals: Vec<Refusal>,
 }
 
-/// One connection of a path; the latest two hundred that ended are listed, and all that have not.
+/// One connection to a path. The ledger lists all open connections and the last 200 closed ones.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Connection {
     pub path: String,
     /// Milliseconds since 1970.
     pub connected_at_ms: u64,
-    /// Messages of the feed that it was sent.
+    /// Number of feed messages sent on it.
     pub sent: u64,
     /// Position of its first message.
     #[serde(default)]
     pub first_n: u64,
-    /// How far its path had come, withheld messages included.
+    /// Position that its path had reached, including withheld messages.
     pub next_n: u64,
     pub ended: Option<String>,
 }
@@ -42,27 +42,27 @@ pub struct Refusal {
 }
 
 impl Ledger {
-    /// Messages that at least one subscriber was sent.
+    /// Returns the number of messages sent to at least one subscriber.
     pub fn sent(&self) -> u64 {
         self.covered.iter().map(|(from, to)| to - from).sum()
     }
 
-    /// Connections of a path, in the order in which they came.
+    /// Returns the connections of a path, in the order in which they were opened.
     pub fn of<'a>(&'a self, path: &'a str) -> impl Iterator<Item = &'a Connection> {
         self.connections.iter().filter(move |connection| connection.path == path)
     }
 
-    /// Messages that the connections of a path were sent.
+    /// Returns the number of messages sent on the connections of a path.
     pub fn sent_on(&self, path: &str) -> u64 {
         self.of(path).map(|connection| connection.sent).sum()
     }
 
-    /// Connections of a path that have not ended.
+    /// Returns the number of open connections of a path.
     pub fn live(&self, path: &str) -> usize {
         self.of(path).filter(|connection| connection.ended.is_none()).count()
     }
 
-    /// Every time somebody wanted a path, milliseconds since 1970, ascending; with the seconds to wait where it was refused.
+    /// Returns the connection attempts of a path in order: milliseconds since 1970 and, if refused, the seconds to wait.
     pub fn attempts(&self, path: &str) -> Vec<(u64, Option<u64>)> {
         let refused = self.refusals.iter().filter(|refusal| refusal.path == path);
         let refused = refused.map(|refusal| (refusal.at_ms, Some(refusal.retry_after_s)));

@@ -1,25 +1,25 @@
-//! What the kernel and the log tell of a node process over its life.
+//! A node's history, collected from the kernel and from its log.
 
 use std::{path::Path, time::UNIX_EPOCH};
 
 use super::process::Process;
 
-/// A node over all its processes.
+/// A node's history across all its incarnations.
 #[derive(Debug, Clone, Default)]
 pub struct NodeLife {
     pub name: String,
-    /// Most memory that it ever held, by the kernel's own mark.
+    /// Peak resident memory, from the kernel's high-water mark.
     pub rss_mib_max: u64,
     pub fds_max: u64,
     /// Panics found in its log.
     pub panics: Vec<String>,
-    /// Losses that it reported as possible.
+    /// Gaps that the node reported.
     pub gaps: Vec<Gap>,
-    /// Ended although nobody ended it; how.
+    /// Description of an unexpected exit, if any.
     pub died: Option<String>,
 }
 
-/// Messages that the feed sent between these times may be missing, says the cluster; milliseconds since 1970.
+/// A reported gap: messages sent between these times (milliseconds since 1970) may be missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
     pub from_ms: u64,
@@ -27,7 +27,7 @@ pub struct Gap {
 }
 
 impl Gap {
-    /// Reads the bounds from a line of a node's log: the log outlives the node, its list of events does not.
+    /// Parses the bounds from a line of a node's log. The log outlives the node; its event list does not.
     fn parse(line: &str) -> Option<Self> {
         let told = line.contains("event=gap ").then_some(line)?;
         // The line starts with its own timestamp.
@@ -37,13 +37,13 @@ impl Gap {
     }
 }
 
-/// A time in RFC 3339 or in milliseconds since 1970. Whole words only: the hexadecimal name of a subscription may end with 13 digits.
+/// Parses RFC 3339 or milliseconds since 1970. Whole words only: a hexadecimal subscription id may end in 13 digits.
 fn time_ms(word: &str) -> Option<u64> {
     let rfc_3339 = || Some(humantime::parse_rfc3339(word).ok()?.duration_since(UNIX_EPOCH).ok()?.as_millis() as u64);
     if word.len() == 13 { word.parse().ok() } else { rfc_3339() }
 }
 
-/// A line of the kernel's status of a process; 0 once that has ended.
+/// Reads a field of `/proc/<pid>/status`; 0 if the process has exited.
 pub(super) fn memory_kib(process: &Process, name: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", process.pid())).unwrap_or_default();
     status.lines().find_map(|line| line.strip_prefix(name)?.trim().strip_suffix(" kB")?.parse().ok()).unwrap_or(0)

@@ -1,5 +1,5 @@
-//! Real processes on loopback: nodes, feed and verifier, as a user would start them. It drives binaries and the public
-//! admin API, never internals; it waits on conditions with deadlines, and every child ends with it.
+//! Real processes on loopback: nodes, feed and verifier, started as a user would. The harness uses only the binaries and
+//! the public admin API. It waits for conditions with deadlines, and no child process outlives it.
 
 mod admin;
 mod audience;

@@ -1,8 +1,8 @@
-//! A network of its own for the nodes: a bridge, and a network namespace per node. Broker, feed and suite stay outside
-//! and are reached at the bridge's address, so that a node can be cut off from any of them one by one (`firewall`).
+//! A private network for the nodes: a bridge, and a network namespace per node. Broker, feed and suite stay outside, at
+//! the bridge's address, so that a node can be partitioned from each of them separately (`firewall`).
 //!
-//! Needs root and the tools of iproute2 and iptables. It never touches what it did not make: every name carries the
-//! pid of its maker, and only names of dead makers are cleared away.
+//! Needs root, iproute2 and iptables. It never touches resources that it did not create: every name includes the
+//! creator's pid, and only those of dead processes are cleaned up.
 
 use std::{
     collections::BTreeSet,
@@ -15,22 +15,24 @@ use std::{
 
 use super::firewall::{self, Cut};
 
-/// Networks of one machine, at most; each takes a /24 of `10.213.0.0/16`.
+/// Maximum number of networks on one machine; each takes a /24 of `10.213.0.0/16`.
 const NETWORKS_MAX: u8 = 250;
 const HOSTS_MAX: usize = 200;
 /// Interface names are 15 bytes at most: the prefix, a pid in hexadecimal (6 digits at most), a kind, two numbers.
 const PREFIX: &str = "tw";
 
-/// Why there is no network, or why it cannot be cut.
+/// Failure to create or partition a network.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("this story needs root and network namespaces: {why}; run it as root with iproute2 and iptables installed")]
+    #[error(
+        "this scenario needs root and network namespaces: {why}; run it as root with iproute2 and iptables installed"
+    )]
     Unavailable { why: String },
     #[error("`{command}` failed: {said}")]
     Command { command: String, said: String },
     #[error("there is no host {name} in this network")]
     NoHost { name: String },
-    #[error("all {NETWORKS_MAX} networks of this machine are taken; end other runs first")]
+    #[error("all {NETWORKS_MAX} networks of this machine are in use; stop other runs first")]
     Full,
     #[error("cannot start `{program}`")]
     Start {
@@ -40,7 +42,7 @@ pub enum Error {
     },
 }
 
-/// A bridge with its hosts. Dropping it removes both, with everything that still runs over them cut off.
+/// A bridge with its hosts. Dropping it removes both, which disconnects any process still using them.
 #[derive(Debug)]
 pub struct Network {
     bridge: String,
@@ -48,7 +50,7 @@ pub struct Network {
     hosts: Vec<Host>,
 }
 
-/// One namespace: where one node lives.
+/// The network namespace of one node.
 #[derive(Debug)]
 pub struct Host {
     name: String,
@@ -57,7 +59,7 @@ pub struct Host {
 }
 
 impl Network {
-    /// Makes a network with a host of each name; clears away what dead processes have left.
+    /// Creates a network with one host per name, and cleans up after dead processes.
     ///
     /// # Errors
     /// `Unavailable` without root or without the tools.
@@ -67,7 +69,7 @@ impl Network {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed) % 100;
         let maker = format!("{PREFIX}{:x}", std::process::id());
-        // Held until the address is on the bridge: two that start at once must not choose the same one.
+        // Held until the address is on the bridge, so that concurrent starts choose different subnets.
         let _turn = turn()?;
         reap();
         let subnet = free_subnet()?;
@@ -81,7 +83,7 @@ impl Network {
         for (name, n) in names.iter().zip(0_u8..) {
             let namespace = format!("{maker}n{number}-{n}");
             let (outer, inner) = (format!("{maker}v{number}-{n}"), format!("{maker}p{number}-{n}"));
-            // First into the list: a half-made host is removed with the network too.
+            // Register the host first, so that a partly created one is also removed on drop.
             network.hosts.push(Host { name: name.clone(), namespace: namespace.clone(), address: address(10 + n) });
             ip(&["netns", "add", &namespace])?;
             ip(&["link", "add", &outer, "type", "veth", "peer", "name", &inner, "netns", &namespace])?;
@@ -94,7 +96,7 @@ impl Network {
         Ok(network)
     }
 
-    /// The address of broker, feed and suite as the hosts see them.
+    /// Returns the address at which the hosts reach broker, feed and suite.
     pub fn gateway(&self) -> Ipv4Addr {
         self.gateway
     }
@@ -105,12 +107,12 @@ impl Network {
         self.hosts.iter().find(|host| host.name == name).ok_or_else(|| Error::NoHost { name: name.to_owned() })
     }
 
-    /// All hosts in the order of their names at the start.
+    /// Returns all hosts, in the order of the names passed to `start`.
     pub fn hosts(&self) -> &[Host] {
         &self.hosts
     }
 
-    /// Takes all cuts away; the packets that they dropped.
+    /// Removes all partitions and returns the number of packets that they dropped.
     ///
     /// # Errors
     /// iptables failed.
@@ -118,7 +120,7 @@ impl Network {
         self.hosts.iter().try_fold(0, |dropped, host| Ok(dropped + host.heal()?))
     }
 
-    /// Packets dropped by the cuts that are in place.
+    /// Returns the number of packets dropped by the current partitions.
     ///
     /// # Errors
     /// iptables failed.
@@ -136,14 +138,14 @@ impl Host {
         self.address
     }
 
-    /// A command that runs `program` in this host. `ip` replaces itself by it, so the child's pid is the program's own.
+    /// Returns a command that runs `program` in this host. `ip` execs it, so the child's pid is the program's own.
     pub fn command(&self, program: &Path) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.namespace]).arg(program);
         command
     }
 
-    /// Silently drops packets from now on, until `heal`: connections stay open and hear nothing.
+    /// Silently drops packets until `heal`. Connections stay open but receive nothing.
     ///
     /// # Errors
     /// iptables failed.
@@ -151,7 +153,7 @@ impl Host {
         cut.rules().iter().try_for_each(|rule| self.iptables(rule).map(drop))
     }
 
-    /// Takes all cuts away; the packets that they dropped, which is the proof that they did something.
+    /// Removes all partitions and returns the number of packets that they dropped, which proves that they had an effect.
     ///
     /// # Errors
     /// iptables failed.
@@ -161,7 +163,7 @@ impl Host {
         Ok(dropped)
     }
 
-    /// Packets dropped by the cuts that are in place.
+    /// Returns the number of packets dropped by the current partitions.
     ///
     /// # Errors
     /// iptables failed.
@@ -177,7 +179,7 @@ impl Host {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // Half of it may never have been made, and reaping takes care of what cannot be removed now.
+        // Ignore errors: some parts may never have been created, and `reap` removes any leftovers later.
         for host in &self.hosts {
             let _ = ip(&["netns", "del", &host.namespace]);
         }
@@ -185,7 +187,7 @@ impl Drop for Network {
     }
 }
 
-/// A peer as cuts name it: everything at the address, or one port of it.
+/// A host as the peer of a partition, with all its ports.
 impl From<&Host> for firewall::Peer {
     fn from(host: &Host) -> Self {
         Self::Host(host.address)
@@ -219,7 +221,7 @@ fn turn() -> Result<File, Error> {
     Ok(file)
 }
 
-/// Removes namespaces and bridges whose maker is dead. What cannot be removed stays for the next start.
+/// Removes namespaces and bridges whose creator is dead. Failures are left for the next start.
 fn reap() {
     let orphaned = |name: &str| maker(name).is_some_and(|pid| !Path::new(&format!("/proc/{pid}")).exists());
     let namespaces = ip(&["netns", "list"]).unwrap_or_default();
@@ -238,8 +240,8 @@ fn remove_bridge(name: &str) {
     let _ = ip(&["link", "del", name]);
 }
 
-/// A container engine on the same machine has the kernel ask iptables about bridged packets, and drops what it does not
-/// know: adds (`-I`) or takes away (`-D`) a rule that the hosts of this bridge may talk to each other.
+/// Adds (`-I`) or deletes (`-D`) a rule that lets the hosts of this bridge reach each other. A container engine on the
+/// same machine passes bridged packets through iptables and drops those that it does not know.
 fn let_through(change: &str, bridge: &str) -> Result<(), Error> {
     let asked = std::fs::read_to_string("/proc/sys/net/bridge/bridge-nf-call-iptables");
     if asked.is_ok_and(|asked| asked.trim() == "1") {
@@ -248,7 +250,7 @@ fn let_through(change: &str, bridge: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// The pid in one of our names: everything hexadecimal up to the last `b` or `n`, which says what it is.
+/// Extracts the creator's pid from one of our names: the hexadecimal digits before the last `b` (bridge) or `n` (namespace).
 fn maker(name: &str) -> Option<u32> {
     let rest = name.strip_prefix(PREFIX)?;
     let (pid, number) = rest.rsplit_once(['b', 'n'])?;
@@ -287,7 +289,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_of_ours_carry_a_maker() {
+    fn only_our_names_contain_a_creator_pid() {
         assert_eq!(maker("tw1a2bb0"), Some(0x1a2b));
         assert_eq!(maker("twbb12"), Some(0xb));
         assert_eq!(maker("tw3fffffn12-2"), Some(0x3f_ffff));

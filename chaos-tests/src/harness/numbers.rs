@@ -11,10 +11,10 @@ use serde::Deserialize;
 
 use super::{ReaderBooks, contents::reader, streams::StreamId};
 
-/// Reading ends after this long without a record: if every stream has the last message, and if one has not.
+/// Reading ends after this long without a record: if every stream has the last message, and if one does not.
 const QUIET: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(15)];
 
-/// By topic and stream, in the order of their offsets.
+/// Message numbers by topic and stream, in offset order.
 pub type Numbers = BTreeMap<(String, Option<StreamId>), Vec<u64>>;
 
 #[derive(Deserialize)]
@@ -40,8 +40,8 @@ pub fn numbers(bootstrap: &str, topics: &BTreeSet<String>, streams: usize, last:
 }
 
 impl ReaderBooks {
-    /// Counts of one stream that must have every message up to `last`, once and in order, from its lowest number on, and from
-    /// `first_max` at the latest.
+    /// Checks one stream that must have every message up to `last`, once and in order. It must start at `first_max` or
+    /// earlier, and is checked from its lowest number.
     pub fn of_numbers(written: &[u64], first_max: u64, last: u64) -> Self {
         let (mut books, mut seen) = (Self { written: written.len() as u64, ..Self::default() }, BTreeSet::new());
         for &n in written {
@@ -72,6 +72,6 @@ mod tests {
         assert_eq!([counts(&[3, 4, 5, 6, 7]), counts(&[5, 6, 7])], [(0, 0, 0); 2]);
         assert_eq!(counts(&[5, 6, 3, 4, 7]), (0, 0, 2));
         assert_eq!(counts(&[3, 5, 5, 6]), (2, 1, 0));
-        assert_eq!(counts(&[6, 7]), (1, 0, 0), "it started too late");
+        assert_eq!(counts(&[6, 7]), (1, 0, 0), "the stream started too late");
     }
 }

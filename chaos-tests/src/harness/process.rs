@@ -1,4 +1,4 @@
-//! A child process with its log file, ended by its pid.
+//! A child process with its log file. It is always signalled by pid.
 
 use std::{
     fs::File,
@@ -45,30 +45,30 @@ impl Process {
         kill_process(pid, signal).with_context(|| format!("cannot send {signal:?} to {}", self.name))
     }
 
-    /// SIGKILL, and waits until the process is gone: the proof that the fault happened.
+    /// Sends SIGKILL and waits for the exit, which proves that the fault occurred.
     pub fn kill(&mut self) -> Result<()> {
         self.signal(Signal::KILL)?;
         self.child.wait()?;
         Ok(())
     }
 
-    /// State letter of the process (`R`, `S`, `T`, ...), from the kernel.
+    /// Returns the kernel's state letter of the process (`R`, `S`, `T`, ...).
     pub fn state(&self) -> Result<char> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id()))?;
         stat.rsplit(')').next().and_then(|rest| rest.trim().chars().next()).context("no state in /proc")
     }
 
-    /// Its process id.
+    /// Returns the process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status, if the process has exited.
     pub fn ended(&mut self) -> Option<std::process::ExitStatus> {
         self.child.try_wait().ok().flatten()
     }
 
-    /// Waits for the exit within `limit`; the exit code, -1 when it was a signal.
+    /// Waits up to `limit` for the exit. Returns the exit code, or -1 for a signal.
     pub fn wait(&mut self, limit: Duration) -> Result<i32> {
         let deadline = Instant::now() + limit;
         loop {
@@ -76,13 +76,13 @@ impl Process {
                 return Ok(status.code().unwrap_or(-1));
             }
             if Instant::now() > deadline {
-                bail!("{} still runs after {limit:?}; its log ends with:\n{}", self.name, self.log_tail());
+                bail!("{} is still running after {limit:?}; its log ends with:\n{}", self.name, self.log_tail());
             }
             std::thread::park_timeout(Duration::from_millis(20));
         }
     }
 
-    /// The next line of its standard output that starts with `prefix`, without it.
+    /// Returns the rest of the next line of standard output that starts with `prefix`.
     pub fn stdout_line(&mut self, prefix: &str) -> Result<String> {
         let stdout = self.child.stdout.take().context("standard output was taken before")?;
         let mut lines = BufReader::new(stdout).lines();
@@ -97,8 +97,8 @@ impl Process {
         bail!("{} ended without a line `{prefix}…`; its log ends with:\n{}", self.name, self.log_tail())
     }
 
-    /// Waits for the exit within `limit`; the exit code, -1 when it was a signal, and all of its standard output. Read while
-    /// it runs: a child with more to say than a pipe holds would never end.
+    /// Like `wait`, but also returns all standard output. The output is read concurrently, because a child that fills the
+    /// pipe would never exit.
     pub fn wait_with_stdout(&mut self, limit: Duration) -> Result<(i32, String)> {
         let stdout = self.child.stdout.take().context("standard output was taken before")?;
         let reading = std::thread::spawn(move || std::io::read_to_string(stdout));
@@ -107,7 +107,7 @@ impl Process {
         Ok((code, text))
     }
 
-    /// The last lines of its log.
+    /// Returns the last lines of the log.
     pub fn log_tail(&self) -> String {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
@@ -117,16 +117,16 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Already gone is as good.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// The path of one of our binaries, next to the running test's own.
+/// Returns the path of a workspace binary, next to the running test.
 ///
 /// # Errors
-/// When it has not been built, or not since its sources have changed.
+/// If the binary has not been built, or is older than its sources.
 pub fn binary(name: &str) -> Result<PathBuf> {
     if let Some(path) = std::env::var_os(format!("TWINFEED_BIN_{}", name.to_uppercase().replace('-', "_"))) {
         return Ok(path.into());
@@ -135,7 +135,7 @@ pub fn binary(name: &str) -> Result<PathBuf> {
         bail!("set TWINFEED_BIN_TWINFEED_OLD to the path of an older release's `twinfeed`");
     }
     let me = std::env::current_exe()?;
-    // A binary of ours lies beside them, a test one directory below.
+    // Binaries are in the profile directory; tests are one level below it.
     let candidates = me.ancestors().skip(1).take(2).map(|dir| dir.join(name));
     let command = if name == FAULTY_NODE { faults::build_command() } else { "cargo build --workspace".to_owned() };
     let found = candidates.into_iter().find(|path| path.is_file());
@@ -146,23 +146,23 @@ pub fn binary(name: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// A source that was changed after the binary was made of it. `cargo test -p` of the tests alone builds no binary, and a
-/// story would judge what nobody wrote any more. Cargo lists the sources beside the binary; a copy elsewhere has no list.
+/// Returns a source file that is newer than the binary. `cargo test -p` of this crate rebuilds no binary, so a scenario
+/// could test stale code. The sources come from Cargo's `.d` file; a binary copied elsewhere has none and is not checked.
 fn newer_source(binary: &Path) -> Result<Option<PathBuf>> {
     let Ok(list) = std::fs::read_to_string(binary.with_extension("d")) else { return Ok(None) };
     let built = binary.metadata()?.modified()?;
-    // `binary: source source`, blanks in a path escaped.
+    // Format: `binary: source source`, with spaces in paths escaped.
     let escaped = list.replace("\\ ", "\0");
     let sources = escaped.split_whitespace().skip(1).map(|source| PathBuf::from(source.replace('\0', " ")));
-    // What a build script makes is made again for other profiles and features.
+    // Skip build script outputs, which are regenerated for other profiles and features.
     let made = binary.parent().context("a directory of binaries")?;
     Ok(sources.filter(|source| !source.starts_with(made)).find(|source| {
-        // One that is gone is another working copy's, or removed since.
+        // A missing file belongs to another working copy or has been removed.
         source.metadata().and_then(|meta| meta.modified()).is_ok_and(|changed| changed > built)
     }))
 }
 
-/// Waits until `condition` gives a value; asks again every 20 ms. The error names what was waited for.
+/// Polls `condition` every 20 ms until it returns a value. The timeout error includes `what`.
 pub fn wait_for<T>(what: &str, limit: Duration, mut condition: impl FnMut() -> Option<T>) -> Result<T> {
     let deadline = Instant::now() + limit;
     loop {
@@ -176,7 +176,7 @@ pub fn wait_for<T>(what: &str, limit: Duration, mut condition: impl FnMut() -> O
     }
 }
 
-/// Lets time pass where the length of a fault is what the story is about; never to wait for something.
+/// Sleeps. Use it only where a fault's duration is part of the scenario, never to wait for a condition.
 pub fn let_pass(time: Duration) {
     let until = Instant::now() + time;
     while let Some(left) = until.checked_duration_since(Instant::now()).filter(|left| !left.is_zero()) {

@@ -1,7 +1,7 @@
-//! A TCP proxy whose links can be made slow, narrow, dead or torn at run time, per direction. It understands no protocol.
+//! A protocol-agnostic TCP proxy whose links can be delayed, throttled, blackholed or reset at run time, per direction.
 //!
-//! Dropping it ends all connections. Bytes are delayed, never lost, doubled or swapped: that is what TCP leaves of a bad
-//! network.
+//! Dropping it closes all connections. Bytes are delayed but never lost, duplicated or reordered, which is how a bad
+//! network appears through TCP.
 
 use std::{
     net::SocketAddr,
@@ -25,9 +25,9 @@ use tokio::{
 
 use super::gate::{Gate, dial, reset};
 
-/// Read at once, bytes.
+/// Read buffer size.
 const CHUNK_BYTES: usize = 16 * 1024;
-/// Chunks under way in one direction of one connection; then the proxy stops reading, as a full pipe does.
+/// Maximum number of chunks in flight per direction and connection. Beyond it the proxy stops reading (backpressure).
 const CHUNKS_MAX: usize = 256;
 
 /// The state of one direction.
@@ -38,18 +38,18 @@ pub struct Link {
     pub jitter: Duration,
     /// Bandwidth; None is unlimited.
     pub bytes_per_second: Option<u64>,
-    /// Nothing arrives while this is set; what was sent comes afterwards.
+    /// Holds all data while set, and delivers it afterwards.
     pub blackhole: bool,
 }
 
-/// From client to server, or back.
+/// Direction: `Up` from client to server, `Down` back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
     Up,
     Down,
 }
 
-/// What has happened so far.
+/// Cumulative statistics.
 #[derive(Debug, Default)]
 struct Counters {
     connections: AtomicU64,
@@ -66,7 +66,7 @@ pub struct Proxy {
     counters: Arc<Counters>,
 }
 
-/// The senders of what every connection listens to.
+/// Control channels that every connection watches.
 #[derive(Debug)]
 struct Switches {
     up: watch::Sender<Link>,
@@ -98,7 +98,7 @@ impl Proxy {
         self.gate.address()
     }
 
-    /// Changes one direction of all connections, those to come included.
+    /// Changes one direction of all current and future connections.
     pub fn set(&self, way: Way, link: Link) {
         match way {
             Way::Up => self.switches.up.send_replace(link),
@@ -106,22 +106,22 @@ impl Proxy {
         };
     }
 
-    /// Tears all connections with a reset on both sides; new ones are accepted.
+    /// Resets all connections on both sides. New ones are still accepted.
     pub fn reset(&self) {
         self.switches.torn.send_modify(|number| *number += 1);
     }
 
-    /// Connections accepted so far.
+    /// Returns the number of connections accepted so far.
     pub fn connections(&self) -> u64 {
         self.counters.connections.load(Ordering::Relaxed)
     }
 
-    /// Connections torn so far.
+    /// Returns the number of connections reset so far.
     pub fn resets(&self) -> u64 {
         self.counters.resets.load(Ordering::Relaxed)
     }
 
-    /// Bytes delivered so far.
+    /// Returns the number of bytes delivered so far.
     pub fn bytes(&self, way: Way) -> u64 {
         match way {
             Way::Up => self.counters.up_bytes.load(Ordering::Relaxed),
@@ -130,7 +130,7 @@ impl Proxy {
     }
 }
 
-/// What one connection needs to know.
+/// State of one connection.
 struct Connection {
     up: watch::Receiver<Link>,
     down: watch::Receiver<Link>,
@@ -140,7 +140,7 @@ struct Connection {
 
 impl Connection {
     async fn run(mut self, mut client: TcpStream, target: SocketAddr) {
-        // Those of before do not count for this connection.
+        // Earlier resets do not apply to this connection.
         self.torn.mark_unchanged();
         let Some(mut server) = dial(&client, target).await else { return };
         let whole = {
@@ -163,7 +163,7 @@ impl Connection {
     }
 }
 
-/// Carries one direction to its end, every chunk when it is due.
+/// Forwards one direction until it closes, each chunk when it is due.
 async fn carry(
     mut from: ReadHalf<'_>,
     mut to: WriteHalf<'_>,
@@ -178,7 +178,7 @@ async fn carry(
         loop {
             let count = from.read(&mut buffer).await?;
             let due = pace.due(&now_link.borrow(), Instant::now(), count);
-            // The other half gone is its error to report.
+            // If the writing half has failed, it reports the error itself.
             if count == 0 || sender.send((due, buffer[..count].to_vec())).await.is_err() {
                 return Ok(());
             }
@@ -190,7 +190,7 @@ async fn carry(
             if link.wait_for(|link| !link.blackhole).await.is_err() {
                 break;
             }
-            // Before the write: whoever has got them must find them counted.
+            // Count before writing, so that bytes that a peer has received are always counted.
             delivered_bytes.fetch_add(chunk.len() as u64, Ordering::Relaxed);
             to.write_all(&chunk).await?;
         }
@@ -199,10 +199,10 @@ async fn carry(
     tokio::try_join!(read, write).map(drop)
 }
 
-/// When chunks are due: never sooner than the ones before.
+/// Delivery schedule of chunks. A chunk is never due before an earlier one.
 #[derive(Debug, Default)]
 struct Pace {
-    /// When the last byte has passed the narrow place.
+    /// Time at which the last byte has passed the bandwidth limit.
     passed: Option<Instant>,
     last: Option<Instant>,
 }
@@ -231,7 +231,7 @@ mod tests {
         let slow = Link { delay: Duration::from_millis(50), bytes_per_second: Some(1_000), ..Link::default() };
         assert_eq!(pace.due(&slow, now, 100), now + Duration::from_millis(150));
         assert_eq!(pace.due(&slow, now, 100), now + Duration::from_millis(250));
-        // A link that became fast lets nothing overtake what is under way.
+        // After the link speeds up, new chunks must not overtake those in flight.
         assert_eq!(pace.due(&Link::default(), now, 100), now + Duration::from_millis(250));
         let trembling = Link { jitter: Duration::from_millis(40), ..Link::default() };
         let dues: Vec<Instant> = (0..100).map(|_| pace.due(&trembling, now + Duration::from_secs(1), 1)).collect();

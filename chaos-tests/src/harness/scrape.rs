@@ -1,4 +1,4 @@
-//! A node's own metrics, as a monitoring system reads them.
+//! Scrapes a node's metrics, as a monitoring system would.
 
 use std::{collections::BTreeMap, io::Write as _, net::TcpStream, time::Duration};
 
@@ -6,23 +6,23 @@ use anyhow::{Context as _, Result, ensure};
 
 const WITHIN: Duration = Duration::from_secs(3);
 
-/// The values of all series of `name` at the HTTP listener `address`.
+/// Returns the values of all series of `name` at the HTTP listener `address`.
 pub fn metric(address: &str, name: &str) -> Result<Vec<f64>> {
     Ok(values(&exposition(address)?, name))
 }
 
-/// Everything that the node with the HTTP listener `address` exposes now.
+/// Returns the current exposition of the node with the HTTP listener `address`.
 pub fn exposition(address: &str) -> Result<String> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(WITHIN))?;
     stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n")?;
     let answer = std::io::read_to_string(stream)?;
     ensure!(answer.starts_with("HTTP/1.1 200"), "no metrics at {address}");
-    let body = answer.split_once("\r\n\r\n").context("an answer without a body")?.1;
+    let body = answer.split_once("\r\n\r\n").context("the response has no body")?.1;
     Ok(body.to_owned())
 }
 
-/// The values of all series of `name` in an exposition.
+/// Returns the values of all series of `name` in an exposition.
 pub fn values(text: &str, name: &str) -> Vec<f64> {
     let of = |line: &str| {
         let rest = line.strip_prefix(name)?;
@@ -32,7 +32,7 @@ pub fn values(text: &str, name: &str) -> Vec<f64> {
     text.lines().filter_map(of).collect()
 }
 
-/// A histogram of any number of series: the upper bounds in microseconds, and how many measurements are at or below each.
+/// A cumulative histogram, summed over any number of series: counts by upper bound in microseconds.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Distribution(BTreeMap<u64, f64>);
 
@@ -50,14 +50,13 @@ impl Distribution {
         }
     }
 
-    /// What was measured since `earlier`.
+    /// Returns the measurements since `earlier`.
     pub fn since(mut self, earlier: &Self) -> Self {
         self.0.iter_mut().for_each(|(bound, count)| *count -= earlier.0.get(bound).copied().unwrap_or(0.0));
         self
     }
 
-    /// The quantile in milliseconds, between the bounds of its bucket as if that were evenly filled; `None` without a
-    /// measurement.
+    /// Returns the quantile in milliseconds, interpolated linearly within its bucket; `None` without measurements.
     pub fn quantile_ms(&self, quantile: f64) -> Option<f64> {
         let all = self.0.last_key_value().map(|(_, count)| *count).filter(|count| *count > 0.0)?;
         let (mut low_us, mut below) = (0.0, 0.0);
@@ -78,13 +77,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_those_of_the_name_and_of_no_longer_one() {
+    fn values_match_the_whole_metric_name() {
         let text = "# TYPE a gauge\na{x=\"1 2\"} 3\na 4.5\nab 6\n";
         assert_eq!(values(text, "a"), [3.0, 4.5]);
     }
 
     #[test]
-    fn quantiles_are_those_of_what_was_measured_between_two_looks() {
+    fn quantiles_cover_the_measurements_between_two_scrapes() {
         let text = |counts: [u32; 3]| {
             let [a, b, c] = counts;
             format!(
@@ -97,7 +96,7 @@ mod tests {
             distribution.add(&text(counts), "d");
             distribution
         };
-        // The first look saw only slow ones.
+        // The first scrape saw only slow measurements.
         let measured = of([50, 100, 200]).since(&of([0, 0, 100]));
         assert_eq!(measured.quantile_ms(0.25), Some(5.0));
         assert_eq!(measured.quantile_ms(0.75), Some(15.0));

@@ -1,4 +1,4 @@
-//! A library of ours that a node is started with (LD_PRELOAD): it stands between the node and the C library.
+//! Builds a shim library that is preloaded into a node (`LD_PRELOAD`) to intercept calls to the C library.
 
 use std::{
     path::{Path, PathBuf},
@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 
-/// Compiles it into `directory`; returns its path.
+/// Compiles the C `source` into `directory` and returns the library's path.
 pub fn build_shim(directory: &Path, source: &str) -> Result<PathBuf> {
     std::fs::create_dir_all(directory)?;
     let (file, library) = (directory.join("shim.c"), directory.join("shim.so"));

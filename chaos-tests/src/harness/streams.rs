@@ -1,4 +1,4 @@
-//! Which stream a record is of and when it was read, by its own stamp. The one place that knows where the stamp has them.
+//! A record's stream id and receive time, read from its header. Only this module of the harness knows their offsets.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -9,7 +9,7 @@ use rdkafka::{
 
 /// Header of every record, see docs/records.md.
 const HEADER_KEY: &str = "tf";
-/// The first version of the header that names the stream, and where in it.
+/// The first header version with a stream id, and the offsets of the fields.
 const STREAM_SINCE_VERSION: u8 = 2;
 const STREAM_AT: std::ops::Range<usize> = 61..69;
 const RECEIVED_AT: std::ops::Range<usize> = 49..57;
@@ -19,7 +19,7 @@ const RECEIVED_AT: std::ops::Range<usize> = 49..57;
 pub struct StreamId(u64);
 
 impl StreamId {
-    /// Reads it from a header; None where the record does not say whose it is.
+    /// Reads the id from a header; `None` if the header has none.
     fn of_stamp(stamp: &[u8]) -> Option<Self> {
         let named = stamp.first().is_some_and(|version| *version >= STREAM_SINCE_VERSION).then_some(stamp)?;
         Some(Self(u64::from_be_bytes(named.get(STREAM_AT)?.try_into().ok()?)))
@@ -29,7 +29,7 @@ impl StreamId {
         Self::of_stamp(stamp(message)?)
     }
 
-    /// As `twinfeed verify --stream` wants it.
+    /// Formats the id for `twinfeed verify --stream`.
     pub fn argument(self) -> String {
         format!("{:016x}", self.0)
     }
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stream_is_read_where_the_version_has_one() {
+    fn the_stream_id_is_read_from_versions_that_have_one() {
         let mut stamp = vec![0; 82];
         stamp[61..69].copy_from_slice(&0x0102_0304_0506_0708_u64.to_be_bytes());
         stamp[0] = 1;

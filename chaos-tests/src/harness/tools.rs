@@ -18,23 +18,23 @@ use super::{
     streams::StreamId,
 };
 
-/// Messages a second where nobody says otherwise.
+/// Default rate, in messages per second.
 const RATE: u64 = 5_000;
 
 /// The two sides of a dual stream.
 const SUBSCRIBERS: usize = 2;
 
-/// What the feed sends.
+/// Settings of the test feed.
 #[derive(Debug, Clone)]
 pub struct FeedOptions {
-    /// Messages a second on each path; None leaves it to whoever runs the story.
+    /// Messages per second on each path; `None` uses the rate of the run.
     pub rate: Option<u64>,
     pub size_bytes: u64,
     pub repeats: f64,
     pub skew_ms: u64,
     pub jitter_ms: u64,
     pub seed: u64,
-    /// The schedule begins when so many are connected.
+    /// Number of connected subscribers at which the schedule starts.
     pub subscribers: usize,
     /// Further arguments of `twinfeed feed`.
     pub more: Vec<String>,
@@ -74,8 +74,8 @@ impl Feed {
             ("--skew-ms", options.skew_ms.to_string()),
             ("--jitter-ms", options.jitter_ms.to_string()),
             ("--seed", options.seed.to_string()),
-            // Nobody is ahead of the others at the start: what one of them got alone before the stream was ever redundant
-            // is not what a story is about.
+            // All subscribers start together. Messages that only one of them received before the stream was ever
+            // redundant are not what scenarios test.
             ("--wait-subscribers", options.subscribers.to_string()),
         ] {
             command.args([flag, &value]);
@@ -90,7 +90,7 @@ impl Feed {
         format!("ws://{}/{path}", self.address)
     }
 
-    /// The configuration of a connector that reads both paths.
+    /// Returns the configuration of a connector that reads both paths.
     pub fn connector(&self, topic: &str) -> Vec<(&'static str, String)> {
         vec![
             ("websocket.url", self.url("a")),
@@ -104,7 +104,7 @@ impl Feed {
         self.order("start")
     }
 
-    /// Subscribing to this path takes this long from now on.
+    /// Delays new subscriptions to this path by `ms`.
     pub fn delay(&self, path: &str, ms: u64) -> Result<()> {
         self.order(&format!("delay/{path}/{ms}"))
     }
@@ -114,12 +114,12 @@ impl Feed {
         self.order("finish")
     }
 
-    /// Closes all connections of a path politely: everything sent has arrived.
+    /// Closes all connections of a path gracefully, so that everything sent arrives.
     pub fn close(&self, path: &str) -> Result<()> {
         self.order(&format!("close/{path}"))
     }
 
-    /// Resets all connections of a path: what was under way is gone.
+    /// Resets all connections of a path, losing the data in flight.
     pub fn reset(&self, path: &str) -> Result<()> {
         self.order(&format!("reset/{path}"))
     }
@@ -133,42 +133,42 @@ impl Feed {
         self.order(&format!("up/{path}"))
     }
 
-    /// Sends nothing more on a path, on the connections to come neither; pings are answered.
+    /// Stops sending on a path, including on future connections. Pings are still answered.
     pub fn silence(&self, path: &str) -> Result<()> {
         self.order(&format!("silence/{path}"))
     }
 
-    /// The same for one channel of a path.
+    /// Like `silence`, for one channel of a path.
     pub fn silence_channel(&self, path: &str, channel: u32) -> Result<()> {
         self.order(&format!("silence/{path}/{channel}"))
     }
 
-    /// Leaves one of so many messages of a path out.
+    /// Omits one in `one_of` messages of a path.
     pub fn lack(&self, path: &str, one_of: u64) -> Result<()> {
         self.order(&format!("lack/{path}/{one_of}"))
     }
 
-    /// Sends everything again.
+    /// Resumes sending all messages on a path.
     pub fn speak(&self, path: &str) -> Result<()> {
         self.order(&format!("speak/{path}"))
     }
 
-    /// Answers 429 with Retry-After to whoever wants the path, for so many seconds.
+    /// Answers connection attempts on a path with 429 and Retry-After for `seconds`.
     pub fn refuse(&self, path: &str, seconds: u64) -> Result<()> {
         self.order(&format!("refuse/{path}/{seconds}"))
     }
 
-    /// Lets in only who brings this bearer token from now on.
+    /// Requires this bearer token from now on.
     pub fn ask_for_token(&self, token: &str) -> Result<()> {
         self.order(&format!("token/{token}"))
     }
 
-    /// The whole feed is quiet until `resume`.
+    /// Pauses the whole feed until `resume`.
     pub fn pause(&self) -> Result<()> {
         self.order("pause")
     }
 
-    /// The whole feed is so many times as quick until `resume`.
+    /// Multiplies the rate of the whole feed by `times` until `resume`.
     pub fn surge(&self, times: u64) -> Result<()> {
         self.order(&format!("surge/{times}"))
     }
@@ -177,7 +177,7 @@ impl Feed {
         self.order("resume")
     }
 
-    /// Connections that have ended so far, as the ledger lists them (the latest two hundred).
+    /// Returns the number of closed connections in the ledger, which keeps the last 200.
     pub fn ended_connections(&self) -> Result<usize> {
         Ok(self.ledger()?.connections.iter().filter(|connection| connection.ended.is_some()).count())
     }
@@ -192,17 +192,17 @@ impl Feed {
         Ok(())
     }
 
-    /// Waits until the schedule is over by itself (`--count`) and everybody has got everything.
+    /// Waits until the schedule has ended (`--count`) and all subscribers have received everything.
     pub fn wait_finished(&self, limit: Duration) -> Result<()> {
         wait_for("the end of the feed", limit, || self.ledger().ok()?.finished.then_some(()))
     }
 
-    /// What was sent to whom so far.
+    /// Fetches the record of which messages were sent to which connection.
     pub fn ledger(&self) -> Result<Ledger> {
         let mut stream = std::net::TcpStream::connect(&self.address)?;
         stream.write_all(b"GET /ledger HTTP/1.1\r\nhost: feed\r\nconnection: close\r\n\r\n")?;
         let answer = std::io::read_to_string(stream)?;
-        let body = answer.split_once("\r\n\r\n").context("an answer without a body")?.1;
+        let body = answer.split_once("\r\n\r\n").context("the response has no body")?.1;
         serde_json::from_str(body).context("unreadable ledger")
     }
 
@@ -211,7 +211,7 @@ impl Feed {
     }
 }
 
-/// What the verifier found; the fields of `twinfeed verify --json`.
+/// The verifier's results; the fields of `twinfeed verify --json`.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub struct ReaderBooks {
     pub sent: u64,
@@ -222,19 +222,19 @@ pub struct ReaderBooks {
     /// 0 if it was not measured.
     #[serde(deserialize_with = "zero_if_null")]
     pub longest_silence_ms: u64,
-    /// Records of an older epoch behind records of a newer one.
+    /// Records of an older epoch that follow records of a newer one.
     pub zombies: u64,
     /// Holes and repetitions in the sequence within an epoch.
     pub sequence_breaks: u64,
     /// Silences of the topic, the longest first.
     pub silences: Vec<Silence>,
-    /// What is not in the topic, whether anybody was sent it or not.
+    /// Messages missing from the topic, whether or not they were sent to a subscriber.
     #[serde(default)]
     pub missing: Vec<Missing>,
-    /// Lost repeats that lie in none of them.
+    /// Lost repeated messages outside the ranges in `missing`.
     #[serde(default)]
     pub missing_elsewhere: u64,
-    /// Records that nobody should have written: keep-alives taken for messages.
+    /// Keep-alives that were wrongly written as records.
     #[serde(default)]
     pub empty: u64,
     /// Records of the preamble, by kind.
@@ -253,7 +253,7 @@ pub struct ReaderBooks {
     /// Position in the feed of the first snapshot or numbered record.
     #[serde(default)]
     pub first_n: Option<u64>,
-    /// The first things that are wrong, in words.
+    /// Descriptions of the first problems found.
     #[serde(default)]
     pub findings: Vec<String>,
 }
@@ -263,7 +263,7 @@ fn zero_if_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u64
 }
 
 impl ReaderBooks {
-    /// These books and those of another stream of the same stage; silences and `first_n` stay those of the first.
+    /// Adds the results of another stream of the same fixture. Silences and `first_n` stay those of `self`.
     pub fn and(mut self, other: Self) -> Self {
         self.sent += other.sent;
         self.written += other.written;
@@ -285,7 +285,7 @@ impl ReaderBooks {
     }
 }
 
-/// Neighbouring messages that are not in the topic, and when the feed sent them, milliseconds since 1970.
+/// A range of messages missing from the topic, and when the feed sent them, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, Deserialize)]
 pub struct Missing {
     pub first: u64,
@@ -301,7 +301,7 @@ impl fmt::Display for Missing {
     }
 }
 
-/// Time without a record for the follower, in milliseconds since 1970 and of length.
+/// A period in which the verifier received no record: its start in milliseconds since 1970, and its length.
 #[derive(Debug, Clone, Copy, Deserialize)]
 pub struct Silence {
     pub from_ms: u64,
@@ -315,13 +315,14 @@ pub struct Verifier {
 }
 
 impl Verifier {
-    /// `topic` may be several, separated by commas. `patience`: what has not come so long after the feed's end, with nothing else coming, counts as lost.
+    /// Starts a verifier that follows `topic`, which may be a comma-separated list. After the feed has ended, messages
+    /// still missing once nothing has arrived for `patience` count as lost.
     pub fn start(dir: &Path, bootstrap: &str, topic: &str, feed: &Feed, patience: Duration) -> Result<Self> {
         let patience = patience.as_millis().to_string();
         Self::start_with(dir, bootstrap, topic, feed, &["--follow", "--idle-ms", &patience])
     }
 
-    /// Judges one of the streams that share a topic, by what is in it now.
+    /// Verifies one of the streams that share a topic, from the topic's current contents.
     pub fn start_stream(dir: &Path, bootstrap: &str, topic: &str, feed: &Feed, stream: StreamId) -> Result<Self> {
         Self::start_with(dir, bootstrap, topic, feed, &["--stream", &stream.argument()])
     }
@@ -334,11 +335,11 @@ impl Verifier {
         Ok(Self { process: Process::start("verify", dir, &mut command)? })
     }
 
-    /// Waits for the end of the feed and everything that is still on its way.
+    /// Waits for the end of the feed and for the records in flight, and returns the results.
     pub fn verdict(mut self, limit: Duration) -> Result<ReaderBooks> {
         let (code, text) = self.process.wait_with_stdout(limit)?;
         let line = text.lines().rfind(|line| line.starts_with('{')).with_context(|| {
-            format!("the verifier ended with {code} and without a verdict: {text}\n{}", self.process.log_tail())
+            format!("the verifier exited with {code} and no verdict: {text}\n{}", self.process.log_tail())
         })?;
         serde_json::from_str(line).with_context(|| format!("unreadable verdict: {line}"))
     }

@@ -1,4 +1,4 @@
-//! Makes and deletes topics, as an operator does it beside the cluster.
+//! Creates and deletes topics directly in Kafka, as an operator would.
 
 use anyhow::{Result, anyhow};
 use rdkafka::{
@@ -7,7 +7,7 @@ use rdkafka::{
     client::DefaultClientContext,
 };
 
-/// Makes a topic of one partition, with these settings.
+/// Creates a topic with one partition and these settings.
 pub fn create_topic(bootstrap: &str, topic: &str, settings: &[(&str, &str)]) -> Result<()> {
     let new = NewTopic::new(topic, 1, TopicReplication::Fixed(1));
     let new = settings.iter().fold(new, |new, (key, value)| new.set(key, value));

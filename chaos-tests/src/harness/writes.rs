@@ -1,4 +1,4 @@
-//! Admin writes and which of them were acknowledged: these must be there whatever happens afterwards (I6).
+//! Admin writes and their acknowledgements. An acknowledged write must survive any later fault (I6).
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +6,10 @@ use anyhow::{Result, bail};
 
 use super::{admin::Admin, cluster::Cluster};
 
-/// Bytes of one write: large enough that a few fill a small disk.
+/// Size of one write: large enough that a few fill a small disk.
 const WRITE_BYTES: usize = 100 * 1024;
 
-/// Stopped connectors, made one after the other.
+/// A series of writes, each of which creates a stopped connector.
 #[derive(Debug, Default)]
 pub struct Writes {
     prefix: String,
@@ -18,12 +18,12 @@ pub struct Writes {
 }
 
 impl Writes {
-    /// None yet; `prefix` keeps their names apart from others'.
+    /// Creates an empty series whose connector names start with `prefix`.
     pub fn new(prefix: String) -> Self {
         Self { prefix, ..Self::default() }
     }
 
-    /// Writes until `done`; a write that is not acknowledged is forgotten.
+    /// Writes until `done` returns true. Unacknowledged writes are not tracked.
     pub fn until(
         &mut self,
         cluster: &mut Cluster,
@@ -33,7 +33,7 @@ impl Writes {
         let deadline = Instant::now() + limit;
         while !done(cluster) {
             if Instant::now() > deadline {
-                bail!("{} writes did not bring it about within {limit:?}", self.asked);
+                bail!("the condition was not met after {} writes within {limit:?}", self.asked);
             }
             self.asked += 1;
             let name = format!("{}-{}", self.prefix, self.asked);
@@ -44,7 +44,7 @@ impl Writes {
         Ok(())
     }
 
-    /// Writes so many.
+    /// Performs `count` writes.
     pub fn some(&mut self, cluster: &mut Cluster, count: usize) -> Result<()> {
         let mut left = count + 1;
         self.until(cluster, Duration::from_secs(30), |_| {
@@ -53,12 +53,12 @@ impl Writes {
         })
     }
 
-    /// Acknowledged writes that are not there; removes the others.
+    /// Returns the acknowledged writes that are missing, and deletes the others.
     pub fn lost(self, admin: &Admin) -> Vec<String> {
         let lost: Vec<String> =
             self.acknowledged.iter().filter(|name| admin.connector(name).is_err()).cloned().collect();
         for name in self.acknowledged.iter().filter(|name| !lost.contains(name)) {
-            // What stays is in nobody's way.
+            // A leftover connector does no harm.
             let _ = admin.delete(name);
         }
         lost

@@ -1,15 +1,15 @@
-//! I10: no node ever holds more memory or descriptors than a host of the documented size gives it.
+//! I10: no node ever uses more memory or file descriptors than a host of the documented size provides.
 
 use crate::observation::Observation;
 
-/// The default limit of a connector's buffers is 256 MiB; the process around them needs less than as much again. What many
-/// connectors take beside that is a MiB for so many.
+/// A connector's buffers are limited to 256 MiB by default, and the rest of the process needs less than that again.
+/// Further connectors add 1 MiB per `CONNECTORS_PER_MIB`.
 const RSS_MIB_MAX: u64 = 512;
 const CONNECTORS_PER_MIB: u64 = 8;
 const FDS_MAX: u64 = 512;
-/// Each further connector has its connections, and the first ones a writer each.
+/// Each further connector has its connections, and the first few also have a writer each.
 const FDS_PER_CONNECTOR: u64 = 10;
-/// Writers are a few, whatever the number of connectors; each of these has a subscription, and a moment of a second one.
+/// With many connectors the number of writers is fixed. Each connector has one subscription, and briefly a second.
 const FDS_OF_MANY_MAX: u64 = 900;
 const FDS_PER_SUBSCRIPTION: u64 = 1;
 

@@ -1,4 +1,4 @@
-//! I7: the topic is silent around a fault no longer than the story allows.
+//! I7: the topic's silence around a fault stays within the scenario's bound.
 
 use crate::observation::Observation;
 

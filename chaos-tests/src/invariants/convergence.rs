@@ -3,7 +3,7 @@
 
 use crate::observation::Observation;
 
-/// The limit, milliseconds.
+/// Time limit for the recovery.
 pub(crate) const MS_MAX: u64 = 30_000;
 
 pub(super) fn broken(seen: &Observation) -> Option<String> {
@@ -20,7 +20,7 @@ mod tests {
     use crate::observation::Recovery;
 
     #[test]
-    fn late_and_never_are_both_broken() {
+    fn late_and_missing_recoveries_both_violate_it() {
         let seen = |took_ms| {
             let recovery = Recovery { after: "kill".to_owned(), took_ms, why: "at risk".to_owned() };
             Observation { recoveries: vec![recovery], ..Observation::default() }

@@ -1,10 +1,9 @@
-//! I12: a stream of which one line has fallen silent, while the other goes on, is not called redundant any more as soon as
-//! that can be known. Until then a kill of the other line's node would lose what nobody was warned of.
+//! I12: when one subscription falls silent while the other continues, the stream stops being reported as redundant as
+//! soon as that can be detected. Otherwise a kill of the other subscription's node would lose data without warning.
 
 use crate::observation::Observation;
 
-/// How long a line may lack what the other has had before the cluster must have noticed, beyond their usual skew, in
-/// milliseconds.
+/// Time within which the cluster must notice that a subscription lacks messages of the other, beyond their usual skew.
 const NOTICED_MS_MAX: u64 = 3_000;
 
 pub(super) fn broken(seen: &Observation) -> Option<String> {
@@ -13,7 +12,7 @@ pub(super) fn broken(seen: &Observation) -> Option<String> {
         let wrong = || line.looks.iter().filter(|look| look.after_ms > bound && look.redundant);
         let (first, last) = (wrong().next()?, wrong().next_back()?);
         Some(format!(
-            "{}, and the stream was called redundant from {} to {} ms after that ({} of {} looks), more than {bound} ms",
+            "{}, but the stream was reported redundant from {} to {} ms later ({} of {} polls), beyond the limit of {bound} ms",
             line.what,
             first.after_ms,
             last.after_ms,
@@ -29,7 +28,7 @@ mod tests {
     use crate::observation::{Look, SilentLine};
 
     #[test]
-    fn redundant_until_it_can_be_known_and_not_a_moment_longer() {
+    fn a_stream_may_be_reported_redundant_only_until_the_limit() {
         let seen = |after_ms, redundant| {
             let looks = vec![Look { after_ms: 100, redundant: true }, Look { after_ms, redundant }];
             let line = SilentLine { what: "a is silent".to_owned(), skew_ms: 20, looks };

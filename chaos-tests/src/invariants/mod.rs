@@ -1,5 +1,5 @@
-//! What must hold, one property a file. Each looks at an observation and says what broke it, in words. A story names the
-//! ones that it must uphold; the numbers are those of the fault matrix in docs/testing.md.
+//! The invariants, one per file. Each checks an observation and describes any violation. A scenario lists the ones that
+//! must hold; the numbers are those of docs/fault-matrix.md.
 
 mod bounded_resources;
 mod bounded_silence;
@@ -17,37 +17,37 @@ pub(crate) use convergence::MS_MAX as CONVERGENCE_MS_MAX;
 
 use crate::{observation::Observation, story::Facts};
 
-/// A property.
+/// A property that must hold after a scenario.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Invariant {
-    /// I1: every message that a subscription was sent is in the topic.
+    /// I1: every message sent to a subscription is in the topic.
     NoLoss,
-    /// I1': what is missing, the cluster has reported, with bounds.
+    /// I1': every missing message lies within the bounds of a reported gap.
     NoSilentLoss,
-    /// I2: every message is there once, a repeat as often as it was sent.
+    /// I2: every message is in the topic once, and a repeated one as often as it was sent.
     NoDuplicate,
     /// I3: records of one subscription keep its order.
     Order,
-    /// I4: epochs never go back, sequences are dense within one.
+    /// I4: epochs never decrease, and sequences are dense within an epoch.
     SingleWriter,
-    /// I7: the topic is silent around a fault no longer than the story allows.
+    /// I7: the topic's silence around a fault stays within the scenario's bound.
     BoundedSilence,
-    /// I9: after the fault one leader, every stream redundant, without an operator.
+    /// I9: after the fault there is one leader and every stream is redundant, without an operator.
     Convergence,
-    /// I10: memory and descriptors of every node within their caps.
+    /// I10: every node's memory and file descriptors stay within their bounds.
     BoundedResources,
-    /// I11: no node panicked, none ended unasked.
+    /// I11: no node panicked or exited unexpectedly.
     NoPanic,
-    /// I12: a stream of which one line is silent is not called redundant.
+    /// I12: a stream with a silent subscription is not reported as redundant.
     HonestRedundancy,
-    /// What the story checks by itself.
+    /// The scenario's own checks.
     OwnFindings,
 }
 
 use Invariant as I;
 
 impl Invariant {
-    /// What every single-fault story upholds.
+    /// The invariants of every single-fault scenario.
     pub const ALL: &'static [Self] = &[
         I::NoLoss,
         I::NoDuplicate,
@@ -60,8 +60,7 @@ impl Invariant {
         I::OwnFindings,
     ];
 
-    /// What holds whatever happens, where several faults at once or both feeds may be gone: what is missing has been told,
-    /// with bounds.
+    /// The invariants that hold even with several faults at once or both feeds down: any loss is reported, with bounds.
     pub const REPORTED: &'static [Self] = &[
         I::NoSilentLoss,
         I::NoDuplicate,
@@ -73,7 +72,7 @@ impl Invariant {
         I::OwnFindings,
     ];
 
-    /// Where a fault costs messages by its nature, and the story knows when: those are told, and nothing else is lost.
+    /// The invariants for faults that inevitably lose messages in a known period: that loss is reported, and nothing else is lost.
     pub const EXCUSED: &'static [Self] = &[
         I::NoLoss,
         I::NoSilentLoss,
@@ -87,7 +86,7 @@ impl Invariant {
         I::OwnFindings,
     ];
 
-    /// Number in the fault matrix.
+    /// Returns the invariant's id in the fault matrix.
     pub fn id(self) -> &'static str {
         match self {
             I::NoLoss => "I1",
@@ -104,7 +103,7 @@ impl Invariant {
         }
     }
 
-    /// What is wrong; nothing when it holds.
+    /// Describes the violation; `None` if the invariant holds.
     pub fn broken(self, facts: &Facts, seen: &Observation) -> Option<String> {
         match self {
             I::NoLoss => no_loss::broken(seen),

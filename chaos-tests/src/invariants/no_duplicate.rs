@@ -11,7 +11,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_doubled_record_is_enough() {
+    fn one_duplicate_is_a_violation() {
         let mut seen = Observation::default();
         assert_eq!(broken(&seen), None);
         seen.books.duplicated = 1;

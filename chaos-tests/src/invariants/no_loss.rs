@@ -1,5 +1,5 @@
-//! I1: every message that at least one subscription was sent is in the topic, by an independent `read_committed` reader. A
-//! story whose faults cost messages by their nature says when; what lies in such a time is left to I1'.
+//! I1: every message sent to at least one subscription is in the topic, as seen by an independent `read_committed`
+//! reader. A scenario whose faults inevitably lose messages declares those periods, and I1' applies within them.
 
 use crate::observation::Observation;
 
@@ -12,7 +12,9 @@ pub(super) fn broken(seen: &Observation) -> Option<String> {
     let outside = books.missing.iter().find(|missing| !excused(missing.from_ms) || !excused(missing.to_ms));
     match outside {
         _ if seen.excused.is_empty() => Some(format!("{} of {} messages are lost", books.lost, books.sent)),
-        Some(missing) => Some(format!("{missing}; outside the times in which the faults of this story cost messages")),
+        Some(missing) => {
+            Some(format!("{missing}, outside the periods in which this scenario's faults may lose messages"))
+        }
         None => None,
     }
 }
@@ -23,7 +25,7 @@ mod tests {
     use crate::harness::Missing;
 
     #[test]
-    fn one_lost_message_is_enough() {
+    fn one_lost_message_is_a_violation() {
         let mut seen = Observation::default();
         assert_eq!(broken(&seen), None);
         seen.books.lost = 1;
@@ -31,7 +33,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_fault_costs_by_its_nature_is_excused_and_nothing_beside_it() {
+    fn loss_is_excused_only_within_a_declared_period() {
         let mut seen = Observation { excused: vec![(1_000, 2_000)], ..Observation::default() };
         seen.books.lost = 5;
         seen.books.missing = vec![Missing { first: 10, last: 20, from_ms: 1_000, to_ms: 2_000 }];

@@ -1,11 +1,11 @@
-//! I11: no node panicked, and none ended that nobody ended.
+//! I11: no node panicked or exited unexpectedly.
 
 use crate::observation::Observation;
 
 pub(super) fn broken(seen: &Observation) -> Option<String> {
     seen.nodes.iter().find_map(|node| {
         let panic = node.panics.first().map(|line| format!("{} panicked: {line}", node.name));
-        panic.or_else(|| node.died.as_ref().map(|how| format!("{} ended by itself: {how}", node.name)))
+        panic.or_else(|| node.died.as_ref().map(|how| format!("{} exited unexpectedly: {how}", node.name)))
     })
 }
 
@@ -15,7 +15,7 @@ mod tests {
     use crate::harness::NodeLife;
 
     #[test]
-    fn a_panic_and_an_unasked_end_are_both_broken() {
+    fn a_panic_and_an_unexpected_exit_are_both_violations() {
         let seen = |panics, died| {
             let node = NodeLife { name: "n1".to_owned(), panics, died, ..NodeLife::default() };
             Observation { nodes: vec![node], ..Observation::default() }

@@ -1,9 +1,9 @@
-//! I1': whatever is not in the topic, the cluster has said so itself, with bounds that contain the time at which the feed
-//! sent it. Messages that nobody was sent count: a feed that could not be reached is a gap too.
+//! I1': for every message missing from the topic, the cluster has reported a gap that contains its send time. This
+//! includes messages sent to no subscriber: an unreachable feed is a gap too.
 
 use crate::observation::Observation;
 
-/// A path is late by its skew and jitter, and a frame is stamped when it is read, not when it was sent.
+/// Tolerance of the bounds: a path lags by its skew and jitter, and a frame is timestamped when read, not when sent.
 const SLACK_MS: u64 = 250;
 
 pub(super) fn broken(seen: &Observation) -> Option<String> {
@@ -16,11 +16,11 @@ pub(super) fn broken(seen: &Observation) -> Option<String> {
         let (first, last, from_ms, to_ms) = (missing.first, missing.last, missing.from_ms, missing.to_ms);
         let told = gaps.iter().map(|gap| format!("{}..{}", gap.from_ms, gap.to_ms)).collect::<Vec<_>>().join(", ");
         return Some(format!(
-            "messages {first} to {last}, sent from {from_ms} to {to_ms}, are missing and no gap says so; told: [{told}]"
+            "messages {first} to {last}, sent from {from_ms} to {to_ms}, are missing outside any gap; reported: [{told}]"
         ));
     }
     let elsewhere = seen.books.missing_elsewhere;
-    (elsewhere > 0 && gaps.is_empty()).then(|| format!("{elsewhere} repeats are missing and there is no gap at all"))
+    (elsewhere > 0 && gaps.is_empty()).then(|| format!("{elsewhere} repeats are missing and no gap was reported"))
 }
 
 #[cfg(test)]
@@ -36,7 +36,7 @@ mod tests {
         assert!(broken(&seen).is_some());
         let gap = |from_ms, to_ms| NodeLife { gaps: vec![Gap { from_ms, to_ms }], ..NodeLife::default() };
         seen.nodes = vec![gap(9_900, 10_700)];
-        assert!(broken(&seen).is_some(), "only its beginning is told");
+        assert!(broken(&seen).is_some(), "only the start of the loss is reported");
         seen.nodes = vec![gap(9_900, 10_900)];
         assert_eq!(broken(&seen), None);
     }

@@ -4,7 +4,7 @@ use crate::observation::Observation;
 
 pub(super) fn broken(seen: &Observation) -> Option<String> {
     (seen.books.reordered > 0)
-        .then(|| format!("{} records are behind a later one of their subscription", seen.books.reordered))
+        .then(|| format!("{} records follow a later one of their subscription", seen.books.reordered))
 }
 
 #[cfg(test)]
@@ -12,7 +12,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_swapped_record_is_enough() {
+    fn one_reordered_record_is_a_violation() {
         let mut seen = Observation::default();
         assert_eq!(broken(&seen), None);
         seen.books.reordered = 1;

@@ -1,8 +1,8 @@
-//! What only one story can tell, such as a state that must be shown or an answer that must be refused.
+//! A scenario's own checks, such as a state that must be shown or a request that must be refused.
 
 use crate::observation::Observation;
 
-/// Further ones mostly follow from these.
+/// Maximum number of findings reported. Later ones are mostly consequences of the first.
 const TOLD_MAX: usize = 5;
 
 pub(super) fn broken(seen: &Observation) -> Option<String> {
@@ -14,7 +14,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_findings_are_told() {
+    fn the_first_findings_are_reported() {
         let mut seen = Observation::default();
         assert_eq!(broken(&seen), None);
         seen.findings.push("served after a failed fsync".to_owned());

@@ -1,18 +1,18 @@
-//! I4: by offset, the writer's epoch never goes back, and within an epoch its sequence has no hole and no repetition: at
-//! every moment one producer, and never one that was superseded. An epoch belongs to the node that the cluster gave it to:
-//! a second one that opens a producer in it is a fault even where Kafka and the topic's tail kept it from doing harm.
+//! I4: in offset order, the writer's epoch never decreases, and within an epoch its sequence has no hole or repetition.
+//! So there is one producer at a time, and never a superseded one. An epoch belongs to the node that it was assigned to:
+//! a second node that initialises a producer in it is a violation, even if fencing and the tail prevented any harm.
 
 use std::collections::BTreeMap;
 
 use crate::observation::Observation;
 
-/// What a node tells that takes its epoch up.
+/// Events with which a node starts an epoch.
 const BEGINS: [&str; 2] = ["takeover.started", "writer.live"];
 
 pub(super) fn broken(seen: &Observation) -> Option<String> {
     let books = &seen.books;
     if books.zombies > 0 {
-        return Some(format!("{} records of an older epoch are behind records of a newer one", books.zombies));
+        return Some(format!("{} records of an older epoch follow records of a newer one", books.zombies));
     }
     if books.sequence_breaks > 0 {
         return Some(format!("the sequence within an epoch has {} holes or repetitions", books.sequence_breaks));
@@ -31,7 +31,7 @@ mod tests {
     use crate::harness::EventLine;
 
     #[test]
-    fn zombies_and_broken_sequences_are_two_signs() {
+    fn zombies_and_broken_sequences_are_both_violations() {
         let mut seen = Observation::default();
         assert_eq!(broken(&seen), None);
         seen.books.sequence_breaks = 1;

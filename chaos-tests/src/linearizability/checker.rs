@@ -1,22 +1,23 @@
-//! The search of Wing and Gong, with Lowe's memory of configurations that have been seen: which operations have taken effect, and
-//! the state after them. Connectors are independent, so each is searched alone (a history is linearizable if each object's is).
+//! The Wing and Gong search, with Lowe's memoisation of visited configurations: the set of operations that have taken
+//! effect, and the resulting state. Each connector is searched separately, since a history is linearizable if each
+//! object's history is.
 //!
-//! An operation may come next if no other that is still to come had been answered before it was called.
+//! An operation may come next unless another pending one returned before it was called.
 
 use std::collections::{BTreeMap, HashSet};
 
 use super::register::{Operation, Outcome, State};
 
-/// Configurations of one connector that are looked at before the search gives up; seconds, at most.
+/// Maximum number of configurations per connector before the search gives up, which takes seconds.
 const CONFIGURATIONS_MAX: usize = 2_000_000;
 
-/// What clients did and were told.
+/// The clients' calls and their responses.
 #[derive(Debug, Clone, Default)]
 pub struct History {
     pub operations: Vec<Operation>,
 }
 
-/// Why a history is not accepted.
+/// Reason why a history is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
     #[error(
@@ -49,7 +50,7 @@ impl History {
         Ok(())
     }
 
-    /// Operations whose outcome is known.
+    /// Returns the number of operations with a known outcome.
     pub fn known(&self) -> usize {
         self.operations.iter().filter(|operation| operation.is_known()).count()
     }
@@ -68,7 +69,7 @@ fn check_etags(connector: &str, operations: &[&Operation]) -> Result<(), Violati
     Ok(())
 }
 
-/// Which operations have taken effect, one bit each, and the state after them.
+/// The operations that have taken effect, one bit each, and the resulting state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Configuration {
     done: Box<[u64]>,
@@ -106,7 +107,7 @@ fn check_object(connector: &str, mut operations: Vec<&Operation>) -> Result<(), 
         if configuration.explained() > deepest.explained() {
             deepest = configuration.clone();
         }
-        // The one that was answered first is tried first: it comes off the stack first.
+        // Push in reverse, so that the operation that returned first is tried first.
         for position in next.into_iter().rev() {
             let Some(state) = operations[position].follow(configuration.state) else { continue };
             let is_idle = !operations[position].is_known() && state == configuration.state;
@@ -125,11 +126,11 @@ fn check_object(connector: &str, mut operations: Vec<&Operation>) -> Result<(), 
         connector: connector.to_owned(),
         explained: deepest.explained(),
         operations: operations.len(),
-        stuck: format!("{} (the connector being {:?})", stuck.join("; "), deepest.state),
+        stuck: format!("{} (connector state: {:?})", stuck.join("; "), deepest.state),
     })
 }
 
-/// Operations that may take effect next, those answered first first, unknown ones last.
+/// Returns the operations that may take effect next, ordered by return time, with unknown outcomes last.
 fn candidates(operations: &[&Operation], configuration: &Configuration) -> Vec<usize> {
     let returned = |position: &usize| match operations[*position] {
         operation if operation.is_known() => operation.returned_ns,

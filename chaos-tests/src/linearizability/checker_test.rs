@@ -31,7 +31,7 @@ fn assert_rejected(operations: Vec<((u64, u64), Call, Outcome)>) {
 }
 
 #[test]
-fn one_after_the_other_is_accepted() {
+fn a_sequential_history_is_accepted() {
     assert_accepted(vec![
         ((0, 1), Call::Get, Outcome::Read(None)),
         ((2, 3), CREATE(1), Outcome::Done),
@@ -88,7 +88,7 @@ fn an_acknowledged_write_that_is_gone_is_rejected() {
     assert_rejected(vec![((0, 1), CREATE(1), Outcome::Done), ((2, 3), Call::Get, Outcome::Read(None))]);
 }
 
-/// It may take effect long after its deadline, or never; but not before its call, and not twice.
+/// Such a call may take effect long after its deadline, or never, but not before it was made and not twice.
 #[test]
 fn an_unknown_outcome_may_take_effect_later_or_never() {
     let create = ((0, 1), CREATE(1), Outcome::Unknown);
@@ -116,9 +116,9 @@ fn an_etag_stands_for_one_content() {
     assert!(matches!(verdict, Err(Violation::AmbiguousEtag { first: 1, second: 2, .. })), "{verdict:?}");
 }
 
-/// Connectors do not constrain each other, and one that is wrong is enough.
+/// Connectors do not constrain each other, and one violation rejects the whole history.
 #[test]
-fn each_connector_is_judged_alone() {
+fn each_connector_is_checked_separately() {
     let mut mixed = history(vec![((0, 1), CREATE(1), Outcome::Done), ((6, 7), Call::Get, read(1))]);
     let other = |when, call, outcome| Operation { connector: "d".to_owned(), ..operation(when, call, outcome) };
     mixed.operations.push(other((2, 3), Call::Get, Outcome::Read(None)));
@@ -128,7 +128,7 @@ fn each_connector_is_judged_alone() {
     assert!(matches!(&verdict, Err(Violation::NotLinearizable { connector, .. }) if connector == "d"), "{verdict:?}");
 }
 
-/// Eight clients that overlap all the time, and every tenth outcome unknown: the memory keeps the search small.
+/// Eight constantly overlapping clients, with every tenth outcome unknown. Memoisation keeps the search small.
 #[test]
 fn long_histories_are_decided() {
     let mut operations = Vec::new();

@@ -1,14 +1,14 @@
-//! The sequential connector: what each call does to it and answers, when nobody else is there.
+//! The sequential model of a connector: the effect and response of each call without concurrency.
 //!
-//! Every write of a history carries a value that no other has, so an etag is spoken of as the value that it stood for.
+//! Every write in a history has a unique value, so an etag is represented by the value that it was read with.
 
-/// What a client asked for.
+/// A client's request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Call {
     Create {
         value: u64,
     },
-    /// `expected`: only if it still has the value that the etag was read with.
+    /// With `expected`, the update applies only if the connector still has the value that the etag was read with.
     Update {
         value: u64,
         expected: Option<u64>,
@@ -19,15 +19,15 @@ pub enum Call {
     Get,
 }
 
-/// What a client was told.
+/// The response that a client received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     Done,
-    /// Of a get.
+    /// The result of a get.
     Read(Option<Found>),
     /// Nothing was done, for this reason.
     Refused(Refusal),
-    /// An error or a deadline: it may take effect at any time after the call, or never.
+    /// An error or timeout: the call may take effect at any later time, or never.
     Unknown,
 }
 
@@ -46,7 +46,7 @@ pub enum Refusal {
     Changed,
 }
 
-/// One call with its answer.
+/// One call with its response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operation {
     pub connector: String,
@@ -55,15 +55,15 @@ pub struct Operation {
     pub outcome: Outcome,
     /// Nanoseconds of one monotonic clock for all clients.
     pub invoked_ns: u64,
-    /// When the answer was there; of no meaning when the outcome is unknown.
+    /// Time of the response; meaningless if the outcome is unknown.
     pub returned_ns: u64,
 }
 
-/// The connector's value; none while it does not exist.
+/// The connector's value; `None` while it does not exist.
 pub(super) type State = Option<u64>;
 
 impl Call {
-    /// What a connector in this state answers, and what it is afterwards.
+    /// Returns the response and the next state of a connector in `state`.
     fn apply(&self, state: State) -> (Result<(), Refusal>, State) {
         let matches = |expected: Option<u64>, value: u64| expected.is_none_or(|expected| expected == value);
         match (self, state) {
@@ -79,7 +79,7 @@ impl Call {
 }
 
 impl Operation {
-    /// The state after this operation, if in `state` it can have had the outcome that it had.
+    /// Returns the state after this operation, if its recorded outcome is possible in `state`.
     pub(super) fn follow(&self, state: State) -> Option<State> {
         let (answer, next) = self.call.apply(state);
         let fits = match &self.outcome {
@@ -91,7 +91,7 @@ impl Operation {
         fits.then_some(next)
     }
 
-    /// Whether it has to have happened: an unknown outcome may be that it never does.
+    /// Returns whether the operation must appear in the order. One with an unknown outcome may never take effect.
     pub(super) fn is_known(&self) -> bool {
         self.outcome != Outcome::Unknown
     }

@@ -1,6 +1,6 @@
-//! Six clients create, change, delete and read connectors through all nodes at once, while the leader of Raft is killed or
-//! frozen and comes back. Every answer must fit one order of effects (I5); a call without an answer may have taken effect at
-//! any later time, or never. The stream itself goes on.
+//! Six clients create, update, delete and read connectors through all nodes concurrently, while the Raft leader is
+//! killed or paused and comes back. The history must be linearizable (I5); a call without a response may take effect at
+//! any later time, or never. The stream keeps running.
 
 use std::time::Duration;
 
@@ -16,15 +16,15 @@ use crate::{
 pub(super) struct AdminLinearizable;
 
 const CLIENTS: usize = 6;
-/// Elections begin 400 to 800 ms after the leader's last word.
+/// Elections begin 400 to 800 ms after the leader's last message.
 const FROZEN_MS: std::ops::RangeInclusive<u64> = 1_000..=3_000;
-/// Calls answered before the fault, and again after it: fewer prove nothing.
+/// Minimum number of answered calls before the fault, and again after it, for a meaningful history.
 const ANSWERED_MIN: usize = 60;
 const ANSWERED_WITHIN: Duration = Duration::from_secs(60);
 
 impl Story for AdminLinearizable {
     fn facts(&self) -> Facts {
-        let tells = "six clients at the admin API of all nodes while the Raft leader is killed or frozen";
+        let tells = "six clients use the admin API of all nodes while the Raft leader is killed or paused";
         Facts { faults_per_stage: 5, ..Facts::new("admin-linearizable", &[3], tells) }
     }
 
@@ -40,10 +40,10 @@ impl Story for AdminLinearizable {
             stage.cluster.start_node(&leader)?;
         } else {
             let frozen = Duration::from_millis(random.random_range(FROZEN_MS));
-            stage.fault(&format!("freeze the leader {leader} for {} ms", frozen.as_millis()));
+            stage.fault(&format!("pause the leader {leader} for {} ms", frozen.as_millis()));
             let since = std::time::Instant::now();
             stage.cluster.pause(&leader)?;
-            wait_for("the freeze to last", frozen * 2, || (since.elapsed() >= frozen).then_some(()))?;
+            wait_for("the end of the pause", frozen * 2, || (since.elapsed() >= frozen).then_some(()))?;
             stage.cluster.resume(&leader)?;
         }
         stage.cluster.wait_settled()?;
@@ -59,7 +59,7 @@ impl Story for AdminLinearizable {
     }
 }
 
-/// Waits until the clients have been answered as often again.
+/// Waits until `ANSWERED_MIN` more calls have been answered.
 fn wait_answered(recorder: &Recorder) -> Result<()> {
     let before = recorder.answered();
     wait_for("answered admin calls", ANSWERED_WITHIN, || (recorder.answered() >= before + ANSWERED_MIN).then_some(()))

@@ -1,4 +1,4 @@
-//! A connector that shares its writer with the stream misbehaves, in one way after the other, and the stream hardly notices.
+//! A connector that shares the stream's writer misbehaves in several ways in turn. The stream must be barely affected.
 
 use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
@@ -13,23 +13,23 @@ use crate::{
 };
 
 pub(super) enum BadNeighbour {
-    /// In each [`Manner`].
+    /// Misbehaves in each [`Manner`].
     Restless,
-    /// Kafka takes the right to write to its topic away, and grants it again.
+    /// The write permission on its topic is revoked, then granted again.
     Forbidden,
 }
 
 const NEIGHBOUR: &str = "neighbour";
 
-/// What the neighbour does, or has done to it, besides coming and going.
+/// Behaviour of the neighbour between its creation and deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Manner {
     Polite,
-    /// Kafka takes none of its records: they are larger than its topic allows.
+    /// Kafka rejects all its records, which exceed its topic's size limit.
     TooLarge,
-    /// Its feed is ten times as quick as that of everybody else.
+    /// Its feed is ten times as fast as the others'.
     Quick,
-    /// More comes than it has room for.
+    /// Its buffer overflows.
     Full,
     Reconfigured,
     Restarted,
@@ -40,7 +40,7 @@ impl Manner {
     const ALL: [Self; 7] =
         [Self::Polite, Self::TooLarge, Self::Quick, Self::Full, Self::Reconfigured, Self::Restarted, Self::Paused];
 
-    /// Its own feed, where that of everybody else will not do.
+    /// Returns the options of a dedicated feed, if the shared one is not enough.
     fn feed(self) -> Option<FeedOptions> {
         let (rate, size_bytes) = match self {
             Self::Quick => (10 * RATE, 200),
@@ -56,13 +56,13 @@ impl Story for BadNeighbour {
         let (name, tells, silence_ms_max) = match self {
             Self::Restless => (
                 "bad-neighbour",
-                "a connector that shares the stream's writer floods, fails, changes, comes and goes",
+                "a connector that shares the stream's writer floods, fails, is reconfigured, created and deleted",
                 300,
             ),
-            // As with a topic that is deleted, the stream waits up to 1 s for another producer. This one also has to log in.
+            // As with a deleted topic, the stream waits up to 1 s for a new producer, which here also has to log in.
             Self::Forbidden => (
                 "topic-forbidden-beside",
-                "a connector that shares the stream's writer may not write for a while",
+                "a connector that shares the stream's writer temporarily loses its write permission",
                 1_500,
             ),
         };
@@ -70,8 +70,8 @@ impl Story for BadNeighbour {
     }
 
     fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        // The others are there so that the neighbour finds no writer of its own. Their debug builds would leave a broker that encrypts
-        // a fifth of a slow machine.
+        // The other connectors only ensure that the neighbour gets no writer of its own. Running them in a debug build
+        // would leave the TLS broker a fifth of a slow machine.
         let declared = cfg!(debug_assertions) && matches!(self, Self::Forbidden);
         let subscribers = if declared { 2 } else { 2 * WRITERS };
         let feed = FeedOptions { rate: Some(RATE), subscribers, ..FeedOptions::default() };
@@ -91,18 +91,20 @@ impl Story for BadNeighbour {
 }
 
 fn forbid(stage: &mut Stage) -> Result<()> {
-    let guard = stage.kafka.one()?.guard().context("this broker grants no rights")?.clone();
+    let guard = stage.kafka.one()?.guard().context("this broker has no ACLs")?.clone();
     let right = |operation| Right { resource: Resource::Topic, prefix: NEIGHBOUR, operation };
     guard.grant(&[right(Operation::Read), right(Operation::Write)])?;
     let topic = format!("{NEIGHBOUR}-{}", stage.faults());
     create_topic(stage.kafka.direct(), &topic, &[])?;
     stage.cluster.admin.create(NEIGHBOUR, &stage.feed.connector(&topic))?;
     stage.cluster.wait_redundant(NEIGHBOUR)?;
-    stage.fault(&format!("the right to write to {topic} is taken away"));
+    stage.fault(&format!("revoke the write permission on {topic}"));
     guard.revoke(&[right(Operation::Write)])?;
-    reached(stage, NEIGHBOUR, "the right to be named", |status| status.message.contains("grant WRITE on the topic"))?;
+    reached(stage, NEIGHBOUR, "the status to name the permission", |status| {
+        status.message.contains("grant WRITE on the topic")
+    })?;
     guard.grant(&[right(Operation::Write)])?;
-    reached(stage, NEIGHBOUR, "it to deliver again", delivers)?;
+    reached(stage, NEIGHBOUR, "the neighbour to deliver again", delivers)?;
     stage.cluster.admin.delete(NEIGHBOUR)?;
     stage.fault_over();
     Ok(())
@@ -118,7 +120,7 @@ fn come_and_go(stage: &mut Stage, manner: Manner) -> Result<()> {
     if manner == Manner::TooLarge {
         create_topic(stage.kafka.direct(), &topic, &[("max.message.bytes", "100")])?;
     }
-    stage.fault(&format!("a neighbour comes: {manner:?}"));
+    stage.fault(&format!("create a neighbour: {manner:?}"));
     stage.cluster.admin.create(NEIGHBOUR, &config)?;
     misbehave(stage, manner)?;
     stage.cluster.admin.delete(NEIGHBOUR)?;
@@ -126,7 +128,7 @@ fn come_and_go(stage: &mut Stage, manner: Manner) -> Result<()> {
     Ok(())
 }
 
-/// Returns when it has shown.
+/// Makes the neighbour misbehave, and returns once the effect is visible.
 fn misbehave(stage: &Stage, manner: Manner) -> Result<()> {
     let (cluster, admin) = (&stage.cluster, &stage.cluster.admin);
     let redundant = || cluster.wait_redundant(NEIGHBOUR).map(drop);

@@ -1,6 +1,6 @@
-//! A node is killed and comes back with a store that cannot be believed: bytes of its log are wrong, its log is gone while its
-//! identity is still there, or its disk is empty. It must not vote or serve with it. It refuses, or waits outside, and says
-//! what to do; removed and started with an empty directory, it is a member again, all under load.
+//! A node is killed and restarts with an untrustworthy store: its log is corrupt, its log is missing while its identity
+//! remains, or its disk is empty. It must not vote or serve. It exits or waits outside the cluster, and logs what to do.
+//! Once removed and started with an empty directory, it becomes a member again, all under load.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -21,15 +21,17 @@ pub(super) enum BadStore {
 }
 
 const END_MAX: Duration = Duration::from_secs(20);
-/// Between two wrong bytes: no record of the log escapes.
+/// Distance between corrupted bytes, small enough to hit every log record.
 const WRONG_BYTE_EVERY: usize = 64;
 
 impl Story for BadStore {
     fn facts(&self) -> Facts {
         let facts = match self {
-            Self::Corrupt => Facts::new("store-corrupt", &[35], "wrong bytes in a killed node's log, then replaced"),
-            Self::WithoutLog => Facts::new("store-without-log", &[37], "a killed node's log is gone, its id is not"),
-            Self::Empty => Facts::new("store-empty", &[37], "a killed node's disk is empty; removed, it joins anew"),
+            Self::Corrupt => {
+                Facts::new("store-corrupt", &[35], "a killed node's log is corrupted; the node is replaced")
+            }
+            Self::WithoutLog => Facts::new("store-without-log", &[37], "a killed node loses its log but keeps its id"),
+            Self::Empty => Facts::new("store-empty", &[37], "a killed node's disk is wiped; it is removed and rejoins"),
         };
         Facts { silence_ms_max: Some(2_500), ..facts }
     }
@@ -68,25 +70,25 @@ impl Story for BadStore {
 }
 
 impl BadStore {
-    /// The node says why it does not take part, and does not.
+    /// Checks that the node stays out of the cluster and logs why.
     fn stays_outside(self, stage: &mut Stage, victim: &str, (word, ends): (&str, bool)) -> Result<()> {
         if ends {
             let code = stage.cluster.wait_exit(victim, END_MAX)?;
-            ensure!(code != 0, "{victim} ended with 0 on a store that cannot be believed");
+            ensure!(code != 0, "{victim} exited with 0 on an untrustworthy store");
         }
-        let said = wait_for("the node to say why", END_MAX, || {
+        let said = wait_for("the node to log the reason", END_MAX, || {
             let log = stage.cluster.log_tail(victim);
             log.lines().last().is_some_and(|last| last.contains(word)).then_some(log)
         });
         let last = said.unwrap_or_else(|_| stage.cluster.log_tail(victim));
         for needed in [word, "wsctl node remove"] {
             if !last.contains(needed) {
-                stage.found(format!("{victim} does not say `{needed}`: {last}"));
+                stage.found(format!("{victim} does not log `{needed}`: {last}"));
             }
         }
         let status = stage.cluster.admin.status()?;
         if status.members.iter().any(|member| member.name == victim && member.up) {
-            stage.found(format!("{victim} takes part with a store that cannot be believed"));
+            stage.found(format!("{victim} is an active member with an untrustworthy store"));
         }
         Ok(())
     }
@@ -96,6 +98,6 @@ fn corrupt(file: &Path, first: usize) -> Result<()> {
     let mut bytes = fs::read(file)?;
     let before = bytes.clone();
     bytes.iter_mut().skip(first).step_by(WRONG_BYTE_EVERY).for_each(|byte| *byte ^= 0x55);
-    ensure!(bytes != before, "{} is too short to be made wrong", file.display());
+    ensure!(bytes != before, "{} is too short to corrupt", file.display());
     Ok(fs::write(file, bytes)?)
 }

@@ -1,7 +1,7 @@
-//! Three brokers, every topic on all of them and acknowledged by two. One is killed and comes back; all are restarted one after
-//! the other, as an upgrade does; the coordinator of the
-//! transactions is killed or frozen while it is asked to end one; two are killed, so that too few replicas are left.
-//! The writer must wait, find out what became of its transaction, and write everything once.
+//! Faults of a three-broker cluster in which every topic has three replicas and needs two acks: one broker is killed
+//! and restarted; all are restarted in turn, as in an upgrade; the transaction coordinator is killed or paused during
+//! `EndTxn`; two brokers are killed, leaving too few replicas. The writer must wait, determine the outcome of its
+//! transaction, and write everything once.
 
 use std::time::{Duration, Instant};
 
@@ -22,26 +22,24 @@ use crate::{
 pub(super) enum Brokers {
     /// Any one of the three.
     Killed,
-    /// Each in turn, by SIGTERM; the next one when all replicas are in sync again.
+    /// Each in turn, by SIGTERM, waiting in between until all replicas are in sync.
     Rolled,
     CoordinatorKilled,
     CoordinatorFrozen,
-    /// Two of three: fewer replicas than must be in sync.
+    /// Two of three, leaving fewer replicas than `min.insync.replicas`.
     TooFew,
 }
 
 const DOWN_MS: std::ops::RangeInclusive<u64> = 1_000..=6_000;
-/// Between a broker's end and its start, which takes the whole machine for a moment: elsewhere that is one of its own.
+/// Pause between a broker's exit and its start, which briefly saturates the machine. A real broker has its own machine.
 const STOPPED: Duration = Duration::from_secs(1);
 const REACHED_MAX: Duration = Duration::from_secs(90);
 
 impl Story for Brokers {
     fn facts(&self) -> Facts {
         let (name, row, tells): (_, &'static [u8], _) = match self {
-            Self::Killed => ("kill-broker", &[19], "kill -9 of one of three brokers, which comes back"),
-            Self::Rolled => {
-                ("rolling-brokers", &[19], "SIGTERM of three brokers, one after the other, which come back")
-            }
+            Self::Killed => ("kill-broker", &[19], "kill -9 and restart of one of three brokers"),
+            Self::Rolled => ("rolling-brokers", &[19], "rolling restart of three brokers with SIGTERM"),
             Self::CoordinatorKilled => {
                 ("kill-coordinator", &[20], "kill -9 of the transaction coordinator during EndTxn")
             }
@@ -60,8 +58,8 @@ impl Story for Brokers {
 
     fn stage(&self, _seed: u64) -> Result<StageOptions> {
         let proxied = matches!(self, Self::CoordinatorKilled | Self::CoordinatorFrozen);
-        // With all three as controllers, two killed ones would take the quorum with them, and nobody would notice that
-        // replicas are out of sync.
+        // With three controllers, killing two brokers would also lose the controller quorum, and out-of-sync replicas
+        // would go undetected.
         let controllers = if *self == Self::TooFew { 1 } else { 3 };
         Ok(StageOptions { kafka: KafkaOptions::Three { proxied, controllers }, ..StageOptions::default() })
     }
@@ -76,7 +74,7 @@ impl Story for Brokers {
         }
         let back_since = Instant::now();
         wait_back(stage)?;
-        // Most of a silence is the brokers' own way back.
+        // Most of the silence is the brokers' own recovery time.
         let back_ms = back_since.elapsed().as_secs_f64() * 1_000.0;
         let longest = stage.seen.figures.entry("brokers_back_ms_max".to_owned()).or_default();
         *longest = longest.max(back_ms);
@@ -92,7 +90,8 @@ impl Brokers {
         stage.kafka.proxies[coordinator].set(Api::EndTxn, Action::HoldUntilReleased, 1);
         let proxy = &stage.kafka.proxies[coordinator];
         wait_for("an EndTxn", REACHED_MAX, || (proxy.held() > 0).then_some(())).context(Unproven)?;
-        // Before: the coordinator never gets it. After: it may have got it, and nobody hears what it did.
+        // If the request is released before the fault, the coordinator may process it without responding. Otherwise it
+        // does not get the request in time.
         let before = random.random_bool(0.5);
         if before {
             stage.kafka.proxies[coordinator].release();
@@ -115,7 +114,7 @@ impl Brokers {
     }
 }
 
-/// All brokers answer, and every replica is in sync.
+/// Waits until all brokers respond and every replica is in sync.
 fn wait_back(stage: &mut Stage) -> Result<()> {
     let topic = stage.topic.clone();
     let brokers = stage.kafka.three()?;

@@ -1,5 +1,5 @@
-//! Nothing is broken: how long from the read of a frame to its commit, and how many messages a second one dual stream
-//! carries with broker, feed and three nodes on one machine.
+//! Measurements without a fault: the latency from reading a frame to its commit, and the throughput of one dual stream,
+//! with broker, feed and three nodes on one machine.
 
 use std::time::{Duration, Instant};
 
@@ -14,22 +14,22 @@ use crate::{
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Calm {
-    /// At the rate asked for, repeats included.
+    /// At the requested rate, with repeated messages.
     Latency,
-    /// Unique messages only: the most that can be carried is measured with `--rate`.
+    /// Unique messages only. Vary `--rate` to find the maximum.
     Throughput,
 }
 
 const MEASURED: Duration = Duration::from_secs(20);
-/// A question is a round of Raft, on the processors that are measured.
+/// Status poll interval. Each poll costs a Raft round on the processors being measured.
 const ASKED_EVERY: Duration = Duration::from_secs(1);
 pub(super) const LATENCY: &str = "twinfeed_end_to_end_latency_seconds";
 
 impl Story for Calm {
     fn facts(&self) -> Facts {
         let facts = match self {
-            Self::Latency => Facts::new("latency", &[], "nothing is broken: milliseconds from read to commit"),
-            Self::Throughput => Facts::new("throughput", &[], "nothing is broken: unique messages a second"),
+            Self::Latency => Facts::new("latency", &[], "no fault: latency from read to commit"),
+            Self::Throughput => Facts::new("throughput", &[], "no fault: unique messages per second"),
         };
         Facts { faults_per_stage: 1, ..facts }
     }
@@ -44,7 +44,7 @@ impl Story for Calm {
 
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
         stage.fault("none");
-        // What the first start cost is not what is asked for.
+        // Measure from here on, to exclude the cost of start-up.
         let audience = (*self == Self::Latency).then(|| stage.audience()).transpose()?;
         let before = latency(stage)?;
         let since = Instant::now();
@@ -66,7 +66,7 @@ impl Story for Calm {
     }
 }
 
-/// From the read of a frame to its commit, of all nodes together, so far.
+/// Returns the cumulative latency histogram, from frame read to commit, summed over all nodes.
 pub(super) fn latency(stage: &Stage) -> Result<Distribution> {
     let mut distribution = Distribution::default();
     for node in &stage.cluster.nodes {

@@ -14,14 +14,14 @@ use crate::{
 
 pub(super) struct Captures;
 
-/// About two hundred a second for ten seconds.
+/// About 200 per second for ten seconds.
 const MESSAGES_MIN: usize = 2_000;
 /// A replay takes about ten seconds.
 const REPLAY_MAX: Duration = Duration::from_secs(120);
-/// Before each pass of the capture the feed sends unique messages, without which a tiny one has nothing to be aligned by.
+/// Number of unique messages sent before each pass of the capture. A tiny capture cannot be aligned without them.
 const BRIDGE: usize = 200;
 
-/// The capture that a seed picks.
+/// Returns the capture that a seed selects.
 pub(super) fn capture(seed: u64) -> Result<PathBuf> {
     let dir = crate::tier::shared("feeds");
     let mut files: Vec<PathBuf> = std::fs::read_dir(&dir)
@@ -42,7 +42,7 @@ impl Story for Captures {
             ..Facts::new(
                 "captures",
                 &[1, 29],
-                "a real capture on two skewed connections, the owner killed in the middle",
+                "a real capture is replayed on two skewed connections; kill -9 of the owner midway",
             )
         }
     }
@@ -50,7 +50,7 @@ impl Story for Captures {
     fn stage(&self, seed: u64) -> Result<StageOptions> {
         let capture = capture(seed)?;
         let pass = BRIDGE + std::fs::read_to_string(&capture)?.lines().count();
-        // A tiny capture is over before anything could be killed, so it is sent several times.
+        // A tiny capture would end before the kill, so it is sent several times.
         let lines = pass * MESSAGES_MIN.div_ceil(pass);
         let (capture, count, bridge) = (capture.display().to_string(), lines.to_string(), BRIDGE.to_string());
         let more = ["--replay", &capture, "--count", &count, "--bridge", &bridge].map(str::to_owned).to_vec();

@@ -1,5 +1,5 @@
-//! A venue that asks for much while it sends: it ends connections, has no place for a while, pauses, and wants another token from one
-//! moment to the next, two of these at once. The connector's messages go to twenty topics, by what they say, and through three transforms.
+//! A demanding feed server: it closes connections, refuses them for a while, pauses, and rotates its token without notice,
+//! two of these at a time. The connector passes messages through three transforms and routes them to 20 topics by content.
 
 use std::{env, fs, path::PathBuf, process, time::Duration};
 
@@ -16,10 +16,10 @@ pub(super) struct ChangingVenue;
 
 const RATE: u64 = 2_000;
 const CHANNELS: u32 = 20;
-/// A refusal, and the pause that a reconnect may add to it.
+/// Covers a refusal plus the reconnect backoff.
 const BACK_MAX: Duration = Duration::from_secs(30);
 
-/// What the venue does to one line.
+/// A disruption of one subscription by the feed server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
     Rotation,
@@ -42,15 +42,14 @@ const TRANSFORMS: [(&str, &str); 9] = [
     ("transforms.venue.value.literal", "test"),
 ];
 
-/// Where the nodes read the token, each time they connect.
+/// Returns the file from which the nodes read the token on each connect.
 fn token_file() -> PathBuf {
     env::temp_dir().join(format!("twinfeed-venue-{}", process::id()))
 }
 
 impl Story for ChangingVenue {
     fn facts(&self) -> Facts {
-        let tells =
-            "a venue rotates and rejects lines, pauses, and exchanges tokens, two at once; records go to 20 topics";
+        let tells = "the feed server closes or refuses connections, pauses and rotates tokens, two at a time; records go to 20 topics";
         Facts::new("changing-venue", &[47], tells)
     }
 
@@ -59,7 +58,7 @@ impl Story for ChangingVenue {
         fs::write(&file, &token)?;
         let topics = (0..CHANNELS).map(|channel| format!("\"{channel}\":\"TOPIC-{channel}\"")).collect::<Vec<_>>();
         let mut connector = vec![
-            // A venue that ends a line this often is asked less and less: up to a minute apart, if nothing is said.
+            // With such frequent disconnects, the default backoff would grow to a minute.
             ("websocket.reconnect.backoff.max.ms", "5000".to_owned()),
             ("websocket.auth.token", format!("${{file:{}}}", file.display())),
             ("twinfeed.topic.field", "/channel".to_owned()),
@@ -80,7 +79,7 @@ impl Story for ChangingVenue {
         let line = if random.random() { "a" } else { "b" };
         let changes: Vec<Change> = CHANGES.choose_multiple(random, 2).copied().collect();
         let ended = stage.feed.ended_connections()?;
-        stage.fault(&format!("{changes:?} of line {line}"));
+        stage.fault(&format!("{changes:?} on path {line}"));
         for change in &changes {
             match change {
                 Change::Rotation => stage.feed.close(line)?,
@@ -102,11 +101,11 @@ impl Story for ChangingVenue {
             }
         }
         stage.fault_over();
-        wait_for("the line to be ended and back", BACK_MAX, || {
+        wait_for("the subscription to close and reconnect", BACK_MAX, || {
             let is_back = stage.feed.ledger().ok()?.live(line) > 0;
             (is_back && stage.feed.ended_connections().ok()? > ended).then_some(())
         })?;
-        // The next fault may take the other line, and the leader's news may still be of the time before this one.
+        // The next fault may hit the other subscription, and the leader's status may still predate this fault.
         stage.wait_going_on()
     }
 

@@ -1,8 +1,8 @@
-//! The wall clock of one node jumps by an hour or a day, back or ahead, as a broken time server makes it; then the owner is
-//! moved under the wrong clock, and the clock jumps back. Nothing of the product depends on it: nothing is lost or doubled.
-//! librdkafka, though, waits until wall clock times, so a wait that is under way when a clock jumps back lasts an hour
-//! longer unless something ends it; such an owner is replaced like any that does not deliver, within a few seconds. Clocks
-//! that only run forward are left alone, as the kernel's are.
+//! One node's wall clock jumps by an hour or a day, backwards or forwards, as with a broken time server. The stream is
+//! moved while the clock is wrong, and then the clock is restored. The product does not depend on the wall clock, so
+//! nothing is lost or duplicated. librdkafka does: its waits use wall-clock deadlines, so a backward jump extends a wait
+//! in progress unless something interrupts it. Such an owner is replaced within seconds, like any that stops delivering.
+//! Monotonic clocks are unaffected, as in the kernel.
 
 use std::{
     fs,
@@ -22,22 +22,22 @@ use crate::{
 
 pub(super) struct ClockJump;
 
-/// Seconds that the clock of a process is moved by.
+/// Clock offsets, in seconds.
 const JUMPS: &[i64] = &[3_600, -3_600, 86_400, -86_400];
-/// Loaded into every node, it moves the clocks; what ready-made tools do to librdkafka's waits, no real clock does.
+/// Preloaded into every node to shift its clock. Existing tools distort librdkafka's waits in ways that no real clock does.
 const SHIM: &str = include_str!("clock_shim.c");
-/// Traffic under a wrong clock.
+/// Duration of traffic with the wrong clock.
 const WRONG_FOR: Duration = Duration::from_secs(6);
-/// Further than any clock drifts while it is looked at.
+/// Minimum offset that proves a jump; far more than any drift during the test.
 const JUMPED_S_MIN: f64 = 1_800.0;
 
 impl Story for ClockJump {
     fn facts(&self) -> Facts {
         Facts {
             silence_ms_max: Some(5_000),
-            // A second owner that waits for its clock would be held by damping.
+            // Damping would delay the replacement of a second stalled owner.
             faults_per_stage: 1,
-            ..Facts::new("clock-jump", &[31], "wall clocks jump by an hour or a day, back or ahead")
+            ..Facts::new("clock-jump", &[31], "a node's wall clock jumps by an hour or a day, backwards or forwards")
         }
     }
 
@@ -63,14 +63,14 @@ impl Story for ClockJump {
         prove(stage, &victim).context(Unproven)?;
         let_pass(WRONG_FOR);
         stage.wait_traffic()?;
-        // A new owner with a wrong clock, or one after an owner with a wrong clock.
+        // Either the new owner or the previous one has the wrong clock.
         let roles = stage.roles()?;
         stage.move_to(&roles.standby)?;
         set_clock(&victim, 0)
     }
 }
 
-/// In place: the node has mapped the file.
+/// Writes the offset in place, because the node has the file mapped.
 fn set_clock(node: &str, seconds: i64) -> Result<()> {
     let file = fs::File::options().write(true).open(clocks().join(node))?;
     Ok(file.write_all_at(&seconds.to_ne_bytes(), 0)?)
@@ -80,7 +80,7 @@ fn clocks() -> PathBuf {
     std::env::temp_dir().join(format!("twinfeed-clocks-{}", std::process::id()))
 }
 
-/// The node's own metrics name a time that is far from ours.
+/// Proves the jump: the node's metrics show a time far from ours.
 fn prove(stage: &Stage, victim: &str) -> Result<()> {
     let node = stage.cluster.nodes.iter().find(|node| node.name == victim).context("no such node")?;
     wait_for("the node's clock to jump", Duration::from_secs(10), || {

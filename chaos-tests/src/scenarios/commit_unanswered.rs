@@ -1,6 +1,6 @@
-//! The only broker dies (SIGKILL) when it has acknowledged every record of a transaction and has not been asked to commit
-//! it; it comes back after the owner has given up waiting for the answer. No answer is no outcome: only a new producer and
-//! the tail of the topic tell whether the batch is there, and here it is not.
+//! The only broker is killed after acknowledging every record of a transaction but before the commit request. It
+//! restarts after the owner's commit has timed out. A timeout leaves the outcome unknown: only a new producer and the
+//! topic's tail show whether the batch was committed, and here it was not.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use crate::{
 
 pub(super) struct CommitUnanswered;
 
-/// Longer than a commit is waited for (5 s).
+/// Longer than the commit timeout (5 s).
 const AWAY: Duration = Duration::from_secs(7);
 
 impl Story for CommitUnanswered {

@@ -1,6 +1,6 @@
-//! Two or three faults at once, drawn by the seed: nodes are killed, frozen, stopped and the stream is moved, each a
-//! moment after the other and without waiting for recovery, quorum losses included. Then everything is healed. Several
-//! faults may lose what they report; they may never double, reorder, mix writers, or keep the cluster from converging.
+//! Two or three overlapping faults, chosen by the seed: nodes are killed, paused or terminated, and the stream is moved,
+//! in quick succession and without waiting for recovery, even if the quorum is lost. Then everything is healed. Reported
+//! loss is allowed; duplicates, reordering, concurrent writers and failure to converge are not.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -63,11 +63,11 @@ impl Story for Composition {
                     frozen.insert(node);
                 }
                 Act::Terminate => {
-                    // Its exit is waited for: it may want to move its stream to nodes that are gone.
+                    // This waits for the exit, which the node may delay by trying to move its stream to dead nodes.
                     stage.cluster.terminate(&node)?;
                     down.insert(node);
                 }
-                // May be refused by a cluster without quorum or redundancy: then nothing happens, which is right.
+                // A cluster without quorum or redundancy may rightly refuse the failover.
                 Act::Move => drop(stage.cluster.admin.failover(CONNECTOR, "")),
             }
             let_pass(apart);

@@ -1,5 +1,5 @@
-//! The owner is killed while the two sides of the feed differ in time or order, repeat themselves, or send every new
-//! subscriber their latest messages again. What the stages differ in comes from their seed.
+//! The owner is killed while the two sides of the feed differ in timing or order, repeat messages, or replay their latest
+//! messages to each new subscriber. The seed selects the variant of each fixture.
 
 use anyhow::Result;
 use rand::rngs::StdRng;
@@ -11,33 +11,35 @@ use crate::{
     story::{Facts, Story},
 };
 
-/// What is unusual about the feed.
+/// The unusual property of the feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FeedShape {
-    /// One side is late, by nothing up to almost the whole span within which messages are matched.
+    /// One side lags, by anything from zero to almost the whole span.
     Skewed,
-    /// A new subscriber gets the latest messages first, which others have had.
+    /// A new subscriber first gets a replay of the latest messages.
     Backfilling,
-    /// Few payloads make up most of the messages, or a constant one every other; in bursts.
+    /// A few payloads make up most messages, or every other message is the same; sent in bursts.
     Repeating,
-    /// Messages come in any order within `REORDER_MS`, in another one on each side.
+    /// Messages are shuffled within `REORDER_MS`, differently on each side.
     Shuffled,
 }
 
-/// Of the stories about skew, milliseconds.
+/// The span in the skew scenario.
 const SPAN_MS: u64 = 2_000;
-/// Messages a second of the skewed feed. Subscriptions align only while they are fewer than 8,192 messages apart (docs/guarantee.md);
-/// the largest skew is 7,200 messages at this rate.
+/// Messages per second of the skewed feed. Subscriptions align only while they are fewer than 8,192 messages apart
+/// (docs/guarantee.md); the largest skew is 7,200 messages at this rate.
 const SKEWED_RATE: u64 = 4_000;
-/// A stage begins with a redundant stream, and alignment needs places that no message crosses: dozens among the latest 8,192
-/// messages. Two hundred milliseconds of disorder leave too few of them; such a stream says that it is at risk.
+/// A fixture starts with a redundant stream, and alignment needs dozens of positions, among the latest 8,192 messages,
+/// that no message is reordered across. Shuffling within 200 ms leaves too few, and such a stream is reported at risk.
 const REORDER_MS: u64 = 20;
 
 impl Story for FeedShape {
     fn facts(&self) -> Facts {
         let (name, rows, tells): (_, &'static [u8], _) = match self {
-            Self::Skewed => ("skewed-feeds", &[27], "kill -9 of the owner; one side late by 0 to 90 % of the span"),
-            Self::Backfilling => ("backfilling-feed", &[28], "kill -9 of the owner; reconnects get the latest again"),
+            Self::Skewed => ("skewed-feeds", &[27], "kill -9 of the owner; one side lags by 0 to 90 % of the span"),
+            Self::Backfilling => {
+                ("backfilling-feed", &[28], "kill -9 of the owner; the feed replays recent messages on connect")
+            }
             Self::Repeating => {
                 ("repeating-feed", &[29], "kill -9 of the owner; up to 95 % repeats, bursts, heartbeats")
             }
@@ -59,7 +61,7 @@ impl Story for FeedShape {
                 (FeedOptions { more, ..usual }, None)
             }
             Self::Repeating => {
-                // A heartbeat between any two messages; a thousand payloads; hardly a message that is no repeat.
+                // A heartbeat between any two messages; a thousand hot payloads; almost only repeats.
                 let (repeats, hot) = [(0.5, 1), (0.7, 1_000), (0.95, 20)][(seed as usize) % 3];
                 let more = vec!["--hot".to_owned(), hot.to_string()];
                 (FeedOptions { repeats, more, jitter_ms: 50, ..usual }, None)

@@ -1,5 +1,5 @@
-//! Both feeds are down for 1 to 10 s. What they would have sent is lost, and no cluster can help it: but the cluster must
-//! say so, with bounds that contain the whole time, and lose nothing that lies outside of them.
+//! Both feeds are down for 1 to 10 s. The messages of that period are inevitably lost. The cluster must report a gap that
+//! covers the whole outage, and lose nothing outside it.
 
 use std::time::Duration;
 
@@ -20,15 +20,15 @@ const DOWN_MS: std::ops::RangeInclusive<u64> = 1_000..=10_000;
 impl Story for FeedsDown {
     fn facts(&self) -> Facts {
         Facts {
-            // Two faults at once: what is missing lies in the gaps that the nodes told. That includes the few messages that the
-            // second subscription got before the first one's first: whether they are older than the gap, nobody can tell.
+            // Two faults at once, so any loss must lie within the reported gaps. That includes the few messages that the
+            // second subscription received before the first one's first message: their position relative to the gap is unknown.
             invariants: Invariant::REPORTED,
             ..Facts::new("feeds-down", &[26], "both feeds are down for 1 to 10 s: the loss is reported with its bounds")
         }
     }
 
     fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        // The outage is what counts here, not how long a doubled pause outlasts it.
+        // Cap the backoff: the scenario tests the outage, not how long exponential backoff extends it.
         let connector = vec![("websocket.reconnect.backoff.max.ms", "500".to_owned())];
         Ok(StageOptions { connector, ..StageOptions::default() })
     }

@@ -1,5 +1,5 @@
-//! One side's feed closes or resets its connections every 0.2 to 10 s, for a quarter of a minute, while the other side's
-//! stays. Every reconnect is a new subscription that must be aligned anew; nothing may be lost or doubled meanwhile.
+//! For 15 s, one side's feed closes or resets its connections every 0.2 to 10 s while the other side stays up. Every
+//! reconnect is a new subscription that must be aligned again. Nothing may be lost or duplicated.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use crate::{
 pub(super) struct FlappingFeed;
 
 const LASTS: Duration = Duration::from_secs(15);
-/// Doubled a random number of times, up to 10 s: as many short pauses as long ones.
+/// The pause is this minimum doubled a random number of times, up to 10 s, so short and long pauses are equally likely.
 const PAUSE_MS_MIN: u64 = 200;
 const PAUSE_DOUBLINGS: f64 = 5.6;
 
@@ -43,8 +43,8 @@ impl Story for FlappingFeed {
             let_pass(Duration::from_millis(pause as u64).min(LASTS.saturating_sub(began.elapsed())));
         }
         let ended = stage.feed.ended_connections()? - ended;
-        proof(ended > 0, &format!("{times} times the feed was told to end connections, and none ended"))?;
-        // The next fault may take the other line, and the leader's news may still be of the time before this one.
+        proof(ended > 0, &format!("the feed was asked {times} times to close connections, but none closed"))?;
+        // The next fault may hit the other subscription, and the leader's status may still predate this fault.
         stage.wait_going_on()
     }
 }

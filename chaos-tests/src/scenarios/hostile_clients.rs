@@ -1,5 +1,5 @@
-//! Whoever reaches the nodes torments all their listeners, in one way after the other: the stream hardly notices, and neither do honest
-//! callers. In every second run the listeners speak TLS.
+//! Misbehaving clients stall or flood all listeners of the nodes, in several ways in turn. The stream and legitimate
+//! callers must be barely affected. Every second run uses TLS.
 
 use std::time::{Duration, Instant};
 
@@ -17,14 +17,14 @@ pub(super) struct HostileClients;
 const RATE: u64 = 2_000;
 const CALLS: [usize; 2] = [100, 1_000];
 const GATHERED_WITHIN: Duration = Duration::from_secs(30);
-/// Honest callers share two cores with the crowd.
+/// Allowed slowdown of legitimate callers, which share two cores with the misbehaving clients.
 const SLOWER_MAX: f64 = 2.0;
 const SLOWER_BY_MS: f64 = 50.0;
-/// What a node keeps of a crowd, all its connections together.
+/// Maximum memory growth of a node, for all these connections together.
 const GROWTH_MB_MAX: f64 = 64.0;
 
 impl Manner {
-    /// Ten thousand who are silent weigh on a node as much as a few who talk.
+    /// Returns the number of clients. A few flooding clients load a node as much as ten thousand silent ones.
     fn clients(self, scale: Scale) -> usize {
         match self {
             Self::Headers | Self::Body => 24,
@@ -38,7 +38,7 @@ const ALL: [Manner; 6] =
 
 impl Story for HostileClients {
     fn facts(&self) -> Facts {
-        let tells = "thousands of clients torment all listeners of all nodes, in one way after the other";
+        let tells = "thousands of clients stall or flood all listeners of all nodes, in several ways in turn";
         let facts = Facts::new("hostile-clients", &[46], tells);
         Facts { silence_ms_max: Some(300), faults_per_stage: 1, needs_all: true, ..facts }
     }
@@ -60,7 +60,8 @@ impl Story for HostileClients {
             let nodes = &stage.cluster.nodes;
             let listeners = nodes.iter().flat_map(|node| [&node.internal, &node.admin, &node.connect, &node.http]);
             let crowd = Crowd::gather(clients, &listeners.map(String::as_str).collect::<Vec<_>>(), manner)?;
-            wait_for("the crowd", GATHERED_WITHIN, || (crowd.came() >= clients).then_some(())).context(Unproven)?;
+            wait_for("all clients to connect", GATHERED_WITHIN, || (crowd.came() >= clients).then_some(()))
+                .context(Unproven)?;
             let ms = p99_of_calls(stage)?;
             let grown = memory(stage)? - memory_before;
             drop(crowd);
@@ -68,7 +69,9 @@ impl Story for HostileClients {
             stage.seen.figures.insert(format!("call_ms_p99_{manner:?}"), ms);
             stage.seen.figures.insert(format!("memory_mb_{manner:?}"), grown.round());
             if ms > SLOWER_MAX * usual_ms + SLOWER_BY_MS {
-                stage.found(format!("honest calls take {ms:.0} ms beside {manner:?} clients, and {usual_ms:.0} else"));
+                stage.found(format!(
+                    "legitimate calls take {ms:.0} ms with {manner:?} clients, {usual_ms:.0} ms without"
+                ));
             }
             if grown > GROWTH_MB_MAX * stage.cluster.nodes.len() as f64 {
                 stage.found(format!("the nodes have grown by {grown:.0} MB with {manner:?} clients"));
@@ -78,7 +81,7 @@ impl Story for HostileClients {
     }
 }
 
-/// Each call opens a connection of its own, at one node after the other.
+/// Measures the p99 latency of status calls, each on a new connection, cycling through the nodes.
 fn p99_of_calls(stage: &Stage) -> Result<f64> {
     let callers: Vec<_> =
         stage.cluster.nodes.iter().map(|node| stage.cluster.admin.alone_at(&node.admin)).collect::<Result<_>>()?;

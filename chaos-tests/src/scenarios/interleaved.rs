@@ -1,7 +1,7 @@
-//! One connection is in order, the other shuffled within what the merge is made for (16 frames): when a batch is cut in the
-//! middle of a shuffled block, the standby's later frames are copies of what is written and earlier ones are not. The
-//! transaction is held open until that is sure; then the owner dies in the next one. What the topic has must be resolved
-//! frame by frame, never up to a mark.
+//! One connection is in order, and the other is shuffled within the merge's tolerance (16 frames). When a batch ends in
+//! the middle of a shuffled block, some of the standby's later frames are already written while earlier ones are not.
+//! The transaction is held open until that is certain, and the owner is killed in the next one. The standby's frames
+//! must be resolved against the topic one by one, never up to a high-water mark.
 
 use std::time::{Duration, Instant};
 
@@ -16,10 +16,10 @@ use crate::{
 
 pub(super) struct KillOwnerInterleaved;
 
-/// Blocks of 16 messages come shuffled, each at once.
+/// At this rate, messages arrive in shuffled bursts of 16.
 const RATE: u64 = 2_000;
 const REORDER_MS: u64 = 8;
-/// Many times longer than it takes for a block to come.
+/// Many times longer than a block takes to arrive.
 const HELD: Duration = Duration::from_millis(100);
 
 impl Story for KillOwnerInterleaved {
@@ -27,14 +27,18 @@ impl Story for KillOwnerInterleaved {
         Facts {
             silence_ms_max: Some(1_500),
             needs_faulty_node: true,
-            ..Facts::new("kill-owner-interleaved", &[30], "both connections deliver in another order; the owner dies")
+            ..Facts::new(
+                "kill-owner-interleaved",
+                &[30],
+                "the two connections deliver in different orders; the owner dies",
+            )
         }
     }
 
     fn stage(&self, _seed: u64) -> Result<StageOptions> {
         let reorder = REORDER_MS.to_string();
         let more = ["--reorder-path", "b", "--reorder-ms", &reorder].map(str::to_owned).to_vec();
-        // Repeats between two orders are the stated limit of the merge, not this story's question.
+        // Repeats combined with reordering are a documented limit of the merge, and not tested here.
         let feed =
             FeedOptions { rate: Some(RATE), repeats: 0.0, skew_ms: 0, jitter_ms: 0, more, ..FeedOptions::default() };
         Ok(StageOptions { feed, ..StageOptions::default() })
@@ -42,11 +46,11 @@ impl Story for KillOwnerInterleaved {
 
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
         let roles = stage.roles()?;
-        stage.fault(&format!("kill {} in the transaction behind a long one", roles.owner));
+        stage.fault(&format!("kill {} in the transaction after a long one", roles.owner));
         let held = Armed::new(&stage.cluster, &roles.owner, "owner.after_produce", Action::Pause)?;
         held.wait_hit(&mut stage.cluster).context(Unproven)?;
         let since = Instant::now();
-        wait_for("a block to come", HELD * 2, || (since.elapsed() >= HELD).then_some(()))?;
+        wait_for("a block to arrive", HELD * 2, || (since.elapsed() >= HELD).then_some(()))?;
         held.then(Action::Kill)?.wait_hit(&mut stage.cluster).context(Unproven)?;
         stage.wait_new_owner(roles.epoch)?;
         stage.wait_down(&roles.owner)?;

@@ -1,7 +1,7 @@
-//! Kafka is gone for all nodes, killed or frozen, for longer than a transaction lives (10 s): both nodes go on reading and
-//! keep what they read. Nobody is moved, as no other node could do better; nothing is lost or doubled; everything waiting
-//! is written within 30 s after Kafka's return, and the cluster has not filled its event log meanwhile.
-//! `TWINFEED_OUTAGE_S` sets the length, such as 60 for the full row.
+//! Kafka is killed or paused for longer than the transaction timeout (10 s). Both nodes keep reading and buffering. The
+//! stream must not move, since no other node could do better. Nothing is lost or duplicated, the backlog is written
+//! within 30 s after Kafka returns, and the event log is not flooded.
+//! `TWINFEED_OUTAGE_S` sets the duration, such as 60 for the full test of the fault matrix.
 
 use std::time::{Duration, Instant};
 
@@ -24,18 +24,18 @@ pub(super) enum KafkaDown {
 
 const OUTAGE_MS: std::ops::RangeInclusive<u64> = 11_000..=15_000;
 const DRAINED_MAX: Duration = Duration::from_secs(30);
-/// Events of one outage: interrupted, in trouble, recovered, and the comings and goings of the pair.
+/// Maximum number of events per outage: interruption, failure, recovery, and state changes of owner and standby.
 const EVENTS_MAX: usize = 25;
-/// A quarter of a second of the feed: what is always on its way.
+/// A quarter of a second of the feed, which is always in flight.
 const WAITING_MAX: u64 = 1_250;
 
 impl Story for KafkaDown {
     fn facts(&self) -> Facts {
         let facts = match self {
-            Self::Killed => Facts::new("kafka-killed", &[22], "kill -9 of the only broker, back after 11 to 15 s"),
+            Self::Killed => Facts::new("kafka-killed", &[22], "kill -9 of the only broker, restarted after 11 to 15 s"),
             Self::Frozen => Facts::new("kafka-frozen", &[22], "SIGSTOP of the only broker for 11 to 15 s"),
         };
-        // An owner that is short of processor time when Kafka wakes is rightly replaced.
+        // An owner that is starved of CPU when Kafka resumes is rightly replaced.
         Facts { faults_per_stage: 3, needs_all: *self == Self::Frozen, ..facts }
     }
 
@@ -50,7 +50,7 @@ impl Story for KafkaDown {
         stage.fault(&format!("Kafka {self:?} for {} ms", outage.as_millis()));
         self.take_away(stage.kafka.one()?, outage)?;
         let back_at = Instant::now();
-        let drained = wait_for("everything that waited to be written", DRAINED_MAX * 2, || {
+        let drained = wait_for("the backlog to be written", DRAINED_MAX * 2, || {
             let status = stage.cluster.admin.connector(CONNECTOR).ok()?.status?;
             let running = status.state() == ConnectorState::Running;
             (running && status.unacked_records < WAITING_MAX && status.records_per_second > 0.0).then_some(status)
@@ -59,7 +59,7 @@ impl Story for KafkaDown {
         let worst = stage.seen.figures.entry("drained_ms_max".to_owned()).or_default();
         *worst = worst.max(took.as_millis() as f64);
         if took > DRAINED_MAX {
-            stage.found(format!("what waited was written only {took:?} after Kafka's return"));
+            stage.found(format!("the backlog was written only {took:?} after Kafka returned"));
         }
         if drained.owner != before.owner {
             stage.found(format!("the stream moved from {} to {} while Kafka was down", before.owner, drained.owner));
@@ -77,7 +77,7 @@ impl Story for KafkaDown {
 }
 
 impl KafkaDown {
-    /// Returns when Kafka answers again.
+    /// Causes the outage and returns when it is over.
     fn take_away(self, broker: &mut Broker, outage: Duration) -> Result<()> {
         match self {
             Self::Killed => broker.stop()?,

@@ -1,6 +1,6 @@
-//! A node is killed with SIGKILL under traffic, then started again, each time after the stream is redundant again.
-//! Depending on the story the victim owns the stream, stands by, leads Raft, or leads and owns. Nothing may be lost,
-//! doubled or reordered, and the topic is silent only as long as the takeover takes.
+//! A node is killed with SIGKILL under traffic and restarted; each kill waits until the stream is redundant again. The
+//! victim is the owner, the standby, the Raft leader, or both owner and leader. Nothing may be lost, duplicated or
+//! reordered, and the topic may be silent only for the duration of the takeover.
 
 use anyhow::{Context as _, Result, ensure};
 use rand::rngs::StdRng;
@@ -11,27 +11,27 @@ use crate::{
     story::{Facts, Story},
 };
 
-/// Who is killed.
+/// The node to kill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kill {
-    /// The owner, when it does not lead Raft: the roles are arranged so.
+    /// The owner, after arranging that it is not the Raft leader.
     Owner,
     Standby,
     /// The Raft leader, when it does not own the stream.
     Leader,
     OwnerAndLeader,
-    /// The owner of a connector with transforms: the next one makes the same records of the same messages.
+    /// The owner of a connector with transforms. The next owner must produce the same records from the same messages.
     OwnerConverting,
-    /// The owner of a connector whose topics follow the time.
+    /// The owner of a connector that routes to topics by timestamp.
     OwnerDated,
-    /// The owner, where all listeners speak TLS and ask who calls.
+    /// The owner, with TLS and authentication on all listeners.
     OwnerProtected,
-    /// The owner, where Kafka asks who writes and lets nobody do more than it must.
+    /// The owner, with Kafka requiring authentication and granting only the necessary permissions.
     OwnerWithRights,
 }
 
-/// A repeated message ends as a dead letter: its key is a plain number, of which no field can be taken. Each other record gets a
-/// header and a key, and goes to the partition of its key. All values stay as they came, by which they are recognised.
+/// A repeated message becomes a dead letter: its key is a plain number, from which no field can be extracted. Every other
+/// record gets a header and a key, and is partitioned by that key. Values are unchanged, so the verifier recognises them.
 const TRANSFORMS: &[(&str, &str)] = &[
     ("twinfeed.value.format", "json"),
     ("transforms", "hot,number,refused,key,plain,header"),
@@ -51,7 +51,7 @@ const TRANSFORMS: &[(&str, &str)] = &[
     ("topic.creation.default.partitions", "4"),
 ];
 
-/// By the era, so that the verifier knows the topic whenever the story is played.
+/// Routes by era, so that the verifier knows the topic name on any date.
 const DATED: &[(&str, &str)] = &[
     ("transforms", "dated"),
     ("transforms.dated.type", "org.apache.kafka.connect.transforms.TimestampRouter"),
@@ -63,18 +63,18 @@ impl Story for Kill {
         match self {
             Self::Owner => Facts {
                 silence_ms_max: Some(500),
-                ..Facts::new("kill-owner", &[1], "kill -9 of the owner, which does not lead Raft")
+                ..Facts::new("kill-owner", &[1], "kill -9 of the owner, which is not the Raft leader")
             },
             Self::Standby => {
                 Facts { silence_ms_max: Some(500), ..Facts::new("kill-standby", &[2], "kill -9 of the standby") }
             }
             Self::Leader => Facts {
                 silence_ms_max: Some(500),
-                ..Facts::new("kill-leader", &[3], "kill -9 of the Raft leader, which owns nothing")
+                ..Facts::new("kill-leader", &[3], "kill -9 of the Raft leader, which owns no stream")
             },
             Self::OwnerAndLeader => Facts {
                 silence_ms_max: Some(1_500),
-                ..Facts::new("kill-owner-and-leader", &[4], "kill -9 of the node that owns the stream and leads Raft")
+                ..Facts::new("kill-owner-and-leader", &[4], "kill -9 of the owner, which is also the Raft leader")
             },
             Self::OwnerConverting => Facts {
                 silence_ms_max: Some(500),
@@ -90,12 +90,12 @@ impl Story for Kill {
             },
             Self::OwnerProtected => Facts {
                 silence_ms_max: Some(500),
-                ..Facts::new("kill-owner-protected", &[1], "kill -9 of the owner; nodes and callers speak TLS")
+                ..Facts::new("kill-owner-protected", &[1], "kill -9 of the owner; nodes and clients use TLS")
             },
             // The takeover includes TLS handshakes and SCRAM logins, at a broker whose JVM has not warmed up.
             Self::OwnerWithRights => Facts {
                 silence_ms_max: Some(1_000),
-                ..Facts::new("kill-owner-with-rights", &[1], "kill -9 of the owner; Kafka wants TLS, SCRAM and rights")
+                ..Facts::new("kill-owner-with-rights", &[1], "kill -9 of the owner; Kafka requires TLS, SCRAM and ACLs")
             },
         }
     }
@@ -130,7 +130,7 @@ impl Story for Kill {
         if *victim == roles.owner {
             stage.wait_new_owner(roles.epoch)?;
         }
-        // Down until the others have noticed: a process that is back at once is a lesser fault.
+        // Keep it down until the others have noticed: an immediate restart would be a milder fault.
         stage.wait_down(victim)?;
         stage.cluster.start_node(victim)
     }
@@ -139,12 +139,12 @@ impl Story for Kill {
         if *self != Self::OwnerConverting {
             return Ok(());
         }
-        ensure!(stage.cluster.total("twinfeed_dead_letters_total")? > 0.0, "no message ended as a dead letter");
+        ensure!(stage.cluster.total("twinfeed_dead_letters_total")? > 0.0, "no message became a dead letter");
         Ok(())
     }
 }
 
-/// Moves the stream until its owner leads, or does not, as the story wants.
+/// Moves the stream so that its owner is, or is not, the Raft leader, as the scenario requires.
 fn arrange(stage: &Stage, story: Kill) -> Result<()> {
     let owner = stage.roles()?.owner;
     let leader = stage.cluster.leader()?;

@@ -1,7 +1,7 @@
-//! A node dies between two steps of its work on a message, by its own hand (SIGKILL at a failpoint), at one point after the
-//! other; then it is started again. The owner dies with a batch cut and no transaction, with every record acknowledged and
-//! no commit, and with a commit that nobody has been told of. The standby dies with frames read and not retained,
-//! retained and not sent, resolved and not released. Nothing may be lost or doubled.
+//! A node kills itself (SIGKILL at a failpoint) between two steps of processing a message and is restarted, for each
+//! point in turn. The owner dies with a batch flushed but no transaction begun, with all records acknowledged but not
+//! committed, and with a commit not yet reported. The standby dies with frames read but not retained, retained but not
+//! sent, and resolved but not released. Nothing may be lost or duplicated.
 
 use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
@@ -12,7 +12,7 @@ use crate::{
     story::{Facts, Story, Unproven},
 };
 
-/// Who dies.
+/// The node that dies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum KillAtPoint {
     Owner,
@@ -31,11 +31,9 @@ impl KillAtPoint {
 impl Story for KillAtPoint {
     fn facts(&self) -> Facts {
         let facts = match self {
-            Self::Owner => {
-                Facts::new("kill-owner-at-points", &[1], "the owner dies around its transaction, at each point")
-            }
+            Self::Owner => Facts::new("kill-owner-at-points", &[1], "the owner dies at each step of a transaction"),
             Self::Standby => {
-                Facts::new("kill-standby-at-points", &[2], "the standby dies around its retention, at each point")
+                Facts::new("kill-standby-at-points", &[2], "the standby dies at each step of retaining a frame")
             }
         };
         Facts { silence_ms_max: Some(1_500), needs_faulty_node: true, faults_per_stage: 4, ..facts }

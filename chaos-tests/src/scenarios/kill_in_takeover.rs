@@ -1,7 +1,7 @@
-//! A second fault in the recovery from the first: the owner dies with a commit that its standby does not know of, the
-//! standby takes over and dies on the way, at one point after the other, from the applied assignment to its first
-//! commit. Frames that only these two had may be lost, as that is two faults; but nothing is doubled, no epoch goes back,
-//! and the third node or one that is started again carries on by itself.
+//! A second fault during recovery from the first. The owner dies after a commit that its standby does not know of. The
+//! standby takes over and dies too, at each point in turn from applying the assignment to its first commit. With two
+//! faults, frames that only these two nodes had may be lost. But nothing is duplicated, no epoch decreases, and the third
+//! node or a restarted one continues without an operator.
 
 use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
@@ -15,7 +15,7 @@ use crate::{
 
 pub(super) struct KillInTakeover;
 
-/// In the order in which a takeover meets them.
+/// In the order in which a takeover reaches them.
 const POINTS: [&str; 8] = [
     "opening.before_init",
     "opening.after_init",
@@ -43,12 +43,12 @@ impl Story for KillInTakeover {
             stage.wait_traffic()?;
             let second = Armed::new(&stage.cluster, &roles.standby, point, Action::Kill)?;
             stage.fault(&format!("kill {}, then {} at {point}", roles.owner, roles.standby));
-            // Committed and not acknowledged: there is a tail to read.
+            // The batch is committed but not acknowledged, so there is a tail to read.
             Armed::new(&stage.cluster, &roles.owner, "owner.after_commit", Action::Kill)?
                 .wait_hit(&mut stage.cluster)
                 .context(Unproven)?;
             second.wait_hit(&mut stage.cluster)?;
-            // One of three is left: without a second there is no quorum to name an owner.
+            // Only one of three nodes is left, and assigning an owner needs a quorum.
             stage.cluster.start_node(&roles.owner)?;
             stage.cluster.start_node(&roles.standby)?;
             stage.wait_new_owner(roles.epoch)?;

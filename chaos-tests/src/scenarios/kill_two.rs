@@ -1,6 +1,6 @@
-//! Two owners die, one right after the other: the second when it has just taken over, and its standby is not matched yet. A third node
-//! reads the feed in reserve, so that nothing may be lost, doubled or reordered all the same. There are five nodes, as two that are gone
-//! must leave a quorum to name the next owner.
+//! Two owners die in quick succession, the second right after taking over and before its standby is aligned. A second
+//! standby also reads the feed, so nothing may be lost, duplicated or reordered. The cluster has five nodes, so that a
+//! quorum remains to assign the next owner.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::{
 
 pub(super) struct KillTwo;
 
-/// A node that begins to read as the third one finds its place within two seconds.
+/// Timeout for the second standby to align, which normally takes under two seconds.
 const COVERED_WITHIN: Duration = Duration::from_secs(30);
 
 impl Story for KillTwo {
@@ -25,7 +25,7 @@ impl Story for KillTwo {
             ..Facts::new(
                 "kill-two",
                 &[1],
-                "the owner dies, then the next one as soon as it writes; three nodes read the feed",
+                "the owner dies, then its successor as soon as it writes; three nodes read the feed",
             )
         }
     }
@@ -37,7 +37,7 @@ impl Story for KillTwo {
 
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
         let first = stage.roles()?;
-        wait_for("two faults that lose nothing", COVERED_WITHIN, || {
+        wait_for("the stream to tolerate two faults", COVERED_WITHIN, || {
             let status = stage.cluster.admin.connector(CONNECTOR).ok()?.status?;
             (status.faults_covered > 1).then_some(())
         })

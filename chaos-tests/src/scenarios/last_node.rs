@@ -1,5 +1,5 @@
-//! Every node but the owner is killed. The one that is left reads its feed twice, so that connections which end in turn lose
-//! nothing; then the others come back, and a standby takes the place of the second connection.
+//! All nodes but the owner are killed. The owner opens a local secondary, so that its connections can close in turn
+//! without loss. Then the other nodes restart, and a standby replaces the local secondary.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ use crate::{
 
 pub(super) struct LastNode;
 
-/// Ten seconds until the standby is forgotten, and the time to connect and to be matched.
+/// Covers the ten seconds until the standby is given up, plus the time to connect and align.
 const COVERED_MAX: Duration = Duration::from_secs(40);
 
 impl Story for LastNode {
     fn facts(&self) -> Facts {
         Facts {
-            // Three ends of a connection in a row, each soon after the other's beginning, are those of a server that lets in one.
+            // Three disconnects in a row, each soon after the other subscription connected, look like an exclusive session.
             faults_per_stage: 1,
-            ..Facts::new("last-node", &[25], "all nodes but the owner die, then its connections end in turn")
+            ..Facts::new("last-node", &[25], "all nodes but the owner die, then its two connections close in turn")
         }
     }
 
@@ -43,7 +43,7 @@ impl Story for LastNode {
     }
 }
 
-/// Waits until both connections of the node deliver again: so one of them had ended.
+/// Waits for a new report that both connections deliver, which also proves that one of them had closed.
 fn wait_covered(stage: &Stage, before: usize) -> Result<usize> {
     let covered = wait_for("the second connection to cover the first", COVERED_MAX, || {
         Some(times_covered(stage)).filter(|times| *times > before)

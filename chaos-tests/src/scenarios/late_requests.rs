@@ -1,6 +1,6 @@
-//! A request to Kafka is late, comes twice, or is answered to nobody: Produce, EndTxn or InitProducerId, through a proxy
-//! that knows Kafka's frames. A held request is delivered even when its sender has long given up and asked again, which
-//! is how a transaction that nobody wants any more is committed. Nothing may be lost or doubled by it.
+//! A protocol-aware proxy delays or duplicates a Kafka request, or drops its response: Produce, EndTxn or InitProducerId.
+//! A delayed request is delivered even after its sender has timed out and retried, which can commit an abandoned
+//! transaction. Nothing may be lost or duplicated.
 
 use std::time::Duration;
 
@@ -17,16 +17,16 @@ use crate::{
     story::{Facts, Story, Unproven},
 };
 
-/// Which request.
+/// The affected request type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LateRequests {
     Produce,
     EndTxn,
-    /// Asked for by a takeover, which the story causes by moving the stream.
+    /// Sent in a takeover, which the scenario causes by moving the stream.
     InitProducerId,
 }
 
-/// Shorter and longer than a hidden retry (0.5 s) and than the client's patience with a request (5 s).
+/// Ranges from below an internal retry (0.5 s) to above the client's request timeout (5 s).
 const HELD_MS: std::ops::RangeInclusive<u64> = 100..=8_000;
 const COPY_AFTER_MS: std::ops::RangeInclusive<u64> = 0..=2_000;
 const PROVEN_MAX: Duration = Duration::from_secs(30);
@@ -34,9 +34,11 @@ const PROVEN_MAX: Duration = Duration::from_secs(30);
 impl Story for LateRequests {
     fn facts(&self) -> Facts {
         let (name, tells) = match self {
-            Self::Produce => ("late-produce", "Produce is held, doubled or not answered"),
-            Self::EndTxn => ("late-end-txn", "EndTxn is held, doubled or not answered"),
-            Self::InitProducerId => ("late-init", "InitProducerId of a new owner is held, doubled or not answered"),
+            Self::Produce => ("late-produce", "Produce is delayed, duplicated or not answered"),
+            Self::EndTxn => ("late-end-txn", "EndTxn is delayed, duplicated or not answered"),
+            Self::InitProducerId => {
+                ("late-init", "a new owner's InitProducerId is delayed, duplicated or not answered")
+            }
         };
         Facts::new(name, &[21], tells)
     }
@@ -60,7 +62,7 @@ impl Story for LateRequests {
         stage.fault(&format!("{api:?}: {action:?}"));
         stage.kafka.proxies[0].set(api, action, 1);
         if *self == Self::InitProducerId {
-            // It may fail: a takeover that takes long is given up and repeated, which is for the invariants to judge.
+            // The call may fail, since a slow takeover is abandoned and retried. The invariants check the outcome.
             drop(stage.cluster.admin.failover(CONNECTOR, ""));
         }
         let proxy = &stage.kafka.proxies[0];

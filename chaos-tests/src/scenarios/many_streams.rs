@@ -1,5 +1,5 @@
-//! There are many: a stream for each of many connectors, each with its own topic, so that they share writers. How soon all are
-//! redundant, how late their messages are, and what the nodes spend on them; and what becomes of all when a node dies.
+//! Many connectors, each with its own topic, which share writers. Measures how soon all are redundant, their latency and
+//! the nodes' resource use, and what happens to them when a node dies.
 
 use std::time::{Duration, Instant};
 
@@ -15,23 +15,23 @@ use crate::{
 };
 
 pub(super) enum ManyStreams {
-    /// Nothing is broken.
+    /// No fault.
     Calm,
-    /// The same, and the feeds of all but one say nothing.
+    /// No fault, and all feeds but one are silent.
     Idle,
-    /// The node that owns the stream of every story, and a third of the others.
+    /// Kills the node that owns the main stream and a third of the others.
     KillOwner,
-    /// The same, and the streams were created on a running feed: each is checked from its own first record.
+    /// Like `KillOwner`, with streams created on a running feed. Each is checked from its own first record.
     CreatedOnRunningFeed,
-    /// The same node is drained.
+    /// Drains that node instead.
     Drained,
-    /// As idle, and first the leader, then all nodes are ended and come back.
+    /// Like `Idle`, but the leader is killed and restarted, and then all nodes are restarted.
     Restarted,
-    /// The same with connectors that are stopped.
+    /// Like `Restarted`, with stopped connectors.
     Declared,
 }
 
-/// Messages a second of each stream.
+/// Messages per second of each stream.
 const RATE: u64 = 20;
 const MEASURED: Duration = Duration::from_secs(20);
 const MEASURED_IN_FULL: Duration = Duration::from_secs(600);
@@ -39,7 +39,7 @@ const REDUNDANT_AGAIN_MAX: Duration = Duration::from_secs(120);
 const RESTARTED_MAX: Duration = Duration::from_secs(600);
 
 impl ManyStreams {
-    /// Connectors beside the one of every story.
+    /// Returns the number of connectors besides the main one.
     fn others(&self, scale: Scale) -> usize {
         match self {
             Self::Calm | Self::Idle | Self::Restarted | Self::Declared => scale.pick(7, 99),
@@ -55,10 +55,8 @@ impl ManyStreams {
 impl Story for ManyStreams {
     fn facts(&self) -> Facts {
         let facts = match self {
-            Self::Calm => {
-                Facts::new("many-streams", &[], "nothing is broken: many connectors, each with a topic of its own")
-            }
-            Self::Idle => Facts::new("idle-streams", &[], "nothing is broken: many connectors whose feeds say nothing"),
+            Self::Calm => Facts::new("many-streams", &[], "no fault: many connectors, each with its own topic"),
+            Self::Idle => Facts::new("idle-streams", &[], "no fault: many connectors with silent feeds"),
             Self::KillOwner => {
                 let tells = "kill -9 of a node that owns a third of many streams, which share writers";
                 Facts { silence_ms_max: Some(2_000), needs_all: true, ..Facts::new("kill-owner-of-many", &[1], tells) }
@@ -69,11 +67,11 @@ impl Story for ManyStreams {
             }
             Self::Drained => Facts::new("drain-of-many", &[], "a node that owns a third of many streams is drained"),
             Self::Restarted => {
-                let tells = "many connectors whose feeds say nothing; the leader dies, then all nodes are restarted";
+                let tells = "many connectors with silent feeds; the leader dies, then all nodes are restarted";
                 Facts { invariants: Invariant::REPORTED, ..Facts::new("restart-of-many", &[], tells) }
             }
             Self::Declared => {
-                let tells = "many connectors that are stopped; the leader dies, then all nodes are restarted";
+                let tells = "many stopped connectors; the leader dies, then all nodes are restarted";
                 Facts { invariants: Invariant::REPORTED, ..Facts::new("restart-of-declared", &[], tells) }
             }
         };
@@ -123,7 +121,7 @@ impl Story for ManyStreams {
     }
 }
 
-/// For how long each stream of the owner is silent when it goes in this way and comes back, and how long until all are redundant again.
+/// Takes the owner away with `go`, then measures each of its streams' silence and the time until all are redundant again.
 fn lose_owner(stage: &mut Stage, go: fn(&mut Stage, &Roles) -> Result<()>) -> Result<()> {
     let (audience, roles) = (stage.audience()?, stage.roles()?);
     let members = stage.cluster.admin.status()?.members;
@@ -179,13 +177,13 @@ fn drain(stage: &mut Stage, roles: &Roles) -> Result<()> {
     stage.cluster.admin.undrain(&roles.owner)
 }
 
-/// How long until all is as before, with as many connectors as there are, of which so many run.
+/// Kills the leader, then restarts all nodes, and measures both recoveries. `connectors` is the number of running ones.
 fn restart(stage: &mut Stage, connectors: usize) -> Result<()> {
     let asked = Instant::now();
     stage.cluster.admin.status()?;
     let status_ms = asked.elapsed();
     let leader = stage.cluster.leader()?;
-    stage.fault(&format!("kill {leader}, which leads"));
+    stage.fault(&format!("kill the leader {leader}"));
     stage.cluster.kill(&leader)?;
     let killed = Instant::now();
     stage.wait_down(&leader)?;
@@ -232,7 +230,7 @@ fn measure(stage: &mut Stage) -> Result<()> {
     for (name, figure) in figures {
         stage.seen.figures.extend(figure.map(|figure| (name.to_owned(), figure)));
     }
-    // One at a time, as Prometheus asks.
+    // Scrape one node at a time, as Prometheus does.
     for node in &stage.cluster.nodes {
         let asked = Instant::now();
         let bytes = exposition(&node.http)?.len() as f64;

@@ -1,6 +1,6 @@
-//! A machine is exchanged for another under load: the new node, which nobody has listed, joins the cluster it finds and
-//! becomes a voter; the owner of the stream dies for good and is removed, and the quorum shrinks with it. In the end no
-//! first member may be left, and the stream has never noticed more than a death.
+//! A machine is replaced under load. The new node, which is in no member list, joins the cluster and becomes a voter.
+//! The stream's owner dies permanently and is removed, which shrinks the quorum. In the end no original member may be
+//! left, and the stream sees nothing worse than a node failure.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ impl Story for MemberReplaced {
         Facts {
             silence_ms_max: Some(1_500),
             faults_per_stage: 4,
-            ..Facts::new("member-replaced", &[37], "a new node joins, then the owner dies for good and is removed")
+            ..Facts::new("member-replaced", &[37], "a new node joins, then the owner dies permanently and is removed")
         }
     }
 
@@ -33,7 +33,7 @@ impl Story for MemberReplaced {
         wait_voters(stage, before + 1)?;
         let roles = stage.roles()?;
         stage.wait_traffic()?;
-        stage.fault(&format!("kill {} for good", roles.owner));
+        stage.fault(&format!("kill {} permanently", roles.owner));
         stage.cluster.kill(&roles.owner)?;
         stage.wait_new_owner(roles.epoch)?;
         stage.wait_down(&roles.owner)?;

@@ -1,5 +1,5 @@
-//! The stories, one file each, told in its doc comment. Who runs one decides how often: the test suite a few times,
-//! `chaos NAME --runs N` as often as one likes.
+//! The scenarios, each described at the top of its file. The caller sets the number of faults: a few in the test suite,
+//! any number with `chaos NAME --runs N`.
 
 mod admin_linearizable;
 mod bad_neighbour;
@@ -51,7 +51,7 @@ mod zombie;
 
 use crate::story::Story;
 
-/// All stories, in the order of the fault matrix, measurements last.
+/// All scenarios, in the order of the fault matrix, with measurements last.
 pub const ALL: &[&dyn Story] = &[
     &kill::Kill::Owner,
     &kill::Kill::Standby,
@@ -159,14 +159,14 @@ pub const ALL: &[&dyn Story] = &[
     &watched::Watched,
 ];
 
-/// The story of this name.
+/// Returns the scenario with this name.
 ///
 /// # Errors
-/// When there is none; the error lists all.
+/// If there is none; the error lists all names.
 pub fn find(name: &str) -> anyhow::Result<&'static dyn Story> {
     let names = || ALL.iter().map(|story| story.facts().name).collect::<Vec<_>>().join(", ");
     let found = ALL.iter().find(|story| story.facts().name == name);
-    found.copied().ok_or_else(|| anyhow::anyhow!("no story `{name}`; known: {}", names()))
+    found.copied().ok_or_else(|| anyhow::anyhow!("unknown scenario `{name}`; known: {}", names()))
 }
 
 #[cfg(test)]
@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_unique_and_every_row_has_a_story() {
+    fn names_are_unique_and_every_row_has_a_scenario() {
         let names: BTreeSet<&str> = ALL.iter().map(|story| story.facts().name).collect();
         assert_eq!(names.len(), ALL.len());
         let told: BTreeSet<u8> = ALL.iter().flat_map(|story| story.facts().rows).copied().collect();

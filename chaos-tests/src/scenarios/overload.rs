@@ -1,5 +1,5 @@
-//! A calm feed brings twice of what the machine can carry, for a while, beside the stream of every story: what had to go is told to the message,
-//! and memory and latency are soon as before.
+//! Next to the main stream, a feed temporarily surges to twice the machine's capacity. The number of dropped messages must
+//! be reported exactly, and memory and latency must soon return to normal.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ use crate::{
 pub(super) struct Overload;
 
 const FLOOD: &str = "flood";
-/// Messages a second; two cores with everything on them keep up with about half.
+/// Messages per second. Two cores that run everything sustain about half of it.
 const RATE: u64 = 360_000;
 const LASTS: Duration = Duration::from_secs(20);
 const CALM_RATE: u64 = 1_000;
@@ -28,7 +28,7 @@ const BUFFER_MIB: u64 = 256;
 
 impl Story for Overload {
     fn facts(&self) -> Facts {
-        let tells = "a feed brings twice of what can be carried, for 20 s, beside a calm one";
+        let tells = "a feed surges to twice the sustainable rate for 20 s, next to a normal one";
         Facts { faults_per_stage: 1, ..Facts::new("overload", &[], tells) }
     }
 
@@ -48,7 +48,7 @@ impl Story for Overload {
             stage.further_feed(&FeedOptions { rate: Some(CALM_RATE), repeats: 0.0, ..FeedOptions::default() })?;
         let mut config = feed.connector(&topic);
         config.push(("twinfeed.writer", "own".to_owned()));
-        // Or the flood would wait in its socket.
+        // Raise the rate limit, or the flood would just wait in its socket.
         config.push(("twinfeed.websocket.received.per.second.max", RATE.to_string()));
         stage.cluster.admin.create(FLOOD, &config)?;
         stage.cluster.wait_redundant(FLOOD)?;
@@ -61,7 +61,7 @@ impl Story for Overload {
         let_pass(LASTS);
         feed.resume()?;
         let memory_most = stage.cluster.memory_mb();
-        // What the nodes could not even read has waited at the feed.
+        // Messages that the nodes could not even read are still queued at the feed.
         wait_for("the flood to be written", DRAINED_MAX, || {
             let status = stage.cluster.admin.connector(FLOOD).ok()?.status?;
             (status.unacked_records < CALM_RATE && status.records_per_second < 2.0 * CALM_RATE as f64).then_some(())
@@ -78,9 +78,11 @@ impl Story for Overload {
         let contents = contents(stage.kafka.direct(), [topic.clone()], (1, sent.saturating_sub(told as u64)))?;
         let written: u64 = contents.values().flat_map(|streams| streams.values()).map(|content| content.records).sum();
         let lost = sent.saturating_sub(written) as f64;
-        // More than that are doubled ones.
+        // A surplus means duplicates.
         if written + told as u64 != sent {
-            stage.found(format!("of {sent} messages of the flood {told} were told as lost, and {written} are written"));
+            stage.found(format!(
+                "of {sent} messages of the flood, {told} were reported lost and {written} were written"
+            ));
         }
         let figures = [
             ("p99_soon_after_ms", after),

@@ -1,7 +1,7 @@
-//! Packets vanish. Each node lives in a network namespace of its own, where iptables drops what is to be dropped without
-//! telling anybody: connections stay open and hear nothing. The owner is cut off from its peers, from Kafka, from the
-//! feed or from its standby; a node hears nobody, or is heard by nobody; the leader ends up alone; all links flap.
-//! Two sides must never both write, a minority must refuse, nothing may be lost, and all must be well after the heal.
+//! Network partitions. Each node runs in its own network namespace, where iptables drops packets silently: connections
+//! stay open but receive nothing. The owner is isolated from its peers, Kafka, the feed or its standby; a node cannot
+//! receive or cannot send; the leader is left in a minority; all links flap. Two nodes must never both write, a minority
+//! must refuse changes, nothing may be lost, and the cluster must recover once the partition heals.
 
 use std::time::{Duration, Instant};
 
@@ -20,29 +20,30 @@ use crate::{
     story::{Facts, Story, proof},
 };
 
-/// What is cut.
+/// The kind of partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Partition {
-    /// The owner still has Kafka and its feed: a zombie that writes as long as Kafka lets it.
+    /// The owner keeps Kafka and its feed, so it is a zombie that writes until it is fenced.
     OwnerFromPeers,
     OwnerFromKafka,
     OwnerFromFeed,
-    /// Both are alive for everybody else.
+    /// Both remain reachable for all others.
     OwnerFromStandby,
-    /// A node that hears no peer, and is heard.
+    /// A node can send to its peers but not receive.
     Deaf,
-    /// A node that no peer hears, and that hears.
+    /// A node can receive from its peers but not send.
     Mute,
-    /// The leader owns the stream and is alone.
+    /// The leader owns the stream and is isolated.
     LeaderAlone,
-    /// All links between nodes come and go.
+    /// All links between nodes go up and down.
     FlappingMesh,
 }
 
 const LASTS_MS: std::ops::RangeInclusive<u64> = 4_000..=12_000;
-/// A dead feed connection is found within this (interval of pings and patience with the answer), milliseconds.
+/// Ping interval and pong timeout, which together bound the time to detect a dead feed connection.
 const PING_MS: u64 = 1_500;
-/// The first records waited for the first owner. While most have, Kafka passes for slow, and more patience is right.
+/// Timeout for the median latency to normalise. The first records wait for the first owner; while they dominate, Kafka
+/// appears slow, and an owner is rightly given more time.
 const STARTED_MAX: Duration = Duration::from_secs(20);
 const USUAL_MS_MAX: f64 = 100.0;
 const FLAPS_FOR: Duration = Duration::from_secs(20);
@@ -51,9 +52,11 @@ const FLAP_MS: std::ops::RangeInclusive<u64> = 500..=5_000;
 impl Story for Partition {
     fn facts(&self) -> Facts {
         let (name, rows, tells): (_, &'static [u8], _) = match self {
-            Self::OwnerFromPeers => {
-                ("isolate-owner-from-peers", &[10], "the owner is cut off from its peers, and keeps Kafka and feed")
-            }
+            Self::OwnerFromPeers => (
+                "isolate-owner-from-peers",
+                &[10],
+                "the owner is partitioned from its peers but still reaches Kafka and the feed",
+            ),
             Self::OwnerFromKafka => {
                 ("isolate-owner-from-kafka", &[11, 18], "the owner's connections to Kafka are half-open")
             }
@@ -63,19 +66,21 @@ impl Story for Partition {
             Self::OwnerFromStandby => {
                 ("isolate-owner-from-standby", &[18], "the connections between owner and standby are half-open")
             }
-            Self::Deaf => ("one-way-deaf", &[13], "a node hears none of its peers, which hear it"),
-            Self::Mute => ("one-way-mute", &[13], "a node is heard by none of its peers, and hears them"),
-            Self::LeaderAlone => ("leader-in-minority", &[14], "the leader owns the stream and is cut off alone"),
-            Self::FlappingMesh => ("flapping-mesh", &[15], "links between nodes come and go for 20 s"),
+            Self::Deaf => ("one-way-deaf", &[13], "one-way partition: a node can send to its peers but not receive"),
+            Self::Mute => ("one-way-mute", &[13], "one-way partition: a node can receive from its peers but not send"),
+            Self::LeaderAlone => {
+                ("leader-in-minority", &[14], "the leader owns the stream and is partitioned from all peers")
+            }
+            Self::FlappingMesh => ("flapping-mesh", &[15], "links between nodes go up and down for 20 s"),
         };
         let silence_ms_max = match self {
             Self::OwnerFromFeed | Self::OwnerFromStandby => Some(1_000),
             Self::FlappingMesh => None,
             _ => Some(2_500),
         };
-        // Several faults at once may lose what only the wrong side had, and have to say so.
+        // Several faults at once may lose messages that only an isolated node had, and that must be reported.
         let invariants = if *self == Self::FlappingMesh { Invariant::REPORTED } else { Invariant::ALL };
-        // A second replacement of an owner that lives is held back: it must not flap.
+        // Damping delays a second replacement of a live owner, to prevent flapping.
         let faults_per_stage = if *self == Self::OwnerFromKafka { 1 } else { 5 };
         Facts {
             silence_ms_max,
@@ -88,7 +93,7 @@ impl Story for Partition {
     }
 
     fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        // Only where it is needed: on a busy machine, a feed that is late with its pongs would be a fault of its own.
+        // Short timeouts only where needed: on a busy machine, late pongs would be an additional fault.
         let keys = ["twinfeed.websocket.ping.interval.ms", "twinfeed.websocket.pong.timeout.ms"];
         let is_about_feed = *self == Self::OwnerFromFeed;
         let connector = keys.into_iter().filter(|_| is_about_feed).map(|key| (key, PING_MS.to_string())).collect();
@@ -114,14 +119,14 @@ impl Story for Partition {
         stage.cluster.admin.ask_last(&admin);
         stage.wait_traffic()?;
         if *self == Self::OwnerFromKafka {
-            wait_for("the start to be over", STARTED_MAX, || has_started(stage).then_some(()))?;
+            wait_for("the latency to normalise after the start", STARTED_MAX, || has_started(stage).then_some(()))?;
         }
         stage.fault(&format!("{} {victim} for {} ms", self.facts().name, lasts.as_millis()));
         let (host, began) = (network.host(&victim)?, Instant::now());
         cuts.iter().try_for_each(|cut| host.cut(*cut))?;
         self.watch(stage, &roles, &victim);
         let_pass(lasts.saturating_sub(began.elapsed()));
-        proof(host.heal()? > 0, "no packet was dropped: nothing was cut")?;
+        proof(host.heal()? > 0, "no packet was dropped: the partition had no effect")?;
         Ok(())
     }
 }
@@ -132,7 +137,7 @@ fn has_started(stage: &Stage) -> bool {
 }
 
 impl Partition {
-    /// Long enough for what must happen meanwhile.
+    /// Returns the minimum duration of the partition that lets the expected reaction happen.
     fn lasts_min(self) -> Duration {
         Duration::from_millis(if self == Self::OwnerFromFeed { 4 * PING_MS } else { 0 })
     }
@@ -159,12 +164,12 @@ impl Partition {
         })
     }
 
-    /// What must happen while the cut lasts.
+    /// Checks the reactions that must happen during the partition.
     fn watch(self, stage: &mut Stage, roles: &Roles, victim: &str) {
         match self {
             Self::OwnerFromPeers | Self::OwnerFromKafka | Self::LeaderAlone => {
                 if let Err(error) = stage.wait_new_owner(roles.epoch) {
-                    stage.found(format!("{victim} was cut off and not replaced: {}", error.root_cause()));
+                    stage.found(format!("{victim} was isolated but not replaced: {}", error.root_cause()));
                 }
             }
             Self::OwnerFromFeed => {
@@ -191,10 +196,10 @@ impl Partition {
         let alone = stage.cluster.node(victim).and_then(|node| stage.cluster.admin.alone_at(&node.admin));
         let created = alone.and_then(|admin| admin.create("ghost", &config));
         if created.is_ok() {
-            stage.found(format!("{victim}, alone, acknowledged a new connector"));
+            stage.found(format!("the isolated {victim} acknowledged a new connector"));
         }
         if stage.cluster.admin.connector("ghost").is_ok() {
-            stage.found("the majority knows a connector that only the minority was asked for".to_owned());
+            stage.found("the majority has a connector that was only requested from the minority".to_owned());
         }
     }
 }
@@ -217,6 +222,6 @@ fn flap(stage: &mut Stage, random: &mut StdRng) -> Result<()> {
         dropped += network.heal()?;
         let_pass(Duration::from_millis(random.random_range(FLAP_MS) / 2));
     }
-    proof(dropped > 0, "no packet was dropped: nothing was cut")?;
+    proof(dropped > 0, "no packet was dropped: the partitions had no effect")?;
     Ok(())
 }

@@ -1,6 +1,6 @@
-//! A node is frozen with SIGSTOP for shorter or longer than the leader's patience (1.5 s) and Kafka's transaction timeout
-//! (10 s), then continued. A frozen owner becomes a zombie: its standby takes over meanwhile, and once awake it must write
-//! nothing more, and notice. A frozen standby or Raft leader is missed by nobody who reads the topic.
+//! A node is paused with SIGSTOP, for less or more than the leader's node timeout (1.5 s) and Kafka's transaction timeout
+//! (10 s), then resumed. A paused owner becomes a zombie: its standby takes over, and once resumed it must notice that
+//! and write nothing more. Pausing the standby or the Raft leader must be invisible to consumers.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ pub(super) enum Pause {
 }
 
 const FROZEN_MS: std::ops::RangeInclusive<u64> = 1_000..=20_000;
-/// Frozen for longer than this, with a margin for a loaded machine, an owner must have been replaced.
+/// An owner paused for longer than this must have been replaced. Includes a margin for a loaded machine.
 const REPLACED_AFTER: Duration = Duration::from_millis(4_000);
 
 impl Story for Pause {
@@ -29,7 +29,7 @@ impl Story for Pause {
         match self {
             Self::Owner => Facts {
                 silence_ms_max: Some(2_500),
-                ..Facts::new("pause-owner", &[6], "SIGSTOP of the owner for 1 to 20 s, then SIGCONT: a zombie")
+                ..Facts::new("pause-owner", &[6], "SIGSTOP of the owner for 1 to 20 s; it resumes as a zombie")
             },
             Self::Standby => Facts {
                 silence_ms_max: Some(200),
@@ -58,13 +58,13 @@ impl Story for Pause {
         }
         let_pass(frozen.saturating_sub(frozen_at.elapsed()));
         stage.cluster.resume(&victim)?;
-        // Else the next fault would begin within the silence of this one.
+        // Otherwise the next fault would begin within the silence of this one.
         stage.wait_going_on()
     }
 }
 
 impl Pause {
-    /// Sees to it that the leader owns nothing where it is to be frozen.
+    /// Returns the roles, after moving the stream off the leader if the leader is to be paused.
     fn cast(self, stage: &Stage) -> Result<Roles> {
         let roles = stage.roles()?;
         let leader = stage.cluster.leader()?;

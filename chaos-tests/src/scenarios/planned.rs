@@ -1,5 +1,5 @@
-//! What an operator does on purpose, under traffic: the owner is moved, a connector is restarted, and configured anew, well
-//! and badly. Make before break: nothing is lost, and the topic hardly falls silent.
+//! Planned operations under traffic: moving the owner, restarting a connector, and applying a good or a bad configuration.
+//! All are make-before-break: nothing is lost, and the topic is barely silent.
 
 use std::time::Duration;
 
@@ -13,51 +13,53 @@ use crate::{
     story::{Facts, Story},
 };
 
-/// Nothing listens there.
+/// A URL at which nothing listens.
 const NOWHERE: &str = "ws://127.0.0.1:1/";
 const INTERVAL_KEY: &str = "twinfeed.commit.interval.ms";
-/// For how long a stream with a bad configuration is watched.
+/// How long a stream with a bad configuration is observed.
 const WATCHED: Duration = Duration::from_secs(2);
 
-/// Messages a second.
+/// Messages per second.
 const SLOW_RATE: u64 = 3;
 
-/// A changeover takes about half a second.
+/// A rolling update takes about half a second.
 const DIES_AFTER_MS: std::ops::Range<u64> = 0..900;
 
 pub(super) enum Planned {
     /// `failover`, back and forth.
     Move,
-    /// The same of a further connector with one subscription, whose feed is mostly between two messages.
+    /// Moves a further connector that has one subscription and a feed with long pauses between messages.
     MoveOfSlow,
-    /// Asked for without a cause: both nodes begin anew.
+    /// Restarts a healthy connector on both nodes.
     Restart,
     /// A new configuration that works: both nodes run it in the end.
     Configuration,
-    /// A node dies on the way: two faults at once, as the stream is at risk while its standby begins anew.
+    /// A node dies during a rolling update. This counts as two faults: the stream is at risk while its standby restarts.
     KillInChangeover,
-    /// One that cannot work, corrected later: the owner goes on with the old one.
+    /// A configuration that cannot work and is corrected later. The owner keeps running the old one.
     BadConfiguration,
 }
 
 impl Story for Planned {
     fn facts(&self) -> Facts {
         let facts = match self {
-            Self::Move => Facts::new("planned-move", &[36], "the owner is moved on request, make before break"),
+            Self::Move => Facts::new("planned-move", &[36], "the owner is moved on request, make-before-break"),
             Self::MoveOfSlow => {
                 Facts::new("move-of-slow", &[36], "a slow stream with one subscription is moved from node to node")
             }
-            Self::Restart => Facts::new("restart-connector", &[36], "the connector is restarted, the standby first"),
+            Self::Restart => Facts::new("restart-connector", &[36], "the connector is restarted, standby first"),
             Self::Configuration => {
-                Facts::new("new-configuration", &[36], "the connector is configured anew, the standby first")
+                Facts::new("new-configuration", &[36], "the connector is reconfigured, standby first")
             }
             Self::KillInChangeover => {
-                let tells = "the connector is configured anew, and a moment later owner or standby dies";
+                let tells = "the owner or the standby dies during a rolling update";
                 return Facts { invariants: Invariant::REPORTED, ..Facts::new("kill-in-changeover", &[5], tells) };
             }
-            Self::BadConfiguration => {
-                Facts::new("bad-configuration", &[36], "the connector gets URLs where nobody listens, and back the old")
-            }
+            Self::BadConfiguration => Facts::new(
+                "bad-configuration",
+                &[36],
+                "the connector is given unreachable URLs, then the old ones again",
+            ),
         };
         Facts { silence_ms_max: Some(200), ..facts }
     }
@@ -91,9 +93,9 @@ impl Story for Planned {
             Self::BadConfiguration => {
                 let urls = |a: String, b: String| [("websocket.url", a), ("twinfeed.websocket.secondary.url", b)];
                 let good = urls(stage.feed.url("a"), stage.feed.url("b"));
-                stage.fault(&format!("both URLs lead nowhere, owner {}", roles.owner));
+                stage.fault(&format!("both URLs are unreachable, owner {}", roles.owner));
                 stage.cluster.admin.configure(CONNECTOR, &urls(NOWHERE.to_owned(), NOWHERE.to_owned()))?;
-                wait_for("the new configuration to be found bad", Duration::from_secs(20), || {
+                wait_for("the new configuration to be reported as failing", Duration::from_secs(20), || {
                     let status = stage.cluster.admin.connector(CONNECTOR).ok()?.status?;
                     status.message.contains("goes on with the old one").then_some(())
                 })?;
@@ -101,7 +103,7 @@ impl Story for Planned {
                 let status = stage.cluster.admin.connector(CONNECTOR)?.status.context("a connector without status")?;
                 ensure!(status.owner == roles.owner && status.epoch == roles.epoch, "the owner was replaced");
                 if status.records_per_second < 1.0 {
-                    stage.found("the stream stopped for a configuration that cannot work".to_owned());
+                    stage.found("the stream stopped because of a configuration that cannot work".to_owned());
                 }
                 stage.cluster.admin.configure(CONNECTOR, &good)?;
                 wait_changeover(stage, &roles)
@@ -128,12 +130,12 @@ fn move_slow(stage: &mut Stage) -> Result<()> {
     let gaps = admin.events()?.iter().filter(|event| event.connector == name && event.kind == "gap").count();
     admin.delete(&name)?;
     if gaps > 0 {
-        stage.found(format!("{name} was moved before its lines were matched: {gaps} gaps are told"));
+        stage.found(format!("{name} was moved before its subscriptions were aligned: {gaps} gaps were reported"));
     }
     Ok(())
 }
 
-/// Both run what is stored, the standby first: only then is the stream redundant again. Nobody changes places.
+/// Waits until the stream is redundant, which means both nodes run the stored configuration. Roles must not change.
 fn wait_changeover(stage: &Stage, before: &Roles) -> Result<()> {
     let now = stage.roles()?;
     ensure!(now.owner == before.owner, "{} was replaced by {}", before.owner, now.owner);
@@ -141,7 +143,7 @@ fn wait_changeover(stage: &Stage, before: &Roles) -> Result<()> {
     Ok(())
 }
 
-/// A configuration that works as well as the present one.
+/// Applies a different, equally valid configuration.
 fn configure(stage: &mut Stage, random: &mut StdRng, owner: &str) -> Result<()> {
     let config = &stage.cluster.admin.connector(CONNECTOR)?.config;
     let present: u64 = config.get(INTERVAL_KEY).map_or(Ok(10), |ms| ms.parse())?;

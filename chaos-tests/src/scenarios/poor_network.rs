@@ -1,6 +1,6 @@
-//! A network that works badly: the owner's links with its peers carry a fraction of what the relay needs, or a share of
-//! a node's packets vanishes, to whomever they go. Connections stay, stall and catch up; nothing may be lost, doubled or
-//! held without a bound, and the pair is redundant again when the network is well.
+//! A degraded network: the owner's links to its peers have a fraction of the bandwidth that the relay needs, or a share of
+//! all its packets is dropped. Connections stay open, stall and catch up. Nothing may be lost, duplicated or buffered
+//! without bound, and the stream must be redundant again once the network recovers.
 
 use std::time::Duration;
 
@@ -17,17 +17,17 @@ use crate::{
 };
 
 pub(super) enum PoorNetwork {
-    /// A policer between the owner and its peers: what exceeds the rate is dropped.
+    /// A policer between the owner and its peers drops packets above a rate.
     Slow,
-    /// Loss in both directions, with everybody.
+    /// Packet loss in both directions, on all links.
     Lossy,
 }
 
 const LASTS_MS: std::ops::RangeInclusive<u64> = 6_000..=12_000;
-/// The fingerprints of 2,000 messages a second, and the acks, want some fifty.
+/// The fingerprints and acks of 2,000 messages per second need about 50 kB/s.
 const KILOBYTES_A_SECOND: std::ops::RangeInclusive<u32> = 12..=32;
-/// An owner that Kafka answers too late is replaced after 1.8 s, by a leader that may itself hear badly, and the takeover
-/// repeats what is lost on its way. Not to be silent for as long as the fault lasts is what this bounds.
+/// An owner whose Kafka requests are too slow is replaced after 1.8 s, by a leader that may itself suffer packet loss, and
+/// the takeover needs retransmissions. The bound only checks that the silence does not last for the whole fault.
 const LOSSY_SILENCE_MS_MAX: u64 = 8_000;
 const LOST_PERCENT: std::ops::RangeInclusive<u8> = 1..=30;
 
@@ -36,11 +36,15 @@ impl Story for PoorNetwork {
         let facts = match self {
             Self::Slow => Facts {
                 silence_ms_max: Some(200),
-                ..Facts::new("slow-peers", &[16], "the owner's links with its peers carry a fraction of the relay")
+                ..Facts::new(
+                    "slow-peers",
+                    &[16],
+                    "the owner's links to its peers are throttled below what the relay needs",
+                )
             },
             Self::Lossy => Facts {
                 silence_ms_max: Some(LOSSY_SILENCE_MS_MAX),
-                ..Facts::new("lossy-owner", &[17], "1 to 30 % of the owner's packets vanish, both ways")
+                ..Facts::new("lossy-owner", &[17], "1 to 30 % of the owner's packets are dropped, in both directions")
             },
         };
         Facts { faults_per_stage: 5, needs_root: true, needs_all: true, ..facts }
@@ -68,7 +72,7 @@ impl Story for PoorNetwork {
         let host = network.host(&roles.owner)?;
         peers.into_iter().try_for_each(|peer| host.cut(Cut { direction: Direction::Both, peer, share }))?;
         let_pass(lasts);
-        proof(host.heal()? > 0, "no packet was dropped: the network was well")?;
+        proof(host.heal()? > 0, "no packet was dropped: the network was not degraded")?;
         stage.fault_over();
         Ok(())
     }

@@ -1,6 +1,6 @@
-//! The power of one node, or of all at once, is cut a moment after admin writes: what was not synced to the disk is gone. No
-//! acknowledged write may be missing and no store broken. With one node nothing of the stream is lost; with all of them
-//! both subscriptions are gone, so what the feed sent meanwhile may be missing, within the bounds of a reported gap.
+//! One node, or all at once, lose power right after admin writes, and with it all unsynced data. No acknowledged write may
+//! be missing, and no store corrupt. With one node the stream loses nothing. With all nodes both subscriptions are gone,
+//! so messages sent meanwhile may be missing, within the bounds of a reported gap.
 
 use anyhow::{Context as _, Result};
 use rand::{rngs::StdRng, seq::IndexedRandom as _};
@@ -18,7 +18,7 @@ pub(super) enum PowerCut {
     All,
 }
 
-/// Writes just before the cut; each is 100 KiB.
+/// Number of writes just before the power failure; each is 100 KiB.
 const WRITES: usize = 8;
 
 impl Story for PowerCut {
@@ -26,11 +26,11 @@ impl Story for PowerCut {
         let facts = match self {
             Self::One => Facts {
                 silence_ms_max: Some(2_500),
-                ..Facts::new("power-cut", &[34], "the power of one node is cut after writes, then comes back")
+                ..Facts::new("power-cut", &[34], "one node loses power after admin writes, then restarts")
             },
             Self::All => Facts {
                 invariants: I::REPORTED,
-                ..Facts::new("power-cut-all", &[34], "the power of all nodes is cut at once, then comes back")
+                ..Facts::new("power-cut-all", &[34], "all nodes lose power at once, then restart")
             },
         };
         Facts { needs_root: true, ..facts }
@@ -53,7 +53,7 @@ impl Story for PowerCut {
         let mut writes = Writes::new(format!("w{}", stage.faults()));
         writes.some(&mut stage.cluster, WRITES)?;
         let acknowledged = writes.acknowledged();
-        anyhow::ensure!(acknowledged > 0, "no write was acknowledged before the cut");
+        anyhow::ensure!(acknowledged > 0, "no write was acknowledged before the power failure");
         stage.fault(&format!("power cut at {names:?}, owner {}, {acknowledged} writes before", roles.owner));
         disks.iter().try_for_each(Disk::cut)?;
         for name in &names {
@@ -66,14 +66,14 @@ impl Story for PowerCut {
         for name in &names {
             stage.cluster.start_node(name)?;
         }
-        // The cut is proven: a node that cannot live on what is left of its store is the answer, not a failed run.
+        // The fault is proven, so a node that cannot start from its store is a finding, not a harness error.
         if stage.cluster.wait_settled().is_err() {
-            stage.found(format!("I6: not all nodes are back on the stores of {names:?}"));
+            stage.found(format!("I6: not all nodes restarted from the stores of {names:?}"));
             return Ok(());
         }
         let lost = writes.lost(&stage.cluster.admin);
         if !lost.is_empty() {
-            stage.found(format!("I6: acknowledged and gone: {lost:?}"));
+            stage.found(format!("I6: acknowledged writes were lost: {lost:?}"));
         }
         for (name, disk) in names.iter().zip(disks) {
             stage.roles()?;

@@ -23,7 +23,7 @@ pub(super) enum RealFeed {
     Captures,
 }
 
-/// Messages a second of the stage's own stream, which only proves that the cluster works.
+/// Messages per second of the fixture's main stream, which only proves that the cluster works.
 const STAGE_RATE: u64 = 250;
 const BOOK_RATE: u64 = 50;
 const BOOK: &[&str] = &["--book", "20", "--welcome", "--heartbeat-every-ms", "1000"];
@@ -63,7 +63,7 @@ impl Story for RealFeed {
                 ..Facts::new(
                     "slow-feed",
                     &[49],
-                    "2 messages a second, equal acks: a server outage, a reconnect, a kill",
+                    "2 messages per second with identical acks: a server outage, a reconnect, a kill",
                 )
             },
             Self::SequenceReset => {
@@ -137,7 +137,7 @@ fn book_creation(stage: &mut Stage, random: &mut StdRng) -> Result<()> {
 }
 
 fn slow(stage: &mut Stage) -> Result<()> {
-    // Two payloads recur, so a subscription that is aligned by its acks at the wrong place loses or duplicates them.
+    // Two payloads recur, so a subscription that its acks align at the wrong position loses or duplicates them.
     let feed = SideStream::feed(stage, SLOW_RATE, 0.3, &["--hot", "2"])?;
     SideStream::create(stage, feed, &[])?.run(stage, |stream, stage| {
         // First, while the owner still remembers the acks of the start: equal acks after the outage prove no continuity.

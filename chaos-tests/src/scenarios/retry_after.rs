@@ -1,5 +1,5 @@
-//! A server that has had enough answers 429 and says when to come again. Whoever comes earlier makes it worse, for all streams
-//! of that host; whoever waits as told is back in time, and says meanwhile what it waits for.
+//! An overloaded server answers 429 with Retry-After. Retrying earlier would make things worse for all streams of that
+//! host. The connector must wait as requested, reconnect soon afterwards, and report the reason while it waits.
 
 use std::time::Duration;
 
@@ -16,11 +16,11 @@ use crate::{
 pub(super) struct RetryAfter;
 
 const NAME: &str = "patient";
-/// Its own two lines of the feed.
+/// The connector's own two paths of the feed.
 const LINES: [&str; 2] = ["c", "d"];
-/// After the time that was told, milliseconds: pauses are spread, but nobody stays away for ever.
+/// Maximum reconnect delay after the requested time. Reconnects are jittered, but must happen eventually.
 const LATE_MS_MAX: u64 = 10_000;
-/// Clocks are read on both sides of a request.
+/// Tolerance, because the times are taken at different points of a request.
 const EARLY_MS_MAX: u64 = 20;
 
 impl Story for RetryAfter {
@@ -42,13 +42,13 @@ impl Story for RetryAfter {
         ];
         stage.cluster.admin.create(NAME, &config)?;
         stage.cluster.wait_redundant(NAME)?;
-        stage.fault(&format!("429 for {seconds} s, then everybody is welcome"));
+        stage.fault(&format!("429 for {seconds} s, then connections are accepted"));
         LINES.iter().try_for_each(|line| stage.feed.refuse(line, seconds))?;
         LINES.iter().try_for_each(|line| stage.feed.reset(line))?;
         let limit = Duration::from_secs(seconds) + Duration::from_millis(LATE_MS_MAX);
         let mut told = [false; 2];
-        let back = wait_for("both lines to be back", limit, || {
-            // What is said while the lines wait.
+        let back = wait_for("both subscriptions to reconnect", limit, || {
+            // Record the status while the subscriptions wait.
             let status = stage.cluster.admin.connector(NAME).ok()?.status?;
             for (line, told) in LINES.iter().zip(&mut told) {
                 let its = status.subscriptions.iter().find(|s| s.url.ends_with(&format!("/{line}")));
@@ -61,12 +61,12 @@ impl Story for RetryAfter {
         for (line, told) in LINES.iter().zip(told) {
             let attempts = ledger.attempts(line);
             let refused: Vec<u64> = attempts.iter().filter_map(|(_, wait_s)| *wait_s).collect();
-            proof(!refused.is_empty(), &format!("nobody was refused on {line}"))?;
+            proof(!refused.is_empty(), &format!("no connection was refused on {line}"))?;
             if let Some(early) = early(&attempts) {
                 stage.found(format!("{line}: {early}; {} attempts were refused", refused.len()));
             }
             if !told {
-                stage.found(format!("the status of {line} does not say that the server answered 429"));
+                stage.found(format!("the status of {line} does not report that the server answered 429"));
             }
         }
         match back {
@@ -77,13 +77,13 @@ impl Story for RetryAfter {
     }
 }
 
-/// The first attempt that came earlier than the one before was told.
+/// Describes the first attempt that came before the previous one's Retry-After had elapsed.
 fn early(attempts: &[(u64, Option<u64>)]) -> Option<String> {
     attempts.windows(2).find_map(|pair| {
         let [(refused_at_ms, Some(wait_s)), (next_at_ms, _)] = pair else { return None };
         let after_ms = next_at_ms - refused_at_ms;
         (after_ms + EARLY_MS_MAX < wait_s * 1_000)
-            .then(|| format!("told to wait {wait_s} s, and tried again after {after_ms} ms"))
+            .then(|| format!("Retry-After was {wait_s} s, but the next attempt came after {after_ms} ms"))
     })
 }
 
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_comes_before_the_time_is_early() {
+    fn an_attempt_before_retry_after_is_early() {
         assert_eq!(early(&[(0, None), (1_000, Some(2)), (3_000, None), (3_100, None)]), None);
         assert!(early(&[(1_000, Some(2)), (2_900, Some(1))]).is_some_and(|text| text.contains("1900 ms")));
         assert_eq!(early(&[]), None);

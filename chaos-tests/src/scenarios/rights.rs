@@ -1,5 +1,5 @@
-//! Kafka takes the rights of a running cluster away, one after the other, and grants them again. The connector says which one is missing; it
-//! goes on by itself once it is there again, and nothing that the feed sent meanwhile is lost.
+//! Each Kafka permission of a running cluster is revoked in turn and granted again. The connector's status names the missing
+//! one. The connector resumes automatically once it is granted, and nothing that the feed sent meanwhile is lost.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use crate::{
 
 pub(super) struct Rights;
 
-/// A writer that fails tries for some seconds before it calls itself failed.
+/// A failing writer retries for a few seconds before it reports the failure.
 const SAID_MAX: Duration = Duration::from_secs(20);
 
-/// What a status names.
+/// Returns the text by which a status names the missing permission.
 fn named(right: &Right) -> &'static str {
     match (right.resource, right.operation) {
         (Resource::TransactionalId, _) => "grant WRITE on the transactional id",
@@ -31,7 +31,7 @@ impl Story for Rights {
     fn facts(&self) -> Facts {
         Facts {
             faults_per_stage: 1,
-            ..Facts::new("rights-taken-away", &[28], "Kafka takes each right away for a while")
+            ..Facts::new("rights-taken-away", &[28], "each Kafka permission is revoked for a while")
         }
     }
 
@@ -42,10 +42,10 @@ impl Story for Rights {
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
         for right in LEAST {
             stage.cluster.wait_redundant(CONNECTOR)?;
-            let guard = stage.kafka.one()?.guard().context("this broker grants no rights")?.clone();
-            stage.fault(&format!("{:?} on {:?} is taken away", right.operation, right.resource));
+            let guard = stage.kafka.one()?.guard().context("this broker has no ACLs")?.clone();
+            stage.fault(&format!("revoke {:?} on {:?}", right.operation, right.resource));
             guard.revoke(&[*right])?;
-            // A reader is needed, and a transactional id asked for, when a producer is opened.
+            // These two permissions are needed when a producer is initialised, so force a takeover.
             if right.operation == Operation::Read || right.resource == Resource::TransactionalId {
                 let roles = stage.roles()?;
                 stage.cluster.kill(&roles.owner)?;
@@ -53,13 +53,13 @@ impl Story for Rights {
                 stage.cluster.start_node(&roles.owner)?;
             }
             let mut told = String::new();
-            let said = wait_for("the connector to name the right", SAID_MAX, || {
+            let said = wait_for("the status to name the permission", SAID_MAX, || {
                 told = stage.cluster.admin.connector(CONNECTOR).ok()?.status?.message;
                 told.contains(named(right)).then_some(())
             });
             guard.grant(&[*right])?;
             if said.is_err() {
-                stage.found(format!("the connector does not say `{}` but `{told}`", named(right)));
+                stage.found(format!("the status does not contain `{}`: `{told}`", named(right)));
             }
             stage.wait_going_on()?;
             stage.fault_over();

@@ -1,6 +1,6 @@
-//! All nodes are restarted one after the other with SIGTERM, as an upgrade does, whatever roles they have: owner, standby,
-//! Raft leader. Each is awaited to end by itself with code 0, and the next one goes only when the stream is redundant
-//! again. A node that leaves hands its streams over first, so the topic hardly notices.
+//! All nodes are restarted in turn with SIGTERM, as in an upgrade, whatever their roles: owner, standby or Raft leader.
+//! Each must exit with code 0, and the next one is stopped only when the stream is redundant again. A node hands its
+//! streams over before it exits, so the topic is barely affected.
 
 use anyhow::{Result, ensure};
 use rand::{rngs::StdRng, seq::SliceRandom as _};
@@ -17,7 +17,7 @@ impl Story for RollingRestart {
         Facts {
             silence_ms_max: Some(300),
             faults_per_stage: 3,
-            ..Facts::new("rolling-restart", &[36], "SIGTERM and start of every node, one after the other")
+            ..Facts::new("rolling-restart", &[36], "rolling restart of all nodes with SIGTERM")
         }
     }
 
@@ -35,7 +35,7 @@ pub(super) fn restart_all(stage: &mut Stage, random: &mut StdRng) -> Result<()> 
         let leads = stage.cluster.leader()? == name;
         stage.fault(&format!("SIGTERM of {name}, owner {}, leads: {leads}", roles.owner));
         let code = stage.cluster.terminate(&name)?;
-        ensure!(code == 0, "{name} ended with {code} after SIGTERM");
+        ensure!(code == 0, "{name} exited with {code} after SIGTERM");
         stage.cluster.start_node(&name)?;
         stage.cluster.wait_settled()?;
         stage.cluster.wait_redundant(CONNECTOR)?;

@@ -1,5 +1,5 @@
 //! A cluster of an older release is upgraded node by node under load, then downgraded the same way. The older binary is not part of the
-//! repository, so `cargo test` does not run this scenario; `harness::OLD_NODE` says how to name the binary.
+//! repository, so `cargo test` does not run this scenario; `harness::OLD_NODE` explains how to provide the binary.
 
 use anyhow::{Result, ensure};
 use rand::rngs::StdRng;
@@ -19,7 +19,7 @@ impl Story for RollingUpgrade {
             silence_ms_max: Some(300),
             faults_per_stage: 3,
             needs_old_node: true,
-            ..Facts::new("rolling-upgrade", &[], "every node goes from an older release to this one, and back")
+            ..Facts::new("rolling-upgrade", &[], "rolling upgrade from an older release to this one, and back")
         }
     }
 

@@ -1,6 +1,6 @@
-//! Several connectors write the same feed, heartbeats of equal bytes included, into one topic, as many do. Owners are killed
-//! and paused; each takeover must know its own stream's records from those of the others: per stream nothing is lost and
-//! nothing doubled.
+//! Several connectors write the same feed, including identical heartbeats, into one topic, as is common. Owners are killed
+//! and paused. Each takeover must distinguish its own stream's records from the others', so that no stream loses or
+//! duplicates anything.
 
 use std::time::Duration;
 
@@ -15,20 +15,20 @@ use crate::{
 
 pub(super) struct SharedTopic;
 
-/// Every stream is written by each connector, so the machine carries a multiple of it.
+/// Every connector writes the whole feed, so the machine carries a multiple of this rate.
 const RATE: u64 = 500;
 const FROZEN_MS: std::ops::Range<u64> = 2_000..6_000;
 const TAKEOVER_MAX: Duration = Duration::from_secs(30);
 const READ_MAX: Duration = Duration::from_secs(60);
 
-/// Connectors that share the topic.
+/// Returns the number of connectors that share the topic.
 fn sharers(scale: Scale) -> usize {
     scale.pick(2, 10)
 }
 
 impl Story for SharedTopic {
     fn facts(&self) -> Facts {
-        let tells = "connectors share a topic and a feed; kill -9 of one's owner, SIGSTOP of another's";
+        let tells = "connectors share a topic and a feed; kill -9 of one owner, SIGSTOP of another";
         Facts::new("shared-topic", &[42], tells)
     }
 
@@ -66,13 +66,13 @@ impl Story for SharedTopic {
         wait_all(stage)
     }
 
-    /// The shared topic is read when all is over: whose the records are, and what each stream lacks.
+    /// Reads the shared topic at the end, attributes its records to streams, and verifies each stream.
     fn epilogue(&self, stage: &mut Stage) -> Result<()> {
         stage.feed.finish()?;
         stage.feed.wait_finished(READ_MAX)?;
         let (topic, sent) = (stage.topic_of(1), stage.feed.ledger()?.sent());
         let wanted = sharers(stage.scale) as u64 * sent;
-        // Less is a loss; the verifier says of what.
+        // Fewer records mean a loss; the verifier reports which ones are missing.
         let mut contents = contents(stage.kafka.direct(), [topic.clone()], (sharers(stage.scale), sent))?;
         let streams = contents.remove(&topic).unwrap_or_default();
         let written: u64 = streams.values().map(|content| content.records).sum();
@@ -80,12 +80,12 @@ impl Story for SharedTopic {
         if written != wanted {
             let connectors = sharers(stage.scale);
             stage.found(format!(
-                "{connectors} connectors wrote {written} records of {sent} messages: {wanted} are right"
+                "{connectors} connectors wrote {written} records of {sent} messages: expected {wanted}"
             ));
         }
         if let Some(nameless) = streams.get(&None) {
             let records = nameless.records;
-            stage.found(format!("{records} records of a shared topic do not say of which stream they are"));
+            stage.found(format!("{records} records of a shared topic have no stream id"));
         }
         let named: Vec<_> = streams.keys().flatten().copied().collect();
         if named.len() != sharers(stage.scale) && !streams.contains_key(&None) {

@@ -1,6 +1,6 @@
-//! The disk of one node fails under it: it is full, or syncing it returns an error. The node must end with a word on its disk
-//! instead of acknowledging what it cannot keep; its streams go on elsewhere; once the disk is well again it comes back
-//! by itself, and every acknowledged admin write is there. The node is any of the three, and the owner half of the time.
+//! One node's disk fails: it is full, or syncing returns an error. The node must exit with a disk error rather than
+//! acknowledge what it cannot store, and its streams continue elsewhere. Once the disk works again, the node rejoins
+//! without repair and every acknowledged admin write is present. The victim is any node, made the owner half of the time.
 
 use std::{process::Command, time::Duration};
 
@@ -19,15 +19,15 @@ pub(super) enum SickDisk {
     SyncError,
 }
 
-/// Room for a few writes beside a node's store, which grows with those of every fault of a stage.
+/// Free space for a few writes besides the node's store, which grows with the writes of every fault on a fixture.
 const ROOM_MIB: u64 = 32;
 const END_MAX: Duration = Duration::from_secs(30);
 
 impl Story for SickDisk {
     fn facts(&self) -> Facts {
         let facts = match self {
-            Self::Full => Facts::new("disk-full", &[32], "one node's disk is full, then has room again"),
-            Self::SyncError => Facts::new("fsync-error", &[33], "fdatasync fails with EIO under one node"),
+            Self::Full => Facts::new("disk-full", &[32], "one node's disk fills up, then space is freed"),
+            Self::SyncError => Facts::new("fsync-error", &[33], "fdatasync fails with EIO on one node"),
         };
         Facts { needs_root: true, silence_ms_max: Some(2_500), ..facts }
     }
@@ -62,7 +62,7 @@ impl Story for SickDisk {
         stage.cluster.wait_settled()?;
         let lost = writes.lost(&stage.cluster.admin);
         if !lost.is_empty() {
-            stage.found(format!("I6: acknowledged and gone: {lost:?}"));
+            stage.found(format!("I6: acknowledged writes were lost: {lost:?}"));
         }
         match disk {
             Some(disk) => back_on_own_disk(stage, &victim, disk),
@@ -80,11 +80,11 @@ impl SickDisk {
         };
         let last = log.lines().last().unwrap_or_default();
         if code == 0 || !last.contains(word) {
-            stage.found(format!("{victim} ended with {code}; its last word does not say `{word}`: {last}"));
+            stage.found(format!("{victim} exited with {code}; its last log line does not contain `{word}`: {last}"));
         }
     }
 
-    /// A node without any room refuses to start, with a reason, and breaks nothing by trying.
+    /// Checks that a node with a full disk refuses to start and logs why. The attempt must not damage its store.
     fn start_without_room(self, stage: &mut Stage, victim: &str) -> Result<()> {
         stage.cluster.start_node(victim)?;
         let code = stage.cluster.wait_exit(victim, END_MAX)?;
@@ -108,7 +108,7 @@ fn back_on_own_disk(stage: &mut Stage, victim: &str, disk: Disk) -> Result<()> {
     stage.cluster.start_node(victim)
 }
 
-/// Makes every sync of the running node fail from now on; proven by the kernel, which names the tracer.
+/// Makes every sync of the running node fail from now on. `TracerPid` in `/proc` proves that strace has attached.
 fn fail_syncs(stage: &Stage, victim: &str) -> Result<Process> {
     let pid = stage.cluster.pid(victim)?;
     let mut command = Command::new("strace");

@@ -1,6 +1,6 @@
-//! A connector with a feed of its own, beside the stage's numbered stream. Scenarios use it when the creation of the stream is under test,
-//! or when its feed is too slow to prove traffic. Its topic is verified strictly: in the order of the feed, with no preamble but those
-//! of its starts, and with no gap event outside an interruption.
+//! A connector with its own feed, next to the fixture's numbered stream. Scenarios use it when the creation of the stream is
+//! under test, or when its feed is too slow to prove traffic. Its topic is verified strictly: in the order of the feed,
+//! with at most one preamble per start, and with no gap event outside an interruption.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(super) struct SideStream {
     pub(super) feed: Feed,
     name: String,
     topic: String,
-    /// It was created with one subscription.
+    /// Whether the connector was created with one subscription.
     is_single: bool,
     /// Set if the feed was running at the creation: the positions at which the first subscriptions started.
     first_positions: Option<Vec<u64>>,
@@ -132,7 +132,7 @@ impl SideStream {
         proof(self.feed.ledger()?.covered.len() > 1, "no message fell into the outage")
     }
 
-    /// Waits until the feed has come to this message.
+    /// Waits until the feed has reached message `n`.
     pub(super) fn wait_position(&self, n: u64, limit: Duration) -> Result<()> {
         wait_for(&format!("message {n}"), limit, || (self.feed.ledger().ok()?.covered.last()?.1 > n).then_some(()))
     }
@@ -144,7 +144,7 @@ impl SideStream {
         outcome
     }
 
-    /// Waits for the stage's stream too: the next fault may hit its nodes.
+    /// Also waits for the fixture's main stream, because the next fault may hit its nodes.
     fn wait_redundant(&self, stage: &Stage) -> Result<()> {
         self.wait_connections(2)?;
         [&self.name, CONNECTOR].iter().try_for_each(|name| stage.cluster.wait_redundant(name).map(drop))
@@ -161,7 +161,7 @@ impl SideStream {
         })
     }
 
-    /// Ends the feed and adds the verifier's counts to those of the stage, where the invariants judge them.
+    /// Ends the feed and adds the verifier's counts to those of the fixture, which the invariants check.
     fn verify(&self, stage: &mut Stage) -> Result<()> {
         self.feed.finish()?;
         let mut flags = vec!["--follow", "--idle-ms", IDLE_MS, "--in-order"];
@@ -188,7 +188,7 @@ impl SideStream {
         Ok(())
     }
 
-    /// What is wrong with the topic besides loss, duplicates and order.
+    /// Lists the topic's problems other than loss, duplicates and reordering.
     fn findings(&self, books: &ReaderBooks) -> Vec<String> {
         let ReaderBooks { greetings, acks, snapshots, book_errors, foreign, first_n, missing_elsewhere, .. } = *books;
         let (starts, mut findings) = (1 + self.interruptions.len() as u64, Vec::new());

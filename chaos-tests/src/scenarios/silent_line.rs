@@ -1,7 +1,7 @@
-//! One line of the stream falls silent while its twin goes on: the server answers pings and sends nothing, or nothing of
-//! one channel. Only a node that compares the two can notice. It must say at once that the stream is not redundant, and
-//! connect the line anew; every other time the owner is killed meanwhile, and what that costs must be told. A feed that
-//! pauses as a whole, whose lines are far apart all the time, or whose connections say things for themselves, is left alone.
+//! One subscription falls silent while the other continues: the server answers pings but sends nothing, or nothing of one
+//! channel. Only comparing the two reveals it. The cluster must promptly report the stream as not redundant and reconnect
+//! the subscription. Every other time the owner is also killed, and the resulting loss must be reported. A feed that
+//! pauses as a whole, has a large constant skew, or sends per-connection messages must not trigger any of this.
 
 use std::time::{Duration, Instant};
 
@@ -18,43 +18,48 @@ use crate::{
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SilentLine {
-    /// The line of the owner, which keeps telling its own heartbeats.
+    /// The owner's subscription, which still receives its per-connection heartbeats.
     Owner,
     Standby,
-    /// One of three channels, of either line.
+    /// One of three channels, on either subscription.
     Channel,
-    /// Both at once, as the feed itself pauses; one line is late all the time, by almost the whole span.
+    /// The whole feed pauses, and one subscription always lags by almost the whole span.
     Honest,
 }
 
 const CHANNELS: u32 = 3;
-/// A line that has kept up for longer than two seconds is connected anew as soon as one that never was.
+/// After keeping up for more than two seconds, a subscription is reconnected as promptly as the first time.
 const KEPT_UP: Duration = Duration::from_millis(2_500);
-/// Within which a line that lacks what its twin has is connected anew, milliseconds.
+/// Time within which a subscription that is behind must be reconnected.
 const ANEW_MS_MAX: u64 = 10_000;
-/// Between two looks at the stream.
+/// Status poll interval.
 const LOOK: Duration = Duration::from_millis(100);
-/// Span within which messages are matched, milliseconds; the longer one is the default.
+/// The span at quick and full scale; the longer one is the default.
 const SPANS_MS: (u64, u64) = (5_000, 10_000);
-/// So many lie between the two lines then as fit into the 8,192 among which a joining subscription is aligned.
+/// At this rate, the skew stays below the 8,192 messages within which a joining subscription can align.
 const HONEST_RATE: u64 = 500;
-/// A silent line says so much of itself.
+/// Flags for the per-connection messages that a silent subscription still receives.
 const HEARTBEAT: [&str; 3] = ["--heartbeat-every-ms", "1000", "--answer"];
 
 impl Story for SilentLine {
     fn facts(&self) -> Facts {
         let facts = match self {
-            Self::Owner => Facts::new("silent-owner-line", &[41], "the owner's line is silent, pings are answered"),
-            Self::Standby => {
-                Facts::new("silent-standby-line", &[41], "the standby's line is silent, pings are answered")
+            Self::Owner => {
+                Facts::new("silent-owner-line", &[41], "the owner's subscription falls silent but answers pings")
             }
-            Self::Channel => Facts::new("silent-channel", &[41], "one of three channels of a line is silent"),
+            Self::Standby => {
+                Facts::new("silent-standby-line", &[41], "the standby's subscription falls silent but answers pings")
+            }
+            Self::Channel => {
+                Facts::new("silent-channel", &[41], "one of three channels falls silent on one subscription")
+            }
             Self::Honest => {
-                let tells = "the feed pauses, lines are 90 % of the span apart and have own heartbeats: left alone";
+                let tells =
+                    "the feed pauses, with a skew of 90 % of the span and per-connection heartbeats: no false alarm";
                 return Facts { faults_per_stage: 2, ..Facts::new("honest-silence", &[41], tells) };
             }
         };
-        // With and without a kill; a channel of the owner's line, and of the standby's.
+        // With and without a kill; for a channel, also on both the owner's and the standby's side.
         let faults_per_stage = if *self == Self::Channel { 4 } else { 2 };
         Facts { invariants: Invariant::EXCUSED, faults_per_stage, ..facts }
     }
@@ -97,7 +102,7 @@ impl SilentLine {
         let path = path_of(stage, if of_owner { &roles.owner } else { &roles.standby })?;
         let lasts = Duration::from_secs(stage.scale.pick(15, 60));
         let kill_at = self.kills(stage).then(|| match stage.scale {
-            // Long enough for the line to be connected anew, and silent still.
+            // Late enough for the subscription to have reconnected and be silent again.
             Scale::Quick => Duration::from_millis(ANEW_MS_MAX + 2_000),
             Scale::Full => Duration::from_millis(random.random_range(1_000..50_000)),
         });
@@ -122,61 +127,61 @@ impl SilentLine {
         }
         let after = stage.feed.ledger()?;
         self.prove(&path, &before, &after, lasts).context(Unproven)?;
-        // A line that has lost its twin before is not to be measured by it.
+        // After an early kill there is no other subscription to compare with, so no reconnect is expected.
         if killed_at.is_none_or(|at| at >= Duration::from_millis(ANEW_MS_MAX)) {
             check_anew(stage, &after, &path, silent_at_ms);
         }
-        ensure!(seen.looks.len() > 20, "the admin API hardly answered: {} looks", seen.looks.len());
+        ensure!(seen.looks.len() > 20, "the admin API answered only {} polls", seen.looks.len());
         stage.seen.silent_lines.push(seen);
         stage.feed.speak(&path)?;
         if !killed.is_empty() && !of_owner {
-            // What only the killed owner had. Its line goes on at another node, so it ends here at the latest.
+            // Messages that only the killed owner had may be lost. Another node now reads its side, so the period ends here.
             stage.seen.excused.push((silent_at_ms.saturating_sub(250), wall_ms()));
         }
         stage.fault_over();
         stage.wait_going_on()
     }
 
-    /// Whether the owner is killed while the line is silent: every other time.
+    /// Returns whether to kill the owner during this silence, which happens every other time.
     fn kills(self, stage: &Stage) -> bool {
         stage.faults() % 2 == usize::from(self != Self::Standby)
     }
 
     fn part(self) -> &'static str {
-        if self == Self::Channel { "one channel" } else { "the line" }
+        if self == Self::Channel { "one channel" } else { "the subscription" }
     }
 
-    /// The line was sent nothing, or a third less, and its twin everything.
+    /// Proves that the subscription was sent nothing, or a third less, while the other was sent everything.
     fn prove(self, path: &str, before: &Ledger, after: &Ledger, lasts: Duration) -> Result<()> {
         let more = |of: &str| after.sent_on(of).saturating_sub(before.sent_on(of));
         let (sent, twin) = (more(path), more(if path == "a" { "b" } else { "a" }));
-        // In the moment between the look at the ledger and the order some were sent, and there may be several connections.
+        // Allow for messages sent between the ledger snapshot and the command, and for several connections.
         let most = match self {
             Self::Channel => twin * 9 / 10,
             _ => twin / 10,
         };
-        ensure!(sent <= most, "{path} was sent {sent} messages while it was silent, its twin {twin}");
-        ensure!(twin as f64 > 100.0 * lasts.as_secs_f64(), "only {twin} messages on the line that goes on");
+        ensure!(sent <= most, "{path} was sent {sent} messages while it was silent, the other path {twin}");
+        ensure!(twin as f64 > 100.0 * lasts.as_secs_f64(), "only {twin} messages on the other path");
         Ok(())
     }
 }
 
-/// As far apart as lines may be: nine tenths of the span.
+/// Returns the largest skew tested: 90 % of the span.
 fn honest_skew_ms(scale: Scale) -> u64 {
     scale.pick(SPANS_MS.0, SPANS_MS.1) * 9 / 10
 }
 
-/// The feed pauses as a whole. Nobody may take one of its lines for a silent one: not in the pause, not after it, while one
-/// line speaks and the other is still as late as ever.
+/// Pauses the whole feed. Neither subscription may be taken for silent, during the pause or after it, when one delivers
+/// again and the other still lags by its usual skew.
 fn honest(stage: &mut Stage) -> Result<()> {
     let lasts = Duration::from_secs(stage.scale.pick(11, 60));
     let skew_ms = honest_skew_ms(stage.scale);
     let before = stage.feed.ledger()?;
     let mut calm = Seen { what: String::new(), skew_ms: 0, looks: Vec::new() };
-    stage.fault(&format!("the feed pauses for {} s, lines {skew_ms} ms apart", lasts.as_secs()));
+    stage.fault(&format!("the feed pauses for {} s, with a skew of {skew_ms} ms", lasts.as_secs()));
     stage.feed.pause()?;
     let (since, mut sent) = (Instant::now(), None);
-    // The pause, and then as long as the late line needs to be heard again.
+    // Observe the pause, and then until the lagging subscription delivers again.
     while since.elapsed() < lasts + Duration::from_millis(skew_ms + 2_000) {
         if sent.is_none() && since.elapsed() >= lasts {
             sent = Some(stage.feed.ledger()?.sent());
@@ -187,20 +192,20 @@ fn honest(stage: &mut Stage) -> Result<()> {
     }
     stage.fault_over();
     let after = stage.feed.ledger()?;
-    // Between the look at the ledger and the order to pause a moment's worth was sent.
+    // Allow for messages sent between the ledger snapshot and the pause command.
     proof(sent.is_some_and(|sent| sent < before.sent() + HONEST_RATE), "the feed did not pause")?;
-    ensure!(after.sent() > before.sent() + 4 * HONEST_RATE, "the feed did not go on");
+    ensure!(after.sent() > before.sent() + 4 * HONEST_RATE, "the feed did not resume");
     if let Some(wrong) = calm.looks.iter().find(|look| !look.redundant) {
-        stage.found(format!("an honest feed was called at risk {} ms after its pause began", wrong.after_ms));
+        stage.found(format!("a healthy feed was reported at risk {} ms after its pause began", wrong.after_ms));
     }
     let connections = |ledger: &Ledger| ["a", "b"].map(|path| ledger.of(path).count());
     if connections(&after) != connections(&before) {
-        stage.found("a line of an honest feed was connected anew".to_owned());
+        stage.found("a subscription of a healthy feed was reconnected".to_owned());
     }
     Ok(())
 }
 
-/// kill -9 of the owner, and back once the others have noticed.
+/// Kills the owner and restarts it once the others have noticed.
 fn kill(stage: &mut Stage, roles: &Roles) -> Result<()> {
     stage.cluster.kill(&roles.owner)?;
     stage.wait_new_owner(roles.epoch)?;
@@ -208,7 +213,7 @@ fn kill(stage: &mut Stage, roles: &Roles) -> Result<()> {
     stage.cluster.start_node(&roles.owner)
 }
 
-/// The path whose connection a node has.
+/// Returns the feed path that a node is subscribed to.
 fn path_of(stage: &Stage, node: &str) -> Result<String> {
     wait_for("the subscription of a node", Duration::from_secs(10), || {
         let status = stage.cluster.admin.connector(CONNECTOR).ok()?.status?;
@@ -218,14 +223,14 @@ fn path_of(stage: &Stage, node: &str) -> Result<String> {
     .with_context(|| format!("{node} has none"))
 }
 
-/// The tool must have seen the line come again in time.
+/// Checks in the feed's ledger that the subscription reconnected in time.
 fn check_anew(stage: &mut Stage, ledger: &Ledger, path: &str, silent_at_ms: u64) {
     let first = ledger.of(path).map(|connection| connection.connected_at_ms).find(|at_ms| *at_ms > silent_at_ms);
     match first.map(|at_ms| at_ms - silent_at_ms) {
         Some(after_ms) if after_ms <= ANEW_MS_MAX => {
             stage.seen.figures.insert("connected_anew_ms".to_owned(), after_ms as f64);
         }
-        Some(after_ms) => stage.found(format!("{path} was connected anew only {after_ms} ms after it fell silent")),
-        None => stage.found(format!("{path} was not connected anew while it was silent")),
+        Some(after_ms) => stage.found(format!("{path} was reconnected only {after_ms} ms after it fell silent")),
+        None => stage.found(format!("{path} was not reconnected while it was silent")),
     }
 }

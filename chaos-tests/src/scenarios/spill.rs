@@ -1,5 +1,5 @@
-//! Kafka is away for many times as long as the buffer lasts, and the connector spills. Nothing is lost or doubled, also where the
-//! owner dies meanwhile. Where all nodes die, only that is missing which the feed has sent while none was there, and it is told.
+//! Kafka is down for many times longer than the buffer lasts, and the connector spills to disk. Nothing is lost or duplicated,
+//! even if the owner dies meanwhile. If all nodes die, only messages from that interruption are missing, and are reported.
 
 use std::time::{Duration, Instant};
 
@@ -20,10 +20,10 @@ pub(super) enum Spill {
     KillAll,
 }
 
-/// The least there may be.
+/// The smallest buffer allowed.
 const BUFFER_BYTES: u64 = 1 << 20;
 const OUTAGE_IN_FULL: Duration = Duration::from_secs(300);
-/// What may not be on disk yet at a kill: docs/spill.md says half a second. A debug build on a busy machine pauses for longer.
+/// Maximum age of messages not yet on disk at a kill: half a second, per docs/spill.md. A busy debug build needs longer.
 const UNWRITTEN_MS_MAX: u64 = if cfg!(debug_assertions) { 3_000 } else { 500 };
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
@@ -31,14 +31,14 @@ impl Story for Spill {
     fn facts(&self) -> Facts {
         let facts = match self {
             Self::Outage => {
-                Facts::new("spill", &[], "Kafka is away for longer than the buffer lasts; in full, for 5 minutes")
+                Facts::new("spill", &[], "Kafka is down for longer than the buffer lasts; 5 minutes with --full")
             }
             Self::KillOwner => {
-                Facts::new("spill-kill-owner", &[22], "Kafka is away, the backlog is on disk, kill -9 of the owner")
+                Facts::new("spill-kill-owner", &[22], "Kafka is down, the backlog is on disk, kill -9 of the owner")
             }
             Self::KillAll => Facts {
                 invariants: Invariant::EXCUSED,
-                ..Facts::new("spill-kill-all", &[22], "Kafka is away, the backlog is on disk, kill -9 of all nodes")
+                ..Facts::new("spill-kill-all", &[22], "Kafka is down, the backlog is on disk, kill -9 of all nodes")
             },
         };
         Facts { faults_per_stage: 3, ..facts }
@@ -77,13 +77,13 @@ impl Story for Spill {
         if matches!(self, Self::KillAll) {
             stage.seen.excused.push((killed_at_ms - UNWRITTEN_MS_MAX, wall_ms()));
         }
-        // What is excused before a kill could be much of a short backlog.
+        // The excused period could cover much of a short backlog, so also check how much was recovered from disk.
         let events = stage.cluster.admin.events()?;
         let recovered = events.iter().filter(|event| event.kind == "spill.recovered" && event.epoch > backlog.epoch);
-        // Of several the largest: a move for balance may follow, and finds the rest.
+        // Take the largest count: a rebalancing move may follow and recover only the remainder.
         let recovered = recovered.filter_map(|event| event.attributes.get("messages")?.parse().ok()).max().unwrap_or(0);
         if !victims.is_empty() && recovered < backlog.unacked_records * 9 / 10 {
-            stage.found(format!("{recovered} of {} messages were taken from a disk", backlog.unacked_records));
+            stage.found(format!("only {recovered} of {} messages were recovered from disk", backlog.unacked_records));
         }
         let figures = [
             ("spilled_mb", backlog.spilled_bytes as f64 / 1e6),

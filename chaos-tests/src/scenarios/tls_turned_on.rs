@@ -1,5 +1,5 @@
-//! TLS and tokens are turned on in a running cluster, as docs/security.md says: every node is restarted with `optional`, then again with
-//! `required`. After that all certificates and their authority are exchanged, without a restart. The topic hardly notices.
+//! TLS and tokens are enabled in a running cluster, following docs/security.md: every node is restarted with `optional`, then
+//! with `required`. Then the CA and all certificates are rotated without a restart. The topic is barely affected.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -15,14 +15,14 @@ use crate::{
 
 pub(super) struct TlsTurnedOn;
 
-/// A node looks at its files every second.
+/// A node checks its certificate files every second.
 const TAKEN_WITHIN: Duration = Duration::from_secs(15);
-/// The three steps of an exchange of the authority, and of all that it has signed.
+/// The three steps that rotate the CA and all certificates signed by it.
 const EXCHANGE: [&[&str]; 3] = [&["rotate"], &["renew"], &["rotate", "--finish"]];
 
 impl Story for TlsTurnedOn {
     fn facts(&self) -> Facts {
-        let tells = "TLS and tokens are turned on while it runs, then certificates and authority exchanged";
+        let tells = "TLS and tokens are enabled in a running cluster, then the CA and certificates are rotated";
         Facts { silence_ms_max: Some(300), faults_per_stage: 1, ..Facts::new("tls-turned-on", &[36], tells) }
     }
 
@@ -36,9 +36,11 @@ impl Story for TlsTurnedOn {
             stage.fault(&format!("twinfeed tls {}", step.join(" ")));
             let since_ms = now_ms();
             keys.tls(step)?;
-            wait_for("all nodes to take up their new files", TAKEN_WITHIN, || all_took(stage, since_ms).then_some(()))?;
+            wait_for("all nodes to load their new certificates", TAKEN_WITHIN, || {
+                all_took(stage, since_ms).then_some(())
+            })?;
         }
-        // Connections from before live on: only a node that begins anew shows that the new certificates are good.
+        // Existing connections survive the rotation, so only a restart proves that the new certificates work.
         restart_all(stage, random)?;
         stage.cluster.wait_redundant(CONNECTOR)?;
         Ok(())

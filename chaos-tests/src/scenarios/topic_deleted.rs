@@ -1,5 +1,5 @@
-//! The topic of one connector is deleted under it. That connector becomes FAILED and says what to do; its neighbour on the
-//! same nodes and brokers, or even of the same writer, writes on. Once the topic is there again and the connector restarted, it delivers.
+//! A running connector's topic is deleted. The connector becomes FAILED and reports what to do. Another connector on the same
+//! nodes and brokers, or even the same writer, keeps writing. Once the topic is recreated, a restart makes the first deliver.
 
 use std::time::Duration;
 
@@ -14,16 +14,16 @@ use crate::{
 };
 
 pub(super) enum TopicDeleted {
-    /// It has a writer of its own.
+    /// The connector has its own writer.
     Apart,
-    /// It shares that of the stream of every story.
+    /// The connector shares the main stream's writer.
     SharingAWriter,
 }
 
 const DOOMED: &str = "doomed";
-/// As many as there are writers to share, so that the next one joins the first; see `control::limits`.
+/// The number of shared writers. With this many connectors, the next one joins the first writer; see `control::limits`.
 pub(super) const WRITERS: usize = 3 * 8;
-/// Messages a second of the feed that all of them read.
+/// Messages per second of the feed that all connectors read.
 pub(super) const RATE: u64 = 100;
 pub(super) const STEP_MAX: Duration = Duration::from_secs(40);
 
@@ -33,15 +33,15 @@ impl Story for TopicDeleted {
             Self::Apart => Facts::new(
                 "topic-deleted",
                 &[24],
-                "a connector's topic is deleted, made again, the connector restarted",
+                "a connector's topic is deleted and recreated, and the connector is restarted",
             ),
             Self::SharingAWriter => Facts::new(
                 "topic-deleted-beside",
                 &[24],
-                "the same of a connector that shares its writer with the stream",
+                "the topic of a connector that shares the stream's writer is deleted and recreated",
             ),
         };
-        // A producer that has met a topic that is gone is finished: whoever shares it waits for the next one.
+        // A producer that has hit a deleted topic is unusable, so all streams that share it wait for a new one.
         let needs_all = matches!(self, Self::SharingAWriter);
         Facts { silence_ms_max: Some(if needs_all { 1_000 } else { 500 }), needs_all, ..facts }
     }
@@ -68,14 +68,14 @@ impl Story for TopicDeleted {
             reached(stage, DOOMED, "the connector to fail", |status| status.state() == ConnectorState::Failed)?;
         for word in [topic.as_str(), "wsctl connector restart doomed"] {
             if !failed.message.contains(word) {
-                stage.found(format!("the failure does not say `{word}`: {}", failed.message));
+                stage.found(format!("the failure message does not contain `{word}`: {}", failed.message));
             }
         }
         let neighbour = stage.cluster.admin.connector(CONNECTOR)?.status.context("a connector without status")?;
         if neighbour.state() != ConnectorState::Running || neighbour.epoch != before.epoch {
-            stage.found(format!("the neighbour suffered: {neighbour:?}"));
+            stage.found(format!("the other connector was affected: {neighbour:?}"));
         }
-        ensure!(neighbour.records_per_second > 0.0, "no traffic beside the fault");
+        ensure!(neighbour.records_per_second > 0.0, "the other connector has no traffic");
 
         create_topic(stage.kafka.direct(), &topic, &[])?;
         stage.cluster.admin.restart(DOOMED)?;

@@ -1,6 +1,6 @@
-//! Two lines that carry the same messages in different bytes, as feeds do that put a number of the connection into each
-//! message: they never align, and nothing is wrong with that. The owner's line is whole, Kafka is well; whatever the limits
-//! of memory are, nothing may be lost, and nothing may be told as lost.
+//! Two subscriptions carry the same messages with different bytes, as with feeds that put a connection id into each
+//! message. They never align, which is not an error. The owner's subscription is complete and Kafka is healthy, so under
+//! any memory limit nothing may be lost or reported as lost.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::{
 pub(super) enum Unaligned {
     /// Small messages, and the least memory that can be configured.
     LeastMemory,
-    /// Messages of 40 KB at defaults; in the quick form a smaller limit takes the place of time.
+    /// Messages of 40 KB with default limits. The quick form uses a smaller buffer instead of a long run.
     LargeMessages,
 }
 
@@ -26,7 +26,7 @@ const BUFFER_KEY: &str = "twinfeed.buffer.bytes.max";
 const STEP_MAX: Duration = Duration::from_secs(30);
 const VERDICT_MAX: Duration = Duration::from_secs(120);
 
-/// What one of the two is made of.
+/// Parameters of a variant.
 struct Shape {
     rate: u64,
     size_bytes: u64,
@@ -49,17 +49,17 @@ impl Story for Unaligned {
     fn facts(&self) -> Facts {
         let (name, tells) = match self {
             Self::LeastMemory => {
-                ("unaligned-with-limits", "no fault: lines that carry different bytes, a buffer of 1 MiB")
+                ("unaligned-with-limits", "no fault: subscriptions with differing bytes, a buffer of 1 MiB")
             }
             Self::LargeMessages => {
-                ("unaligned-large-messages", "no fault: lines that carry different bytes, messages of 40 KB")
+                ("unaligned-large-messages", "no fault: subscriptions with differing bytes, messages of 40 KB")
             }
         };
         Facts { faults_per_stage: 1, ..Facts::new(name, &[43], tells) }
     }
 
     fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        // Beside it runs a stream that aligns, at a rate that leaves the machine to the other.
+        // The main stream, which aligns, runs at a low rate to leave the machine to the unaligned one.
         Ok(StageOptions { feed: FeedOptions { rate: Some(300), ..FeedOptions::default() }, ..StageOptions::default() })
     }
 
@@ -76,10 +76,10 @@ impl Story for Unaligned {
         let topic = format!("{}-{NAME}", stage.topic);
         let mut config = feed.connector(&topic);
         config.extend(shape.buffer_bytes_max.map(|bytes| (BUFFER_KEY, bytes.to_string())));
-        stage.fault(&format!("none; {} messages of {} B a second that differ", shape.rate, shape.size_bytes));
+        stage.fault(&format!("none; {} differing messages of {} B per second", shape.rate, shape.size_bytes));
         stage.cluster.admin.create(NAME, &config)?;
         let verifier = Verifier::start(stage.cluster.dir(), stage.kafka.direct(), &topic, &feed, PATIENCE)?;
-        wait_for("both lines of the unaligned stream", STEP_MAX, || {
+        wait_for("both subscriptions of the unaligned stream", STEP_MAX, || {
             let is_up = |status: &ConnectorStatus| status.state() == ConnectorState::Running;
             let ledger = feed.ledger().ok()?;
             let up = stage.cluster.admin.connector(NAME).ok()?.status.as_ref().is_some_and(is_up);
@@ -87,7 +87,7 @@ impl Story for Unaligned {
         })?;
         let_pass(shape.lasts);
         let status = stage.cluster.admin.connector(NAME)?.status.context("a connector without status")?;
-        ensure!(!status.aligned, "lines that carry different bytes are called aligned");
+        ensure!(!status.aligned, "subscriptions with differing bytes are reported as aligned");
         feed.finish()?;
         let books = verifier.verdict(VERDICT_MAX)?;
         let wanted = shape.rate as f64 * shape.lasts.as_secs_f64();
@@ -96,7 +96,7 @@ impl Story for Unaligned {
         proof(sent as f64 > wanted / 2.0, &format!("only {sent} messages were sent: the machine is too slow"))?;
         let gaps: Vec<String> = gap_events(stage)?;
         if let Some(first) = gaps.first() {
-            stage.found(format!("nothing was missing, and {} gaps were told, such as: {first}", gaps.len()));
+            stage.found(format!("nothing was missing, but {} gaps were reported, such as: {first}", gaps.len()));
         }
         stage.cluster.admin.delete(NAME)
     }

@@ -1,6 +1,6 @@
-//! Nothing is broken, and many streams are busy. In turns nobody calls, and every node is asked by a tool for Kafka Connect and by status
-//! pages: how long the answers take, and whether a stream's messages are later for them. Short turns, so that a machine whose speed
-//! drifts does so for both.
+//! No fault, with many busy streams. Periods without callers alternate with periods in which Kafka Connect tools and status
+//! pages poll every node. Measures the response times, and whether the polling raises the streams' latency. The periods
+//! are short, so that drift in the machine's speed affects both kinds alike.
 
 use std::{
     collections::BTreeMap,
@@ -24,29 +24,28 @@ use crate::{
 
 pub(super) struct Watched;
 
-/// Messages a second of each stream.
+/// Messages per second of each stream.
 const RATE: u64 = 400;
 const TURN: Duration = Duration::from_secs(3);
-/// Each path of each node is asked so often: as a page does, and far more often than tools.
+/// Poll interval per path and node: as often as the status page, and far more often than tools.
 const EVERY: Duration = Duration::from_secs(1);
 const CALL_P99_MS_MAX: f64 = 200.0;
-/// A stream is slower if the mean of its latency is higher by this factor in more than half of the rounds. One stall of the machine decides nothing.
+/// A stream counts as slower if its mean latency is higher by this factor in most rounds, so a single stall does not count.
 const SLOWER: f64 = 1.1;
 /// The same at full scale, where the streams saturate two cores and every call takes processor time from them.
 const SLOWER_SATURATED: f64 = 1.25;
-/// `{}` is a connector.
+/// Paths by caller; `{}` stands for a connector name.
 const CALLERS: [(&str, [&str; 3]); 2] = [
     ("rest", ["/connectors?expand=status&expand=info", "/connectors/{}/status", "/connectors"]),
     ("page", ["/ui/api/status", "/ui/api/streams/{}", "/ui/api/events"]),
 ];
 
-/// Milliseconds of each call, by caller.
+/// Duration of each call in milliseconds, by caller.
 type Calls = BTreeMap<&'static str, Vec<f64>>;
 
 impl Story for Watched {
     fn facts(&self) -> Facts {
-        let tells =
-            "nothing is broken: many busy streams, in turns with and without callers of REST API and status page";
+        let tells = "no fault: many busy streams, alternately with and without polling of the REST API and status page";
         Facts { faults_per_stage: 1, ..Facts::new("watched-streams", &[], tells) }
     }
 
@@ -59,11 +58,11 @@ impl Story for Watched {
 
     fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
         stage.fault("none");
-        // What the first start cost is not what is asked for.
+        // Exclude the cost of start-up.
         let_pass(TURN);
         let (mut alone, mut watched, mut calls) = (Turns::default(), Turns::default(), Calls::new());
         for round in 0..stage.scale.pick(6, 30) {
-            // Either comes first as often as the other.
+            // Alternate which kind of period comes first.
             for is_watched in [round % 2 == 1, round % 2 == 0] {
                 let before = latencies(stage)?;
                 if is_watched {
@@ -87,12 +86,12 @@ impl Story for Watched {
     }
 }
 
-/// From read to commit, in all turns of one kind.
+/// Latencies from read to commit, over all periods of one kind.
 #[derive(Default)]
 struct Turns {
     before: Distribution,
     after: Distribution,
-    /// By connector, of each turn; infinite where it wrote nothing.
+    /// Mean latency by connector and period; infinite if the connector wrote nothing.
     means: BTreeMap<String, Vec<f64>>,
 }
 
@@ -111,7 +110,7 @@ impl Turns {
         }
     }
 
-    /// For each stream, its latency as a multiple of that in the other turns: the median of the rounds.
+    /// Returns each stream's latency relative to that in the `other` periods, as the median over the rounds.
     fn ratios_to(&self, other: &Self) -> Vec<f64> {
         let ratios = self.means.iter().filter_map(|(name, means)| {
             quantile(means.iter().zip(other.means.get(name)?).map(|(own, other)| own / other).collect(), 0.5)
@@ -148,13 +147,13 @@ fn compare(stage: &mut Stage, alone: &Turns, watched: &Turns) -> Result<()> {
     let slower = ratios.iter().filter(|ratio| **ratio > bound).count();
     if slower > 0 {
         stage.found(format!(
-            "{slower} of {streams} streams take more than {bound} times as long while the nodes are asked"
+            "{slower} of {streams} streams take more than {bound} times as long while the nodes are polled"
         ));
     }
     Ok(())
 }
 
-/// All callers at all nodes, for one turn.
+/// Runs all callers against all nodes for one period.
 fn call(stage: &Stage, calls: &mut Calls) -> Result<()> {
     let callers = stage.cluster.nodes.iter().flat_map(|node| CALLERS.map(|caller| (node.connect.as_str(), caller)));
     thread::scope(|scope| {
@@ -193,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_slower_stream_shows_and_one_stall_does_not() {
+    fn one_slower_stream_is_detected_and_one_stall_is_ignored() {
         let series = |name: &str, sum: u32, count: u32| {
             format!("{LATENCY}_sum{{connector=\"{name}\"}} {sum}\n{LATENCY}_count{{connector=\"{name}\"}} {count}\n")
         };

@@ -1,10 +1,13 @@
-//! Zombies at the two moments that fencing is about, each cut off from its peers when it goes on: only Kafka can tell it that
-//! it was replaced. In the first story the owner is stopped when Kafka has acknowledged every record of its transaction and
-//! EndTxn has not been sent; another node takes over, which frees the readers from the open transaction; then the zombie
-//! sends its commit, and would write what it goes on receiving. In the second the owner dies, its standby is stopped with
-//! the assignment applied and before its `init_transactions`; a third takes over under a later epoch and writes; then the
-//! zombie initialises last. Kafka lets the last init win, so only the check behind the init keeps it from writing at its old
-//! epoch.
+//! Zombies at the two moments that matter for fencing. Each is partitioned from its peers when it resumes, so only Kafka
+//! can reveal that it was replaced.
+//!
+//! In the first scenario the owner is paused after Kafka has acknowledged all records of its transaction, before EndTxn.
+//! Another node takes over, which aborts the open transaction and unblocks consumers. Then the zombie sends its commit
+//! and tries to write what it still receives.
+//!
+//! In the second the owner dies, and its standby is paused between applying the assignment and `init_transactions`. A
+//! third node takes over with a later epoch and writes, and then the zombie initialises last. Kafka lets the last init
+//! win, so only the epoch check after the init keeps the zombie from writing.
 
 use std::{fs, path::PathBuf, time::Duration};
 
@@ -24,23 +27,23 @@ use crate::{
     story::{Facts, Story, Unproven, proof},
 };
 
-/// When the zombie was stopped.
+/// The moment at which the zombie is paused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Zombie {
     MidTransaction,
     BeforeInit,
 }
 
-/// Stopped for so long after another owner was named, which delivers within a second: still within Kafka's transaction
-/// timeout (10 s), as only then the zombie's transaction could be committed by it.
+/// How long the zombie stays paused after another owner, which delivers within a second, was assigned. This is within
+/// Kafka's transaction timeout (10 s), since only then could the zombie still commit its transaction.
 const OUTLIVED_MS: std::ops::RangeInclusive<u64> = 1_000..=3_000;
-/// The leader's patience with a silent node, with a margin for a loaded machine.
+/// The leader's timeout for a silent node, plus a margin for a loaded machine.
 const REPLACED_MAX: Duration = Duration::from_secs(10);
-/// The cluster has lost two of three nodes and got one back.
+/// Timeout for a takeover after the cluster has lost two of three nodes and regained one.
 const TAKEN_OVER_MAX: Duration = Duration::from_secs(30);
-/// A zombie that may write reads the topic's tail and writes within this.
+/// Time within which an unfenced zombie would read the topic's tail and write.
 const WRITES_MAX: Duration = Duration::from_secs(4);
-/// The zombie initialises its producer within this, and another node then opens a new one.
+/// Timeout for the zombie to initialise its producer, and for another node to open a new one afterwards.
 const FELT_MAX: Duration = Duration::from_secs(20);
 
 impl Story for Zombie {
@@ -53,7 +56,7 @@ impl Story for Zombie {
                 ..Facts::new(
                     "zombie-mid-transaction",
                     &[7],
-                    "the owner is stopped before EndTxn and goes on after a takeover",
+                    "the owner is paused before EndTxn and resumes after a takeover",
                 )
             },
             Self::BeforeInit => Facts {
@@ -63,7 +66,7 @@ impl Story for Zombie {
                 ..Facts::new(
                     "zombie-before-init",
                     &[8],
-                    "a successor is stopped before its init and goes on after another's",
+                    "a successor is paused before initialising its producer and resumes after another takeover",
                 )
             },
         }
@@ -87,9 +90,9 @@ fn mid_transaction(stage: &mut Stage, outlived: Duration) -> Result<()> {
     stage.fault(&format!("stop {} before EndTxn", roles.owner));
     let zombie = Armed::new(&stage.cluster, &roles.owner, "owner.after_produce", Action::Stop)?;
     zombie.wait_hit(&mut stage.cluster).context(Unproven)?;
-    // Not until it delivers: one that has not fenced the zombie would wait for Kafka to end the open transaction, and the
-    // zombie's time would be over.
-    wait_for("another owner to be named", REPLACED_MAX, || {
+    // Do not wait until the new owner delivers: if it failed to fence the zombie, it would wait for the open transaction
+    // to time out, and the zombie could no longer commit.
+    wait_for("another owner to be assigned", REPLACED_MAX, || {
         (stage.cluster.admin.connector(CONNECTOR).ok()?.status?.epoch > roles.epoch).then_some(())
     })?;
     let_pass(outlived);
@@ -97,9 +100,9 @@ fn mid_transaction(stage: &mut Stage, outlived: Duration) -> Result<()> {
     let host = cut_off(&network, &roles.owner)?;
     let news = News::of(stage, &roles.owner);
     zombie.release(&stage.cluster)?;
-    // Kafka tells one that is fenced within moments; another goes on writing.
+    // A fenced zombie gets an error from Kafka almost at once; an unfenced one keeps writing.
     news.wait("event=writer.interrupted", WRITES_MAX);
-    proof(host.heal()? > 0, "no packet was dropped: nothing was cut")?;
+    proof(host.heal()? > 0, "no packet was dropped: the partition had no effect")?;
     Ok(())
 }
 
@@ -109,35 +112,35 @@ fn before_init(stage: &mut Stage, outlived: Duration) -> Result<()> {
     stage.fault(&format!("kill {}, stop {} before its init", roles.owner, roles.standby));
     stage.cluster.kill(&roles.owner)?;
     zombie.wait_hit(&mut stage.cluster)?;
-    // Word of its successor must not come before its init, and would wait in its sockets.
+    // Partition it now: otherwise the next assignment would wait in its sockets and arrive before its init.
     let network = stage.network()?;
     let host = cut_off(&network, &roles.standby)?;
-    // One of three is left: without a second there is no quorum to name another owner.
+    // Only one of three nodes is left, and assigning another owner needs a quorum.
     stage.cluster.start_node(&roles.owner)?;
     let rightful = wait_for("an owner other than the zombie", TAKEN_OVER_MAX, || {
         let rightful = stage.wait_new_owner(roles.epoch).ok()?.owner;
         (rightful != roles.standby).then_some(rightful)
     })?;
     let_pass(outlived);
-    // Its successor's next init must not come before it has written what it has.
+    // Pause the rightful owner, so that its next init cannot fence the zombie before that has had a chance to write.
     let zombies = News::of(stage, &roles.standby);
     let nodes = network.hosts().iter().map(Host::name);
     let others: Vec<_> = nodes.filter(|name| *name != roles.standby).map(|name| News::of(stage, name)).collect();
     stage.cluster.pause(&rightful)?;
     zombie.release(&stage.cluster)?;
     let initialised = zombies.wait("producer.opened", FELT_MAX);
-    // A node that confirms as it should is held up by the cut; one that does not writes within moments.
+    // A node that correctly confirms its epoch is blocked by the partition; one that does not writes almost at once.
     zombies.wait("event=writer.live", WRITES_MAX);
     stage.cluster.resume(&rightful)?;
     // The zombie has fenced the rightful owner. Either that node opens a new producer, or the leader has replaced it during its pause.
     let recovered =
         wait_for("another producer", FELT_MAX, || others.iter().any(|log| log.has("writer.opened")).then_some(()));
-    proof(host.heal()? > 0, "no packet was dropped: nothing was cut")?;
+    proof(host.heal()? > 0, "no packet was dropped: the partition had no effect")?;
     proof(initialised, "the zombie did not initialise its producer")?;
     recovered.context("no other node has opened a producer since the zombie was released")
 }
 
-/// Cuts a node off from its peers: only Kafka and the feed are left to it.
+/// Partitions a node from its peers, leaving it only Kafka and the feed.
 fn cut_off<'a>(network: &'a Network, node: &str) -> Result<&'a Host> {
     let host = network.host(node)?;
     for peer in network.hosts().iter().filter(|peer| peer.name() != node) {
@@ -146,7 +149,7 @@ fn cut_off<'a>(network: &'a Network, node: &str) -> Result<&'a Host> {
     Ok(host)
 }
 
-/// What a node logs from now on. Not its events: those of a node that is cut off reach nobody.
+/// A node's log from now on. Its events cannot be used, because those of a partitioned node do not reach the leader.
 struct News {
     log: PathBuf,
     from: usize,
@@ -164,7 +167,7 @@ impl News {
         String::from_utf8_lossy(log.get(self.from..).unwrap_or_default()).contains(text)
     }
 
-    /// Whether it came in time.
+    /// Waits for the text, and returns whether it appeared in time.
     fn wait(&self, text: &str, limit: Duration) -> bool {
         wait_for(text, limit, || self.has(text).then_some(())).is_ok()
     }
