@@ -1,4 +1,4 @@
-//! The broker kit against itself: what other tests rely on without looking.
+//! Tests of the broker fixture itself, which other tests rely on.
 
 use std::{
     io::{BufRead as _, BufReader},

@@ -1,4 +1,4 @@
-//! The network kit against itself: a cut is silent, one-way where it says so, counted, and gone when it is healed.
+//! Tests of the network fixture itself: a partition is silent, one-way if requested, counted, and gone once healed.
 
 use std::{
     io::{Read as _, Write as _},
@@ -24,7 +24,7 @@ fn network(count: usize) -> Network {
     Network::start(&(1..=count).map(|n| format!("n{n}")).collect::<Vec<_>>()).expect("a network")
 }
 
-/// Whether `from` reaches a TCP service within a second.
+/// Returns whether `from` reaches a TCP service within a second.
 fn reaches(network: &Network, from: &str, to: SocketAddr) -> bool {
     let mut command = network.host(from).expect("a host").command(Path::new("bash"));
     command.args(["-c", &format!("exec 2>/dev/null; : >/dev/tcp/{}/{}", to.ip(), to.port())]);
@@ -49,7 +49,7 @@ fn service(at: Ipv4Addr) -> (TcpListener, SocketAddr) {
     (listener, address)
 }
 
-fn a_cut_service_is_silent_and_counted_and_its_neighbour_is_not_cut() {
+fn a_partition_from_a_service_is_silent_counted_and_spares_other_ports() {
     let network = network(2);
     let ((_one, one), (_two, two)) = (service(network.gateway()), service(network.gateway()));
     let host = network.host("n1").expect("a host");
@@ -65,12 +65,12 @@ fn a_cut_service_is_silent_and_counted_and_its_neighbour_is_not_cut() {
     }
 }
 
-fn hosts_are_cut_off_from_each_other_and_not_from_the_rest() {
+fn hosts_are_partitioned_from_each_other_and_not_from_the_rest() {
     let network = network(2);
     let (_outside, outside) = service(network.gateway());
     let (one, two) = (network.host("n1").expect("a host"), network.host("n2").expect("a host"));
     one.cut(Cut::both(Peer::from(two))).expect("cut");
-    // Nothing listens there: a refusal comes back at once, a cut is silence.
+    // Nothing listens there, so a refusal would come at once, whereas a partition gives no response.
     let began = Instant::now();
     assert!(!reaches(&network, "n2", (one.address(), 9).into()));
     assert!(began.elapsed() >= Duration::from_secs(1), "it was refused, not dropped");
@@ -85,7 +85,7 @@ fn the_pid_of_a_command_is_its_programs_own_and_nothing_is_left_behind() {
     let exe = format!("/proc/{}/exe", child.id());
     let deadline = Instant::now() + LIMIT;
     while !std::fs::read_link(&exe).is_ok_and(|path| !path.ends_with("ip")) {
-        assert!(Instant::now() < deadline, "`ip` did not replace itself");
+        assert!(Instant::now() < deadline, "`ip` did not exec the program");
         std::thread::yield_now();
     }
     let ours = format!("tw{:x}", std::process::id());
@@ -102,7 +102,7 @@ fn the_pid_of_a_command_is_its_programs_own_and_nothing_is_left_behind() {
     assert!(!String::from_utf8_lossy(&output.stdout).contains(&format!("{bridge_address}/")));
 }
 
-/// A server that echoes, forever.
+/// Starts an echo server that runs forever.
 fn echo() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
@@ -124,7 +124,7 @@ fn round_trip(stream: &mut TcpStream) -> std::io::Result<Duration> {
     Ok(began.elapsed())
 }
 
-fn a_proxy_delays_swallows_and_tears() {
+fn a_proxy_delays_blackholes_and_resets() {
     let proxy = Proxy::start(([127, 0, 0, 1], 0).into(), echo()).expect("a proxy");
     let mut stream = TcpStream::connect(proxy.address()).expect("connected");
     stream.set_read_timeout(Some(LIMIT)).expect("set");
@@ -133,13 +133,13 @@ fn a_proxy_delays_swallows_and_tears() {
     assert!(round_trip(&mut stream).expect("late") >= Duration::from_millis(100));
     proxy.set(Way::Down, Link { blackhole: true, ..Link::default() });
     stream.set_read_timeout(Some(Duration::from_millis(200))).expect("set");
-    assert!(round_trip(&mut stream).is_err(), "something came out of a black hole");
+    assert!(round_trip(&mut stream).is_err(), "data passed through a blackholed link");
     proxy.set(Way::Down, Link::default());
     stream.set_read_timeout(Some(LIMIT)).expect("set");
-    stream.read_exact(&mut [0; 4]).expect("what was sent comes afterwards");
+    stream.read_exact(&mut [0; 4]).expect("the held data arrives afterwards");
     assert_eq!((proxy.bytes(Way::Up), proxy.bytes(Way::Down)), (12, 12));
     proxy.reset();
-    let torn = stream.read(&mut [0; 4]).expect_err("torn");
+    let torn = stream.read(&mut [0; 4]).expect_err("a reset");
     assert_eq!(torn.kind(), std::io::ErrorKind::ConnectionReset);
     assert_eq!((proxy.connections(), proxy.resets()), (1, 1));
 }
@@ -153,21 +153,21 @@ fn main() -> ExitCode {
     };
     let trials = vec![
         trial(
-            "a_cut_service_is_silent_and_counted_and_its_neighbour_is_not_cut",
+            "a_partition_from_a_service_is_silent_counted_and_spares_other_ports",
             Missing::root,
-            a_cut_service_is_silent_and_counted_and_its_neighbour_is_not_cut,
+            a_partition_from_a_service_is_silent_counted_and_spares_other_ports,
         ),
         trial(
-            "hosts_are_cut_off_from_each_other_and_not_from_the_rest",
+            "hosts_are_partitioned_from_each_other_and_not_from_the_rest",
             Missing::root,
-            hosts_are_cut_off_from_each_other_and_not_from_the_rest,
+            hosts_are_partitioned_from_each_other_and_not_from_the_rest,
         ),
         trial(
             "the_pid_of_a_command_is_its_programs_own_and_nothing_is_left_behind",
             Missing::root,
             the_pid_of_a_command_is_its_programs_own_and_nothing_is_left_behind,
         ),
-        trial("a_proxy_delays_swallows_and_tears", || None, a_proxy_delays_swallows_and_tears),
+        trial("a_proxy_delays_blackholes_and_resets", || None, a_proxy_delays_swallows_and_tears),
     ];
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }

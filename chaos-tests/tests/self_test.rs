@@ -1,4 +1,4 @@
-//! The suite's check of itself, one test a seeded bug: a story must fail on nodes that have it. `chaos self-test` tells more.
+//! The suite's self-test, one test per seeded bug: a scenario must fail on nodes that have it. `chaos self-test` prints details.
 
 use std::process::ExitCode;
 
@@ -9,7 +9,7 @@ use twinfeed_chaos::{
     tier::{Missing, Tier},
 };
 
-/// What a debug build carries on two cores beside everything else.
+/// A rate that a debug build sustains on two cores shared with everything else.
 const RATE: u64 = 2_000;
 
 fn notice(bug: &str) -> Result<()> {
@@ -22,7 +22,7 @@ fn notice(bug: &str) -> Result<()> {
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    // Most of a story is waiting, and it shares two cores with the nodes that it drives.
+    // A scenario mostly waits, and it shares two cores with the nodes that it drives.
     arguments.test_threads = arguments.test_threads.or(Some(2));
     let trial = |bug| Tier::Full.trial(format!("{bug} is noticed"), Missing::root, move || notice(bug));
     let trials = self_test::bugs().map(trial).collect();

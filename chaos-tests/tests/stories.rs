@@ -1,5 +1,5 @@
-//! The guarantee on a real broker: the scenarios of the default and CI tiers, one test each, three at a time. Silences are not judged,
-//! because a debug build on a busy machine says nothing about them; the full tier runs `chaos all` on a release build for that.
+//! The guarantee on a real broker: the scenarios of the default and CI tiers, one test each, three at a time. Silences are not checked,
+//! because they are meaningless for a debug build on a busy machine; the full tier runs `chaos all` on a release build for that.
 //! `TWINFEED_RUNS` repeats the faults.
 
 use std::{
@@ -21,7 +21,7 @@ use twinfeed_chaos::{
 const DEFAULT: [&str; 6] =
     ["kill-owner", "kill-owner-and-leader", "pause-owner", "feeds-down", "rolling-restart", "order-book-faults"];
 
-/// With those, one for each class of fault.
+/// The further scenarios of the CI tier. Together with the default ones, they cover each class of fault.
 const CI: [&str; 20] = [
     "kill-owner-at-points",
     "zombie-mid-transaction",
@@ -45,7 +45,7 @@ const CI: [&str; 20] = [
     "sequence-reset",
 ];
 
-/// What a debug build carries on two cores beside everything else.
+/// A rate that a debug build sustains on two cores shared with everything else.
 const RATE: u64 = 2_000;
 
 /// Locked for writing by a scenario that needs the whole machine.

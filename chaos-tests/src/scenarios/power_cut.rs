@@ -1,4 +1,4 @@
-//! One node, or all at once, lose power right after admin writes, and with it all unsynced data. No acknowledged write may
+//! Power fails at one node or at all of them right after admin writes, and unsynced data is lost. No acknowledged write may
 //! be missing, and no store corrupt. With one node the stream loses nothing. With all nodes both subscriptions are gone,
 //! so messages sent meanwhile may be missing, within the bounds of a reported gap.
 

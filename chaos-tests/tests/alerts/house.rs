@@ -1,4 +1,4 @@
-//! What the scenes change: three nodes, a broker that can be frozen, a feed, and connectors under a watch.
+//! The fixture of the alert scenarios: three nodes, a broker that can be paused, feeds, and connectors whose metrics are recorded.
 
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -12,21 +12,21 @@ use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
 use super::{stranger, watch::Watch};
 
 pub(super) const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
-/// One that a machine's moment of weakness cannot make a backlog of a hundred a second of.
+/// Low enough that a brief stall of the machine cannot build a backlog that grows by a hundred per second.
 const RATE: u64 = 120;
-/// The smallest buffer is full within seconds.
+/// Large enough to fill the smallest buffer within seconds.
 const SIZE_BYTES: u64 = 2_500;
-/// Two lines for each connector of the feed, and what subscribes but one.
+/// Two paths for each dual connector of the feed, and one for the single connector.
 const PATHS: &str = "a,b,c,d,e";
-/// All of them.
+/// All compatibility dialects of the metrics.
 const DIALECTS: &str = "conduktor-readme,conduktor-runbook,strimzi";
 const STEP_MAX: Duration = Duration::from_secs(40);
-/// Dozens of commits, one of which tells an owner that it is none.
+/// Long enough for dozens of commits, one of which reveals to an owner that it was fenced.
 const NOTICED: Duration = Duration::from_millis(400);
 /// Smallest buffer that can be configured.
 pub(super) const BUFFER_BYTES_MIN: &str = "1048576";
 
-/// A connector of its name, with its lines.
+/// Names of the connectors.
 pub(super) const PRICES: &str = "prices";
 pub(super) const NARROW: &str = "narrow";
 pub(super) const QUIET: &str = "quiet";
@@ -37,9 +37,9 @@ pub(super) struct House {
     pub(super) cluster: Cluster,
     pub(super) kafka: Kafka,
     pub(super) feed: Feed,
-    /// Has never said anything.
+    /// A feed that never sends anything.
     quiet: Feed,
-    /// What a scene started; it ends with the scene.
+    /// Feeds started by a scenario, which stop when it ends.
     pub(super) more: Vec<Feed>,
     pub(super) watch: Watch,
     topics: u32,
@@ -66,11 +66,11 @@ impl House {
         Ok(Self { cluster, kafka, feed, quiet, more: Vec::new(), watch, topics: 0 })
     }
 
-    /// All connectors anew, as if nothing had ever happened to them, and well.
+    /// Recreates all connectors, without any history, and waits until they are healthy.
     pub(super) fn refresh(&mut self) -> Result<()> {
         self.more.clear();
         for name in [PRICES, NARROW, QUIET, LONE] {
-            // There may be none.
+            // The connector may not exist.
             let _ = self.cluster.admin.delete(name);
         }
         self.topics += 1;
@@ -98,7 +98,7 @@ impl House {
         self.cluster.admin.create(name, &config)
     }
 
-    /// Waits until everything is as it should be.
+    /// Waits until the cluster and all connectors are healthy.
     pub(super) fn well(&self) -> Result<()> {
         self.cluster.wait_settled()?;
         // The idle stream too: until it is redundant, a takeover reports a gap.
@@ -121,7 +121,7 @@ impl House {
         .with_context(|| format!("{last:?}"))
     }
 
-    /// The path of the line that the owner, or the standby, of `prices` has.
+    /// Returns the feed path of the owner's or the standby's subscription of `prices`.
     pub(super) fn path(&self, of_owner: bool) -> Result<String> {
         let status = self.status(PRICES)?;
         let node = if of_owner { &status.owner } else { &status.standby };
@@ -129,7 +129,7 @@ impl House {
         its.url.rsplit('/').next().map(str::to_owned).context("no path")
     }
 
-    /// What runs but once is moved off a node, so that the end of the node is nothing to it.
+    /// Moves the single connector off a node, so that it is unaffected when the node stops.
     pub(super) fn spare(&self, node: &str) -> Result<()> {
         if self.status(LONE)?.owner == node {
             let other = self.cluster.nodes.iter().find(|other| other.name != node).context("another node")?;
@@ -144,18 +144,18 @@ impl House {
         self.cluster.wait_redundant(PRICES).map(drop)
     }
 
-    /// Makes a node the owner, if it is not.
+    /// Makes a node the owner, unless it already is.
     pub(super) fn give(&self, name: &str, node: &str) -> Result<()> {
         if self.status(name)?.owner == node { Ok(()) } else { self.cluster.admin.failover(name, node).map(drop) }
     }
 
-    /// A stranger takes a connector's place at Kafka, and its owner has been refused and has taken it back. Kafka does not call it
-    /// a refusal when it comes in the middle of a commit, so it may take more than one.
+    /// Fences a connector's owner with a foreign producer, and waits until it has recovered. Kafka does not report fencing
+    /// as such in the middle of a commit, so it may take several attempts.
     pub(super) fn fence(&self, name: &str) -> Result<()> {
         let id = format!("twinfeed.{}.{name}", self.cluster.admin.status()?.cluster_id);
         let fenced = || self.cluster.total("twinfeed_producer_fenced_total");
         let before = fenced()?;
-        wait_for("a producer to be refused", STEP_MAX, || {
+        wait_for("a producer to be fenced", STEP_MAX, || {
             stranger::take(self.kafka.bootstrap(), &id).ok()?;
             let_pass(NOTICED);
             fenced().ok().filter(|&now| now > before).map(drop)
@@ -163,7 +163,7 @@ impl House {
         self.well()
     }
 
-    /// kill -9, and the others have noticed.
+    /// Kills a node and waits until the others have noticed.
     pub(super) fn kill(&mut self, node: &str) -> Result<()> {
         let epoch = self.status(PRICES)?.epoch;
         let owned = self.status(PRICES)?.owner == node;
@@ -175,7 +175,7 @@ impl House {
         if owned { self.reaches(PRICES, |status| status.epoch > epoch) } else { Ok(()) }
     }
 
-    /// Starts again what was killed.
+    /// Restarts the killed nodes.
     pub(super) fn revive(&mut self) -> Result<()> {
         let down: Vec<String> = self.down();
         down.iter().try_for_each(|node| self.cluster.start_node(node))?;

@@ -1,7 +1,7 @@
-//! Every alert of deploy/alerts/alert-rules.yml against what real nodes expose, over scenes of trouble and of everyday work:
-//! each fires when it must, for the connector that it must, and is quiet otherwise. Prometheus's own `promtool` evaluates;
-//! where there is none, one line says so and nothing is tested. A running Prometheus watches, too, and is asked afterwards what
-//! the dashboard and the rules ask it; the same holds for it.
+//! Tests every alert of deploy/alerts/alert-rules.yml against the metrics of real nodes, in scenarios with faults and with
+//! routine operations. Each alert must fire when expected, for the right connector, and never otherwise. `promtool`
+//! evaluates the rules. A running Prometheus also scrapes the nodes, and afterwards answers the queries of the dashboard
+//! and the rules. The tests need both programs.
 
 mod house;
 mod prometheus;
@@ -27,13 +27,13 @@ use scenes::Scene;
 use series::{Series, Span};
 use twinfeed_chaos::tier::{Missing, Tier};
 
-/// How long everything is well before something happens, in seconds.
+/// Healthy period recorded before each fault.
 const WELL_S: u64 = 3;
 
-/// What came of each scene, by its name.
+/// Outcome of each scenario, by name.
 type Outcomes = BTreeMap<&'static str, Result<(), String>>;
 
-/// Plays the scenes, and then asks what people look at, if that is wanted.
+/// Runs the scenarios and then, if `asked`, checks the queries of dashboard, rules and docs.
 fn play(scenes: &[&Scene], asked: bool) -> Result<Outcomes> {
     let rules = Rules::read()?;
     let wanted = series::names(&rules.text);
@@ -49,7 +49,7 @@ fn play(scenes: &[&Scene], asked: bool) -> Result<Outcomes> {
         eprintln!("{}: {}", scene.name, if outcome.is_ok() { "as expected" } else { "not as expected" });
         outcome
     };
-    // The next scene is played while the one before is judged.
+    // Each scenario is evaluated while the next one runs.
     std::thread::scope(|threads| {
         let (mut judging, mut twin) = (BTreeMap::new(), None);
         for &scene in scenes {
@@ -59,45 +59,45 @@ fn play(scenes: &[&Scene], asked: bool) -> Result<Outcomes> {
                 .ok()
                 .map(|series| Arc::clone(twin.get_or_insert_with(|| Arc::new(series.as_ever(TWIN, CLUSTER)))));
             let judged = threads.spawn(move || {
-                let (series, twin) = (series?, twin.ok_or("no scene was seen before")?);
+                let (series, twin) = (series?, twin.ok_or("no scenario has been recorded yet")?);
                 judge(scene, &series, &twin)
             });
             judging.insert(scene.name, judged);
         }
         let asked =
             prometheus.map(|prometheus| (queries::NAME, queries::check(&prometheus).map_err(|e| format!("{e:#}"))));
-        let join = |judged: std::thread::ScopedJoinHandle<'_, _>| judged.join().expect("a judge does not panic");
+        let join = |judged: std::thread::ScopedJoinHandle<'_, _>| judged.join().expect("the evaluation does not panic");
         Ok(judging.into_iter().map(|(name, judged)| (name, join(judged))).chain(asked).collect())
     })
 }
 
-/// What the nodes said in a scene.
+/// Runs a scenario and returns the nodes' metrics during it.
 fn watched(house: &mut House, scene: &Scene, wanted: &BTreeSet<String>) -> Result<Series> {
-    house.refresh().context("before the scene")?;
-    (scene.prepare)(house).context("in preparation of the scene")?;
+    house.refresh().context("before the scenario")?;
+    (scene.prepare)(house).context("while preparing the scenario")?;
     let from = house.watch.now() + 1;
     house.seconds(WELL_S);
     let played = (scene.fault)(house);
     house.seconds(scene.watched);
     let to = house.watch.now();
-    (scene.mend)(house).context("after the scene")?;
-    played.context("in the scene")?;
+    (scene.mend)(house).context("after the scenario")?;
+    played.context("in the scenario")?;
     let span = Span { from, to, at: house.watch.began_at + from as f64 };
     Ok(Series::of(&house.watch.between(from, to), span, CLUSTER, wanted))
 }
 
-/// No rule without a scene in which it fires.
+/// Checks that every rule fires in some scenario.
 fn every_alert_fires() -> Result<(), Failed> {
     let rules = Rules::read()?;
     let expected = scenes::ALL.iter().flat_map(|scene| [scene.expected.soon, scene.expected.late]).flatten();
     let fired: BTreeSet<&str> = expected.filter_map(|alert| alert.split(' ').next()).collect();
     let missing: Vec<_> = rules.alerts().into_iter().filter(|alert| !fired.contains(alert)).collect();
-    if missing.is_empty() { Ok(()) } else { Err(format!("no scene in which they fire: {missing:?}").into()) }
+    if missing.is_empty() { Ok(()) } else { Err(format!("alerts that fire in no scenario: {missing:?}").into()) }
 }
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    // The scenes share one cluster.
+    // The scenarios share one cluster.
     arguments.test_threads = Some(1);
     let filter = arguments.filter.clone();
     let outcomes = Arc::new(OnceLock::new());
@@ -115,13 +115,16 @@ fn main() -> ExitCode {
                     scenes.filter(|scene| wanted(scene.name) || asked && queries::SCENES.contains(&scene.name));
                 let scenes: Vec<&Scene> = scenes.collect();
                 let played = outcomes.get_or_init(|| play(&scenes, asked).map_err(|error| format!("{error:#}")));
-                let outcome =
-                    played.as_ref().map_err(|error| anyhow!("{error}"))?.get(name).context("it was not played")?;
+                let outcome = played
+                    .as_ref()
+                    .map_err(|error| anyhow!("{error}"))?
+                    .get(name)
+                    .context("the scenario was not run")?;
                 outcome.clone().map_err(anyhow::Error::msg)
             },
         )
     });
-    let coverage = Trial::test("every_alert_fires_in_a_scene", every_alert_fires);
+    let coverage = Trial::test("every_alert_fires_in_a_scenario", every_alert_fires);
     let trials = trials.chain([coverage]).collect();
     libtest_mimic::run(&arguments, trials).exit_code()
 }

@@ -1,4 +1,4 @@
-//! A Prometheus that scrapes the nodes, set up as `deploy/observability/prometheus.yml` says, with the rules as delivered.
+//! A Prometheus that scrapes the nodes, configured from `deploy/observability/prometheus.yml` with the shipped rules.
 
 use std::{
     io::{Read as _, Write as _},
@@ -18,12 +18,12 @@ use twinfeed_chaos::{
 const START_MAX: Duration = Duration::from_secs(30);
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 const SETTINGS: &str = include_str!("../../../deploy/observability/prometheus.yml");
-/// What these have to be for a test, and are not in the settings as delivered.
+/// Parts of the shipped configuration that the test replaces.
 const TARGETS: &str = r#""n1:9464", "n2:9464", "n3:9464""#;
 const RULES: &str = "alert-rules.yml";
 const EVERY: &str = "5s";
 const LABELS: &str = "{cluster: compose}";
-/// With those that Strimzi's dashboard selects by.
+/// Replacement for `LABELS`, with the labels that Strimzi's dashboard selects by.
 const MORE_LABELS: &str =
     "{cluster: test, strimzi_io_kind: KafkaConnect, strimzi_io_cluster: connect, namespace: kafka}";
 
@@ -31,7 +31,7 @@ const MORE_LABELS: &str =
 pub(super) struct Prometheus {
     address: String,
     began_s: u64,
-    /// Ended before its data is removed.
+    /// Declared before `_dir`, so that it stops before its data is removed.
     _process: Process,
     _port: Port,
     _dir: tempfile::TempDir,
@@ -45,7 +45,7 @@ impl Prometheus {
         let targets = nodes.iter().map(|node| format!("{node:?}")).collect::<Vec<_>>().join(", ");
         let rules = rules.display().to_string();
         for (from, to) in [(TARGETS, targets.as_str()), (RULES, &rules), (EVERY, "1s"), (LABELS, MORE_LABELS)] {
-            anyhow::ensure!(settings.contains(from), "deploy/observability/prometheus.yml has no {from} any more");
+            anyhow::ensure!(settings.contains(from), "deploy/observability/prometheus.yml does not contain {from}");
             settings = settings.replace(from, to);
         }
         let file = dir.path().join("prometheus.yml");
@@ -65,10 +65,10 @@ impl Prometheus {
         Ok(prometheus)
     }
 
-    /// The labels of all series that a query has returned at any moment since the start.
+    /// Returns the labels of all series that a query has matched at any time since the start.
     ///
     /// # Errors
-    /// When the query is not valid.
+    /// If the query is invalid.
     pub(super) fn ever(&self, query: &str) -> Result<Vec<Value>> {
         let (from, to) = (self.began_s, now_s());
         let data = self.ask(&format!("/api/v1/query_range?query={}&start={from}&end={to}&step=1", encoded(query)))?;
@@ -76,7 +76,7 @@ impl Prometheus {
         Ok(series.iter().map(|series| series["metric"].clone()).collect())
     }
 
-    /// All rules as it has read them, with how the last evaluation went.
+    /// Returns all loaded rules, with the result of their last evaluation.
     pub(super) fn rules(&self) -> Result<Vec<Value>> {
         let data = self.ask("/api/v1/rules")?;
         let groups = data["groups"].as_array().context("no groups")?;
@@ -86,7 +86,7 @@ impl Prometheus {
     fn ask(&self, path: &str) -> Result<Value> {
         let mut stream = TcpStream::connect(&self.address)?;
         stream.set_read_timeout(Some(ANSWER_MAX))?;
-        // As of HTTP 1.0, so that the answer comes in one piece.
+        // HTTP/1.0, so that the response is not chunked.
         stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: {}\r\n\r\n", self.address).as_bytes())?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer)?;

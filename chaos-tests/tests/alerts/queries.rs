@@ -1,5 +1,5 @@
-//! What people look at, asked of a Prometheus that has scraped the nodes through the scenes: each query is valid, and each
-//! series that it speaks of has been there.
+//! Runs the queries of dashboards, rules and docs against a Prometheus that has scraped the nodes during the scenarios.
+//! Each query must be valid, and each series that it selects must have existed.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
@@ -7,14 +7,14 @@ use serde_json::Value;
 use super::prometheus::Prometheus;
 
 pub(super) const NAME: &str = "every-query-finds-its-series";
-/// Enough has happened when these are over: a takeover, and a possible loss with its alert.
+/// The scenarios that produce the necessary series: a takeover, and a gap with its alert.
 pub(super) const SCENES: [&str; 2] = ["roles-change-as-planned", "stopped-and-resumed"];
 
 const DASHBOARD: &str = include_str!("../../../deploy/observability/dashboards/twinfeed.json");
 
 const FROM_JMX: &str = include_str!("../../../docs/metrics-from-jmx.md");
 
-/// What the dashboards and alerts of others ask for, with the labels that they select by: names that `metrics.compat` gives.
+/// Queries of third-party dashboards and alerts, with their label selectors, on the names that `metrics.compat` provides.
 const OF_OTHERS: &[(&str, &[&str])] = &[
     (
         "conduktor-readme",
@@ -54,25 +54,25 @@ const OF_OTHERS: &[(&str, &[&str])] = &[
         ],
     ),
 ];
-/// Labels that targets have by their scrape configuration.
+/// Selector on the labels that the scrape configuration adds.
 const STRIMZI: &str = r#"strimzi_io_kind=~"KafkaConnect.*",strimzi_io_cluster="connect",namespace="kafka""#;
 
-/// What there is only after a defect of the node, which no scene brings.
+/// Selector of series that exist only after a defect in the node, which no scenario causes.
 const NEVER: &str = r#"outcome=~"error|panic""#;
 
-/// A query and where it stands.
+/// A query and its source.
 #[derive(Debug)]
 struct Query {
     place: String,
     text: String,
-    /// It returns something while all is well. Alerts do not: their scenes are their tests.
+    /// Whether it must return data in a healthy cluster. Alerts need not: their scenarios test them.
     speaks: bool,
 }
 
-/// Asks everything.
+/// Checks all queries.
 ///
 /// # Errors
-/// With all queries that are not valid, or speak of what there is not.
+/// Lists all queries that are invalid or select series that do not exist.
 pub(super) fn check(prometheus: &Prometheus) -> Result<()> {
     let rules = prometheus.rules()?;
     let ill = rules.iter().find(|rule| rule["health"] != "ok");
@@ -94,7 +94,7 @@ fn wrong(prometheus: &Prometheus, query: &Query) -> Vec<String> {
         }
         Ok(_) => {}
     }
-    // A query can return something although one half of it speaks of nothing.
+    // A query can return data even though one of its selectors matches nothing.
     for selector in selectors(text).into_iter().filter(|selector| !selector.contains(NEVER)) {
         if prometheus.ever(selector).is_ok_and(|series| series.is_empty()) {
             wrong.push(format!("{place}: there is no {selector}"));
@@ -108,7 +108,7 @@ fn of_rule(rule: &Value) -> Option<Query> {
     Some(Query { place, text: rule["query"].as_str()?.to_owned(), speaks: rule["type"] == "recording" })
 }
 
-/// Those of all panels, annotations and variables, with everything chosen.
+/// Returns the queries of all panels, annotations and variables, with every variable set to "All".
 fn of_dashboard() -> Result<Vec<Query>> {
     let dashboard: Value = serde_json::from_str(DASHBOARD)?;
     let variables = dashboard["templating"]["list"].as_array().context("no variables")?;
@@ -139,13 +139,13 @@ fn of_dashboard() -> Result<Vec<Query>> {
             .strip_prefix("label_values(")
             .and_then(|query| query.strip_suffix(')')?.rsplit_once(", "))
             .context("not label_values")?;
-        // Series without the label count as one without labels, as all of them together do.
+        // If no series has the label, the grouped count has no labels either, so `unless` removes it.
         add(&variable["name"], &format!("count by ({label}) ({series}) unless count({series})").into())?;
     }
     Ok(queries)
 }
 
-/// Those in the second column of the page's tables.
+/// Returns the queries in the second column of the tables in docs/metrics-from-jmx.md.
 fn of_page() -> Result<Vec<Query>> {
     let rows =
         FROM_JMX.lines().skip_while(|line| *line != "## The original's MBean").filter(|line| line.starts_with('|'));
@@ -156,7 +156,7 @@ fn of_page() -> Result<Vec<Query>> {
         Some(Query { place: attribute.to_owned(), text, speaks: true })
     });
     let queries: Vec<Query> = queries.collect();
-    ensure!(queries.len() > 25, "docs/metrics-from-jmx.md has other tables now: {queries:?}");
+    ensure!(queries.len() > 25, "the tables of docs/metrics-from-jmx.md have changed: {queries:?}");
     Ok(queries)
 }
 
@@ -169,7 +169,7 @@ fn of_others() -> impl Iterator<Item = Query> {
     OF_OTHERS.iter().flat_map(move |(place, queries)| queries.iter().map(move |text| query((place, text))))
 }
 
-/// The series that a query names, with the labels that it asks for.
+/// Returns a query's selectors: metric names with their label matchers.
 fn selectors(query: &str) -> Vec<&str> {
     const BEGIN: [&str; 6] = ["twinfeed_", "process_", "connector:", "up{", "kafka_connect_", "websocket_"];
     let mut selectors = Vec::new();

@@ -1,4 +1,4 @@
-//! Prometheus's own engine evaluates the rules over the series of a scene.
+//! Evaluates the rules over the series of a scenario, with Prometheus's own engine.
 
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
@@ -7,30 +7,30 @@ use serde_json::{Value, json};
 
 use super::series::{BEFORE_S, HISTORY_S, Series, TAIL_S};
 
-/// Alerts that wait no longer than three minutes fire so long after the end of a scene, all others by the second moment,
-/// when what is told once is over.
+/// Evaluation times after the end of a scenario. Alerts that wait at most three minutes fire by the first, and all others
+/// by the second, when alerts on one-off events have resolved.
 const SOON_S: u64 = 240;
 const LATE_S: u64 = TAIL_S - 30;
 const EVALUATE_EVERY: &str = "30s";
 pub(super) const CLUSTER: &str = "test";
-/// Has connectors of the same names, which are well.
+/// A second cluster, with healthy connectors of the same names.
 pub(super) const TWIN: &str = "twin";
 const FIRING: &str = "ALERTS{alertstate=\"firing\"}";
 const SAID: &str = "alertname, cluster, connector, feed";
 
-/// An alert, its connector and its line, as in `LineBehind prices secondary`.
+/// An alert name, its connector and its subscription, as in `LineBehind prices secondary`.
 pub(super) type Alert = &'static str;
 
-/// Which alerts fire in a scene. All others never do.
+/// The alerts that fire in a scenario. All others must never fire.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Expected {
     pub(super) soon: &'static [Alert],
     pub(super) late: &'static [Alert],
-    /// May fire meanwhile, or may not.
+    /// Alerts that may or may not fire along the way.
     pub(super) passing: &'static [Alert],
 }
 
-/// The rules as they are delivered.
+/// The shipped alert rules.
 #[derive(Debug)]
 pub(super) struct Rules {
     pub(super) path: std::path::PathBuf,
@@ -48,10 +48,10 @@ impl Rules {
         self.text.split("alert: ").skip(1).filter_map(|rule| rule.split(',').next()).collect()
     }
 
-    /// Evaluates them over a scene of so many seconds.
+    /// Evaluates the rules over a scenario.
     ///
     /// # Errors
-    /// With what fires and should not, and what should and does not.
+    /// Lists the alerts that fire unexpectedly, and the expected ones that do not.
     pub(super) fn judge(&self, file: &Path, scene: &Scene<'_>) -> Result<()> {
         let Scene { series, twin, lasting, expected } = scene;
         let lines = series.lines(*lasting).chain(twin.lines(BEFORE_S));
@@ -74,7 +74,7 @@ impl Rules {
             }],
         });
         fs::write(file, test.to_string())?;
-        // The next scene is played meanwhile, and must not be late for want of a processor.
+        // Low priority: the next scenario runs meanwhile and must not be starved of CPU.
         let output = Command::new("nice").args(["-n", "19", "promtool", "test", "rules"]).arg(file).output();
         let output = output.context("cannot run promtool")?;
         if !output.status.success() {
@@ -84,17 +84,17 @@ impl Rules {
     }
 }
 
-/// What was seen and what is expected of it.
+/// The recorded series of a scenario, and the expected alerts.
 #[derive(Debug)]
 pub(super) struct Scene<'a> {
     pub(super) series: &'a Series,
     pub(super) twin: &'a Series,
-    /// So many of the last seconds go on as they were.
+    /// Number of final seconds that are extrapolated.
     pub(super) lasting: usize,
     pub(super) expected: &'a Expected,
 }
 
-/// What fires besides these.
+/// Returns a query for all firing alerts except these.
 fn except(alerts: &[Alert]) -> String {
     let alerts = alerts.iter().map(|alert| format!(" unless ALERTS{{{}}}", selector(alert)));
     format!("{FIRING}{}", alerts.collect::<String>())

@@ -1,4 +1,4 @@
-//! The scenes: what is done, and which alerts that must bring. What is not named stays quiet, for every connector.
+//! The alert scenarios: their faults and the alerts that these must raise. Any alert not listed must not fire, for any connector.
 
 use std::time::Duration;
 
@@ -13,26 +13,26 @@ use super::{
 
 type Act = fn(&mut House) -> Result<()>;
 
-/// One kind of trouble, or of everyday work.
+/// One kind of fault or routine operation.
 pub(super) struct Scene {
     pub(super) name: &'static str,
-    /// Before anybody looks.
+    /// Runs before the recording starts.
     pub(super) prepare: Act,
     pub(super) fault: Act,
-    /// How long it is watched after the fault, in seconds.
+    /// Seconds recorded after the fault.
     pub(super) watched: u64,
-    /// So many of its last seconds go on.
+    /// Number of final seconds that are extrapolated.
     pub(super) lasting: u64,
     pub(super) mend: Act,
     pub(super) expected: Expected,
 }
 
 const QUIET: Expected = Expected { soon: &[], late: &[], passing: &[] };
-/// Seconds that show what a steady state is like.
+/// Seconds needed to capture a steady state.
 const LASTING_S: u64 = 3;
-/// And until what a fault has brought is there.
+/// Seconds until the effects of a fault are visible.
 const WATCHED_S: u64 = 5;
-/// More changes of leader than bring no alert.
+/// Enough leader changes to exceed the alert's threshold.
 const HANGS: usize = 4;
 const STEP_MAX: Duration = Duration::from_secs(30);
 
@@ -48,7 +48,7 @@ pub(super) const ALL: &[Scene] = &[
     scene("everything-is-well", nothing, QUIET),
     scene("roles-change-as-planned", roles_change, QUIET),
     scene("one-is-paused-and-one-deleted", paused_and_deleted, QUIET),
-    // What the feed has sent meanwhile is missing, and that is told.
+    // Messages sent meanwhile are missing, which is reported as a gap.
     scene("stopped-and-resumed", stopped_and_resumed, Expected { soon: &["GapReported prices"], ..QUIET }),
     Scene { prepare: quiet_owner, mend: undrain, ..scene("a-drain", drain, QUIET) },
     Scene { prepare: spare_owner, mend: House::revive, ..scene("the-owner-is-killed", kill_owner, ONE_DOWN) },
@@ -76,7 +76,7 @@ pub(super) const ALL: &[Scene] = &[
     Scene { prepare: only_prices, mend: House::revive, ..scene("no-majority", two_down, NO_MAJORITY) },
 ];
 
-/// A node is gone: its target and the cluster's reserve.
+/// A node is down: its scrape target is missing, and the quorum has no margin.
 const ONE_DOWN: Expected = Expected {
     soon: &["ConnectorDown", "RaftQuorumAtRisk"],
     late: &["ConnectorDown", "RaftQuorumAtRisk"],
@@ -84,7 +84,7 @@ const ONE_DOWN: Expected = Expected {
 };
 const GAP: Expected = Expected {
     soon: &["ConnectorDown", "RaftQuorumAtRisk", "GapReported prices"],
-    // Of the line that was down before.
+    // From the subscription that was down before.
     passing: &["FrequentReconnections prices secondary"],
     ..ONE_DOWN
 };
@@ -117,13 +117,13 @@ const NO_LINE: Expected = Expected {
 const SILENT_LINE: Expected = Expected {
     soon: &["LineBehind prices primary"],
     late: &["LineBehind prices primary", "StreamAtRisk prices"],
-    // Only the other has had the messages of the last minute.
+    // Only the other subscription received the messages of the last minute.
     passing: &["FeedLinesDiffer prices secondary", "FrequentReconnections prices primary"],
 };
 const LACKING: Expected = Expected {
     soon: &[],
     late: &["FeedLinesDiffer prices primary"],
-    // It is behind, connected anew and behind again, by turns.
+    // The subscription repeatedly falls behind and is reconnected.
     passing: &["LineBehind prices secondary", "StreamAtRisk prices", "FrequentReconnections prices secondary"],
 };
 const SILENT_FEED: Expected = Expected {
@@ -181,7 +181,7 @@ const HANGING: Expected = Expected {
         "WriteRateLagging narrow",
         "WriteRateLagging prices",
     ],
-    // The first of three thousand messages a second that the machine is late with.
+    // At 3,000 messages per second, any delay on the machine shows here first.
     passing: &["GapReported narrow", "WriteRateLagging bulk"],
 };
 const SLOW: Expected =
@@ -191,17 +191,17 @@ const FENCED: Expected = Expected { soon: &["ProducerFenced prices"], ..QUIET };
 const FLAPPING: Expected = Expected {
     soon: &["RaftLeaderFlapping"],
     late: &["RaftLeaderFlapping"],
-    // Of whatever the frozen node owned; whether Kafka or the log tells the former owner first is chance.
+    // For any connector of the paused node. Whether it first learns of its replacement from Kafka or from Raft is a race.
     passing: &["ProducerFenced prices", "ProducerFenced narrow", "ProducerFenced quiet", "ProducerFenced lone"],
 };
 const NO_MAJORITY: Expected = Expected {
     soon: &["ConnectorDown", "RaftNoLeader", "RaftQuorumAtRisk"],
     late: &["ConnectorDown", "RaftNoLeader", "RaftQuorumAtRisk", "StreamAtRisk prices"],
-    // Until the node that is left reads twice.
+    // Until the remaining node has opened its local secondary.
     passing: &["FeedRedundancyLost prices"],
 };
 
-/// A move, and then a new configuration: the standby takes it over first, then they change places.
+/// A failover, followed by a rolling update.
 fn roles_change(house: &mut House) -> Result<()> {
     let status = house.status(PRICES)?;
     house.cluster.admin.failover(PRICES, &status.standby)?;
@@ -223,7 +223,7 @@ fn stopped_and_resumed(house: &mut House) -> Result<()> {
     house.well()
 }
 
-/// A feed that has never said anything must not keep a node from being drained.
+/// A feed that has never sent anything must not prevent a drain.
 fn quiet_owner(house: &mut House) -> Result<()> {
     let owner = house.status(QUIET_FEED)?.owner;
     house.move_to(&owner)?;
@@ -249,7 +249,7 @@ fn certificates_renewed(house: &mut House) -> Result<()> {
     renew(house, "365")
 }
 
-/// Nodes look at their files every second.
+/// Renews the certificates and waits for the nodes, which check their files every second.
 fn renew(house: &mut House, days: &str) -> Result<()> {
     house.cluster.protect(Tls::Required)?.tls(&["renew", "--days", days])?;
     house.seconds(3);
@@ -312,7 +312,7 @@ fn line_lacks(house: &mut House) -> Result<()> {
     house.feed.lack(&house.path(false)?, 4)
 }
 
-/// It was well, and a change of roles in the silence makes it no new one.
+/// Pauses a healthy feed. A failover during the silence must not make it look like a new stream.
 fn feed_silent(house: &mut House) -> Result<()> {
     house.feed.pause()?;
     house.seconds(3);
@@ -324,7 +324,7 @@ fn feed_silent(house: &mut House) -> Result<()> {
     house.reaches(PRICES, |status| status.epoch > epoch)
 }
 
-/// One that may not reconnect is closed; another has no topic.
+/// Fails two connectors: one may not reconnect and is disconnected, the other has no topic.
 fn failed(house: &mut House) -> Result<()> {
     let lines = [house.feed.url("a"), house.feed.url("b")];
     house.create("topicless", lines, &[("kafka.topic", "never-made"), ("twinfeed.topic.create", "false")])?;
@@ -340,7 +340,7 @@ fn topicless_is_deleted(house: &mut House) -> Result<()> {
     house.cluster.admin.delete("topicless")
 }
 
-/// More than the others, so that what waits grows quickly.
+/// Adds a connector with a high rate, so that its backlog grows quickly.
 fn bulk(house: &mut House) -> Result<()> {
     let options = FeedOptions { rate: Some(3_000), size_bytes: 50, ..FeedOptions::default() };
     let feed = Feed::start(house.cluster.dir(), HOST, &options)?;
@@ -355,7 +355,7 @@ fn kafka_hangs(house: &mut House) -> Result<()> {
     Ok(())
 }
 
-/// Kafka takes some seconds to come to itself; the next scene begins with one that answers.
+/// Resumes Kafka and waits for commits. Recovery takes seconds, and the next scenario needs a responsive broker.
 fn thaw(house: &mut House) -> Result<()> {
     let before = house.status(PRICES)?.records_committed;
     house.kafka.one()?.resume()?;
@@ -363,7 +363,7 @@ fn thaw(house: &mut House) -> Result<()> {
     house.cluster.admin.delete("bulk")
 }
 
-/// Its buffer holds three seconds: on a slow machine it would overflow, and rightly tell of a gap.
+/// Deletes `narrow`. Its buffer holds three seconds, so on a slow machine it would overflow and rightly report a gap.
 fn no_narrow(house: &mut House) -> Result<()> {
     house.cluster.admin.delete(NARROW)
 }
@@ -378,13 +378,13 @@ fn slow_commits(house: &mut House) -> Result<()> {
     Ok(())
 }
 
-/// Once is no more than a takeover brings.
+/// Fences twice, because a single fencing also occurs in a normal takeover.
 fn fence_twice(house: &mut House) -> Result<()> {
     house.fence(PRICES)?;
     house.fence(PRICES)
 }
 
-/// Long enough for another to lead and to own.
+/// Repeatedly pauses the leader, long enough for another node to become leader and owner.
 fn hang_often(house: &mut House) -> Result<()> {
     for _ in 0..HANGS {
         let leader = house.cluster.leader()?;
@@ -410,7 +410,7 @@ fn two_down(house: &mut House) -> Result<()> {
     let others: Vec<String> =
         house.cluster.nodes.iter().map(|node| node.name.clone()).filter(|node| *node != owner).collect();
     others.iter().try_for_each(|node| house.cluster.kill(node))?;
-    wait_for("nobody to lead", STEP_MAX, || {
+    wait_for("the loss of the leader", STEP_MAX, || {
         house.cluster.admin.status().ok().filter(|status| status.leader.is_empty()).map(drop)
     })
 }

@@ -1,36 +1,36 @@
-//! The scrapes of a scene as series of time. What nodes said in the scene's first seconds is taken to have been so for long
-//! before, and what they said in its last ones to go on: an alert that waits for ten minutes need not be waited for.
+//! Turns the scrapes of a scenario into time series. Its first seconds are extrapolated far into the past and its last
+//! seconds into the future, so that an alert with a ten-minute wait can be tested without waiting.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::watch::Scrape;
 
-/// As deploy/observability/prometheus.yml names the job.
+/// The job name in deploy/observability/prometheus.yml.
 const JOB: &str = "twinfeed";
-/// So many of a scene's first seconds are told backwards.
+/// Number of initial seconds that are extrapolated backwards.
 pub(super) const BEFORE_S: usize = 3;
-/// How long it had been so, and goes on to be so, in seconds: longer than the longest wait of a rule.
+/// Lengths of the extrapolated past and future; longer than the longest wait of any rule.
 pub(super) const HISTORY_S: u64 = 1_260;
 pub(super) const TAIL_S: u64 = 1_600;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Sample {
-    /// Nobody asked in this second.
+    /// There was no scrape in this second.
     Unasked,
-    /// The node does not say it any more.
+    /// The node no longer exposes the series.
     Gone,
     Is(f64),
 }
 
 use Sample::{Gone, Is, Unasked};
 
-/// What moves by itself as time passes.
+/// How a metric changes over time, for extrapolation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Gauge,
     /// Counters, and the parts of histograms.
     Count,
-    /// Unix time, moved so that the scene happens when the evaluation thinks it does.
+    /// Unix time, shifted to match the time at which the evaluation places the scenario.
     Timestamp,
 }
 
@@ -46,14 +46,14 @@ impl Kind {
     }
 }
 
-/// One line of values for each series, of a whole scene.
+/// The samples of each series over a whole scenario.
 #[derive(Debug, Default)]
 pub(super) struct Series {
     samples: BTreeMap<String, (Kind, Vec<Sample>)>,
     seconds: usize,
 }
 
-/// A scene's place in time.
+/// The period of a scenario.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Span {
     pub(super) from: u64,
@@ -63,7 +63,7 @@ pub(super) struct Span {
 }
 
 impl Series {
-    /// Of the wanted metrics, with the labels that a scrape adds.
+    /// Collects the `wanted` metrics, with the labels that a scrape adds.
     pub(super) fn of(scrapes: &[Scrape], span: Span, cluster: &str, wanted: &BTreeSet<String>) -> Self {
         let mut series = Self { samples: BTreeMap::new(), seconds: (span.to - span.from) as usize };
         let shift = HISTORY_S as f64 - span.at;
@@ -85,7 +85,7 @@ impl Series {
         series
     }
 
-    /// What a target said before is gone, unless it says it again.
+    /// Marks a target's earlier series as stale in this second; those still exposed are then set again.
     fn end_all_of(&mut self, target: &str, second: usize) {
         for (key, (_, samples)) in &mut self.samples {
             if key.contains(target) && samples[..second].iter().any(|sample| matches!(sample, Is(_))) {
@@ -100,17 +100,17 @@ impl Series {
         samples[second] = Is(value);
     }
 
-    /// In the notation of promtool; the last `lasting` seconds go on.
+    /// Formats the series in promtool's notation, extrapolating the last `lasting` seconds.
     pub(super) fn lines(&self, lasting: usize) -> impl Iterator<Item = (&String, String)> {
         self.samples.iter().map(move |(key, (kind, samples))| (key, line(*kind, samples, lasting)))
     }
 
-    /// How long the scene was watched.
+    /// Returns the length of the recording.
     pub(super) fn seconds(&self) -> u64 {
         self.seconds as u64
     }
 
-    /// The first seconds as if nothing else had ever been, in another cluster.
+    /// Returns only the first, healthy seconds, relabelled as another cluster.
     pub(super) fn as_ever(&self, cluster: &str, of: &str) -> Self {
         let seconds = BEFORE_S.min(self.seconds);
         let renamed = |key: &str| key.replace(&format!("cluster=\"{of}\""), &format!("cluster=\"{cluster}\""));
@@ -155,7 +155,7 @@ fn line(kind: Kind, samples: &[Sample], lasting: usize) -> String {
     parts.join(" ")
 }
 
-/// By how much it grows in a second.
+/// Returns the growth per second.
 fn slope(kind: Kind, known: &[(usize, f64)]) -> f64 {
     let (Some((from, first)), Some((to, last))) = (known.first(), known.last()) else { return 0.0 };
     match kind {
@@ -166,7 +166,7 @@ fn slope(kind: Kind, known: &[(usize, f64)]) -> f64 {
     }
 }
 
-/// Names of metrics in the rules.
+/// Returns the metric names used in the rules.
 pub(super) fn names(rules: &str) -> BTreeSet<String> {
     let words = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     words.filter(|word| word.starts_with("twinfeed_")).map(str::to_owned).collect()

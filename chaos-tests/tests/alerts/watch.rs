@@ -1,4 +1,4 @@
-//! Reads the metrics of all nodes once a second, as a monitoring system does, and keeps what they said.
+//! Scrapes the metrics of all nodes once a second, as a monitoring system does, and keeps the responses.
 
 use std::{
     sync::{
@@ -13,16 +13,16 @@ use twinfeed_chaos::harness::{exposition, let_pass};
 
 const EVERY: Duration = Duration::from_secs(1);
 
-/// What a node answered to a scrape; None: nothing.
+/// One scrape of a node; `text` is `None` if the node did not respond.
 #[derive(Debug, Clone)]
 pub(super) struct Scrape {
-    /// Since the watch began.
+    /// Seconds since scraping began.
     pub(super) second: u64,
     pub(super) node: String,
     pub(super) text: Option<String>,
 }
 
-/// Scrapes until it is dropped. A node that hangs holds up nobody but itself.
+/// Scrapes until it is dropped. A node that hangs delays only its own scrapes.
 #[derive(Debug)]
 pub(super) struct Watch {
     began: Instant,
@@ -34,7 +34,7 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Watches these nodes, by name and address of the HTTP listener.
+    /// Starts scraping these nodes, given by name and HTTP address.
     pub(super) fn start(nodes: &[(String, String)]) -> Self {
         let (scrapes, over) = (Arc::<Mutex<Vec<Scrape>>>::default(), Arc::<AtomicBool>::default());
         let began = Instant::now();
@@ -46,7 +46,7 @@ impl Watch {
                     let second = began.elapsed().as_secs() + 1;
                     let_pass((EVERY * second as u32).saturating_sub(began.elapsed()));
                     let scrape = Scrape { second, node: node.clone(), text: exposition(&address).ok() };
-                    scrapes.lock().expect("no scraper panics with it").push(scrape);
+                    scrapes.lock().expect("no scraper panics while holding the lock").push(scrape);
                 }
             })
         });
@@ -54,14 +54,14 @@ impl Watch {
         Self { began, began_at, scrapes, over, threads }
     }
 
-    /// The present second.
+    /// Returns the current second.
     pub(super) fn now(&self) -> u64 {
         self.began.elapsed().as_secs()
     }
 
-    /// The scrapes of these seconds.
+    /// Returns the scrapes of this range of seconds.
     pub(super) fn between(&self, from: u64, to: u64) -> Vec<Scrape> {
-        let scrapes = self.scrapes.lock().expect("no scraper panics with it");
+        let scrapes = self.scrapes.lock().expect("no scraper panics while holding the lock");
         scrapes.iter().filter(|scrape| (from..to).contains(&scrape.second)).cloned().collect()
     }
 }

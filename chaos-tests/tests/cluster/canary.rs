@@ -1,5 +1,5 @@
-//! Secrets that are given to connectors and nodes, looked for in everything that comes out of a cluster: logs at the finest level, answers of each API,
-//! events, metrics, what `wsctl` prints, and the disks of nodes that were killed, started again and took snapshots.
+//! Gives canary secrets to connectors and nodes, and searches for them in all output of a cluster: trace-level logs, the
+//! responses of each API, events, metrics, `wsctl` output, and the disks of nodes that were killed, restarted and took snapshots.
 
 use std::{
     fs,
@@ -17,16 +17,16 @@ use twinfeed_chaos::{
     harness::{Cluster, ClusterOptions, Feed, FeedOptions, binary, wait_for},
 };
 
-/// Begins every secret.
+/// Prefix of every secret.
 const CANARY: &str = "CANARY";
-/// More than a node logs before it takes a snapshot.
+/// Enough log entries to make a node take a snapshot.
 const CHANGES: usize = 60;
 
 fn secret(what: &str) -> String {
     format!("{CANARY}{what}")
 }
 
-/// Logs everything that any filter lets through, and seals its store.
+/// Returns a node environment with trace logging and an encrypted store.
 fn environment() -> Vec<(String, String)> {
     let set = [
         ("TWINFEED_LOG", "trace".to_owned()),
@@ -47,7 +47,7 @@ fn get(address: &str, page: &str) -> String {
     answer
 }
 
-/// All files below a directory, or the file itself.
+/// Collects all files below a directory, or the file itself.
 fn collect(path: &Path, found: &mut Vec<(String, Vec<u8>)>) {
     if path.is_dir() {
         fs::read_dir(path).unwrap().for_each(|entry| collect(&entry.unwrap().path(), found));
@@ -56,7 +56,7 @@ fn collect(path: &Path, found: &mut Vec<(String, Vec<u8>)>) {
     }
 }
 
-/// A login in each place that has one.
+/// Returns connectors with a secret in every setting that can hold one.
 fn connectors(feed: &Feed) -> [(&'static str, Vec<(&'static str, String)>); 2] {
     let url = feed.url("a");
     let (user, password, token) = (secret("user"), secret("password"), secret("query"));
@@ -106,7 +106,7 @@ fn no_secret_comes_out_of_a_cluster() {
     cluster.wait_redundant("prices").unwrap();
 
     let mut found = Vec::new();
-    // Each node tells what it has heard since its own start.
+    // Each node reports what it has received since its own start.
     for node in &cluster.nodes {
         for arguments in [
             ["connector", "describe", "prices"].as_slice(),
@@ -127,30 +127,33 @@ fn no_secret_comes_out_of_a_cluster() {
             found.push((format!("{page} of {}", node.name), get(&node.connect, page).into_bytes()));
         }
     }
-    // What is buffered is on the disk once they have ended.
+    // Stop the nodes, so that buffered output reaches the disk.
     for name in ["n1", "n2", "n3"] {
         cluster.terminate(name).unwrap();
         collect(&cluster.data(name), &mut found);
         collect(&cluster.dir().join(format!("{name}.log")), &mut found);
     }
     let text = |name: &str| found.iter().find(|(place, _)| place.contains(name)).map(|(_, bytes)| bytes.len());
-    assert!(text("n1.log").is_some_and(|bytes| bytes > 100_000), "the logs are there, at the finest level");
+    assert!(text("n1.log").is_some_and(|bytes| bytes > 100_000), "the logs exist and are at trace level");
     let tells =
         |(place, bytes): &(String, Vec<u8>)| place.contains("--audit") && contains(bytes, "websocket.auth.token");
-    assert!(found.iter().any(tells), "the trail speaks of what was hidden");
+    assert!(found.iter().any(tells), "the audit trail names the redacted key");
     let leaks: Vec<String> =
         found.iter().filter_map(|(place, bytes)| Some(format!("{place}: {}", leak(bytes)?))).collect();
-    assert!(leaks.is_empty(), "{} places tell secrets:\n{}", leaks.len(), leaks.join("\n"));
+    assert!(leaks.is_empty(), "{} outputs leak secrets:\n{}", leaks.len(), leaks.join("\n"));
 }
 
-/// A core dump has all secrets in it.
+/// A core dump would contain all secrets.
 #[test]
 fn a_node_that_crashes_leaves_no_copy_of_its_memory() {
     let limit = getrlimit(Resource::Core);
     setrlimit(Resource::Core, Rlimit { current: limit.maximum, ..limit }).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let other = Command::new("sh").args(["-c", "kill -ABRT $$"]).current_dir(dir.path()).status().unwrap();
-    assert!(other.core_dumped(), "this host dumps nobody's memory, so nothing is shown: try `ulimit -Hc unlimited`");
+    assert!(
+        other.core_dumped(),
+        "core dumps are disabled on this host, so the test proves nothing: try `ulimit -Hc unlimited`"
+    );
     let mut cluster = Cluster::start(ClusterOptions {
         nodes: 1,
         environment: environment(),
@@ -169,7 +172,7 @@ fn contains(bytes: &[u8], text: &str) -> bool {
     bytes.windows(text.len()).any(|window| window == text.as_bytes())
 }
 
-/// What stands around the first secret.
+/// Returns the text around the first secret, if there is one.
 fn leak(bytes: &[u8]) -> Option<String> {
     let at = bytes.windows(CANARY.len()).position(|window| window == CANARY.as_bytes())?;
     let around = &bytes[at.saturating_sub(120)..(at + 40).min(bytes.len())];

@@ -52,7 +52,7 @@ fn an_error_after_a_fault_fails() {
 #[test]
 fn an_unproven_fault_is_invalid() {
     let result = result(|stage| {
-        stage.fault("cut the network");
+        stage.fault("partition the network");
         proof(false, "no packet was dropped")
     });
     assert_eq!(result.verdict, Verdict::Invalid);
@@ -62,7 +62,7 @@ fn an_unproven_fault_is_invalid() {
 fn an_unproven_fault_after_a_proven_one_fails() {
     let result = result(|stage| {
         kill_standby(stage)?;
-        stage.fault("cut the network");
+        stage.fault("partition the network");
         proof(false, "no packet was dropped")
     });
     assert_eq!(result.verdict, Verdict::Fail);

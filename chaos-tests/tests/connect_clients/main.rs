@@ -1,7 +1,7 @@
-//! Clients that people have for Kafka Connect, unchanged, with three nodes: each does all it can, from the first look to the end of a
-//! connector, while the nodes are restarted one after the other.
+//! Unmodified Kafka Connect clients against three nodes. Each uses all its features, from the first query to deleting a
+//! connector, while the nodes are restarted in turn.
 //!
-//! They come from PyPI and npm, in the versions that `clients/` names. Where one cannot be had, a line says so.
+//! The clients come from PyPI and npm, in the versions pinned in `clients/`. A missing program is reported by name.
 
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -20,10 +20,10 @@ use twinfeed_chaos::{
 };
 
 const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/connect_clients/clients");
-/// Above the waits of the clients themselves.
+/// Longer than the clients' own timeouts.
 const CLIENT_MAX: Duration = Duration::from_secs(120);
 
-/// What runs a client, where its libraries come from, and the programs that this takes.
+/// A kind of client: the programs that it needs, and its libraries.
 #[derive(Debug, Clone, Copy)]
 struct Kind {
     programs: &'static [&'static str],
@@ -32,7 +32,7 @@ struct Kind {
 
 #[derive(Debug, Clone, Copy)]
 struct Libraries {
-    /// Of their directory in the cache; a new list needs a new one.
+    /// Name of the cache directory. Change it whenever the list of libraries changes.
     name: &'static str,
     variable: &'static str,
     below: &'static str,
@@ -102,7 +102,7 @@ impl Stage {
         Ok(Self { cluster, feed })
     }
 
-    /// A client begins to ask this node; its connector is called like the file.
+    /// Starts a client against this node. Its connector is named after the client's file.
     fn begin(&self, (client, kind): (&str, Kind), node: usize) -> Result<Process> {
         let name = format!("{}-{node}", client.split('.').next().unwrap_or(client).replace('_', "-"));
         let url = format!("http://{}", self.cluster.nodes[node].connect);
@@ -118,7 +118,7 @@ fn ends_well(mut client: Process) -> Result<()> {
     Ok(())
 }
 
-/// While each of the nodes is away, another is asked.
+/// Restarts each node in turn while the clients use another one.
 fn clients_do_all_they_can(clients: &[(&str, Kind)]) -> Result<()> {
     let mut stage = Stage::set()?;
     for node in 0..stage.cluster.nodes.len() {

@@ -1,5 +1,5 @@
-//! A Docker engine for the drills: the one that answers, or one of our own, started as root where `dockerd` is installed
-//! and ended with the tests; its data is in `target/`. Builds the images around the binaries of this build.
+//! A Docker engine for the drills: a running one, or else a private one that is started as root if `dockerd` is installed
+//! and stopped with the tests. Its data is in `target/`. Builds the images from the binaries of this build.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,24 +15,24 @@ pub(super) const IMAGE: &str = "twinfeed:test";
 pub(super) const BASE: &str = "debian:bookworm-slim";
 const STARTS_WITHIN: Duration = Duration::from_secs(30);
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
-/// What deploy/images.sh says where an image can neither be pulled nor made on this machine (EX_UNAVAILABLE).
+/// Exit code of deploy/images.sh if an image can be neither pulled nor built on this machine (`EX_UNAVAILABLE`).
 const UNAVAILABLE: i32 = 69;
 
-/// Why there is nothing to drill in.
+/// Reason why the drills cannot run.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
-    /// The machine has no engine, or no way to its images.
+    /// The machine has no engine, or cannot obtain the images.
     #[error("{0}")]
     Unavailable(String),
-    /// We have, and our part of it does not work.
+    /// The engine works, but our binaries or scripts do not.
     #[error("{0}")]
     Broken(String),
 }
 
-/// An engine that answers, with all images.
+/// A running engine with all images.
 #[derive(Debug)]
 pub(super) struct Engine {
-    /// Of our own engine.
+    /// Socket of the private engine, if one was started.
     socket: Option<PathBuf>,
     own: Option<Own>,
 }
@@ -40,7 +40,7 @@ pub(super) struct Engine {
 #[derive(Debug)]
 struct Own {
     daemon: Process,
-    /// An engine has the firewall drop what is forwarded; before it started, that passed.
+    /// Whether forwarding was allowed before the engine started, which sets the firewall's policy to drop.
     forwarded: bool,
     dir: TempDir,
 }
@@ -60,12 +60,12 @@ impl Engine {
         Ok(engine)
     }
 
-    /// A script of deploy/, for this engine.
+    /// Returns a command that runs a deploy/ script against this engine.
     pub(super) fn command(&self, script: &Path) -> Command {
         self.aimed(super::script(script))
     }
 
-    /// Runs the engine's client; what it prints.
+    /// Runs `docker` and returns its output.
     pub(super) fn docker(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let output = self.aimed(Command::new("docker")).args(arguments).output()?;
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -92,19 +92,19 @@ impl Engine {
         if !rustix::process::geteuid().is_root() || !has("dockerd", &["--version"]) {
             return Err(unavailable("no engine answers, and starting one needs root and dockerd".to_owned()));
         }
-        let failed = |error: anyhow::Error| unavailable(format!("no engine starts: {error:#}"));
+        let failed = |error: anyhow::Error| unavailable(format!("cannot start an engine: {error:#}"));
         let dir = tempfile::Builder::new().prefix("twinfeed-engine-").tempdir().map_err(|e| failed(e.into()))?;
         let data = harness::binary("twinfeed").map_err(failed)?.with_file_name("engine");
         let socket = dir.path().join("docker.sock");
         let mut command = Command::new("dockerd");
         command.arg("--data-root").arg(data).arg("--exec-root").arg(dir.path().join("exec"));
         command.arg("--pidfile").arg(dir.path().join("pid")).arg("--host").arg(format!("unix://{}", socket.display()));
-        // Every network of the drills is its own; the default one would meet that of another engine.
+        // The drills create their own networks, and the default bridge would conflict with another engine's.
         command.args(["--bridge", "none"]);
         let forwarded = forwards();
         let daemon = Process::start("dockerd", dir.path(), &mut command).map_err(failed)?;
         let engine = Self { socket: Some(socket), own: Some(Own { daemon, forwarded, dir }) };
-        match wait_for("an engine of our own", STARTS_WITHIN, || engine.answers().then_some(())) {
+        match wait_for("the private engine", STARTS_WITHIN, || engine.answers().then_some(())) {
             Ok(()) => Ok(engine),
             Err(error) => {
                 let log = engine.own.as_ref().map(|own| own.daemon.log_tail()).unwrap_or_default();
@@ -131,10 +131,10 @@ impl Engine {
 
 impl Drop for Own {
     fn drop(&mut self) {
-        // A daemon that does not end by itself is killed when it is dropped.
+        // A daemon that does not exit in time is killed when it is dropped.
         let _ = self.daemon.signal(Signal::TERM);
         let _ = self.daemon.wait(ENDS_WITHIN);
-        // The one mount that a daemon leaves behind; its directory could not be removed.
+        // The daemon leaves this mount behind, which would prevent removing its directory.
         let _ = Command::new("umount").arg(self.dir.path().join("exec/netns/default")).status();
         if self.forwarded {
             let _ = Command::new("iptables").args(["-w", "-P", "FORWARD", "ACCEPT"]).status();
@@ -142,7 +142,7 @@ impl Drop for Own {
     }
 }
 
-/// Whether the firewall lets through what it is asked to forward.
+/// Returns whether the firewall's FORWARD policy is ACCEPT.
 fn forwards() -> bool {
     let rules = Command::new("iptables").args(["-w", "-S", "FORWARD"]).output();
     rules.is_ok_and(|rules| String::from_utf8_lossy(&rules.stdout).contains("-P FORWARD ACCEPT"))

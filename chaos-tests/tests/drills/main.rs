@@ -1,4 +1,4 @@
-//! The drills of deploy/drill.sh in a real container engine: kill, pause and cut off the owner. Silences are not judged.
+//! The drills of deploy/drill.sh in a real container engine: kill, pause and partition the owner. Silences are not checked.
 
 mod engine;
 
@@ -17,14 +17,14 @@ const QUICK: [&str; 3] = ["kill-owner", "pause-owner", "cut-owner-from-peers"];
 
 const ABOVE_BASE_BYTES_MAX: u64 = 120_000_000;
 
-/// The drills of one cluster, played once for all tests.
+/// The drills of one cluster, run once for all tests.
 struct Drills {
     engine: Engine,
     output: OnceLock<String>,
 }
 
 impl Drills {
-    /// The line with the verdict of a drill, and everything that was printed with it.
+    /// Prints a drill's verdict line, and fails with the whole output unless it is PASS.
     fn verdict(&self, name: &str) -> Result<()> {
         let output = self.output.get_or_init(|| self.play(&QUICK));
         let line = output.lines().find(|line| is_verdict_of(line, name)).with_context(|| output.clone())?;
@@ -41,7 +41,7 @@ impl Drills {
         }
     }
 
-    /// What the image promises: small, and nobody's root.
+    /// Checks that the image is small and does not run as root.
     fn image(&self) -> Result<()> {
         let size = |image: &str| -> Result<u64> {
             Ok(self.engine.docker(&["image", "inspect", "--format", "{{.Size}}", image])?.trim().parse()?)
@@ -58,7 +58,7 @@ impl Drills {
     }
 }
 
-/// As in `PASS kill-owner: nothing lost, doubled or out of order`.
+/// Returns whether a line is the drill's verdict, such as `PASS kill-owner: …`.
 fn is_verdict_of(line: &str, name: &str) -> bool {
     let rest = ["PASS ", "FAIL ", "INVALID "].iter().find_map(|verdict| line.strip_prefix(verdict));
     rest.and_then(|rest| rest.strip_prefix(name)).is_some_and(|rest| rest.starts_with(':'))
@@ -90,11 +90,11 @@ fn main() -> ExitCode {
     libtest_mimic::run(&arguments, ["image"].into_iter().chain(QUICK).map(trial).collect()).exit_code()
 }
 
-/// A script of deploy/ in an environment that is apart from everything else that may run on the machine.
+/// Returns a command that runs a deploy/ script, isolated from anything else on the machine.
 fn script(path: &Path) -> Command {
     let (pid, mut command) = (std::process::id(), Command::new(path));
     command.env("TWINFEED_IMAGE", engine::IMAGE).env("COMPOSE_PROJECT_NAME", format!("twinfeed-test-{pid}"));
-    // Subnets and host addresses of other runs on this machine are elsewhere, most probably.
+    // Derive subnet and host address from the pid, so that they are unlikely to collide with other runs.
     command
         .env("TWINFEED_NET", format!("10.{}", 215 + pid % 40))
         .env("TWINFEED_HOST", format!("127.77.{}.1", pid % 250));

@@ -1,5 +1,5 @@
-//! A Chromium without a window, driven over the DevTools protocol as a person drives one: he finds things by their names, presses and types, and reads
-//! what can be seen. It notes whatever the browser complains about.
+//! A headless Chromium, driven over the DevTools protocol like a user would: it finds controls by name, clicks, types and
+//! reads visible text. It records all errors and warnings of the browser.
 
 use std::{
     net::TcpStream,
@@ -14,12 +14,12 @@ use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::{self, Message, WebSocket};
 use twinfeed_chaos::harness::{Process, wait_for};
 
-/// What it is called by different systems.
+/// The browser's command name on different systems.
 const COMMANDS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
-/// A browser that starts beside a cluster takes its time, and so does a cluster.
+/// Timeout of every wait. A browser and a cluster that start together are slow.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Presses what is called so and can be used now, a dialog before what lies behind it. In one go: the page may move at any time.
+/// Script that clicks the usable control with this name, preferring an open dialog. It is one step, as the page may change at any time.
 const PRESS: &str = r#"(name) => {
   const around = [...document.querySelectorAll("dialog[open]")].pop() ?? document;
   const called = (one) => (one.getAttribute("aria-label") ?? one.labels?.[0]?.textContent ?? one.textContent).trim();
@@ -34,7 +34,7 @@ const PRESS: &str = r#"(name) => {
   return true;
 }"#;
 
-/// How something is looked at.
+/// Viewport size and colour scheme.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Screen {
     pub(crate) width: u32,
@@ -45,14 +45,14 @@ pub(crate) struct Screen {
 /// One tab.
 pub(crate) struct Browser {
     socket: WebSocket<TcpStream>,
-    /// Of the tab; empty while the browser itself is spoken to.
+    /// The tab's session id; empty for calls to the browser itself.
     session: String,
     calls: u64,
     complaints: Vec<String>,
     process: Process,
 }
 
-/// The command of a browser that is installed here.
+/// Returns the command of an installed browser.
 pub(crate) fn installed() -> Option<&'static str> {
     let runs = |command: &&str| {
         let mut version = Command::new(command);
@@ -67,16 +67,16 @@ pub(crate) fn installed() -> Option<&'static str> {
 }
 
 impl Browser {
-    /// Starts one that reaches nothing but this machine, with its profile in `dir`.
+    /// Starts a browser that can reach only this machine, with its profile in `dir`.
     pub(crate) fn start(dir: &Path) -> Result<Self> {
         let profile = dir.join("browser");
-        // It ends with the test, even when the test is killed.
+        // The browser exits with the test, even if the test is killed.
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig", "KILL", installed().context("no Chromium is installed")?]);
         command.args(["--headless=new", "--remote-debugging-port=0", "--disable-gpu", "--no-first-run"]);
         command.args(["--disable-background-networking", "--disable-component-update", "--disable-dev-shm-usage"]);
         command.args(["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--lang=en"]);
-        // Root has no sandbox, and it sees only pages of ours.
+        // The sandbox does not work for root, and the browser only loads our own pages.
         command.arg("--no-sandbox").arg(format!("--user-data-dir={}", profile.display())).arg("about:blank");
         let process = Process::start("browser", dir, &mut command)?;
         let address = wait_for("the browser", PATIENCE, || {
@@ -113,26 +113,26 @@ impl Browser {
         self.call("Emulation.setEmulatedMedia", features).map(drop)
     }
 
-    /// Waits until a text can be read on the page.
+    /// Waits until a text is visible on the page.
     pub(crate) fn read(&mut self, text: &str) -> Result<()> {
         self.wait(&format!("document.body.innerText.includes({})", json!(text)))
     }
 
     /// Waits until an expression is true.
     pub(crate) fn wait(&mut self, expression: &str) -> Result<()> {
-        // While another page is being opened there is nothing to ask.
+        // Evaluation fails while a page is loading, so errors are retried.
         let waited =
             wait_for(expression, PATIENCE, || self.evaluate(expression).is_ok_and(|value| value == true).then_some(()));
         waited.map_err(|error| {
             let page = self.evaluate("document.body.innerText").unwrap_or_default();
-            error.context(format!("the page says: {}", page.as_str().unwrap_or("nothing")))
+            error.context(format!("the page shows: {}", page.as_str().unwrap_or("nothing")))
         })
     }
 
-    /// Presses what is called so, once nothing covers it.
+    /// Clicks the control with this name, once nothing covers it.
     pub(crate) fn press(&mut self, name: &str) -> Result<()> {
         self.wait(&format!("({PRESS})({})", json!(name)))
-            .with_context(|| format!("nothing to press is called `{name}`"))
+            .with_context(|| format!("no clickable control is named `{name}`"))
     }
 
     /// Types into the field of this name.
@@ -141,7 +141,7 @@ impl Browser {
         self.call("Input.insertText", json!({"text": text})).map(drop)
     }
 
-    /// The value of an expression, once it has one.
+    /// Evaluates an expression, awaiting it if it is a promise.
     pub(crate) fn evaluate(&mut self, expression: &str) -> Result<Value> {
         let asked = json!({"expression": expression, "awaitPromise": true, "returnByValue": true});
         let mut answer = self.call("Runtime.evaluate", asked)?;
@@ -150,15 +150,15 @@ impl Browser {
         Ok(answer["result"]["value"].take())
     }
 
-    /// What is on the screen, as PNG.
+    /// Takes a screenshot, as PNG.
     pub(crate) fn picture(&mut self) -> Result<Vec<u8>> {
         let picture = self.call("Page.captureScreenshot", json!({"format": "png"}))?;
         Ok(BASE64_STANDARD.decode(text(&picture["data"])?)?)
     }
 
-    /// What it has complained about since it was last asked.
+    /// Returns the errors and warnings since the previous call.
     pub(crate) fn complaints(&mut self) -> Result<Vec<String>> {
-        // What came before this answer has been heard.
+        // A round trip ensures that all earlier events have been received.
         self.evaluate("1")?;
         Ok(std::mem::take(&mut self.complaints))
     }
@@ -186,11 +186,11 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Killed, it would leave children that write to a directory which is being removed.
+        // Close it gracefully: if killed, it would leave children writing to a directory that is being removed.
         self.session.clear();
         let closed = self.call("Browser.close", json!({})).and_then(|_| self.process.wait(PATIENCE));
         if let Err(error) = closed {
-            eprintln!("the browser does not close: {error:#}");
+            eprintln!("cannot close the browser: {error:#}");
         }
     }
 }
@@ -199,7 +199,7 @@ fn text(value: &Value) -> Result<String> {
     value.as_str().map(str::to_owned).with_context(|| format!("no text: {value}"))
 }
 
-/// Errors and warnings of scripts, of the network and of the browser itself; what a content security policy has refused is among them.
+/// Extracts an error or warning of a script, the network or the browser, including content security policy violations.
 fn complaint(event: &Value) -> Option<String> {
     let params = &event["params"];
     let is_bad = |level: &Value| matches!(level.as_str(), Some("error" | "warning" | "assert"));

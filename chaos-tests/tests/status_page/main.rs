@@ -1,8 +1,8 @@
-//! The status page as somebody uses it who has no other tool: in a real browser, before a real cluster. He makes a connector, watches its owner die,
-//! drains a node, moves and pauses the stream, restarts one that has failed, and is asked who he is.
-//! On the way axe-core judges whether everybody could have done so.
+//! The status page as a user's only tool, in a real browser against a real cluster. The user creates a connector, watches
+//! its owner die, drains a node, moves and pauses the stream, restarts a failed one, and logs in. Along the way, axe-core
+//! checks accessibility.
 //!
-//! With `TWINFEED_WRITE_DOCS=1` it makes the pictures of docs/status-page.md.
+//! With `TWINFEED_WRITE_DOCS=1` it takes the screenshots of docs/status-page.md.
 
 mod browser;
 
@@ -28,7 +28,7 @@ use twinfeed_proto::admin::TargetState;
 
 const NAME: &str = "trades-btc";
 const QUITTER: &str = "quitter";
-/// Streams that are there already, so that there is something to look through, and which of the feeds they read.
+/// Pre-existing streams that give the search something to filter, with the index of the feed that each reads.
 const OTHERS: [(&str, usize); 7] = [
     ("book-btc", 0),
     ("book-eth", 0),
@@ -44,14 +44,14 @@ const DESK: Screen = Screen { width: 1200, height: 640, is_dark: false };
 const NIGHT: Screen = Screen { is_dark: true, ..DESK };
 const PHONE: Screen = Screen { width: 390, height: 844, is_dark: false };
 
-/// By the makers of axe-core; what the script finds is the same in every browser.
+/// The official Maven artifact that contains axe-core. Its findings are the same in every browser.
 const AXE: &str = "com.deque.html.axe-core:selenium:4.11.0";
-/// Eight streams, on a machine with other things to do.
+/// Timeout for eight streams to become redundant on a busy machine.
 const RECOVERY_MAX: Duration = Duration::from_secs(120);
 const PICTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/status-page");
 const PICTURE_BYTES_MAX: usize = 150_000;
 
-/// A cluster, and somebody before its page.
+/// A cluster and a browser on its status page.
 struct Watch {
     browser: Browser,
     cluster: Cluster,
@@ -88,7 +88,7 @@ impl Watch {
         self.browser.open(&format!("http://{}/ui/", self.cluster.node(node)?.connect))
     }
 
-    /// Everybody can use what is shown now, on each of these screens.
+    /// Checks the accessibility of the current view on each of these screens.
     fn judge(&mut self, what: &str, screens: &[Screen]) -> Result<()> {
         for screen in screens {
             self.browser.look_at(*screen)?;
@@ -103,10 +103,10 @@ impl Watch {
         self.browser.look_at(DESK)
     }
 
-    /// As the documentation shows it.
+    /// Takes a screenshot for the documentation, if `TWINFEED_WRITE_DOCS` is set.
     fn picture(&mut self, name: &str) -> Result<()> {
         if std::env::var_os("TWINFEED_WRITE_DOCS").is_some() {
-            // What it has just said goes away by itself.
+            // Wait for the latest notification to disappear.
             self.browser.wait("document.activeElement.blur(), document.querySelector('#news').innerText === ''")?;
             let picture = self.browser.picture()?;
             ensure!(picture.len() < PICTURE_BYTES_MAX, "{name}: {} bytes", picture.len());
@@ -115,11 +115,11 @@ impl Watch {
         Ok(())
     }
 
-    /// The browser has complained about nothing but this.
+    /// Checks that the browser has logged no errors or warnings except those containing `expected`.
     fn complains_only_of(&mut self, expected: &str) -> Result<()> {
         let mut complaints = self.browser.complaints()?;
         complaints.retain(|complaint| expected.is_empty() || !complaint.contains(expected));
-        ensure!(complaints.is_empty(), "the browser complains: {complaints:#?}");
+        ensure!(complaints.is_empty(), "the browser reports errors: {complaints:#?}");
         Ok(())
     }
 
@@ -130,7 +130,7 @@ impl Watch {
         self.browser.fill("Name", NAME)?;
         self.browser.fill("Topic", NAME)?;
         self.browser.press("Create")?;
-        // The browser itself says that a field is missing.
+        // The browser's own validation focuses the missing field.
         self.browser.wait("document.activeElement.name === 'websocket.url'")?;
         for (field, path) in [("WebSocket URL", "a"), ("Second URL", "b")] {
             self.browser.fill(field, &self.feeds[0].url(path))?;
@@ -156,7 +156,7 @@ impl Watch {
         self.complains_only_of("")
     }
 
-    /// The owner serves the page, and dies.
+    /// Kills the owner while it serves the page.
     fn watches_a_takeover(&mut self) -> Result<()> {
         let connector = self.cluster.wait_redundant(NAME)?;
         let owner = connector.status.context("a status")?.owner;
@@ -168,13 +168,13 @@ impl Watch {
         let other = self.cluster.nodes.iter().map(|node| node.name.clone()).find(|name| *name != owner);
         self.browser.press(&other.context("another node")?)?;
         self.browser.read("2/3 nodes up")?;
-        // A node that is gone cannot be asked, and the browser says so.
+        // Requests to the dead node fail, which the browser logs.
         self.complains_only_of("\"network\"")?;
         self.browser.wait(
             "/took over .* in [\\d.]+ m?s: the owner did not answer/.test(document.querySelector('#takeovers').innerText)",
         )?;
         self.browser.read("takeover.started")?;
-        self.judge("trouble", &[PHONE])?;
+        self.judge("a degraded cluster", &[PHONE])?;
         self.cluster.start_node(&owner)?;
         self.browser.read("3/3 nodes up")?;
         self.all_is_well()?;
@@ -185,7 +185,7 @@ impl Watch {
     fn drains_a_node(&mut self) -> Result<()> {
         self.browser.press("Drain n3")?;
         self.browser.read("which take over before it lets go")?;
-        self.judge("a question", &[NIGHT])?;
+        self.judge("a confirmation dialog", &[NIGHT])?;
         self.browser.press("Drain")?;
         self.browser.read("n3 is drained")?;
         self.browser.read("draining")?;
@@ -207,7 +207,7 @@ impl Watch {
         self.browser.press("Drill")?;
         self.browser.press("Drill")?;
         self.browser.read("no message was reported missing")?;
-        ensure!(epoch(&self.cluster)? >= before + 2, "the drill has not moved it twice");
+        ensure!(epoch(&self.cluster)? >= before + 2, "the drill did not move the stream twice");
         self.browser.press("Pause")?;
         self.browser.read("What the feed sends until you resume it is missed.")?;
         self.browser.press("Pause")?;
@@ -220,7 +220,7 @@ impl Watch {
         self.complains_only_of("")
     }
 
-    /// The stream may not connect again, and its feed closes.
+    /// Restarts a stream that failed because its feed closed and reconnects are disabled.
     fn restarts_what_has_failed(&mut self) -> Result<()> {
         let feed = FeedOptions { rate: Some(RATES[1]), ..FeedOptions::default() };
         let feed = Feed::start(self.cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed)?;
@@ -240,7 +240,7 @@ impl Watch {
         self.complains_only_of("")
     }
 
-    /// With its first token the cluster asks everybody who he is.
+    /// Logs in: once its first token exists, the cluster requires authentication.
     fn says_who_he_is(&mut self) -> Result<()> {
         let (file, node) = (self.cluster.dir().join("ann.token"), self.cluster.node("n1")?);
         let mut create = Command::new(binary("wsctl")?);
@@ -248,7 +248,7 @@ impl Watch {
         let output = create.env("WSCTL_ENDPOINTS", &node.admin).output()?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         self.browser.read("Who are you?")?;
-        self.judge("the way in", &[DESK])?;
+        self.judge("the login form", &[DESK])?;
         self.browser.fill("Token", fs::read_to_string(&file)?.trim())?;
         self.browser.press("Enter")?;
         self.browser.read("ann (admin)")?;
@@ -256,7 +256,7 @@ impl Watch {
         self.complains_only_of("401 (Unauthorized)")
     }
 
-    /// What this test would not hear of it could not forbid.
+    /// Checks that a content security policy violation would be detected; otherwise their absence would prove nothing.
     fn would_have_noticed(&mut self) -> Result<()> {
         self.browser.evaluate(
             "document.body.append(Object.assign(document.createElement('script'), { textContent: 'void 0' })); 1",
@@ -267,19 +267,19 @@ impl Watch {
     }
 }
 
-/// One thing that somebody does.
+/// One user action.
 type Step = fn(&mut Watch) -> Result<()>;
 
-fn somebody_runs_a_cluster_with_the_page_alone() -> Result<()> {
+fn a_user_operates_a_cluster_with_only_the_page() -> Result<()> {
     let steps: [(&str, Step); 8] = [
-        ("he creates a connector", Watch::creates_a_connector),
-        ("he searches", Watch::searches),
-        ("he watches a takeover", Watch::watches_a_takeover),
-        ("he drains a node", Watch::drains_a_node),
-        ("he moves and pauses the stream", Watch::moves_and_pauses_the_stream),
-        ("he restarts what has failed", Watch::restarts_what_has_failed),
-        ("he says who he is", Watch::says_who_he_is),
-        ("what is forbidden is noticed", Watch::would_have_noticed),
+        ("create a connector", Watch::creates_a_connector),
+        ("search", Watch::searches),
+        ("watch a takeover", Watch::watches_a_takeover),
+        ("drain a node", Watch::drains_a_node),
+        ("move and pause the stream", Watch::moves_and_pauses_the_stream),
+        ("restart a failed stream", Watch::restarts_what_has_failed),
+        ("log in", Watch::says_who_he_is),
+        ("detect a policy violation", Watch::would_have_noticed),
     ];
     let mut watch = Watch::begin()?;
     steps.into_iter().try_for_each(|(name, step)| {
@@ -315,8 +315,8 @@ fn a_thousand_streams_are_shown_within_a_second() -> Result<()> {
 
 fn main() -> ExitCode {
     let missing = || browser::installed().is_none().then(|| Missing::Tool("Chromium".to_owned()));
-    let name = "somebody_runs_a_cluster_with_the_page_alone";
-    let trial = Tier::Full.trial(name, missing, somebody_runs_a_cluster_with_the_page_alone);
+    let name = "a_user_operates_a_cluster_with_only_the_page";
+    let trial = Tier::Full.trial(name, missing, a_user_operates_a_cluster_with_only_the_page);
     let measurement = Trial::test("a_thousand_streams_are_shown_within_a_second", || {
         a_thousand_streams_are_shown_within_a_second().map_err(|error| format!("{error:#}").into())
     });

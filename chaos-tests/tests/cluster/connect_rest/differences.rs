@@ -1,14 +1,14 @@
-//! What docs/connect-rest.md says is answered otherwise than by Kafka Connect. Nothing else may be, and all of it must.
+//! The differences from Kafka Connect that docs/connect-rest.md lists. All of them must occur, and no others.
 
 use std::{collections::BTreeMap, path::Path};
 
 use twinfeed_chaos::harness::http::Answer;
 
-/// Begins the table; its first column names requests, a line each.
+/// Header row of the table. Its first column names the requests, one per line.
 const HEADING: &str = "| request | Kafka Connect | Twinfeed | why |";
 
 pub(crate) struct Differences {
-    /// Whether each was seen.
+    /// The listed requests, and whether each difference was seen.
     listed: BTreeMap<String, bool>,
     unlisted: Vec<String>,
 }
@@ -30,7 +30,7 @@ impl Differences {
         self.listed.contains_key(name)
     }
 
-    /// A line of the table excuses one exchange, and no second of the same name.
+    /// Records a difference. A table entry excuses one exchange, not a second with the same name.
     pub(crate) fn seen(&mut self, name: &str, worker: &Answer, node: &Answer) {
         match self.listed.get_mut(name) {
             Some(seen) if !*seen => *seen = true,
@@ -38,11 +38,11 @@ impl Differences {
         }
     }
 
-    /// Of so many exchanges, some were compared `in_part`.
+    /// Asserts that the differences match the table, and prints a summary. `in_part` exchanges were only partly compared.
     pub(crate) fn judge(self, exchanges: usize, in_part: usize) {
         let equal: Vec<&String> = self.listed.iter().filter(|(_, seen)| !**seen).map(|(name, _)| name).collect();
         assert!(self.unlisted.is_empty(), "{} unlisted:\n{}", self.unlisted.len(), self.unlisted.join("\n"));
-        assert!(equal.is_empty(), "listed as different, and equal: {equal:?}");
+        assert!(equal.is_empty(), "listed as different, but equal: {equal:?}");
         let different = self.listed.len();
         let whole = exchanges - different - in_part;
         println!(

@@ -1,10 +1,10 @@
-//! Kafka Connect's REST API as its clients see it: what a real Connect 4.3.0 was asked once, in this order, is asked of a real
-//! distributed worker and of three nodes in turn. The worker answers as recorded. A node answers as the worker has just done, or
-//! docs/connect-rest.md says why it does not.
+//! Kafka Connect's REST API as its clients see it. Requests recorded against a real Connect 4.3.0 are replayed in order to a
+//! real distributed worker and to three nodes in turn. The worker must respond as recorded. A node must respond like the
+//! worker, unless docs/connect-rest.md explains the difference.
 //!
-//! `exchanges.json` was recorded with a standalone worker that had the connector which Twinfeed replaces; `distributed` has what
-//! the worker of this test answers otherwise. Answers that the recording cut are long lists, compared by their status and their count
-//! of errors; `definitions.json` has the keys of one such answer.
+//! `exchanges.json` was recorded with a standalone worker running the connector that Twinfeed replaces; its `distributed`
+//! field holds this test's worker's response where that differs. Long lists were truncated in the recording, and are
+//! compared by status and error count; `definitions.json` has the keys of one such response.
 
 mod differences;
 mod worker;
@@ -29,9 +29,9 @@ use twinfeed_chaos::{
 use differences::Differences;
 use worker::Worker;
 
-/// What the recording's connectors read: a port where nobody listens.
+/// The feed URL in the recording, at which nothing listens.
 const NOBODY: &str = "ws://127.0.0.1:9/ws";
-/// States follow what is asked within a moment.
+/// Timeout for a state to reflect a request, which normally takes a moment.
 const SETTLE_MAX: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Deserialize)]
@@ -60,7 +60,7 @@ struct Distributed {
 }
 
 impl Exchange {
-    /// As the page lists it.
+    /// Returns the name under which docs/connect-rest.md lists the exchange.
     fn name(&self) -> String {
         let note = if self.note.is_empty() { String::new() } else { format!(" ({})", self.note) };
         format!("{} {}{note}", self.method, self.path)
@@ -89,7 +89,7 @@ impl Exchange {
             && is_same_body
     }
 
-    /// Asks as the recording did, but for the feed at `url`.
+    /// Sends the recorded request, with `url` as the feed URL.
     fn ask(&self, address: &str, url: &str) -> Answer {
         let request = Request {
             method: &self.method,
@@ -104,7 +104,7 @@ impl Exchange {
         answer
     }
 
-    /// Asks until the answer is the wanted one, or one that does not pass.
+    /// Repeats the request until the response is the wanted one, or `passes` no longer considers it transient.
     fn settled(&self, (address, url): (&str, &str), wanted: &Answer, passes: impl Fn(&Answer) -> bool) -> Answer {
         let until = Instant::now() + SETTLE_MAX;
         loop {
@@ -117,7 +117,7 @@ impl Exchange {
     }
 }
 
-/// Without what names a worker, a release or a moment; lists of names in one order.
+/// Normalises a response: blanks worker ids, versions and timestamps, and sorts lists.
 fn comparable(value: &Value) -> Value {
     const OWN: [&str; 5] = ["worker_id", "version", "commit", "kafka_cluster_id", "last_modified"];
     match value {
@@ -148,7 +148,7 @@ impl Stage {
         let dir = tempfile::tempdir().unwrap();
         let feed = FeedOptions { rate: Some(50), ..FeedOptions::default() };
         let feed = Feed::start(dir.path(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed).unwrap();
-        // The recording's feed was away. This one is there, for a connector to run, and as silent.
+        // The recording's feed was unreachable. This one is up, so that a connector runs, but equally silent.
         feed.silence("a").unwrap();
         let cluster = Cluster::start(ClusterOptions {
             environment: vec![("TWINFEED_LOG".to_owned(), "warn".to_owned())],
@@ -167,14 +167,14 @@ fn three_nodes_answer_as_a_distributed_worker_does() {
     let (mut differences, url) = (Differences::read(), stage.feed.url("a"));
     for (exchange, node) in exchanges.iter().zip(stage.cluster.nodes.iter().cycle()) {
         let (name, recorded) = (exchange.name(), exchange.recorded());
-        // After each change a worker rebalances, and meanwhile refuses requests or answers with what was.
+        // A worker rebalances after each change, and meanwhile refuses requests or returns stale state.
         let live = exchange.settled((&worker.address, NOBODY), &recorded, |answer| answer.status != 201);
         assert!(
             exchange.is_same(&recorded, &live),
             "{name}\nrecorded {recorded:?}\nworker {live:?}\n{}",
             worker.log_tail()
         );
-        // A connector needs a moment to run. An answer that is known to differ has nothing to settle to.
+        // A connector needs a moment to start. There is no point in waiting for a response that is known to differ.
         let settles = exchange.method == "GET" && !differences.expected(&name);
         let answer = exchange.settled((&node.connect, &url), &live, |answer| settles && answer.status == live.status);
         if !exchange.is_same(&live, &answer) {
@@ -211,12 +211,12 @@ fn keys_are_described_as_connect_describes_them() {
     let errors = |name: &str| by_name[name]["value"]["errors"].as_array().unwrap().len();
     assert_eq!((answer.status, errors("websocket.url"), errors("kafka.topic")), (200, 1, 0));
     let all: usize = by_name.keys().map(|name| errors(name)).sum();
-    assert_eq!(answer.body["error_count"], all, "each error stands beside its key");
+    assert_eq!(answer.body["error_count"], all, "each error is attached to its key");
     assert!(all >= 2, "{}", answer.body);
 }
 
 #[test]
-fn a_level_for_the_cluster_reaches_every_node() {
+fn a_cluster_wide_log_level_reaches_every_node() {
     let stage = Stage::set();
     let ask = |node: usize, method: &str, path: &str, body: Option<&str>| {
         let body = body.map(str::to_owned);

@@ -1,4 +1,4 @@
-//! A real worker of Kafka Connect in distributed mode, from Maven's jars. Its one connector is `connect/stand-in`.
+//! A real Kafka Connect worker in distributed mode, from Maven's jars. Its only plugin is the stub in `connect/stand-in`.
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
@@ -15,9 +15,9 @@ use twinfeed_chaos::{
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/connect");
 const CONNECTOR: &str = "io.conduktor.connect.websocket.WebSocketSourceConnector";
-/// It lives for seconds, so the optimising compiler would only be in the way. The level is that of the recording.
+/// The worker runs for seconds, so the optimising compiler would only cost time. The log level is that of the recording.
 const JAVA: [&str; 4] = ["-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=WARN"];
-/// It takes some five seconds on an idle machine.
+/// Start-up takes about five seconds on an idle machine.
 const START_MAX: Duration = Duration::from_secs(120);
 
 pub(crate) struct Worker {
@@ -36,7 +36,7 @@ impl Worker {
         let port = Port::reserve()?;
         let address = port.on_loopback().to_string();
         fs::write(dir.path().join("worker.properties"), properties(bootstrap, &address))?;
-        // It logs to its standard output, which is a pipe that nobody reads.
+        // Redirect its log from standard output, which is an unread pipe.
         let mut java = Command::new("sh");
         java.args(["-c", r#"exec java "$@" >&2"#, "worker"]).args(JAVA).current_dir(dir.path());
         java.args(["-cp", &format!("{}:classes", jars.display())]);
@@ -61,7 +61,7 @@ fn compile_stand_in(jars: &Path, classes: &Path) -> Result<()> {
     fs::create_dir_all(&services)?;
     fs::write(services.join("org.apache.kafka.connect.source.SourceConnector"), CONNECTOR)?;
     let mut javac = Command::new("javac");
-    // Kafka's own release of Java: `java` may be older than `javac`.
+    // Target the Java release that Kafka targets, since `java` may be older than `javac`.
     javac.args(["--release", "17", "-proc:none", "-cp"]).arg(jars).arg("-d").arg(classes);
     javac.args(["Connector", "Task"].map(|class| format!("{SOURCES}/stand-in/WebSocketSource{class}.java")));
     let output = javac.output().context("cannot run javac (Debian: default-jdk-headless)")?;
@@ -70,7 +70,7 @@ fn compile_stand_in(jars: &Path, classes: &Path) -> Result<()> {
 }
 
 fn properties(bootstrap: &str, address: &str) -> String {
-    // A broker that outlives the test remembers the connectors of a group.
+    // Use a unique group: a broker that outlives the test keeps a group's connectors.
     let group = format!("connect-{}", rand::random::<u64>());
     let topics = ["config", "offset", "status"]
         .map(|kind| format!("{kind}.storage.topic={group}-{kind}\n{kind}.storage.replication.factor=1\n"));

@@ -1,4 +1,4 @@
-//! Planned changes are make-before-break, and the status is honest: real nodes and a real broker against a venue with channels.
+//! Planned changes are make-before-break, and the status is accurate: real nodes and a real broker against a feed server with channels.
 
 mod rig;
 mod venue;
@@ -49,7 +49,7 @@ fn a_drain_connects_the_next_standby_before_it_closes_a_connection() {
     rig.assert_exact(&[&rig.topic]);
 }
 
-/// Rebalancing begins a minute after the last change of the nodes.
+/// Rebalancing begins a minute after the last change to the set of nodes.
 #[test]
 fn a_balancing_move_connects_the_next_standby_before_it_closes_a_connection() {
     let rig = Rig::busy(&[]);
@@ -57,7 +57,7 @@ fn a_balancing_move_connects_the_next_standby_before_it_closes_a_connection() {
     let mut names = rig.cluster.nodes.iter().map(|node| &node.name);
     let empty = names.find(|name| ![&before.owner, &before.standby].contains(name)).unwrap();
     admin.drain(empty).unwrap();
-    // They are never moved, and make the two other nodes busier than the empty one.
+    // These are never moved, and make the two other nodes busier than the empty one.
     for name in ["ballast-1", "ballast-2"] {
         let config =
             [("websocket.url", "ws://127.0.0.1:1/"), ("kafka.topic", "ballast"), ("twinfeed.redundancy", "single")];
@@ -83,14 +83,14 @@ fn a_stream_with_one_subscription_changes_its_topic_without_loss() {
 }
 
 #[test]
-fn a_topic_changes_without_loss_alone_with_a_new_connection_and_just_before_a_kill() {
+fn a_topic_changes_without_loss_by_itself_with_a_new_connection_and_just_before_a_kill() {
     let mut rig = Rig::busy(&[]);
     let topics = ["", "-2", "-3", "-4"].map(|suffix| format!("{}{suffix}", rig.topic));
     rig.set("kafka.topic", &topics[1]);
     rig.wait_records();
     let both = [("kafka.topic", topics[2].clone()), ("twinfeed.commit.interval.ms", "200".to_owned())];
     rig.cluster.admin.configure(NAME, &both).unwrap();
-    rig.wait("the changeover", || rig.events("changeover.taken").pop());
+    rig.wait("the rolling update", || rig.events("changeover.taken").pop());
     rig.wait_records();
     let owner = rig.wait_settled().owner;
     rig.set("kafka.topic", &topics[3]);
@@ -119,7 +119,7 @@ fn a_channel_loses_nothing_while_others_are_added_replaced_and_removed() {
 fn a_subscription_with_no_channel_in_common_is_applied_with_a_gap() {
     let rig = Rig::busy(&[]);
     rig.set(SUBSCRIPTION, "b");
-    rig.wait("the changeover", || rig.events("changeover.forced").pop());
+    rig.wait("the rolling update", || rig.events("changeover.forced").pop());
     rig.wait("the gap", || rig.events("gap").pop());
     rig.wait_records();
     rig.wait_settled();

@@ -1,4 +1,4 @@
-//! Three nodes, a real broker and a venue with one connector, and what the tests beside it ask of them.
+//! The fixture of the planned change tests: three nodes, a real broker, a feed server and one connector, with helpers.
 
 use std::{
     process::Command,
@@ -19,7 +19,7 @@ use twinfeed_proto::admin::ConnectorStatus;
 use super::venue::Venue;
 
 pub(crate) const NAME: &str = "prices";
-/// No test waits this out unless it fails.
+/// Timeout of every wait; only a failing test reaches it.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 pub(crate) struct Rig {
@@ -29,7 +29,7 @@ pub(crate) struct Rig {
 }
 
 impl Rig {
-    /// A connector that subscribes to channel `a` unless `keys` say otherwise, is connected, and has received nothing.
+    /// Starts a connector that is connected and has received nothing. It subscribes to channel `a` unless `keys` override that.
     pub(crate) fn idle(keys: &[(&str, &str)]) -> Self {
         static TOPICS: AtomicU64 = AtomicU64::new(0);
         let topic = format!("planned-{}-{}", std::process::id(), TOPICS.fetch_add(1, Ordering::Relaxed));
@@ -48,7 +48,7 @@ impl Rig {
         rig
     }
 
-    /// The same with messages in its topic.
+    /// Like `idle`, but with messages flowing into the topic.
     pub(crate) fn busy(keys: &[(&str, &str)]) -> Self {
         let rig = Self::idle(keys);
         rig.venue.market().is_open = true;
@@ -65,7 +65,7 @@ impl Rig {
         self.wait(what, || self.cluster.admin.connector(NAME).ok()?.status.filter(&holds))
     }
 
-    /// Waits until nothing is wrong, and the venue serves exactly the subscriptions that the status lists.
+    /// Waits until the status shows no problem, and the server has exactly the subscriptions that the status lists.
     pub(crate) fn wait_settled(&self) -> ConnectorStatus {
         self.wait_status("a stream with all its subscriptions", |status| {
             let subscribers = self.venue.market().subscribers.len();
@@ -73,7 +73,7 @@ impl Rig {
         })
     }
 
-    /// Waits until the present owner has written some more.
+    /// Waits until the current owner has written more records.
     pub(crate) fn wait_records(&self) {
         let before = self.wait_status("a status", |_| true);
         self.wait_status("more records", |now| {
@@ -85,20 +85,20 @@ impl Rig {
         self.cluster.admin.configure(NAME, &[(key, value.to_owned())]).unwrap();
     }
 
-    /// The texts of the connector's events of this kind.
+    /// Returns the texts of the connector's events of this kind.
     pub(crate) fn events(&self, kind: &str) -> Vec<String> {
         let events = self.cluster.admin.events().unwrap().into_iter();
         events.filter(|event| event.kind == kind && event.connector == NAME).map(|event| event.to_string()).collect()
     }
 
-    /// Whether `wsctl` succeeds.
+    /// Runs `wsctl` and returns whether it succeeded.
     pub(crate) fn wsctl(&self, arguments: &[&str]) -> bool {
         let mut command = Command::new(binary("wsctl").unwrap());
         command.env("WSCTL_CONFIG", self.cluster.dir().join("wsctl.toml"));
         command.args(["--endpoints", &self.cluster.nodes[0].admin]).args(arguments).status().unwrap().success()
     }
 
-    /// Closes the venue, and returns the numbers of `channel` in each of these topics once the last one has been written.
+    /// Stops the feed, and returns the numbers of `channel` in each of these topics once the last one has been written.
     pub(crate) fn finish(&self, topics: &[&str], channel: &str) -> Vec<Vec<u64>> {
         self.venue.market().is_open = false;
         let last = self.venue.market().ticks - 1;
@@ -116,8 +116,8 @@ impl Rig {
         })
     }
 
-    /// Closes the venue, and checks that these topics, one after the other, hold every message of channel `a` once and in order,
-    /// and that no gap was reported.
+    /// Stops the feed, and checks that these topics, concatenated, hold every message of channel `a` once and in order, and
+    /// that no gap was reported.
     pub(crate) fn assert_exact(&self, topics: &[&str]) {
         let numbers = self.finish(topics, "a");
         assert!(numbers.iter().all(|numbers| !numbers.is_empty()), "a topic is empty");
@@ -131,7 +131,7 @@ impl Rig {
     }
 }
 
-/// `None` if the topic could not be read to its end.
+/// Reads the numbers of `channel` from a topic; `None` if it could not be read to its end.
 fn read(consumer: &BaseConsumer, topic: &str, channel: &str) -> Option<Vec<u64>> {
     let mut assignment = TopicPartitionList::new();
     assignment.add_partition_offset(topic, 0, Offset::Beginning).unwrap();

@@ -1,5 +1,5 @@
-//! A WebSocket server with channels, for the tests beside it. A client subscribes by sending channel names separated by commas, and
-//! gets `{"channel":"a","n":7}` for each of them in every tick while the venue is open.
+//! A WebSocket feed server with channels, for the planned change tests. A client subscribes by sending comma-separated
+//! channel names, and gets `{"channel":"a","n":7}` for each of them on every tick while the market is open.
 
 use std::{
     io::ErrorKind,
@@ -14,10 +14,10 @@ use twinfeed_chaos::harness::let_pass;
 
 const CHANNELS: [&str; 3] = ["a", "b", "c"];
 const TICK: Duration = Duration::from_millis(20);
-/// Between a subscription and its first message. A client that closes a connection before the next one delivers loses that much.
+/// Delay from subscribing to the first message. A client that closes a connection before the next one delivers loses that much.
 const SUBSCRIBING: Duration = Duration::from_millis(300);
 
-/// Its threads end when it is dropped.
+/// A running server. Its threads exit when it is dropped.
 pub(crate) struct Venue {
     address: SocketAddr,
     market: Arc<Mutex<Market>>,

@@ -1,4 +1,4 @@
-//! A collector of OpenTelemetry, as small as can be: it keeps what it is sent, or never answers.
+//! A minimal OpenTelemetry collector that stores the spans it receives, or never responds.
 
 use std::{
     net::SocketAddr,
@@ -19,12 +19,12 @@ use tonic::{Request, Response, Status, transport::Server};
 use twinfeed_chaos::harness::wait_for;
 use twinfeed_wire::{Clients, Listener, Protection, Terms};
 
-/// What it asks of whoever sends, as the header `x-key`.
+/// The value that senders must present in the `x-key` header.
 pub(crate) const KEY: &str = "canary-of-the-collector";
-/// On a machine with other things to do.
+/// Timeout of every wait, generous enough for a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
-/// It is gone with its connections when it is dropped.
+/// A running collector. Dropping it closes its connections.
 pub(crate) struct Collector {
     pub(crate) address: SocketAddr,
     kept: Arc<Mutex<Kept>>,
@@ -33,7 +33,7 @@ pub(crate) struct Collector {
 
 #[derive(Default)]
 struct Kept {
-    /// Each with the attributes of its resource beside its own.
+    /// Received spans, each with its resource's attributes added to its own.
     spans: Vec<Span>,
     hangs: bool,
 }
@@ -65,14 +65,14 @@ impl Collector {
         self.kept.lock().unwrap().spans.clone()
     }
 
-    /// Waits for a span whose name ends so.
+    /// Waits for a span whose name ends with `name` and that satisfies `fits`.
     pub(crate) fn span(&self, name: &str, fits: impl Fn(&Span) -> bool) -> Span {
         wait_for(name, PATIENCE, || self.spans().into_iter().find(|span| span.name.ends_with(name) && fits(span)))
             .unwrap()
     }
 }
 
-/// Empty where there is none.
+/// Returns a span's attribute as text; empty if it is absent.
 pub(crate) fn attribute(span: &Span, key: &str) -> String {
     match span.attributes.iter().find(|pair| pair.key == key).and_then(|pair| pair.value.clone()?.value) {
         Some(Value::StringValue(text)) => text,

@@ -1,4 +1,4 @@
-//! Traces as a collector sees them: what real nodes send by OTLP, what they never send, and that a collector cannot harm them.
+//! Traces as a collector sees them: the spans that real nodes send by OTLP, the absence of secrets, and tolerance of collector faults.
 
 mod collector;
 
@@ -33,7 +33,7 @@ fn cluster(nodes: usize, collector: &Collector, more: &[(&str, &str)]) -> Cluste
     Cluster::start(ClusterOptions { nodes, environment, ..ClusterOptions::new(Broker::shared().bootstrap()) }).unwrap()
 }
 
-/// A connector with a secret, which writes to a topic of its name.
+/// Starts a feed and a connector with a secret, which writes to a topic of the same name.
 fn stream(cluster: &Cluster, name: &str) -> Feed {
     let options = FeedOptions { rate: Some(500), ..FeedOptions::default() };
     let feed = Feed::start(cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &options).unwrap();
@@ -87,13 +87,13 @@ fn calls_batches_and_takeovers_are_traced_without_secrets() {
     let owners =
         spans.iter().filter(|span| span.name == "send" && attribute(span, "service.instance.id") == before.owner);
     let begins: Vec<u64> = owners.map(|span| span.start_time_unix_nano).collect();
-    // Ten at the end of one second and ten at the beginning of the next, but no more.
+    // The rate limit allows ten at the end of one second and ten at the start of the next, but no more.
     assert!(begins.windows(21).all(|run| run[20] - run[0] > 900_000_000), "{begins:?}");
     assert!(!format!("{spans:?}").contains("canary"));
 }
 
 #[test]
-fn a_flood_of_reads_makes_few_spans_and_hides_no_change() {
+fn a_flood_of_reads_creates_few_spans_and_hides_no_change() {
     let collector = Collector::start(0, Protection::Off);
     let (cluster, began) = (cluster(1, &collector, &[]), Instant::now());
     for _ in 0..300 {
@@ -107,10 +107,10 @@ fn a_flood_of_reads_makes_few_spans_and_hides_no_change() {
 }
 
 #[test]
-fn a_collector_that_is_away_or_hangs_harms_nothing() {
+fn a_collector_that_is_down_or_hangs_does_no_harm() {
     let collector = Collector::start(0, Protection::Off);
     let port = collector.address.port();
-    // A queue that is full at once, and more patience with the collector than the test has with the node.
+    // The queue fills at once, and the export timeout is longer than the test's timeout for the node.
     let more = [("OTEL_BSP_MAX_QUEUE_SIZE", "4"), ("OTEL_EXPORTER_OTLP_TIMEOUT", "600000")];
     let mut cluster = cluster(1, &collector, &more);
     drop(collector);
@@ -134,7 +134,7 @@ fn a_collector_that_is_away_or_hangs_harms_nothing() {
 }
 
 #[test]
-fn what_is_left_at_a_stop_is_sent_and_with_tls() {
+fn pending_spans_are_sent_over_tls_at_shutdown() {
     let keys = tempfile::tempdir().unwrap();
     let init = ["tls", "init", "--cluster", "traces", "collector=127.0.0.1", "n1=127.0.0.1", "--out"];
     assert!(Command::new(binary("twinfeed").unwrap()).args(init).arg(keys.path()).output().unwrap().status.success());
@@ -160,7 +160,7 @@ fn what_is_left_at_a_stop_is_sent_and_with_tls() {
 }
 
 #[test]
-fn a_node_does_not_start_with_settings_that_it_cannot_keep() {
+fn a_node_does_not_start_with_unusable_settings() {
     for (name, value, says) in [
         ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json", "OTEL_EXPORTER_OTLP_PROTOCOL: must be grpc"),
         ("OTEL_EXPORTER_OTLP_CERTIFICATE", "missing.pem", "missing.pem"),
