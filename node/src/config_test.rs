@@ -164,7 +164,7 @@ fn kafka_security_properties_are_hidden_unless_known_to_be_harmless() {
 #[test]
 fn references_of_providers_that_do_not_exist_are_refused() {
     let problems = problems("[kafka.properties]\n\"sasl.password\" = \"${vault:kafka:pw}\"\n", &[]);
-    assert!(problems[0].contains("`sasl.password`: ${vault:…} names no provider"), "{problems:?}");
+    assert!(problems[0].contains("`sasl.password`: ${vault:…} uses an unknown provider"), "{problems:?}");
     assert!(problems[0].contains("${env:…}, ${file:…} and ${directory:…}"), "{problems:?}");
 }
 

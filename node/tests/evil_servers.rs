@@ -54,14 +54,14 @@ fn attacks() -> Vec<Attack> {
     let head = |answer, again: &str, said| Attack { answer, first: Vec::new(), again: again.into(), said };
     vec![
         head("HTTP/1.1 101 ok\r\n", "X-A: b\r\n", "the server sent too many headers"),
-        head("HTTP/1.1 101 ok\r\nX-A: ", "b", "the server's answer to the upgrade is longer than 16384 bytes"),
-        head("", "HTTP/1.1 100 Continue\r\n\r\n", "the server's answer to the upgrade is longer than 16384 bytes"),
+        head("HTTP/1.1 101 ok\r\nX-A: ", "b", "the server's response to the upgrade is longer than 16384 bytes"),
+        head("", "HTTP/1.1 100 Continue\r\n\r\n", "the server's response to the upgrade is longer than 16384 bytes"),
         attack(&[0x82, 127, 0, 0, 1, 0, 0, 0, 0, 0], &[0], "exceeds twinfeed.websocket.message.bytes.max"),
         attack(&[0x01, 1, b'x'], &[0x00, 1, b'x'], FLOOD),
         attack(&[0x01, 0], &[0x00, 0], FLOOD),
         attack(&[], &[0x89, 0], FLOOD),
         attack(&[], &[0x8a, 0], FLOOD),
-        attack(&bomb, &bomb, "holds more than twinfeed.websocket.message.bytes.max"),
+        attack(&bomb, &bomb, "a decompressed message exceeds twinfeed.websocket.message.bytes.max"),
         attack(&[], &[0x81, 2, 0xc3, 0x28], "a text message that is not utf-8"),
         attack(&[], &[0x88, 5, 0xff, 0xff, 0xff, 0, 7], "the server closed the connection: 65535"),
         attack(&[], &[0x81, 0x81, 1, 2, 3, 4, 5], BROKEN),

@@ -195,7 +195,12 @@ async fn a_healthcheck_without_a_response_prints_one_line_and_exits_with_1() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = silent.local_addr().unwrap().to_string();
     let (code, said) = healthcheck(&["--http", &address, "--timeout", "200ms"], &[]);
-    assert!(code == Some(1) && said.lines().count() == 1 && said.contains("does not answer within 200ms"), "{said}");
+    assert!(
+        code == Some(1)
+            && said.lines().count() == 1
+            && said.contains(&format!("no response from http://{address}/readyz within 200ms")),
+        "{said}"
+    );
     drop(silent);
     let (code, said) = healthcheck(&["--http", &address], &[]);
     assert!(code == Some(1) && said.lines().count() == 1, "{said}");

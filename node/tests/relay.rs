@@ -85,7 +85,7 @@ async fn an_owner_ends_a_session_on_an_unknown_message_and_reports_why() {
     drop(session);
     let ended = tokio::time::timeout(PATIENCE, inbound.message()).await.unwrap().expect_err("an error with the reason");
     assert_eq!(ended.code(), Code::Unimplemented);
-    assert!(ended.message().contains("a kind that this version does not know"), "{ended:?}");
+    assert!(ended.message().contains("a kind that this version does not support"), "{ended:?}");
 }
 
 /// The standby sends nothing, as on a quiet feed, but must still learn that the session has ended.

@@ -62,7 +62,7 @@ async fn the_version_is_raised_once_every_member_supports_the_next() {
     node.add_member_that_speaks(2, "n2", Speaks { min: 1, max: 2 }).await;
     let details = refused(upgrade(true).await, Code::FailedPrecondition, "HELD_BACK");
     let text = &details.precondition_failure().unwrap().violations[0].description;
-    assert!(text.contains("no newer one is spoken by n1"), "{text}");
+    assert!(text.contains("no newer version is supported by n1"), "{text}");
 }
 
 /// A truncated list would look complete, so it reports what is missing.

@@ -31,7 +31,7 @@ async fn a_connector_lives_from_create_to_delete() {
     assert!(created.create_time.is_some());
     let status = created.status.unwrap();
     assert_eq!(status.state(), ConnectorState::Starting);
-    assert!(status.at_risk && status.message == "a node is being chosen for it", "{status:?}");
+    assert!(status.at_risk && status.message == "waiting to be assigned to a node", "{status:?}");
 
     for (target, state) in
         [(TargetState::Paused, ConnectorState::Paused), (TargetState::Stopped, ConnectorState::Stopped)]
@@ -70,7 +70,7 @@ async fn a_connector_that_no_node_can_run_reports_the_reason() {
     let connector = node.connectors().get_connector(get("btc")).await.unwrap().into_inner().connector.unwrap();
     let status = connector.status.unwrap();
     assert_eq!(status.state(), ConnectorState::Unassigned);
-    assert!(status.message.contains("0 of 1 nodes are up, 0 take work"), "{status:?}");
+    assert!(status.message.contains("0 of 1 nodes are up, 0 accept work"), "{status:?}");
 }
 
 #[tokio::test]
@@ -100,7 +100,7 @@ async fn a_request_id_with_another_command_is_refused_and_nothing_is_done() {
     let create = CreateConnectorRequest { request_id: id.clone(), ..request("btc") };
     api.create_connector(create.clone()).await.unwrap();
     let reused = |answer: tonic::Status| {
-        assert!(answer.message().contains(&format!("{id} was used for another command")), "{answer:?}");
+        assert!(answer.message().contains(&format!("{id} was already used for a different command")), "{answer:?}");
     };
     let other = CreateConnectorRequest { name: "eth".into(), ..create.clone() };
     reused(api.create_connector(other).await.unwrap_err());
@@ -266,7 +266,7 @@ async fn a_dry_run_warns_of_a_change_that_interrupts_the_stream() {
     };
     let resubscribed = would("websocket.subscription.message", "{}").await;
     assert_eq!(resubscribed.effect(), Effect::InTurn);
-    assert!(resubscribed.warnings.iter().any(|w| w.contains("if there is none, the stream is reopened")));
+    assert!(resubscribed.warnings.iter().any(|w| w.contains("if they share no channel, the stream is reopened")));
     for (key, value) in [("twinfeed.dedup.mode", "distinct"), ("twinfeed.redundancy", "single")] {
         let gap = would(key, value).await;
         assert!(gap.effect() == Effect::Gap && gap.warnings.iter().any(|w| w.contains("reopened")), "{key}: {gap:?}");
@@ -348,10 +348,10 @@ async fn keys_that_are_accepted_and_not_used_are_named_at_create() {
     }
     let warnings = api.create_connector(create).await.unwrap().into_inner().warnings;
     for said in [
-        "producer.override.linger.ms: accepted and not used: the timing of a takeover rests on it",
+        "producer.override.linger.ms: accepted and not used: takeover timing depends on it",
         "producer.override.acks: accepted and not used",
         "twinfeed.websocket.message.bytes.max: topic.creation.default.max.message.bytes is 1000000",
-        "errors.log.enable: it changes nothing",
+        "errors.log.enable: it has no effect: every error is logged",
     ] {
         assert!(warnings.iter().any(|warning| warning.starts_with(said)), "{said}: {warnings:#?}");
     }
@@ -506,7 +506,7 @@ async fn the_state_is_what_the_nodes_report() {
     assert_eq!(status().await.state(), ConnectorState::Starting, "a report for an old epoch is ignored");
 
     node.hear(&[(me, false), (2, true)]);
-    assert_eq!(status().await.message, "owner n1 does not answer; n2 takes over");
+    assert_eq!(status().await.message, "owner n1 is not responding; n2 is taking over");
     node.hear(&[(me, false), (2, false)]);
     assert_eq!(status().await.state(), ConnectorState::Unassigned);
 }
@@ -531,7 +531,7 @@ async fn a_restart_interrupts_nothing_unless_it_is_forced() {
     let error = refused(node.connectors().restart_connector(request).await, Code::FailedPrecondition, "WOULD_LOSE");
     let text = error.precondition_failure().unwrap().violations[0].description.clone();
     assert!(
-        text.starts_with("owner n1 does not answer") && text.ends_with("wsctl connector restart btc --force"),
+        text.starts_with("owner n1 is not responding") && text.ends_with("wsctl connector restart btc --force"),
         "{text}"
     );
 }

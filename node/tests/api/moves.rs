@@ -138,7 +138,10 @@ async fn an_overdue_drain_names_what_is_left_and_continues() {
     let mut request = Request::new(DrainNodeRequest { node: "n2".into(), request_id: String::new() });
     request.set_timeout(Duration::from_secs(2));
     let answer = node.cluster().drain_node(request).await;
-    assert!(answer.as_ref().is_err_and(|status| status.message().contains("still holds: btc")), "{answer:?}");
+    assert!(
+        answer.as_ref().is_err_and(|status| status.message().contains("still draining and holds: btc")),
+        "{answer:?}"
+    );
     refused(answer, Code::DeadlineExceeded, "NOT_FINISHED");
     assert!(node.raft.read().await.unwrap().node_named("n2").unwrap().draining);
 }

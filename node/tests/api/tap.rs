@@ -43,5 +43,5 @@ async fn a_tap_shows_what_a_node_reads_for_as_long_as_it_does() {
     node.assign("btc", 2, None).await;
     assert_eq!(shown.message().await.unwrap(), None, "the tap ends when the node stops reading");
     let elsewhere = api.tap_connector(tap()).await.expect_err("read elsewhere");
-    assert_eq!(elsewhere.message(), "n1 does not read btc; n2 does");
+    assert_eq!(elsewhere.message(), "n1 does not read btc; it is read by n2");
 }

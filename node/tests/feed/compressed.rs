@@ -38,7 +38,10 @@ async fn compressed_messages_are_decompressed_before_matching() {
     match feed.event().await {
         FeedEvent::Closed { kind, reason, .. } => {
             assert_eq!(kind, EndKind::Oversize);
-            assert!(reason.contains("holds more than twinfeed.websocket.message.bytes.max (2000000)"), "{reason}");
+            assert!(
+                reason.contains("a decompressed message exceeds twinfeed.websocket.message.bytes.max (2000000)"),
+                "{reason}"
+            );
         }
         other => panic!("expected Closed, got {other:?}"),
     }

@@ -45,14 +45,14 @@ async fn a_failed_fetch_reports_the_reason() {
         ),
         (authorities, "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n", "answered 404"),
         (authorities, huge.as_str(), "longer than 65536 bytes"),
-        (authorities, "nonsense", "no answer"),
+        (authorities, "nonsense", "no response"),
         (None, "", "UnknownIssuer"),
     ] {
         let (page, _) = ask(&server, authorities, answer).await;
         assert!(page.as_ref().is_err_and(|text| text.contains(why)), "{why}: {page:?}");
     }
     let missing = fetch("https://127.0.0.1:1/", Some("/nowhere.pem"), &DialOptions::default()).await;
-    assert!(missing.as_ref().is_err_and(|text| text.contains("authorities in /nowhere.pem")), "{missing:?}");
+    assert!(missing.as_ref().is_err_and(|text| text.contains("CA file /nowhere.pem")), "{missing:?}");
     let closed = DialOptions { policy: Policy { allow: Vec::new(), ..Policy::default() }, ..DialOptions::default() };
     let refused = fetch("https://127.0.0.1:1/", None, &closed).await;
     assert!(refused.as_ref().is_err_and(|text| text.contains("loopback")), "{refused:?}");

@@ -94,7 +94,7 @@ async fn a_redirect_is_not_followed_unless_it_is_allowed() {
         Some(tcp)
     })
     .await;
-    assert!(reason.starts_with("the server answered 302 (a redirect that is not followed"), "{reason}");
+    assert!(reason.starts_with("the server answered 302 (redirect not followed"), "{reason}");
     assert!(!reason.contains("canary"));
 }
 
@@ -200,7 +200,10 @@ async fn a_link_local_address_is_refused_without_a_dial() {
     for url in ["ws://169.254.169.254/latest/meta-data", "ws://2852039166/"] {
         let mut feed = Feed::start(url, &QUICK);
         let (reason, ..) = feed.connect_failed().await;
-        assert!(reason.starts_with("refused to connect to ") && reason.contains("a link-local address"), "{reason}");
+        assert!(
+            reason.starts_with("refused to connect to ") && reason.contains("at a link-local or similar address"),
+            "{reason}"
+        );
         feed.stop().await;
     }
 }
@@ -244,7 +247,7 @@ async fn no_spelling_of_a_loopback_address_gets_past_a_node_that_does_not_allow_
 async fn a_port_and_a_scheme_that_the_node_does_not_allow_are_refused() {
     let server = listen().await;
     for (change, said) in [
-        ((|policy| policy.ports = vec![443..=443]) as fn(&mut Policy), "is not among feeds.ports"),
+        ((|policy| policy.ports = vec![443..=443]) as fn(&mut Policy), "is not in feeds.ports"),
         (|policy| policy.plain = false, "feeds.schemes"),
     ] {
         let mut limited = subscription(&server.url, &QUICK);
@@ -265,7 +268,10 @@ async fn a_path_that_a_reference_makes_unusable_is_not_shown() {
     broken.dial.secrets = SecretSources { file_root: dir.path().into(), ..SecretSources::default() };
     let mut feed = Feed::start_with(broken);
     let (reason, ..) = feed.connect_failed().await;
-    assert!(reason.contains("is no URL once its references are resolved") && !reason.contains("ary"), "{reason}");
+    assert!(
+        reason.contains("is not a valid URL once its references are resolved") && !reason.contains("ary"),
+        "{reason}"
+    );
     feed.stop().await;
 }
 
@@ -304,7 +310,7 @@ async fn user_password_and_subprotocol_are_redacted_from_a_refusal() {
         let answer = format!("HTTP/1.1 401 No\r\nContent-Length: {}\r\n\r\n{quoted}", quoted.len());
         tcp.write_all(answer.as_bytes()).await.expect("written");
         let (reason, ..) = feed.connect_failed().await;
-        assert!(reason.contains("it says: [hidden] [hidden]") && !reason.contains("canary"), "{reason}");
+        assert!(reason.contains("response body: [hidden] [hidden]") && !reason.contains("canary"), "{reason}");
         feed.stop().await;
     }
 }
@@ -428,7 +434,7 @@ async fn a_server_that_does_not_read_is_disconnected() {
         None
     })
     .await;
-    assert_eq!(reason, "the server took no byte for 300 ms");
+    assert_eq!(reason, "the server accepted no data for 300 ms");
 }
 
 #[tokio::test]
@@ -470,7 +476,8 @@ async fn said_of(answer: &str) -> String {
 async fn an_extension_that_was_not_offered_is_named_at_the_handshake() {
     let answer = GOOD_ANSWER.replace("\r\n\r\n", "\r\nSec-WebSocket-Extensions: permessage-deflate; x=1\r\n\r\n");
     let reason = said_of(&answer).await;
-    let expected = "the server insists on the extension permessage-deflate, which was not offered; turn it off there";
+    let expected =
+        "the server selected the extension permessage-deflate, which was not offered; disable it on the server";
     assert!(reason.starts_with(expected), "{reason}");
 }
 
@@ -490,7 +497,7 @@ async fn a_frame_with_a_reserved_bit_is_named_as_compression() {
 #[tokio::test]
 async fn a_wrong_key_and_an_unwanted_subprotocol_are_refused() {
     let reason = said_of(&GOOD_ANSWER.replace("ACCEPT", "bm90IHRoZSBrZXk=")).await;
-    assert!(reason.starts_with("the server's Sec-WebSocket-Accept is not the answer"), "{reason}");
+    assert!(reason.starts_with("the server's Sec-WebSocket-Accept does not match the request"), "{reason}");
     let reason = said_of(&GOOD_ANSWER.replace("\r\n\r\n", "\r\nSec-WebSocket-Protocol: v9\r\n\r\n")).await;
     assert!(reason.starts_with("the server chose the subprotocol v9"), "{reason}");
 }
@@ -505,7 +512,7 @@ async fn an_endless_upgrade_response_is_refused_at_the_limit() {
         Some(tcp)
     })
     .await;
-    assert_eq!(reason, "the server's answer to the upgrade is longer than 16384 bytes");
+    assert_eq!(reason, "the server's response to the upgrade is longer than 16384 bytes");
 }
 
 #[tokio::test]
@@ -513,13 +520,13 @@ async fn a_refusal_is_reported_with_its_body() {
     for (answer, expected) in [
         (
             "HTTP/1.1 403 Forbidden\r\nContent-Length: 22\r\n\r\n{\"error\":\n \"no agent\"}",
-            r#"the server answered 403 (check websocket.auth.token and websocket.headers); it says: {"error": "no agent"}"#,
+            r#"the server answered 403 (check websocket.auth.token and websocket.headers); response body: {"error": "no agent"}"#,
         ),
         (
             "HTTP/1.1 400 Bad Request\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nbad\r\n5\r\n path\r\n0\r\n\r\n",
-            "the server answered 400 instead of 101; it says: bad path",
+            "the server answered 400 instead of 101; response body: bad path",
         ),
-        ("HTTP/1.1 500 Oops\r\n\r\nno end", "the server answered 500 instead of 101; it says: no end"),
+        ("HTTP/1.1 500 Oops\r\n\r\nno end", "the server answered 500 instead of 101; response body: no end"),
         ("HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n", "the server answered 502 instead of 101"),
         ("HTTP/1.1 200 OK\r\nContent-Length: 9999999\r\n\r\n", "the server answered 200 instead of 101"),
     ] {

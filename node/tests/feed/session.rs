@@ -400,13 +400,13 @@ async fn retry_after_applies_to_all_sessions_of_a_host() {
         let mut feed = Feed::start_with(first);
         server.answering(format!("HTTP/1.1 {status} No\r\n{headers}\r\nContent-Length: 4\r\n\r\nslow")).await;
         let (reason, attempt, retry_in_ms) = feed.connect_failed().await;
-        assert!(reason.contains(&format!("answered {status}")) && reason.contains("it asks to wait "), "{reason}");
-        assert!(reason.ends_with("it says: slow"), "{reason}");
+        assert!(reason.contains(&format!("answered {status}")) && reason.contains("Retry-After is "), "{reason}");
+        assert!(reason.ends_with("response body: slow"), "{reason}");
         assert_eq!((attempt, retry_in_ms), (1, seconds * 1000));
         // Another stream on this node that uses the same host also waits, and reports it.
         let other = Feed::start_with(second);
         let mut status = other.handle.status();
-        let waits = status.wait_for(|status| status.last_error.starts_with("waits "));
+        let waits = status.wait_for(|status| status.last_error.starts_with("waiting "));
         tokio::time::timeout(DEADLINE, waits).await.expect("in time").expect("running");
         other.stop().await;
         feed.stop().await;

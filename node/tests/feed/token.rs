@@ -128,7 +128,7 @@ async fn a_token_that_is_refused_is_asked_for_anew_without_a_wait() {
     gives(&tokens, "old-token", "3600").await;
     server.answering(NO).await;
     let (reason, ..) = feed.connect_failed().await;
-    assert!(reason.contains("answered 401") && reason.ends_with("it says: no [hidden]"), "{reason}");
+    assert!(reason.contains("answered 401") && reason.ends_with("response body: no [hidden]"), "{reason}");
     feed.stop().await;
 }
 
@@ -160,13 +160,13 @@ async fn a_token_server_error_is_reported_with_secrets_redacted() {
         (
             "401 No",
             r#"{"error":"invalid_client","error_description":"no canary\/s here"}"#,
-            "it answered 401: invalid_client: no [hidden] here",
+            "the server answered 401: invalid_client: no [hidden] here",
         ),
-        ("503 Away", "<html><title>Later</title>", "it answered 503: Later"),
-        ("302 Found", "", "it answered 302 (a redirect is not followed: configure the final URL)"),
-        ("200 OK", r#"{"token":"canary"}"#, "it answered 200 without a usable access_token"),
-        ("200 OK", r#"{"access_token":"can\r\nary"}"#, "it answered 200 without a usable access_token"),
-        ("200 OK", &long, "an answer that is cut off or longer than 65536 bytes"),
+        ("503 Away", "<html><title>Later</title>", "the server answered 503: Later"),
+        ("302 Found", "", "the server answered 302 (redirect not followed: configure the final URL)"),
+        ("200 OK", r#"{"token":"canary"}"#, "the server answered 200 without a usable access_token"),
+        ("200 OK", r#"{"access_token":"can\r\nary"}"#, "the server answered 200 without a usable access_token"),
+        ("200 OK", &long, "the response is truncated or longer than 65536 bytes"),
     ] {
         let (server, tokens) = (listen().await, listen().await);
         let mut feed = Feed::start_with(wanting(&server, &tokens, &[]));
@@ -199,7 +199,7 @@ async fn a_token_server_that_drips_its_response_times_out() {
         };
         tokio::time::timeout(DEADLINE, dripping).await.expect("the session ends it in time");
         let (reason, ..) = feed.connect_failed().await;
-        let limit = "the answer of the token server took longer than 150 ms; see twinfeed.websocket.upgrade.timeout.ms";
+        let limit = "the token server's response took longer than 150 ms; see twinfeed.websocket.upgrade.timeout.ms";
         assert!(reason.ends_with(limit), "{reason}");
         feed.stop().await;
     }

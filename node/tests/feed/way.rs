@@ -47,7 +47,7 @@ async fn redirects_are_followed_up_to_the_limit_and_credentials_stay_with_the_or
         redirects(&home, location).await;
     }
     let (reason, ..) = feed.connect_failed().await;
-    assert!(reason.starts_with("the server answered 307 (a redirect that is not followed"), "{reason}");
+    assert!(reason.starts_with("the server answered 307 (redirect not followed"), "{reason}");
     feed.stop().await;
 }
 
@@ -81,7 +81,7 @@ async fn a_feed_is_reached_through_a_proxy() {
     for (answer, why) in [
         ("HTTP/1.1 407 No\r\nContent-Length: 0\r\n\r\n", "it answered 407 (check the credentials"),
         ("HTTP/1.1 403 canary\r\nContent-Length: 0\r\n\r\n", "it answered 403 to CONNECT"),
-        ("HTTP/1.1 200 ok\r\n\r\nmore", "it sent more than the answer"),
+        ("HTTP/1.1 200 ok\r\n\r\nmore", "it sent unexpected data after the response"),
     ] {
         let (_held, _) = proxied(&proxy, answer).await;
         let (reason, ..) = feed.connect_failed().await;
@@ -110,7 +110,7 @@ async fn a_proxy_is_no_way_to_addresses_that_are_refused() {
     for host in ["169.254.169.254", "2852039166", "0xa9.0xfe.0xa9.0xfe"] {
         let mut feed = Feed::start(&format!("ws://{host}/x"), &pairs);
         let (reason, ..) = feed.connect_failed().await;
-        assert!(reason.starts_with(&format!("refused to connect to {host}: a metadata service")), "{reason}");
+        assert!(reason.starts_with(&format!("refused to connect to {host}: a cloud metadata service")), "{reason}");
         feed.stop().await;
     }
 }
@@ -122,7 +122,7 @@ async fn the_address_policy_applies_to_the_proxy_itself() {
     let pairs = [QUICK[0], QUICK[1], ("twinfeed.websocket.proxy.url", url.as_str())];
     for (change, said) in [
         ((|policy| policy.allow.clear()) as fn(&mut Policy), "a loopback address"),
-        (|policy| policy.ports = vec![80..=80], "is not among feeds.ports"),
+        (|policy| policy.ports = vec![80..=80], "is not in feeds.ports"),
     ] {
         let mut limited = subscription("ws://feed.invalid/x", &pairs);
         change(&mut limited.dial.policy);
