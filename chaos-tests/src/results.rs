@@ -68,7 +68,7 @@ fn sums(results: &[RunResult]) -> BTreeMap<&str, Sum> {
 pub fn table(results: &[RunResult]) -> String {
     let mut sums = sums(results);
     let mut text = String::from(
-        "| rows | story | what happens | must hold | runs | FAIL | INVALID | lost | duplicated | silence p50 / p99 / max, ms |\n\
+        "| rows | scenario | what happens | must hold | runs | FAIL | INVALID | lost | duplicated | silence p50 / p99 / max, ms |\n\
          |---|---|---|---|---|---|---|---|---|---|\n",
     );
     for story in scenarios::ALL {

@@ -97,7 +97,7 @@ impl Story for Planned {
                 stage.cluster.admin.configure(CONNECTOR, &urls(NOWHERE.to_owned(), NOWHERE.to_owned()))?;
                 wait_for("the new configuration to be reported as failing", Duration::from_secs(20), || {
                     let status = stage.cluster.admin.connector(CONNECTOR).ok()?.status?;
-                    status.message.contains("goes on with the old one").then_some(())
+                    status.message.contains("continues with the old one").then_some(())
                 })?;
                 let_pass(WATCHED);
                 let status = stage.cluster.admin.connector(CONNECTOR)?.status.context("a connector without status")?;

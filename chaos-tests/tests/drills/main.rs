@@ -53,7 +53,7 @@ impl Drills {
         ensure!(user.trim() == "65532:65532", "the image runs as `{user}`");
         let read_only = ["run", "--rm", "--read-only", "--network", "none", engine::IMAGE, "config", "check"];
         let said = self.engine.docker(&read_only)?;
-        ensure!(said.contains("the configuration is fine"), "{said}");
+        ensure!(said.contains("the configuration is valid"), "{said}");
         Ok(())
     }
 }

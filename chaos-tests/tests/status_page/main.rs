@@ -137,7 +137,7 @@ impl Watch {
         }
         self.browser.press("Create")?;
         self.browser.read(&format!("{NAME} is created."))?;
-        self.browser.read("One node may fail without a loss.")?;
+        self.browser.read("One node may fail without data loss.")?;
         self.browser.wait("parseFloat(document.querySelector('#stream-rate b').textContent) > 100")?;
         self.all_is_well()
     }
@@ -149,7 +149,7 @@ impl Watch {
 
     fn searches(&mut self) -> Result<()> {
         self.browser.press("All streams")?;
-        self.browser.read("all is well")?;
+        self.browser.read("healthy")?;
         self.browser.fill("Search by name, topic or node", "EUR")?;
         self.browser.wait("document.querySelectorAll('.streams tbody tr').length === 1")?;
         self.browser.read("fx-eurusd")?;
@@ -164,34 +164,34 @@ impl Watch {
         self.browser.read(NAME)?;
         self.complains_only_of("")?;
         self.cluster.kill(&owner)?;
-        self.browser.read(&format!("{owner} does not answer. What you see is from"))?;
+        self.browser.read(&format!("{owner} is not responding. The data shown is from"))?;
         let other = self.cluster.nodes.iter().map(|node| node.name.clone()).find(|name| *name != owner);
         self.browser.press(&other.context("another node")?)?;
         self.browser.read("2/3 nodes up")?;
         // Requests to the dead node fail, which the browser logs.
         self.complains_only_of("\"network\"")?;
         self.browser.wait(
-            "/took over .* in [\\d.]+ m?s: the owner did not answer/.test(document.querySelector('#takeovers').innerText)",
+            "/took over .* in [\\d.]+ m?s: the owner did not respond/.test(document.querySelector('#takeovers').innerText)",
         )?;
         self.browser.read("takeover.started")?;
         self.judge("a degraded cluster", &[PHONE])?;
         self.cluster.start_node(&owner)?;
         self.browser.read("3/3 nodes up")?;
         self.all_is_well()?;
-        self.browser.read("all is well")?;
+        self.browser.read("healthy")?;
         self.judge("the cluster", &[DESK])
     }
 
     fn drains_a_node(&mut self) -> Result<()> {
         self.browser.press("Drain n3")?;
-        self.browser.read("which take over before it lets go")?;
+        self.browser.read("Other nodes take them over before it releases them")?;
         self.judge("a confirmation dialog", &[NIGHT])?;
         self.browser.press("Drain")?;
         self.browser.read("n3 is drained")?;
         self.browser.read("draining")?;
         self.browser.press("Undrain n3")?;
         self.browser.press("Undrain")?;
-        self.browser.read("n3 takes work again.")?;
+        self.browser.read("n3 accepts work again.")?;
         self.all_is_well()?;
         self.picture("overview.png")
     }
@@ -209,12 +209,12 @@ impl Watch {
         self.browser.read("no message was reported missing")?;
         ensure!(epoch(&self.cluster)? >= before + 2, "the drill did not move the stream twice");
         self.browser.press("Pause")?;
-        self.browser.read("What the feed sends until you resume it is missed.")?;
+        self.browser.read("Messages that the feed sends until you resume are lost.")?;
         self.browser.press("Pause")?;
-        self.browser.read("It reads nothing.")?;
+        self.browser.read("The feed is not being read.")?;
         self.browser.press("Resume")?;
         self.browser.press("Resume")?;
-        self.browser.read("One node may fail without a loss.")?;
+        self.browser.read("One node may fail without data loss.")?;
         self.picture("stream.png")?;
         self.judge("a stream", &[DESK, PHONE])?;
         self.complains_only_of("")
@@ -232,11 +232,11 @@ impl Watch {
         ["a", "b"].into_iter().try_for_each(|line| feed.close(line))?;
         self.feeds.push(feed);
         self.browser.press("Restart")?;
-        self.browser.read("It has given up: ")?;
+        self.browser.read("The connector has failed: ")?;
         self.browser.press("Restart")?;
-        self.browser.read(&format!("{QUITTER} begins anew."))?;
+        self.browser.read(&format!("{QUITTER} is restarting."))?;
         self.cluster.wait_redundant(QUITTER)?;
-        self.browser.read("One node may fail without a loss.")?;
+        self.browser.read("One node may fail without data loss.")?;
         self.complains_only_of("")
     }
 
@@ -247,7 +247,7 @@ impl Watch {
         create.args(["token", "create", "ann", "--role", "admin", "--out"]).arg(&file);
         let output = create.env("WSCTL_ENDPOINTS", &node.admin).output()?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        self.browser.read("Who are you?")?;
+        self.browser.read("Authentication required")?;
         self.judge("the login form", &[DESK])?;
         self.browser.fill("Token", fs::read_to_string(&file)?.trim())?;
         self.browser.press("Enter")?;
