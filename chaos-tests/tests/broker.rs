@@ -10,7 +10,7 @@ use rdkafka::{
     ClientConfig,
     consumer::{BaseConsumer, Consumer as _},
 };
-use twinfeed_chaos::broker::{ADDRESS_VARIABLE, Broker};
+use twinfeed_chaos::broker::{Broker, BrokerOptions};
 
 const CHILD: &str = "TWINFEED_BROKER_TEST_CHILD";
 
@@ -22,10 +22,7 @@ fn answers(bootstrap: &str, within: Duration) -> bool {
 
 #[test]
 fn a_broker_answers_again_after_stop_restart_and_pause() {
-    if std::env::var_os(ADDRESS_VARIABLE).is_some() {
-        return;
-    }
-    let mut broker = Broker::start().expect("a broker");
+    let mut broker = Broker::start_own(&BrokerOptions::default()).expect("a broker");
     let bootstrap = broker.bootstrap().to_owned();
     assert!(answers(&bootstrap, Duration::from_secs(10)));
     broker.stop().expect("stop");
@@ -45,7 +42,7 @@ fn child_with_a_broker() {
     if std::env::var_os(CHILD).is_none() {
         return;
     }
-    let broker = Broker::start().expect("a broker");
+    let broker = Broker::start_own(&BrokerOptions::default()).expect("a broker");
     println!("\nBROKER {}", broker.bootstrap());
     loop {
         std::thread::park();
@@ -54,9 +51,6 @@ fn child_with_a_broker() {
 
 #[test]
 fn no_broker_outlives_a_killed_test() {
-    if std::env::var_os(ADDRESS_VARIABLE).is_some() {
-        return;
-    }
     let mut child = Command::new(std::env::current_exe().expect("own path"))
         .args(["--ignored", "--exact", "child_with_a_broker", "--nocapture"])
         .env(CHILD, "1")
