@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars of Kafka Connect, for the worker of tests/connect_rest and for Record.java. Nothing here is shipped. -->
+<!-- The jars of Kafka Connect, for the worker of tests/cluster/connect_rest and for Record.java. Nothing here is shipped. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">

@@ -10,7 +10,7 @@ import org.apache.kafka.connect.connector.Task;
 import org.apache.kafka.connect.source.SourceConnector;
 
 /**
- * Stands in for the connector that Twinfeed replaces, so that tests/connect_rest can ask a real worker about it. It has that
+ * Stands in for the connector that Twinfeed replaces, so that tests/cluster/connect_rest can ask a real worker about it. It has that
  * connector's name, keys and two error texts, as the recorded answers show them, and none of its code. It reads no feed.
  */
 public class WebSocketSourceConnector extends SourceConnector {
