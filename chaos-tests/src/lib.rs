@@ -9,6 +9,8 @@
 pub mod bench;
 pub mod broker;
 pub mod cache;
+mod deprecated;
+pub mod fixture;
 pub mod harness;
 pub mod invariants;
 mod jars;
@@ -19,9 +21,10 @@ pub mod port;
 pub mod reference;
 pub mod results;
 pub mod run;
+pub mod scenario;
 pub mod scenarios;
 pub mod self_test;
-pub mod stage;
-pub mod story;
 pub mod tier;
 pub mod verdict;
+
+pub use deprecated::*;

@@ -1,6 +1,7 @@
 //! Renders a clap command tree as Markdown: description, arguments and examples of each command. The tests of `wsctl`
 //! and `twinfeed` compare their pages in docs/ with it. It depends on clap only, not on the commands.
 
+pub use crate::deprecated::reference::*;
 use std::{ffi::OsStr, fmt::Write as _, path::Path};
 
 use clap::{Arg, ArgAction, Command};
@@ -49,7 +50,7 @@ fn gather_undocumented(path: &str, command: &Command, found: &mut Vec<String>) {
 ///
 /// # Errors
 /// If they differ; the error shows the first differing line.
-pub fn hold_against(path: &Path, page: &str) -> Result<(), String> {
+pub fn check_page(path: &Path, page: &str) -> Result<(), String> {
     if std::env::var_os("TWINFEED_WRITE_DOCS").is_some() {
         return std::fs::write(path, page).map_err(|error| format!("{}: {error}", path.display()));
     }
@@ -226,8 +227,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("tea.md");
         std::fs::write(&file, "one\ntwo\n").unwrap();
-        assert_eq!(hold_against(&file, "one\ntwo\n"), Ok(()));
-        assert!(hold_against(&file, "one\n2\n").unwrap_err().contains("tea.md:2"));
-        assert!(hold_against(&file, "one\ntwo\nthree\n").unwrap_err().contains("at its end"));
+        assert_eq!(check_page(&file, "one\ntwo\n"), Ok(()));
+        assert!(check_page(&file, "one\n2\n").unwrap_err().contains("tea.md:2"));
+        assert!(check_page(&file, "one\ntwo\nthree\n").unwrap_err().contains("at its end"));
     }
 }

@@ -71,8 +71,8 @@ pub fn table(results: &[RunResult]) -> String {
         "| rows | scenario | what happens | must hold | runs | FAIL | INVALID | lost | duplicated | silence p50 / p99 / max, ms |\n\
          |---|---|---|---|---|---|---|---|---|---|\n",
     );
-    for story in scenarios::ALL {
-        let facts = story.facts();
+    for scenario in scenarios::ALL {
+        let facts = scenario.facts();
         let rows = facts.rows.iter().map(u8::to_string).collect::<Vec<_>>().join(", ");
         let ids = facts.invariants.iter().map(|i| i.id()).filter(|id| *id != "own").collect::<Vec<_>>().join(" ");
         let sum = sums.remove(facts.name).unwrap_or_default();
@@ -94,13 +94,15 @@ pub fn headlines(results: &[RunResult]) -> String {
     let mut text = String::from(
         "| what happens | times | lost | duplicated | silence p50 | max | command |\n|---|---|---|---|---|---|---|\n",
     );
-    for story in scenarios::ALL.iter().map(|story| story.facts()).filter(|facts| HEADLINES.contains(&facts.name)) {
-        let Some(sum) = sums.get(story.name) else { continue };
+    for scenario in
+        scenarios::ALL.iter().map(|scenario| scenario.facts()).filter(|facts| HEADLINES.contains(&facts.name))
+    {
+        let Some(sum) = sums.get(scenario.name) else { continue };
         let Silences { p50, max, .. } = Silences::of(&sum.silence_ms);
         let _ = writeln!(
             text,
             "| {} | {} | {} | {} | {p50} ms | {max} ms | `just chaos {} --runs 20` |",
-            story.tells, sum.faults, sum.lost, sum.duplicated, story.name
+            scenario.tells, sum.faults, sum.lost, sum.duplicated, scenario.name
         );
     }
     text
@@ -116,7 +118,8 @@ mod tests {
         let facts = scenarios::find("kill-owner").unwrap().facts();
         let mut seen = Observation { silence_ms: vec![5, 15], ..Observation::default() };
         seen.books.sent = 1;
-        let results = [RunResult::judge(&facts, 1, true, &seen), RunResult::invalid(&facts, 2, "no fault".to_owned())];
+        let results =
+            [RunResult::evaluate(&facts, 1, true, &seen), RunResult::invalid(&facts, 2, "no fault".to_owned())];
         let table = table(&results);
         let line = table.lines().find(|line| line.contains("`kill-owner`")).unwrap();
         assert!(line.ends_with("| 0 | 0 | 1 | 0 | 0 | 5 / 15 / 15 |"), "{line}");
@@ -128,7 +131,7 @@ mod tests {
     /// The tables in the docs match chaos-tests/results.jsonl. `TWINFEED_WRITE_DOCS=1` regenerates them.
     #[test]
     fn the_tables_have_not_drifted() {
-        const BEGIN: &str = "<!-- generated from chaos-results.jsonl -->\n";
+        const BEGIN: &str = "<!-- generated from chaos-tests/results.jsonl -->\n";
         const END: &str = "<!-- end -->";
         let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
         let results = read(&root.join("chaos-tests/results.jsonl")).unwrap();
@@ -151,7 +154,7 @@ mod tests {
         let facts = scenarios::find("kill-owner").unwrap().facts();
         let path = dir.path().join("results.jsonl");
         append(&path, &RunResult::invalid(&facts, 2, "no fault".to_owned())).unwrap();
-        append(&path, &RunResult::judge(&facts, 3, true, &Observation::default())).unwrap();
+        append(&path, &RunResult::evaluate(&facts, 3, true, &Observation::default())).unwrap();
         let read = read(&path).unwrap();
         assert_eq!(
             read.iter().map(|r| (r.seed, r.verdict)).collect::<Vec<_>>(),

@@ -6,10 +6,10 @@ use anyhow::{Result, ensure};
 use rand::{SeedableRng as _, rngs::StdRng};
 
 use crate::{
+    fixture::{Fixture, FixtureOptions},
     harness,
     observation::Observation,
-    stage::{Stage, StageOptions},
-    story::{Scale, Story, Unproven},
+    scenario::{Scale, Scenario, Unproven},
     verdict::{RunResult, Verdict},
 };
 
@@ -56,13 +56,13 @@ impl Default for Settings {
 }
 
 /// Runs a scenario on as many fixtures as needed and passes each result to `report`. Returns the worst verdict.
-pub fn run(story: &dyn Story, settings: &Settings, mut report: impl FnMut(&RunResult)) -> Verdict {
-    let per_stage = story.facts().faults_per_stage.max(1);
+pub fn run(scenario: &dyn Scenario, settings: &Settings, mut report: impl FnMut(&RunResult)) -> Verdict {
+    let per_fixture = scenario.facts().faults_per_stage.max(1);
     let mut worst = Verdict::Pass;
     let (mut left, mut seed) = (settings.runs.max(1), settings.seed);
     while left > 0 {
-        let faults = left.min(per_stage);
-        let result = stage(story, settings, seed, faults);
+        let faults = left.min(per_fixture);
+        let result = run_fixture(scenario, settings, seed, faults);
         worst = worst.max(result.verdict);
         report(&result);
         left -= faults;
@@ -74,14 +74,14 @@ pub fn run(story: &dyn Story, settings: &Settings, mut report: impl FnMut(&RunRe
 /// Runs a scenario with consecutive seeds until a run is valid, at most `runs_max` times.
 #[deprecated(note = "a retry hides the cause of an INVALID run; use `run`")]
 pub fn until_valid(
-    story: &dyn Story,
+    scenario: &dyn Scenario,
     settings: &Settings,
     runs_max: u64,
     mut report: impl FnMut(&RunResult),
 ) -> Verdict {
     let mut verdict = Verdict::Invalid;
     for retry in 0..runs_max {
-        verdict = run(story, &Settings { seed: settings.seed + retry, ..settings.clone() }, &mut report);
+        verdict = run(scenario, &Settings { seed: settings.seed + retry, ..settings.clone() }, &mut report);
         if verdict != Verdict::Invalid {
             break;
         }
@@ -89,9 +89,9 @@ pub fn until_valid(
     verdict
 }
 
-fn stage(story: &dyn Story, settings: &Settings, seed: u64, faults: usize) -> RunResult {
-    let (facts, began) = (story.facts(), Instant::now());
-    let mut result = play(story, settings, seed, faults)
+fn run_fixture(scenario: &dyn Scenario, settings: &Settings, seed: u64, faults: usize) -> RunResult {
+    let (facts, began) = (scenario.facts(), Instant::now());
+    let mut result = try_run_fixture(scenario, settings, seed, faults)
         .unwrap_or_else(|error| RunResult::invalid(&facts, seed, cause(&error, settings)));
     result.took_s = began.elapsed().as_secs();
     result.repeat = format!("just chaos {} --runs {faults} --seed {seed} --rate {}", facts.name, settings.rate);
@@ -120,29 +120,29 @@ fn stage(story: &dyn Story, settings: &Settings, seed: u64, faults: usize) -> Ru
 ///
 /// # Errors
 /// Only if the fixture could not be set up.
-fn play(story: &dyn Story, settings: &Settings, seed: u64, faults: usize) -> Result<RunResult> {
-    let options = options(story, settings, seed)?;
-    let mut stage = Stage::set(&options)?;
-    let error = inject(story, &mut stage, &options, faults).err();
+fn try_run_fixture(scenario: &dyn Scenario, settings: &Settings, seed: u64, faults: usize) -> Result<RunResult> {
+    let options = options(scenario, settings, seed)?;
+    let mut fixture = Fixture::start(&options)?;
+    let error = inject(scenario, &mut fixture, &options, faults).err();
     // `Unproven` withdraws the latest fault only: earlier ones did happen.
     let withdrawn = error.as_ref().is_some_and(|error| error.is::<Unproven>());
-    let fault_proven = stage.faults() > usize::from(withdrawn);
+    let fault_proven = fixture.faults() > usize::from(withdrawn);
     if error.is_some() && fault_proven && settings.bug.is_none() {
-        stage.cluster.keep();
+        fixture.cluster.keep();
     }
     let mut errors: Vec<String> = error.iter().map(|error| cause(error, settings)).collect();
-    stage.cluster.look_at_nodes();
-    let unverified = Observation { nodes: stage.cluster.lives(), ..stage.seen.clone() };
-    let seen = stage.close().unwrap_or_else(|error| {
+    fixture.cluster.sample_nodes();
+    let unverified = Observation { nodes: fixture.cluster.node_histories(), ..fixture.seen.clone() };
+    let seen = fixture.close().unwrap_or_else(|error| {
         errors.push(format!("the topic could not be verified: {}", cause(&error, settings)));
         unverified
     });
-    Ok(RunResult::judge(&story.facts(), seed, settings.strict, &seen).with_errors(errors, fault_proven))
+    Ok(RunResult::evaluate(&scenario.facts(), seed, settings.strict, &seen).with_errors(errors, fault_proven))
 }
 
-fn options(story: &dyn Story, settings: &Settings, seed: u64) -> Result<StageOptions> {
-    let facts = story.facts();
-    let mut options = story.stage_at(settings.scale, seed)?;
+fn options(scenario: &dyn Scenario, settings: &Settings, seed: u64) -> Result<FixtureOptions> {
+    let facts = scenario.facts();
+    let mut options = scenario.stage_at(settings.scale, seed)?;
     options.scale = settings.scale;
     options.feed.seed = seed;
     if let Some(streams) = settings.streams {
@@ -167,21 +167,21 @@ fn options(story: &dyn Story, settings: &Settings, seed: u64) -> Result<StageOpt
 }
 
 /// Injects the faults one after the other, then runs the scenario's final checks.
-fn inject(story: &dyn Story, stage: &mut Stage, options: &StageOptions, faults: usize) -> Result<()> {
+fn inject(scenario: &dyn Scenario, fixture: &mut Fixture, options: &FixtureOptions, faults: usize) -> Result<()> {
     let mut random = StdRng::seed_from_u64(options.feed.seed);
     for n in 0..faults {
-        stage.wait_traffic()?;
-        let before = stage.faults();
-        story.fault(stage, &mut random).map_err(|error| stage.explain(error))?;
-        ensure!(stage.faults() > before, "fault {n} did not happen");
-        if !stage.converge() {
+        fixture.wait_traffic()?;
+        let before = fixture.faults();
+        scenario.fault(fixture, &mut random).map_err(|error| fixture.explain(error))?;
+        ensure!(fixture.faults() > before, "fault {n} did not happen");
+        if !fixture.converge() {
             // Further faults would start from a state that the scenario does not expect.
             break;
         }
     }
-    story.epilogue(stage).map_err(|error| stage.explain(error))?;
+    scenario.epilogue(fixture).map_err(|error| fixture.explain(error))?;
     if options.unbidden {
-        stage.compare_streams().map_err(|error| stage.explain(error))?;
+        fixture.compare_streams().map_err(|error| fixture.explain(error))?;
     }
     Ok(())
 }

@@ -54,7 +54,7 @@ pub struct Outcome {
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { bug, noticed_by, played, took_s } = self;
-        let by = noticed_by.map_or("UNNOTICED".to_owned(), |story| format!("noticed by {story}"));
+        let by = noticed_by.map_or("UNNOTICED".to_owned(), |scenario| format!("noticed by {scenario}"));
         write!(f, "{bug:<26} {by} {took_s}s")?;
         played.iter().try_for_each(|line| write!(f, "\n        {line}"))
     }
@@ -84,7 +84,7 @@ pub fn run(rate: u64, wanted: impl Fn(&str) -> bool, mut report: impl FnMut(&Out
 fn try_bug(&Seeded { bug, scenarios: stories, symptom }: &Seeded, rate: u64) -> Result<Outcome> {
     let began = Instant::now();
     let mut outcome = Outcome { bug, noticed_by: None, played: Vec::new(), took_s: 0 };
-    for (seed, &(name, runs)) in SEEDS.flat_map(|seed| stories.iter().map(move |story| (seed, story))) {
+    for (seed, &(name, runs)) in SEEDS.flat_map(|seed| stories.iter().map(move |scenario| (seed, scenario))) {
         let settings = Settings { runs, seed, rate, bug: Some(bug.to_owned()), ..Settings::default() };
         let mut has_symptom = false;
         let verdict = run::run(scenarios::find(name)?, &settings, |result| {
@@ -110,7 +110,7 @@ mod tests {
     fn every_bug_has_scenarios_and_they_all_exist() {
         for Seeded { bug, scenarios: stories, .. } in SEEDED {
             assert!(!stories.is_empty(), "{bug}");
-            assert!(stories.iter().all(|(story, _)| scenarios::find(story).is_ok()), "{bug}: {stories:?}");
+            assert!(stories.iter().all(|(scenario, _)| scenarios::find(scenario).is_ok()), "{bug}: {stories:?}");
         }
     }
 }

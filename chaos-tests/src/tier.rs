@@ -1,5 +1,6 @@
 //! The three test tiers, and the handling of tests that cannot run. `TWINFEED_TIER` selects the tier; `./dev test` sets it.
 
+pub use crate::deprecated::tier::*;
 use std::{
     env,
     path::{Path, PathBuf},
@@ -22,7 +23,7 @@ pub enum Tier {
 
 /// Reason why a test cannot run on this machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Missing {
+pub enum MissingRequirement {
     /// A program or a privilege, which the `ci` and `full` tiers must have.
     Tool(String),
     /// Data that is not part of the repository.
@@ -46,7 +47,7 @@ impl Tier {
     pub fn trial(
         self,
         name: impl Into<String>,
-        missing: impl FnOnce() -> Option<Missing> + Send + 'static,
+        missing: impl FnOnce() -> Option<MissingRequirement> + Send + 'static,
         test: impl FnOnce() -> Result<()> + Send + 'static,
     ) -> Trial {
         Trial::ignorable_test(name, move || match self.reason_to_ignore(Self::current(), missing)? {
@@ -59,21 +60,21 @@ impl Tier {
     fn reason_to_ignore(
         self,
         current: Self,
-        missing: impl FnOnce() -> Option<Missing>,
+        missing: impl FnOnce() -> Option<MissingRequirement>,
     ) -> Result<Option<String>, String> {
         if current < self {
             return Ok(Some(format!("runs in `./dev test {}`", Self::NAMES[self as usize].0)));
         }
         match missing() {
             None => Ok(None),
-            Some(Missing::Data(path)) => Ok(Some(format!("needs {}", path.display()))),
-            Some(Missing::Tool(tool)) if current == Self::Default => Ok(Some(format!("needs {tool}"))),
-            Some(Missing::Tool(tool)) => Err(format!("needs {tool}, which this tier must have")),
+            Some(MissingRequirement::Data(path)) => Ok(Some(format!("needs {}", path.display()))),
+            Some(MissingRequirement::Tool(tool)) if current == Self::Default => Ok(Some(format!("needs {tool}"))),
+            Some(MissingRequirement::Tool(tool)) => Err(format!("needs {tool}, which this tier must have")),
         }
     }
 }
 
-impl Missing {
+impl MissingRequirement {
     /// Returns the first of these programs that is not on the `PATH`.
     pub fn program(programs: &[&str]) -> Option<Self> {
         let exists = |program: &str| {
@@ -105,17 +106,23 @@ mod tests {
 
     #[test]
     fn a_test_that_does_not_run_is_ignored_with_a_reason_or_fails() {
-        let tool = || Some(Missing::Tool("root".to_owned()));
+        let tool = || Some(MissingRequirement::Tool("root".to_owned()));
         let ignored = |reason: &str| Ok(Some(reason.to_owned()));
         assert_eq!(Tier::Ci.reason_to_ignore(Tier::Full, || None), Ok(None));
         assert_eq!(Tier::Full.reason_to_ignore(Tier::Ci, tool), ignored("runs in `./dev test full`"));
         assert_eq!(Tier::Default.reason_to_ignore(Tier::Default, tool), ignored("needs root"));
         assert!(Tier::Default.reason_to_ignore(Tier::Ci, tool).is_err());
-        assert_eq!(Tier::Ci.reason_to_ignore(Tier::Full, || Missing::data(Path::new("/none"))), ignored("needs /none"));
+        assert_eq!(
+            Tier::Ci.reason_to_ignore(Tier::Full, || MissingRequirement::data(Path::new("/none"))),
+            ignored("needs /none")
+        );
     }
 
     #[test]
     fn a_program_is_missing_only_if_it_cannot_be_started() {
-        assert_eq!(Missing::program(&["false", "no-such-program"]), Some(Missing::Tool("no-such-program".to_owned())));
+        assert_eq!(
+            MissingRequirement::program(&["false", "no-such-program"]),
+            Some(MissingRequirement::Tool("no-such-program".to_owned()))
+        );
     }
 }

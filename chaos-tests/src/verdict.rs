@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{invariants::Invariant, observation::Observation, story::Facts};
+use crate::{invariants::Invariant, observation::Observation, scenario::ScenarioInfo};
 
 /// Outcome of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -52,12 +52,12 @@ pub struct RunResult {
 
 impl RunResult {
     /// Creates an INVALID result with its reason.
-    pub(crate) fn invalid(facts: &Facts, seed: u64, why: String) -> Self {
+    pub(crate) fn invalid(facts: &ScenarioInfo, seed: u64, why: String) -> Self {
         Self { reasons: vec![why], ..Self::of(facts, seed, Verdict::Invalid, &Observation::default()) }
     }
 
     /// Checks the scenario's invariants. The bound on silences is checked only if `strict`.
-    pub(crate) fn judge(facts: &Facts, seed: u64, strict: bool, seen: &Observation) -> Self {
+    pub(crate) fn evaluate(facts: &ScenarioInfo, seed: u64, strict: bool, seen: &Observation) -> Self {
         let judged = |invariant: &&Invariant| strict || **invariant != Invariant::BoundedSilence;
         let broken = facts.invariants.iter().filter(judged).filter_map(|invariant| {
             invariant.broken(facts, seen).map(|what| format!("{} {invariant:?}: {what}", invariant.id()))
@@ -79,7 +79,7 @@ impl RunResult {
         self
     }
 
-    fn of(facts: &Facts, seed: u64, verdict: Verdict, seen: &Observation) -> Self {
+    fn of(facts: &ScenarioInfo, seed: u64, verdict: Verdict, seen: &Observation) -> Self {
         Self {
             story: facts.name.to_owned(),
             rows: facts.rows.to_vec(),
@@ -151,14 +151,15 @@ impl Silences {
 mod tests {
     use super::*;
 
-    const FACTS: Facts = Facts { silence_ms_max: Some(100), ..Facts::new("story", &[1], "a story") };
+    const FACTS: ScenarioInfo =
+        ScenarioInfo { silence_ms_max: Some(100), ..ScenarioInfo::new("story", &[1], "a story") };
 
     #[test]
     fn one_broken_invariant_fails_the_run_and_is_named() {
         let mut seen = Observation::default();
-        assert_eq!(RunResult::judge(&FACTS, 1, true, &seen).verdict, Verdict::Pass);
+        assert_eq!(RunResult::evaluate(&FACTS, 1, true, &seen).verdict, Verdict::Pass);
         seen.books.lost = 2;
-        let result = RunResult::judge(&FACTS, 1, true, &seen);
+        let result = RunResult::evaluate(&FACTS, 1, true, &seen);
         assert_eq!(result.verdict, Verdict::Fail);
         assert!(result.reasons[0].contains("NoLoss"), "{:?}", result.reasons);
     }
@@ -168,7 +169,7 @@ mod tests {
         let verdict = |lost, fault_proven| {
             let mut seen = Observation::default();
             seen.books.lost = lost;
-            RunResult::judge(&FACTS, 1, true, &seen).with_errors(vec!["timeout".to_owned()], fault_proven).verdict
+            RunResult::evaluate(&FACTS, 1, true, &seen).with_errors(vec!["timeout".to_owned()], fault_proven).verdict
         };
         assert_eq!([verdict(0, false), verdict(0, true)], [Verdict::Invalid, Verdict::Fail]);
         assert_eq!([verdict(1, false), verdict(1, true)], [Verdict::Fail, Verdict::Fail]);
@@ -177,8 +178,8 @@ mod tests {
     #[test]
     fn silences_are_checked_only_in_strict_mode() {
         let seen = Observation { silence_ms: vec![101], ..Observation::default() };
-        assert_eq!(RunResult::judge(&FACTS, 1, true, &seen).verdict, Verdict::Fail);
-        assert_eq!(RunResult::judge(&FACTS, 1, false, &seen).verdict, Verdict::Pass);
+        assert_eq!(RunResult::evaluate(&FACTS, 1, true, &seen).verdict, Verdict::Fail);
+        assert_eq!(RunResult::evaluate(&FACTS, 1, false, &seen).verdict, Verdict::Pass);
     }
 
     #[test]

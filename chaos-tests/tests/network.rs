@@ -11,11 +11,11 @@ use std::{
 use libtest_mimic::Arguments;
 use twinfeed_chaos::{
     harness::{
-        firewall::{Cut, Direction, Peer},
+        firewall::{Direction, DropRule, Peer},
         network::Network,
         proxy::{Link, Proxy, Way},
     },
-    tier::{Missing, Tier},
+    tier::{MissingRequirement, Tier},
 };
 
 const LIMIT: Duration = Duration::from_secs(10);
@@ -55,7 +55,7 @@ fn a_partition_from_a_service_is_silent_counted_and_spares_other_ports() {
     let host = network.host("n1").expect("a host");
     assert!(reaches(&network, "n1", one) && reaches(&network, "n2", one));
     for direction in [Direction::In, Direction::Out, Direction::Both] {
-        host.cut(Cut { direction, ..Cut::both(one) }).expect("cut");
+        host.partition(DropRule { direction, ..DropRule::both(one) }).expect("cut");
         assert!(!reaches(&network, "n1", one), "{direction:?}");
         assert!(reaches(&network, "n1", two) && reaches(&network, "n2", one), "{direction:?}");
         assert!(host.dropped().expect("counted") > 0, "{direction:?}");
@@ -69,7 +69,7 @@ fn hosts_are_partitioned_from_each_other_and_not_from_the_rest() {
     let network = network(2);
     let (_outside, outside) = service(network.gateway());
     let (one, two) = (network.host("n1").expect("a host"), network.host("n2").expect("a host"));
-    one.cut(Cut::both(Peer::from(two))).expect("cut");
+    one.partition(DropRule::both(Peer::from(two))).expect("cut");
     // Nothing listens there, so a refusal would come at once, whereas a partition gives no response.
     let began = Instant::now();
     assert!(!reaches(&network, "n2", (one.address(), 9).into()));
@@ -145,7 +145,7 @@ fn a_proxy_delays_blackholes_and_resets() {
 }
 
 fn main() -> ExitCode {
-    let trial = |name: &str, missing: fn() -> Option<Missing>, test: fn()| {
+    let trial = |name: &str, missing: fn() -> Option<MissingRequirement>, test: fn()| {
         Tier::Default.trial(name, missing, move || {
             test();
             Ok(())
@@ -154,20 +154,20 @@ fn main() -> ExitCode {
     let trials = vec![
         trial(
             "a_partition_from_a_service_is_silent_counted_and_spares_other_ports",
-            Missing::root,
+            MissingRequirement::root,
             a_partition_from_a_service_is_silent_counted_and_spares_other_ports,
         ),
         trial(
             "hosts_are_partitioned_from_each_other_and_not_from_the_rest",
-            Missing::root,
+            MissingRequirement::root,
             hosts_are_partitioned_from_each_other_and_not_from_the_rest,
         ),
         trial(
             "the_pid_of_a_command_is_its_programs_own_and_nothing_is_left_behind",
-            Missing::root,
+            MissingRequirement::root,
             the_pid_of_a_command_is_its_programs_own_and_nothing_is_left_behind,
         ),
-        trial("a_proxy_delays_blackholes_and_resets", || None, a_proxy_delays_swallows_and_tears),
+        trial("a_proxy_delays_blackholes_and_resets", || None, a_proxy_delays_blackholes_and_resets),
     ];
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use libtest_mimic::Arguments;
 use twinfeed_chaos::{
     self_test,
-    tier::{Missing, Tier},
+    tier::{MissingRequirement, Tier},
 };
 
 /// A rate that a debug build sustains on two cores shared with everything else.
@@ -24,7 +24,7 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     // A scenario mostly waits, and it shares two cores with the nodes that it drives.
     arguments.test_threads = arguments.test_threads.or(Some(2));
-    let trial = |bug| Tier::Full.trial(format!("{bug} is noticed"), Missing::root, move || notice(bug));
+    let trial = |bug| Tier::Full.trial(format!("{bug} is noticed"), MissingRequirement::root, move || notice(bug));
     let trials = self_test::bugs().map(trial).collect();
     libtest_mimic::run(&arguments, trials).exit_code()
 }

@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn the_document_has_not_drifted() {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/wsctl.md");
-        reference::hold_against(&file, &reference::page(Cli::command(), &preface())).unwrap();
+        reference::check_page(&file, &reference::page(Cli::command(), &preface())).unwrap();
     }
 
     #[test]

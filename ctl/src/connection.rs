@@ -9,10 +9,10 @@ use tonic::{
     metadata::{Ascii, MetadataValue},
     transport::{Channel, Endpoint},
 };
-use twinfeed_wire::{Credentials, Dialer, Protection, Whom};
+use twinfeed_wire::{Credentials, Dialer, ExpectedPeer, Protection};
 
 use crate::{
-    contexts::Way,
+    contexts::ConnectionSettings,
     error::{Error, root_cause},
 };
 
@@ -37,7 +37,7 @@ pub(crate) struct Change {
 
 /// A client of the cluster that uses whichever endpoint responds.
 pub(crate) struct Connection {
-    way: Way,
+    settings: ConnectionSettings,
     endpoints: Vec<Node>,
     /// The `authorization` header.
     authorization: Option<MetadataValue<Ascii>>,
@@ -58,8 +58,8 @@ impl Connection {
     /// # Errors
     /// [`Error::Usage`] if an endpoint is not `HOST:PORT`, a certificate file is invalid, or a token would be sent in
     /// plain text to another host.
-    pub(crate) fn new(way: Way) -> Result<Self, Error> {
-        let Way { endpoints, files, token } = way.clone();
+    pub(crate) fn new(way: ConnectionSettings) -> Result<Self, Error> {
+        let ConnectionSettings { endpoints, files, token } = way.clone();
         let has_files = files.own.is_some() || files.authority.is_some();
         let credentials = Credentials::load(files).map_err(|error| {
             Error::usage(
@@ -70,34 +70,35 @@ impl Connection {
         let node = |text: &String| {
             let Address { scheme, address, endpoint } = address(text.trim())?;
             let is_plain = scheme.map_or(!has_files, |scheme| scheme == Scheme::Http);
-            if is_plain && scheme.is_none() && token.is_some() && !is_here(&address) {
+            if is_plain && scheme.is_none() && token.is_some() && !is_loopback(&address) {
                 let help = format!("use https://{address}, or http://{address} if the network in between is trusted");
                 return Err(Error::usage(format!("the token would be sent to {address} in plain text"), help));
             }
             let protection = if is_plain { Protection::Off } else { Protection::Required(credentials.clone()) };
-            Ok(Node { address, endpoint, dialer: Dialer::new(protection, Whom::Host) })
+            Ok(Node { address, endpoint, dialer: Dialer::new(protection, ExpectedPeer::Host) })
         };
         let endpoints = endpoints.iter().map(node).collect::<Result<Vec<_>, _>>()?;
         let authorization = token.as_deref().map(authorization).transpose()?;
-        Ok(Self { way, endpoints, authorization, preferred: None })
+        Ok(Self { settings: way, endpoints, authorization, preferred: None })
     }
 
     /// Returns the endpoints as they were given.
     pub(crate) fn endpoints(&self) -> &[String] {
-        &self.way.endpoints
+        &self.settings.endpoints
     }
 
     /// Returns a connection to `endpoint` only, with the same scheme and credentials as this one.
     ///
     /// # Errors
     /// See [`Self::new`].
-    pub(crate) fn alone(&self, endpoint: &str) -> Result<Self, Error> {
-        let scheme = self.way.endpoints.first().and_then(|first| first.split_once("://")).map(|(scheme, _)| scheme);
+    pub(crate) fn to_endpoint(&self, endpoint: &str) -> Result<Self, Error> {
+        let scheme =
+            self.settings.endpoints.first().and_then(|first| first.split_once("://")).map(|(scheme, _)| scheme);
         let endpoint = match scheme.filter(|_| !endpoint.contains("://")) {
             Some(scheme) => format!("{scheme}://{endpoint}"),
             None => endpoint.to_owned(),
         };
-        Self::new(Way { endpoints: vec![endpoint], ..self.way.clone() })
+        Self::new(ConnectionSettings { endpoints: vec![endpoint], ..self.settings.clone() })
     }
 
     /// Sends one request to the first available endpoint.
@@ -153,7 +154,7 @@ impl Connection {
                 }
                 Err(status) if status.code() == Code::Unavailable => {
                     self.preferred = None;
-                    refused = Some(more_telling(refused, status));
+                    refused = Some(more_significant(refused, status));
                 }
                 Err(status) => {
                     self.preferred = Some((index, channel));
@@ -193,13 +194,13 @@ fn authorization(token: &str) -> Result<MetadataValue<Ascii>, Error> {
     Ok(value)
 }
 
-fn is_here(address: &str) -> bool {
+fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
 /// Keeps the more significant error: an unknown outcome takes precedence over a later node's "no leader".
-fn more_telling(earlier: Option<Error>, status: Status) -> Error {
+fn more_significant(earlier: Option<Error>, status: Status) -> Error {
     match earlier {
         Some(error) if error.outcome_unknown() => error,
         Some(_) | None => Error::from(status),
@@ -259,7 +260,7 @@ mod tests {
     fn a_token_is_sent_to_another_host_in_plain_text_only_with_an_explicit_http_scheme() {
         let way = |endpoint: &str| {
             let (endpoints, files, token) = (vec![endpoint.to_owned()], Default::default(), Some("tf_x".to_owned()));
-            Connection::new(Way { endpoints, files, token })
+            Connection::new(ConnectionSettings { endpoints, files, token })
         };
         for fine in ["127.0.0.1:9090", "[::1]:9090", "localhost:9090", "https://n1:9090", "http://n1:9090"] {
             assert!(way(fine).is_ok(), "{fine}");
@@ -271,7 +272,7 @@ mod tests {
     #[test]
     fn an_unknown_outcome_takes_precedence_over_a_later_refusal() {
         let broken = Error::from(Status::unavailable("connection reset"));
-        let kept = more_telling(Some(broken), Status::unavailable("no leader"));
+        let kept = more_significant(Some(broken), Status::unavailable("no leader"));
         assert!(kept.outcome_unknown());
         assert_eq!(kept.to_string(), "connection reset");
     }

@@ -10,12 +10,12 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use twinfeed_wire::Files;
+use twinfeed_wire::TlsFiles;
 
 use crate::{cli::Global, error::Error};
 
 /// Default admin address of a node on this machine.
-const HERE: &str = "127.0.0.1:9090";
+const DEFAULT_ENDPOINT: &str = "127.0.0.1:9090";
 const FILE_VARIABLE: &str = "WSCTL_CONFIG";
 const TOKEN_VARIABLE: &str = "WSCTL_TOKEN";
 
@@ -46,14 +46,14 @@ pub(crate) struct Contexts {
 
 /// The resolved connection settings of one run.
 #[derive(Clone)]
-pub(crate) struct Way {
+pub(crate) struct ConnectionSettings {
     pub(crate) endpoints: Vec<String>,
-    pub(crate) files: Files,
+    pub(crate) files: TlsFiles,
     /// The bearer token.
     pub(crate) token: Option<String>,
 }
 
-impl Way {
+impl ConnectionSettings {
     /// Selects the context and applies overrides from flags and environment variables. Explicit endpoints disable the
     /// current context, so that its token is never sent to a cluster it was not saved for.
     pub(crate) fn choose(global: &Global) -> Result<Self, Error> {
@@ -71,10 +71,10 @@ impl Way {
             (None, Some(file)) => Some(read_token(file)?),
             (None, None) => None,
         };
-        let endpoints = [endpoints, context.endpoints, vec![HERE.to_owned()]];
+        let endpoints = [endpoints, context.endpoints, vec![DEFAULT_ENDPOINT.to_owned()]];
         Ok(Self {
             endpoints: endpoints.into_iter().find(|some| !some.is_empty()).unwrap_or_default(),
-            files: Files { own: context.certificate, authority: context.authority },
+            files: TlsFiles { own: context.certificate, authority: context.authority },
             token,
         })
     }

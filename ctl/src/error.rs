@@ -137,7 +137,7 @@ impl Error {
     }
 
     /// Returns true if the error is transient, so that a retry may succeed.
-    pub(crate) fn may_pass(&self) -> bool {
+    pub(crate) fn is_transient(&self) -> bool {
         matches!(self, Self::Unreachable { .. }) || self.code() == Some(Code::Unavailable)
     }
 

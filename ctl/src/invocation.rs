@@ -9,9 +9,9 @@ use std::{
 use crate::{
     cli::Global,
     connection::{Call, Change, Connection},
-    contexts::Way,
+    contexts::ConnectionSettings,
     error::Error,
-    output::{Output, can_ask},
+    output::{Output, can_prompt},
     text::printable,
 };
 
@@ -40,7 +40,7 @@ impl Invocation {
     /// [`Error::Usage`] for an endpoint that is not `HOST:PORT`, and for a context that cannot be used.
     pub(crate) fn new(global: &Global) -> Result<Self, Error> {
         Ok(Self {
-            connection: Connection::new(Way::choose(global)?)?,
+            connection: Connection::new(ConnectionSettings::choose(global)?)?,
             output: Output::new(global),
             request_id: global.request_id.unwrap_or_else(uuid::Uuid::new_v4).to_string(),
             timeout: global.timeout,
@@ -75,7 +75,7 @@ impl Invocation {
     }
 
     /// Returns the timeout of a wait.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn wait_timeout(&self) -> Duration {
         self.timeout.unwrap_or(MOVE_DEADLINE)
     }
 
@@ -92,7 +92,7 @@ impl Invocation {
         if self.yes {
             return Ok(());
         }
-        if self.no_input || !can_ask() {
+        if self.no_input || !can_prompt() {
             return Err(Error::usage(format!("{what} needs a confirmation"), "add --yes to confirm it"));
         }
         eprint!("{what}. Type {asked} to confirm: ", what = printable(what));

@@ -7,7 +7,7 @@ use twinfeed_proto::admin::{GetServerInfoRequest, cluster_service_client::Cluste
 use crate::{commands::cluster, connection::Connection, error::Error, invocation::Invocation};
 
 /// Timeout for asking an endpoint which node it is.
-const INTRODUCTION_MAX: Duration = Duration::from_secs(2);
+const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns a connection to each named node. Prefers a configured endpoint that identifies itself as that node, because
 /// the cluster's own addresses may be unreachable from here. Otherwise uses the admin address in the member list.
@@ -17,8 +17,8 @@ const INTRODUCTION_MAX: Duration = Duration::from_secs(2);
 pub(crate) async fn reach(invocation: &mut Invocation, names: &[String]) -> Result<Vec<(String, Connection)>, Error> {
     let mut known = BTreeMap::new();
     for endpoint in invocation.connection.endpoints().to_vec() {
-        let mut connection = invocation.connection.alone(&endpoint)?;
-        let call = invocation.read_within(INTRODUCTION_MAX);
+        let mut connection = invocation.connection.to_endpoint(&endpoint)?;
+        let call = invocation.read_within(IDENTIFY_TIMEOUT);
         let send = async |channel, request| ClusterServiceClient::new(channel).get_server_info(request).await;
         if let Ok(info) = connection.call(call, GetServerInfoRequest {}, send).await {
             known.insert(info.node, connection);
@@ -32,7 +32,7 @@ pub(crate) async fn reach(invocation: &mut Invocation, names: &[String]) -> Resu
             None => {
                 let member = members.iter().find(|member| member.name == *name);
                 let nobody = || Error::usage(format!("node {name:?} does not exist"), "see: wsctl cluster members");
-                invocation.connection.alone(&member.ok_or_else(nobody)?.admin_address)?
+                invocation.connection.to_endpoint(&member.ok_or_else(nobody)?.admin_address)?
             }
         };
         reached.push((name.clone(), connection));

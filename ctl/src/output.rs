@@ -145,7 +145,7 @@ impl Series {
     }
 
     /// Adds an item. Table formats print `text` instead.
-    pub(crate) fn tell(&mut self, item: Item, text: &str) -> io::Result<()> {
+    pub(crate) fn push(&mut self, item: Item, text: &str) -> io::Result<()> {
         match self.output.format {
             Format::Table | Format::Wide => self.output.text(text)?,
             Format::Json | Format::Jsonl | Format::Yaml | Format::Name => self.items.push(item),
@@ -162,6 +162,6 @@ impl Series {
 }
 
 /// Returns true if the user can be prompted: stdin and stderr are both terminals.
-pub(crate) fn can_ask() -> bool {
+pub(crate) fn can_prompt() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }

@@ -9,7 +9,7 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use twinfeed_dedup::{Fields, Fingerprint, Frame, FrameKind, Identity, Merge, Options, SubscriptionId};
+use twinfeed_dedup::{Fields, Fingerprint, Frame, FrameKind, Merge, MergeOptions, MessageIdentity, SubscriptionId};
 
 const OWN: SubscriptionId = SubscriptionId(1);
 const STANDBY: SubscriptionId = SubscriptionId(2);
@@ -29,7 +29,7 @@ struct Stream {
 
 impl Stream {
     fn new(repeats_percent: u64) -> Self {
-        let mut merge = Merge::new(Options::default(), 1);
+        let mut merge = Merge::new(MergeOptions::default(), 1);
         merge.own_subscription(Some(OWN), 0);
         merge.standby_joined();
         merge.standby_subscription(Some(STANDBY), 0);
@@ -60,7 +60,7 @@ impl Stream {
                 self.deliver(STANDBY, index - LAG);
             }
             if index.is_multiple_of(BATCH) {
-                black_box(self.merge.cut(index / 60, usize::MAX, usize::MAX));
+                black_box(self.merge.next_batch(index / 60, usize::MAX, usize::MAX));
                 self.merge.committed();
                 black_box(self.merge.take_messages());
             }
@@ -98,9 +98,9 @@ fn observe(criterion: &mut Criterion) {
 /// Fingerprints captured messages of a few hundred bytes, and order books of many kilobytes.
 #[allow(clippy::disallowed_methods, reason = "the benchmark reads captures; the crate itself does no I/O")]
 fn identify(criterion: &mut Criterion) {
-    let fields = |fields: Result<Fields, _>| Identity::Fields(fields.expect("pointers").into());
+    let fields = |fields: Result<Fields, _>| MessageIdentity::Fields(fields.expect("pointers").into());
     let identities = [
-        ("content", Identity::Content),
+        ("content", MessageIdentity::Content),
         ("all_but_two", fields(Fields::all_but(&["/data/E", "/time"]))),
         ("only_two", fields(Fields::only(&["/data/u", "/sequence"]))),
     ];

@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use crate::Fingerprint;
-use crate::fingerprint::Folding;
+use crate::fingerprint::BuildFoldingHasher;
 
 /// Minimum number of unique fingerprints that must agree on an offset.
 const VOTES_MIN: usize = 3;
@@ -26,14 +26,14 @@ const OFFSETS_MAX: usize = 3;
 
 /// A pair of positions such that `ring[..ring]` and `joiner[..joiner]` end at the same point in the feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Cut {
+pub(crate) struct CleanCut {
     pub(crate) ring: usize,
     pub(crate) joiner: usize,
 }
 
 /// The count and last position of a fingerprint on each side.
 #[derive(Debug, Default)]
-struct Tally {
+struct FingerprintTally {
     in_joiner: u32,
     in_ring: u32,
     position_in_joiner: usize,
@@ -42,7 +42,7 @@ struct Tally {
 
 /// The occurrences of one value of the running sum: their count, and the first and last position in `joiner`.
 #[derive(Debug, Clone, Copy, Default)]
-struct Level {
+struct SumOccurrences {
     cuts: u32,
     first: usize,
     last: usize,
@@ -50,15 +50,15 @@ struct Level {
 
 /// A run of frames that both lists contain, given by the positions of its first and last frame.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Run {
-    pub(crate) first: Cut,
-    pub(crate) last: Cut,
+pub(crate) struct CommonRun {
+    pub(crate) first: CleanCut,
+    pub(crate) last: CleanCut,
     /// The run has enough clean cuts to be valid for any interleaving. If false, it is equal position by position and
     /// reaches the end of one list.
     pub(crate) is_sure: bool,
 }
 
-impl Run {
+impl CommonRun {
     pub(crate) fn frames(&self) -> usize {
         self.last.joiner + 1 - self.first.joiner
     }
@@ -70,31 +70,35 @@ impl Run {
 /// `ring` is computed. Between two positions with equal sums both sides have the same multiset of frames, so the sum
 /// returns to the same value wherever no message crosses. The most frequent value therefore marks the clean cuts for
 /// any interleaving. If both sides have the same order, every position is a clean cut.
-pub(crate) fn find_cut(joiner: &[Fingerprint], ring: &[Fingerprint], counts: impl Fn(&Run) -> bool) -> Option<Cut> {
-    let mut best: Option<(usize, Run)> = None;
+pub(crate) fn find_cut(
+    joiner: &[Fingerprint],
+    ring: &[Fingerprint],
+    counts: impl Fn(&CommonRun) -> bool,
+) -> Option<CleanCut> {
+    let mut best: Option<(usize, CommonRun)> = None;
     for (offset, votes) in elect_offsets(joiner, ring) {
         let start = usize::try_from(-offset).unwrap_or(0);
         let end = joiner.len().min(usize::try_from(ring.len() as i64 - offset).unwrap_or(0));
-        let at = |position: usize| Cut { ring: ring_position(position, offset), joiner: position };
+        let at = |position: usize| CleanCut { ring: ring_position(position, offset), joiner: position };
         let (first, second) = rank_levels(joiner, ring, offset, start..end);
         let is_sure = first.cuts >= CLEAN_CUTS_MIN && u64::from(first.cuts) * 2 >= u64::from(second.cuts) * 3;
         let equal = (start..end).rev().take_while(|position| joiner[*position] == ring[at(*position).ring]).last();
         let equal = equal.filter(|from| votes.iter().filter(|vote| *vote >= from).count() >= VOTES_MIN);
-        let sure = is_sure.then(|| Run { first: at(first.first), last: at(first.last), is_sure });
-        let equal = equal.map(|from| Run { first: at(from), last: at(end - 1), is_sure: false });
-        let weight = |run: Run| (if run.is_sure { first.cuts as usize } else { run.frames() }, run);
+        let sure = is_sure.then(|| CommonRun { first: at(first.first), last: at(first.last), is_sure });
+        let equal = equal.map(|from| CommonRun { first: at(from), last: at(end - 1), is_sure: false });
+        let weight = |run: CommonRun| (if run.is_sure { first.cuts as usize } else { run.frames() }, run);
         let run = sure.into_iter().chain(equal).find(|run| counts(run)).map(weight);
         best = best.into_iter().chain(run).min_by_key(|(weight, _)| std::cmp::Reverse(*weight));
     }
-    best.map(|(_, Run { last, .. })| Cut { ring: last.ring + 1, joiner: last.joiner + 1 })
+    best.map(|(_, CommonRun { last, .. })| CleanCut { ring: last.ring + 1, joiner: last.joiner + 1 })
 }
 
 /// The common part of two lists, one of which omits messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LackingCut {
-    pub(crate) cut: Cut,
+    pub(crate) cut: CleanCut,
     /// Positions of the first common message.
-    pub(crate) first: Cut,
+    pub(crate) first: CleanCut,
     /// Number of messages omitted by the joining subscription and by the ring.
     pub(crate) leaves_out: [usize; 2],
 }
@@ -118,25 +122,25 @@ pub(crate) fn find_cut_of_lacking(
     ring: &[Fingerprint],
     interleave: usize,
     is_enough: impl Fn(usize, usize, usize) -> bool,
-    is_steady: impl Fn(Cut, Cut) -> bool,
+    is_steady: impl Fn(CleanCut, CleanCut) -> bool,
 ) -> Option<LackingCut> {
     let mut of_joiner = common(joiner, ring);
     let last = *of_joiner.last()?;
     of_joiner.drain(..of_joiner.iter().position(|anchor| is_steady(*anchor, last))?);
     let mut of_ring = of_joiner.clone();
     of_ring.sort_unstable_by_key(|anchor| anchor.ring);
-    let pick = |anchors: &[Cut]| -> Vec<Fingerprint> { anchors.iter().map(|anchor| ring[anchor.ring]).collect() };
+    let pick = |anchors: &[CleanCut]| -> Vec<Fingerprint> { anchors.iter().map(|anchor| ring[anchor.ring]).collect() };
     let found = find_cut(&pick(&of_joiner), &pick(&of_ring), |run| {
         let [first, last] = [run.first, run.last].map(|anchor| of_joiner[anchor.joiner].joiner);
         run.is_sure || is_enough(run.frames(), first, last)
     })?;
     let last_of_joiner = of_joiner.get(found.joiner.checked_sub(1)?)?;
     let last_of_ring = of_ring.get(found.ring.checked_sub(1)?)?;
-    let first = Cut { joiner: of_joiner.first()?.joiner, ring: of_ring.first()?.ring };
-    let cut = Cut { joiner: last_of_joiner.joiner + 1, ring: last_of_ring.ring + 1 };
+    let first = CleanCut { joiner: of_joiner.first()?.joiner, ring: of_ring.first()?.ring };
+    let cut = CleanCut { joiner: last_of_joiner.joiner + 1, ring: last_of_ring.ring + 1 };
     // Skip both ends, where a message may still be in flight to the other side.
-    let mine = alone(joiner, first.joiner + interleave..cut.joiner.saturating_sub(interleave), ring);
-    let theirs = alone(ring, first.ring + interleave..cut.ring.saturating_sub(interleave), joiner);
+    let mine = count_unmatched(joiner, first.joiner + interleave..cut.joiner.saturating_sub(interleave), ring);
+    let theirs = count_unmatched(ring, first.ring + interleave..cut.ring.saturating_sub(interleave), joiner);
     let more = mine.max(theirs);
     (more >= LACKING_MIN && more * LACKING_ONE_IN >= of_joiner.len()).then_some(LackingCut {
         cut,
@@ -154,7 +158,7 @@ pub(crate) fn find_cut_of_lacking(
 /// `interleave` frames after that point is late rather than a repeat, and may still be in flight.
 pub(crate) fn skipped(line: &[Fingerprint], topic: &[Fingerprint], interleave: usize) -> Vec<usize> {
     let (of_line, of_topic) = (running_sums(line), running_sums(topic));
-    let mut levels: HashMap<u128, (usize, Cut), Folding> = HashMap::default();
+    let mut levels: HashMap<u128, (usize, CleanCut), BuildFoldingHasher> = HashMap::default();
     for anchor in common(line, topic) {
         let level = of_topic[anchor.ring].wrapping_sub(of_line[anchor.joiner]);
         let (cuts, last) = levels.entry(level).or_insert((0, anchor));
@@ -164,8 +168,8 @@ pub(crate) fn skipped(line: &[Fingerprint], topic: &[Fingerprint], interleave: u
     let Some((_, last)) = clean.max_by_key(|(_, last)| last.joiner) else { return Vec::new() };
     let (before, after) = line.split_at(last.joiner);
     let (written, later) = topic.split_at(last.ring);
-    let mut delivered = times(before);
-    let mut late = times(&after[..after.len().min(interleave)]);
+    let mut delivered = occurrence_counts(before);
+    let mut late = occurrence_counts(&after[..after.len().min(interleave)]);
     later.iter().for_each(|fingerprint| _ = take_one(&mut late, *fingerprint));
     let may_be_late = written.len().saturating_sub(interleave)..;
     let may_come = after.len() < interleave;
@@ -181,14 +185,14 @@ pub(crate) fn skipped(line: &[Fingerprint], topic: &[Fingerprint], interleave: u
 }
 
 /// Counts the occurrences of each fingerprint.
-pub(crate) fn times(list: &[Fingerprint]) -> HashMap<Fingerprint, usize, Folding> {
+pub(crate) fn occurrence_counts(list: &[Fingerprint]) -> HashMap<Fingerprint, usize, BuildFoldingHasher> {
     let mut times = HashMap::default();
     list.iter().for_each(|fingerprint| *times.entry(*fingerprint).or_default() += 1);
     times
 }
 
 /// Decrements the count of a fingerprint; returns false if none was left.
-pub(crate) fn take_one(times: &mut HashMap<Fingerprint, usize, Folding>, fingerprint: Fingerprint) -> bool {
+pub(crate) fn take_one(times: &mut HashMap<Fingerprint, usize, BuildFoldingHasher>, fingerprint: Fingerprint) -> bool {
     times.get_mut(&fingerprint).filter(|times| **times > 0).map(|times| *times -= 1).is_some()
 }
 
@@ -199,16 +203,16 @@ fn running_sums(list: &[Fingerprint]) -> Vec<u128> {
 }
 
 /// Counts the frames in `list[range]` that do not occur in `other`.
-fn alone(list: &[Fingerprint], range: Range<usize>, other: &[Fingerprint]) -> usize {
-    let known: HashSet<Fingerprint, Folding> = other.iter().copied().collect();
+fn count_unmatched(list: &[Fingerprint], range: Range<usize>, other: &[Fingerprint]) -> usize {
+    let known: HashSet<Fingerprint, BuildFoldingHasher> = other.iter().copied().collect();
     list.get(range).into_iter().flatten().filter(|fingerprint| !known.contains(fingerprint)).count()
 }
 
 /// Returns the positions of the fingerprints that are unique on both sides, in `joiner` order.
-pub(crate) fn common(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<Cut> {
+pub(crate) fn common(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<CleanCut> {
     let unique = tallies(joiner, ring).into_values().filter(|tally| tally.in_joiner == 1 && tally.in_ring == 1);
-    let mut anchors: Vec<Cut> =
-        unique.map(|tally| Cut { joiner: tally.position_in_joiner, ring: tally.position_in_ring }).collect();
+    let mut anchors: Vec<CleanCut> =
+        unique.map(|tally| CleanCut { joiner: tally.position_in_joiner, ring: tally.position_in_ring }).collect();
     anchors.sort_unstable_by_key(|anchor| anchor.joiner);
     anchors
 }
@@ -217,9 +221,9 @@ fn ring_position(joiner_position: usize, offset: i64) -> usize {
     usize::try_from(joiner_position as i64 + offset).expect("the position is within the overlap")
 }
 
-fn tallies(joiner: &[Fingerprint], ring: &[Fingerprint]) -> HashMap<Fingerprint, Tally, Folding> {
-    let mut tallies: HashMap<Fingerprint, Tally, Folding> =
-        HashMap::with_capacity_and_hasher(joiner.len(), Folding::default());
+fn tallies(joiner: &[Fingerprint], ring: &[Fingerprint]) -> HashMap<Fingerprint, FingerprintTally, BuildFoldingHasher> {
+    let mut tallies: HashMap<Fingerprint, FingerprintTally, BuildFoldingHasher> =
+        HashMap::with_capacity_and_hasher(joiner.len(), BuildFoldingHasher::default());
     for (position, fingerprint) in joiner.iter().enumerate() {
         let tally = tallies.entry(*fingerprint).or_default();
         tally.in_joiner += 1;
@@ -237,7 +241,7 @@ fn tallies(joiner: &[Fingerprint], ring: &[Fingerprint]) -> HashMap<Fingerprint,
 /// Returns the offsets (`ring` position minus `joiner` position) that have enough votes, most votes first, each with
 /// the `joiner` positions that voted for it.
 fn elect_offsets(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<(i64, Vec<usize>)> {
-    let mut votes: HashMap<i64, Vec<usize>, Folding> = HashMap::default();
+    let mut votes: HashMap<i64, Vec<usize>, BuildFoldingHasher> = HashMap::default();
     for anchor in common(joiner, ring) {
         votes.entry(anchor.ring as i64 - anchor.joiner as i64).or_default().push(anchor.joiner);
     }
@@ -249,17 +253,22 @@ fn elect_offsets(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<(i64, Vec<
 }
 
 /// Returns the two most frequent values of the running sum along an offset.
-fn rank_levels(joiner: &[Fingerprint], ring: &[Fingerprint], offset: i64, overlap: Range<usize>) -> (Level, Level) {
-    let mut levels: HashMap<u128, Level, Folding> = HashMap::default();
+fn rank_levels(
+    joiner: &[Fingerprint],
+    ring: &[Fingerprint],
+    offset: i64,
+    overlap: Range<usize>,
+) -> (SumOccurrences, SumOccurrences) {
+    let mut levels: HashMap<u128, SumOccurrences, BuildFoldingHasher> = HashMap::default();
     let mut sum = 0_u128;
     for position in overlap {
         let past = ring[ring_position(position, offset)];
         sum = sum.wrapping_add(joiner[position].as_u128()).wrapping_sub(past.as_u128());
-        let level = levels.entry(sum).or_insert(Level { cuts: 0, first: position, last: position });
+        let level = levels.entry(sum).or_insert(SumOccurrences { cuts: 0, first: position, last: position });
         level.cuts += 1;
         level.last = position;
     }
-    let (mut first, mut second) = (Level::default(), Level::default());
+    let (mut first, mut second) = (SumOccurrences::default(), SumOccurrences::default());
     for level in levels.into_values() {
         if (level.cuts, level.last) > (first.cuts, first.last) {
             second = first;
@@ -313,13 +322,13 @@ mod tests {
     #[test]
     fn in_order_feeds_are_cut_at_the_end_of_the_overlap() {
         let cut = find_cut(&feed(150..300), &feed(100..250), |run| run.is_sure);
-        assert_eq!(cut, Some(Cut { ring: 150, joiner: 100 }));
+        assert_eq!(cut, Some(CleanCut { ring: 150, joiner: 100 }));
     }
 
     #[test]
     fn repeats_do_not_move_the_cut() {
         let cut = find_cut(&repetitive(5, 150, 400), &repetitive(5, 100, 350), |run| run.is_sure);
-        assert_eq!(cut, Some(Cut { ring: 250, joiner: 200 }));
+        assert_eq!(cut, Some(CleanCut { ring: 250, joiner: 200 }));
     }
 
     /// Every tenth frame is five positions late on the joining subscription. A cut in between would lose or duplicate it.
@@ -349,7 +358,7 @@ mod tests {
         assert_eq!(find_cut(&whole, &lacking, |run| run.is_sure), None, "no offset holds");
         let found = find_cut_of_lacking(&whole, &lacking, 16, enough, |_, _| true).expect("most messages are common");
         // Number 449 is the last that both have.
-        assert_eq!(found.cut, Cut { ring: lacking.len(), joiner: 300 });
+        assert_eq!(found.cut, CleanCut { ring: lacking.len(), joiner: 300 });
         let (lacking, whole) = (channels(150..453, false), channels(100..450, true));
         let found = find_cut_of_lacking(&lacking, &whole, 16, enough, |_, _| true).expect("the other way round");
         assert_eq!(whole[found.cut.ring - 1], lacking[found.cut.joiner - 1]);
@@ -374,9 +383,9 @@ mod tests {
 
     #[test]
     fn a_cut_needs_enough_evidence() {
-        let is_enough = |run: &Run| run.frames() >= 10;
+        let is_enough = |run: &CommonRun| run.frames() >= 10;
         assert_eq!(find_cut(&feed(10..19), &feed(0..19), is_enough), None, "nine equal frames");
-        assert_eq!(find_cut(&feed(10..20), &feed(0..20), is_enough), Some(Cut { ring: 20, joiner: 10 }));
+        assert_eq!(find_cut(&feed(10..20), &feed(0..20), is_enough), Some(CleanCut { ring: 20, joiner: 10 }));
         let mut unequal = feed(10..20);
         unequal.swap(3, 4);
         assert_eq!(find_cut(&unequal, &feed(0..20), is_enough), None, "not equal position by position");

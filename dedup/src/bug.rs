@@ -1,12 +1,12 @@
 //! Bugs that can be injected on purpose, to show that the tests of the delivery guarantee detect them.
 //!
-//! A bug is selected in [`Options`](crate::Options), whose field for it exists only with the feature `faults`. Without
+//! A bug is selected in [`MergeOptions`](crate::Options), whose field for it exists only with the feature `faults`. Without
 //! the feature every check is a constant `false` and is compiled out.
 
 /// A minimal violation of one rule of the merge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(feature = "faults"), allow(unreachable_pub, reason = "public only where a bug can be chosen"))]
-pub enum Bug {
+pub enum MergeBug {
     /// A joining subscription is accepted from its first frame, whatever its position in the feed.
     NoAlignment,
     /// The standby treats acks as cumulative: a resolved frame also releases all earlier ones.

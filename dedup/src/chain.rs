@@ -9,7 +9,7 @@ use crate::slots::Slot;
 
 /// Ordinals of the entries of one fingerprint.
 #[derive(Debug)]
-pub(crate) enum Chain {
+pub(crate) enum EntryChain {
     One(u64),
     Many(Box<Repeats>),
 }
@@ -24,7 +24,7 @@ pub(crate) struct Repeats {
     cursors: [u64; Slot::COUNT],
 }
 
-impl Chain {
+impl EntryChain {
     /// Returns the oldest ordinal that `matches`. Once `matches` has rejected an ordinal, it must always reject it.
     pub(crate) fn first_match(&mut self, slot: Slot, matches: impl Fn(u64) -> bool) -> Option<u64> {
         match self {

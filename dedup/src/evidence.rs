@@ -5,8 +5,8 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::alignment::{Cut, EQUAL_FRAMES_MIN, Run, common, find_cut};
-use crate::fingerprint::Folding;
+use crate::alignment::{CleanCut, CommonRun, EQUAL_FRAMES_MIN, common, find_cut};
+use crate::fingerprint::BuildFoldingHasher;
 use crate::{Distinct, Fingerprint, Shape};
 
 /// A connection that has been open this long is assumed to be subscribed, unless its frames show otherwise.
@@ -31,7 +31,7 @@ const PHASE_FRAMES_MAX: usize = 32;
 
 /// The properties of a frame that alignment uses.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sample {
+pub(crate) struct FrameSample {
     pub(crate) fingerprint: Fingerprint,
     /// Hash of the payload of a numbered message, otherwise 0.
     pub(crate) content: u64,
@@ -41,7 +41,7 @@ pub(crate) struct Sample {
     pub(crate) shape: Shape,
 }
 
-impl Sample {
+impl FrameSample {
     /// Returns whether both frames are equally far from the start of their connections, and so may be equal preamble
     /// frames rather than one event.
     pub(crate) fn may_share_preamble(&self, reference: &Self) -> bool {
@@ -51,16 +51,16 @@ impl Sample {
 
 /// One side of a comparison, without the frames that the server sent twice.
 #[derive(Debug, Default)]
-struct List {
+struct SampleList {
     keys: Vec<Fingerprint>,
-    samples: Vec<Sample>,
+    samples: Vec<FrameSample>,
     /// Position of each sample in the caller's list.
     positions: Vec<usize>,
 }
 
-impl List {
-    fn new(samples: &[Sample], distinct: Distinct, key_of: impl Fn(&Sample) -> Fingerprint) -> Self {
-        let (mut list, mut seen) = (Self::default(), HashSet::<Fingerprint, Folding>::default());
+impl SampleList {
+    fn new(samples: &[FrameSample], distinct: Distinct, key_of: impl Fn(&FrameSample) -> Fingerprint) -> Self {
+        let (mut list, mut seen) = (Self::default(), HashSet::<Fingerprint, BuildFoldingHasher>::default());
         for (position, sample) in samples.iter().enumerate() {
             let key = key_of(sample);
             if !distinct.holds_for(sample.fingerprint) || seen.insert(key) {
@@ -80,70 +80,71 @@ impl List {
 
 /// The frames of a joining subscription and of its reference.
 #[derive(Debug)]
-pub(crate) struct Pair {
-    joiner: List,
-    reference: List,
+pub(crate) struct SamplePair {
+    joiner: SampleList,
+    reference: SampleList,
     /// Two frames further apart than this are not copies, except in a replay.
     span_ms: u64,
     /// The joining subscription was connected while the reference was delivering.
     is_concurrent: bool,
 }
 
-impl Pair {
+impl SamplePair {
     /// Numbered messages are compared by number and content, because numbers restart. They are compared by number alone only if
     /// concurrent connections share no content: the server then marks each copy.
     pub(crate) fn new(
-        joiner: &[Sample],
-        reference: &[Sample],
+        joiner: &[FrameSample],
+        reference: &[FrameSample],
         distinct: Distinct,
         span_ms: u64,
         is_concurrent: bool,
     ) -> Self {
-        let with_content =
-            |sample: &Sample| Fingerprint::from_u128(sample.fingerprint.as_u128() ^ u128::from(sample.content) << 64);
+        let with_content = |sample: &FrameSample| {
+            Fingerprint::from_u128(sample.fingerprint.as_u128() ^ u128::from(sample.content) << 64)
+        };
         let by_number = distinct == Distinct::Numbered && is_concurrent && {
-            let known: HashSet<Fingerprint, Folding> = reference.iter().map(with_content).collect();
+            let known: HashSet<Fingerprint, BuildFoldingHasher> = reference.iter().map(with_content).collect();
             !joiner.iter().any(|sample| sample.content != 0 && known.contains(&with_content(sample)))
         };
-        let key_of = |sample: &Sample| if by_number { sample.fingerprint } else { with_content(sample) };
-        let [joiner, reference] = [joiner, reference].map(|samples| List::new(samples, distinct, key_of));
+        let key_of = |sample: &FrameSample| if by_number { sample.fingerprint } else { with_content(sample) };
+        let [joiner, reference] = [joiner, reference].map(|samples| SampleList::new(samples, distinct, key_of));
         Self { joiner, reference, span_ms, is_concurrent }
     }
 
     /// Returns the two frames at a position.
-    fn at(&self, position: Cut) -> (&Sample, &Sample) {
+    fn at(&self, position: CleanCut) -> (&FrameSample, &FrameSample) {
         (&self.joiner.samples[position.joiner], &self.reference.samples[position.ring])
     }
 
     /// Returns how much later the joining subscription's copy arrived.
-    fn lag_ms(&self, position: Cut) -> i64 {
+    fn lag_ms(&self, position: CleanCut) -> i64 {
         let (joiner, reference) = self.at(position);
         joiner.at_ms as i64 - reference.at_ms as i64
     }
 
-    fn lasts_ms(&self, first: Cut, last: Cut) -> u64 {
+    fn lasts_ms(&self, first: CleanCut, last: CleanCut) -> u64 {
         self.at(last).0.at_ms.saturating_sub(self.at(first).0.at_ms)
     }
 
-    fn is_newest(&self, position: Cut) -> bool {
+    fn is_newest(&self, position: CleanCut) -> bool {
         position.ring + 1 == self.reference.keys.len()
     }
 
     /// Rule 1: copies are received within the span of each other, unless a replay reaches the newest message.
-    fn is_timely(&self, last: Cut) -> bool {
+    fn is_timely(&self, last: CleanCut) -> bool {
         self.is_newest(last) || self.lag_ms(last).unsigned_abs() <= self.span_ms
     }
 
-    fn may_be_preamble(&self, position: Cut) -> bool {
+    fn may_be_preamble(&self, position: CleanCut) -> bool {
         let (joiner, reference) = self.at(position);
         joiner.may_share_preamble(reference)
     }
 
     /// Returns whether the matching frames from `first` to `last` prove a position in the live stream.
-    fn shows_position(&self, first: Cut, last: Cut, is_long: bool) -> bool {
+    fn shows_position(&self, first: CleanCut, last: CleanCut, is_long: bool) -> bool {
         // A recurring payload may follow two equal preambles by chance, so several frames must lie beyond them.
         let back = |first: usize, last: usize| first.max((last + 1).saturating_sub(RESUME_FRAMES_MIN));
-        let ending = Cut { ring: back(first.ring, last.ring), joiner: back(first.joiner, last.joiner) };
+        let ending = CleanCut { ring: back(first.ring, last.ring), joiner: back(first.joiner, last.joiner) };
         let lasts_ms = self.lasts_ms(first, last);
         let goes_on = is_long && lasts_ms >= BURST_MS && last.joiner + 1 == self.joiner.keys.len();
         !self.may_be_preamble(ending) && !self.may_be_preamble(last) || lasts_ms >= SUBSCRIBE_MS || goes_on
@@ -151,7 +152,7 @@ impl Pair {
 
     /// Returns whether both connections received these frames at about the same time, and distinct messages of the last
     /// frame's kind kept arriving. This excludes acknowledgements (one burst) and heartbeats (not distinct).
-    fn is_live_stream(&self, first: Cut, last: Cut) -> bool {
+    fn is_live_stream(&self, first: CleanCut, last: CleanCut) -> bool {
         let (newest, _) = self.at(last);
         let mut earlier = (first.joiner..last.joiner).filter(|position| {
             self.joiner.samples[*position].shape == newest.shape
@@ -165,19 +166,19 @@ impl Pair {
     }
 
     /// Returns the cut after a matching frame, as positions in the caller's lists.
-    fn cut_after(&self, last: Cut) -> Cut {
-        Cut { ring: self.reference.end_of(last.ring + 1), joiner: self.joiner.end_of(last.joiner + 1) }
+    fn cut_after(&self, last: CleanCut) -> CleanCut {
+        CleanCut { ring: self.reference.end_of(last.ring + 1), joiner: self.joiner.end_of(last.joiner + 1) }
     }
 
     /// Returns the last frame of a run of equal frames that `counts` accepts.
-    fn run(&self, counts: impl Fn(&Run) -> bool) -> Option<Cut> {
+    fn run(&self, counts: impl Fn(&CommonRun) -> bool) -> Option<CleanCut> {
         let cut = find_cut(&self.joiner.keys, &self.reference.keys, counts)?;
-        Some(Cut { ring: cut.ring - 1, joiner: cut.joiner - 1 })
+        Some(CleanCut { ring: cut.ring - 1, joiner: cut.joiner - 1 })
     }
 
     /// Returns the frames that occur once on each side, newest first, as far back as both sides agree on their order.
-    fn anchors(&self, keep: impl Fn(Cut) -> bool) -> Vec<Cut> {
-        let mut anchors: Vec<Cut> = Vec::new();
+    fn anchors(&self, keep: impl Fn(CleanCut) -> bool) -> Vec<CleanCut> {
+        let mut anchors: Vec<CleanCut> = Vec::new();
         for anchor in common(&self.joiner.keys, &self.reference.keys).into_iter().rev().filter(|a| keep(*a)) {
             if anchors.last().is_some_and(|later| later.ring < anchor.ring) {
                 break;
@@ -189,8 +190,8 @@ impl Pair {
 
     /// Returns whether the frames between two anchors differ only by control messages: there are few, as many on each
     /// side, and none of a kind that `is_shared` by the two subscriptions.
-    fn differs_by_control(&self, first: Cut, last: Cut, is_shared: impl Fn(Shape) -> bool) -> bool {
-        let mut balance: HashMap<Fingerprint, (i64, Shape), Folding> = HashMap::default();
+    fn differs_by_control(&self, first: CleanCut, last: CleanCut, is_shared: impl Fn(Shape) -> bool) -> bool {
+        let mut balance: HashMap<Fingerprint, (i64, Shape), BuildFoldingHasher> = HashMap::default();
         for (list, range, step) in
             [(&self.joiner, first.joiner..last.joiner, 1), (&self.reference, first.ring..last.ring, -1)]
         {
@@ -206,8 +207,8 @@ impl Pair {
 }
 
 /// Finds the joining subscription's position relative to a live reference; `None` until there is enough evidence.
-pub(crate) fn live_cut(pair: &Pair, is_shared: impl Fn(Shape) -> bool) -> Option<Cut> {
-    let counts = |first: Cut, last: Cut, is_long: bool| {
+pub(crate) fn live_cut(pair: &SamplePair, is_shared: impl Fn(Shape) -> bool) -> Option<CleanCut> {
+    let counts = |first: CleanCut, last: CleanCut, is_long: bool| {
         let is_level = is_long && pair.is_newest(last);
         pair.is_timely(last)
             && (is_level || pair.shows_position(first, last, is_long) || pair.is_live_stream(first, last))
@@ -229,7 +230,7 @@ pub(crate) fn live_cut(pair: &Pair, is_shared: impl Fn(Shape) -> bool) -> Option
 }
 
 /// Finds the position of a joining subscription that provably continues a reference that has stopped.
-pub(crate) fn continuation(pair: &Pair) -> Option<Cut> {
+pub(crate) fn continuation(pair: &SamplePair) -> Option<CleanCut> {
     let by_run = pair.run(|run| {
         let is_enough = run.is_sure || run.frames() >= RESUME_FRAMES_MIN;
         let is_level = pair.is_concurrent && run.is_sure && pair.is_newest(run.last);
@@ -259,8 +260,8 @@ pub(crate) struct Resume {
 }
 
 /// Rule 4: continues from the receive time of the reference's last frame, less the skew. Matches move that point forward.
-pub(crate) fn resume(pair: &Pair, last_ms: u64, skew_ms: u64) -> Resume {
-    let Pair { joiner, reference, .. } = pair;
+pub(crate) fn resume(pair: &SamplePair, last_ms: u64, skew_ms: u64) -> Resume {
+    let SamplePair { joiner, reference, .. } = pair;
     let until = |at_ms: u64| joiner.samples.partition_point(|sample| sample.at_ms < at_ms);
     let (earliest, latest) = (until(last_ms.saturating_sub(skew_ms)), until(last_ms.saturating_add(skew_ms + 1)));
     let near =
@@ -281,15 +282,16 @@ pub(crate) fn resume(pair: &Pair, last_ms: u64, skew_ms: u64) -> Resume {
 
 /// Finds the last frame of a replay: a burst that repeats the reference's latest messages of a kind, in order, up to
 /// the newest one.
-fn replay(pair: &Pair) -> Option<Cut> {
+fn replay(pair: &SamplePair) -> Option<CleanCut> {
     // Equal acknowledgements followed by one recurring payload are not a replay.
-    let is_data =
-        |first: Cut, last: Cut| pair.at(first).0.shape == pair.at(last).0.shape || !pair.may_be_preamble(first);
+    let is_data = |first: CleanCut, last: CleanCut| {
+        pair.at(first).0.shape == pair.at(last).0.shape || !pair.may_be_preamble(first)
+    };
     let by_run = pair.run(|run| {
         let before = |position: usize| (position + 1).saturating_sub(ANCHORS_MIN);
         run.frames() >= ANCHORS_MIN
             && pair.is_newest(run.last)
-            && is_data(Cut { ring: before(run.last.ring), joiner: before(run.last.joiner) }, run.last)
+            && is_data(CleanCut { ring: before(run.last.ring), joiner: before(run.last.joiner) }, run.last)
     });
     by_run.or_else(|| {
         let anchors = pair.anchors(|_| true);
@@ -309,22 +311,23 @@ const CONTROL_EVERY_MS_MIN: u64 = 900;
 /// Rule 3 for a quiet feed: returns whether both connections have delivered only control messages since
 /// `silent_from_ms`, and the joining subscription has the reference's last message if it was subscribed by then.
 /// `opened_ms` is when the joining subscription connected.
-pub(crate) fn is_quiet(joiner: &[Sample], reference: &[Sample], opened_ms: u64, silent_from_ms: u64) -> bool {
+pub(crate) fn is_quiet(joiner: &[FrameSample], reference: &[FrameSample], opened_ms: u64, silent_from_ms: u64) -> bool {
     let beside = &reference[reference.partition_point(|sample| sample.at_ms < opened_ms)..];
     // A control kind is generated per connection: its bytes are either always the same or never shared.
     let is_control = |shape: Shape| {
         let [own, other] = [joiner, beside].map(|list| list.iter().filter(|s| s.shape == shape).collect::<Vec<_>>());
-        let is_slow = |list: &[&Sample]| {
+        let is_slow = |list: &[&FrameSample]| {
             // Frames that a standby received before its relay opened arrive together, so their spacing is meaningless.
             let timed = &list[list.partition_point(|sample| sample.at_ms < opened_ms + BURST_MS)..];
             let is_spaced = timed.windows(2).all(|two| two[1].at_ms >= two[0].at_ms + CONTROL_EVERY_MS_MIN);
             is_spaced && list.first().is_some_and(|first| first.at_ms < silent_from_ms)
         };
-        let fingerprints: HashSet<Fingerprint, Folding> = own.iter().chain(&other).map(|s| s.fingerprint).collect();
+        let fingerprints: HashSet<Fingerprint, BuildFoldingHasher> =
+            own.iter().chain(&other).map(|s| s.fingerprint).collect();
         let is_own = fingerprints.len() == 1 || fingerprints.len() == own.len() + other.len();
         shape != Shape::UNKNOWN && is_slow(&own) && is_slow(&other) && is_own
     };
-    let last_message = |list: &[Sample]| {
+    let last_message = |list: &[FrameSample]| {
         let mut control = Vec::new();
         list.iter().rev().copied().find(|sample| {
             let is_known = control.contains(&sample.shape);
@@ -333,7 +336,7 @@ pub(crate) fn is_quiet(joiner: &[Sample], reference: &[Sample], opened_ms: u64, 
         })
     };
     let (own, other) = (last_message(joiner), last_message(beside));
-    let is_shared = |last: Sample| {
+    let is_shared = |last: FrameSample| {
         last.at_ms + SILENCE_MS < opened_ms + SUBSCRIBE_MS || joiner.iter().any(|s| s.fingerprint == last.fingerprint)
     };
     own.iter().chain(&other).all(|last| last.at_ms < silent_from_ms) && other.is_none_or(is_shared)

@@ -21,7 +21,7 @@ pub enum FrameKind {
     Binary,
 }
 
-/// The xxh3-128 of a frame's kind and payload, or of the parts that its [`Identity`](crate::Identity) selects.
+/// The xxh3-128 of a frame's kind and payload, or of the parts that its [`MessageIdentity`](crate::Identity) selects.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 // The 16-byte alignment of a u128 would add a quarter of padding to every struct that is kept per message.
 #[repr(Rust, packed(8))]
@@ -79,7 +79,7 @@ impl fmt::Debug for Fingerprint {
 pub(crate) struct FoldingHasher(u64);
 
 /// The hasher of every map keyed by [`Fingerprint`].
-pub(crate) type Folding = BuildHasherDefault<FoldingHasher>;
+pub(crate) type BuildFoldingHasher = BuildHasherDefault<FoldingHasher>;
 
 impl Hasher for FoldingHasher {
     fn write_u128(&mut self, value: u128) {

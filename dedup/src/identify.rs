@@ -1,6 +1,6 @@
 //! Message identity: two frames are copies of one message if all their bytes, or selected JSON fields, are equal.
 //!
-//! The feed reader computes a [`Fingerprint`] once per frame. Both nodes get the same result, because the [`Identity`]
+//! The feed reader computes a [`Fingerprint`] once per frame. Both nodes get the same result, because the [`MessageIdentity`]
 //! comes from the connector's configuration. This module is stateless, and allocates only for long strings with escapes.
 //!
 //! Fields are compared by value:
@@ -13,34 +13,34 @@
 //!
 //! A payload is compared byte for byte if it is not one JSON document of at most 64 levels, or has no field to compare.
 
+mod digest;
 mod fields;
 mod number;
 mod numbered;
 mod pointer;
-mod reading;
 mod text;
 
 use std::sync::Arc;
 
 pub use fields::Fields;
-pub use numbered::{Before, Numbered, Place};
+pub use numbered::{Predecessor, SequenceFields, SequenceRange};
 pub use pointer::{PointerError, pointer_names};
 
 use crate::{Fingerprint, FrameKind};
 
 /// The way in which frames are identified. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Identity {
+pub enum MessageIdentity {
     /// By their kind and all their bytes.
     #[default]
     Content,
     /// By selected JSON fields.
     Fields(Arc<Fields>),
     /// By the feed's sequence number.
-    Numbered(Arc<Numbered>),
+    Numbered(Arc<SequenceFields>),
 }
 
-impl Identity {
+impl MessageIdentity {
     /// Computes the fingerprint of a frame. Different identities yield different fingerprints, so a record written under
     /// one identity never matches a frame under another.
     pub fn of(&self, kind: FrameKind, payload: &[u8]) -> Fingerprint {
@@ -61,11 +61,11 @@ impl Identity {
     }
 
     /// Returns whether a difference at this JSON pointer makes two messages distinct.
-    pub fn regards(&self, pointer: &str) -> bool {
+    pub fn compares_field(&self, pointer: &str) -> bool {
         match self {
             Self::Content => true,
-            Self::Fields(fields) => fields.regards(pointer),
-            Self::Numbered(numbered) => numbered.regards(pointer),
+            Self::Fields(fields) => fields.compares_field(pointer),
+            Self::Numbered(numbered) => numbered.compares_field(pointer),
         }
     }
 }

@@ -12,7 +12,7 @@ pub struct Inspector<P> {
     pub bytes: fn(&P) -> &[u8],
     /// [`Shape::of`] the payload.
     pub shape: fn(&P) -> Shape,
-    /// When this node received the frame, in milliseconds on the clock of [`Takeover`](crate::Takeover).
+    /// When this node received the frame, in milliseconds on the clock of [`TakeoverTimes`](crate::Takeover).
     pub received_ms: fn(&P) -> u64,
 }
 

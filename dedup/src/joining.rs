@@ -5,8 +5,8 @@
 
 use std::collections::VecDeque;
 
-use crate::evidence::{PREAMBLE_FRAMES_MAX, Sample};
-use crate::{Frame, Options};
+use crate::evidence::{FrameSample, PREAMBLE_FRAMES_MAX};
+use crate::{Frame, MergeOptions};
 
 /// While either subscription delivers, an attempt is made after a quarter more frames, or after this time and one more frame.
 const ATTEMPT_FRAMES_MIN: u64 = 4;
@@ -20,7 +20,7 @@ const COMPARED_FRAMES_MIN: usize = 400;
 
 #[derive(Debug)]
 pub(crate) struct Joining<P> {
-    frames: VecDeque<(Sample, Frame<P>)>,
+    frames: VecDeque<(FrameSample, Frame<P>)>,
     bytes: usize,
     frames_max: usize,
     bytes_max: usize,
@@ -34,7 +34,7 @@ pub(crate) struct Joining<P> {
     /// Start of the period in which every attempt has found that one side omits messages.
     pub(crate) lacking_since_ms: Option<u64>,
     /// Start of the period without a live reference.
-    pub(crate) alone_since_ms: Option<u64>,
+    pub(crate) no_reference_since_ms: Option<u64>,
     /// When the subscription started to wait for alignment.
     pub(crate) since_ms: u64,
     /// It lost its alignment by falling too far behind. Its frames are a backlog until its side is known to have caught up.
@@ -42,7 +42,7 @@ pub(crate) struct Joining<P> {
 }
 
 impl<P> Joining<P> {
-    pub(crate) fn new(options: &Options, since_ms: u64) -> Self {
+    pub(crate) fn new(options: &MergeOptions, since_ms: u64) -> Self {
         Self {
             frames: VecDeque::new(),
             bytes: 0,
@@ -54,19 +54,19 @@ impl<P> Joining<P> {
             silent_reference: None,
             attempted_ms: since_ms,
             lacking_since_ms: None,
-            alone_since_ms: None,
+            no_reference_since_ms: None,
             since_ms,
             lags: false,
         }
     }
 
     /// Returns whether a frame fits without an eviction. The first frame always fits.
-    pub(crate) fn has_room(&self, frame_bytes: usize) -> bool {
+    pub(crate) fn has_capacity(&self, frame_bytes: usize) -> bool {
         self.frames.is_empty()
             || (self.frames.len() < self.frames_max && self.bytes.saturating_add(frame_bytes) <= self.bytes_max)
     }
 
-    pub(crate) fn push(&mut self, sample: Sample, frame: Frame<P>) {
+    pub(crate) fn push(&mut self, sample: FrameSample, frame: Frame<P>) {
         self.bytes += frame.bytes;
         self.frames.push_back((sample, frame));
         self.received += 1;
@@ -124,12 +124,12 @@ impl<P> Joining<P> {
         COMPARED_FRAMES_MIN.max(4 * self.frames.len())
     }
 
-    pub(crate) fn samples(&self) -> impl Iterator<Item = Sample> {
+    pub(crate) fn samples(&self) -> impl Iterator<Item = FrameSample> {
         self.frames.iter().map(|(sample, _)| *sample)
     }
 
     /// Returns the buffered frames, oldest first.
-    pub(crate) fn into_frames(self) -> VecDeque<(Sample, Frame<P>)> {
+    pub(crate) fn into_frames(self) -> VecDeque<(FrameSample, Frame<P>)> {
         self.frames
     }
 }

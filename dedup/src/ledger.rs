@@ -6,23 +6,23 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use crate::{Ack, Fingerprint, RecordId, Resolved, SubscriptionId, ToStandby, room};
+use crate::{Ack, Fingerprint, RecordId, Resolved, SubscriptionId, ToStandby, shrink};
 
 #[derive(Debug, Default)]
-pub(crate) struct Ledger {
+pub(crate) struct AckLedger {
     /// Frames by the sequence that has to be committed before they are resolved.
-    waiting: BinaryHeap<Reverse<Waiting>>,
+    waiting: BinaryHeap<Reverse<UnresolvedRun>>,
     /// The most recent run, while it can still grow.
-    latest: Option<Waiting>,
+    latest: Option<UnresolvedRun>,
     waiting_frames: usize,
     resolved: Vec<Resolved>,
     messages: Vec<ToStandby>,
-    told: Option<Standing>,
+    last_sent: Option<StandbyState>,
 }
 
 /// A run of consecutive frames with consecutive records. A backlog of any length is usually a single run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Waiting {
+struct UnresolvedRun {
     sequence: u64,
     subscription: SubscriptionId,
     index: u64,
@@ -30,7 +30,7 @@ struct Waiting {
     frames: u64,
 }
 
-impl Waiting {
+impl UnresolvedRun {
     /// Returns the run without its first `frames` frames.
     fn after(self, frames: u64) -> Self {
         Self {
@@ -45,22 +45,22 @@ impl Waiting {
 
 /// The state of the standby's subscription, as reported in an ack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct StandbyState {
     pub(crate) subscription: SubscriptionId,
     pub(crate) aligned: bool,
     pub(crate) whole: bool,
     pub(crate) redundant: bool,
 }
 
-impl Ledger {
+impl AckLedger {
     /// Resolves the frame as soon as `sequence` is committed.
     pub(crate) fn resolve_after(&mut self, sequence: u64, frame: Resolved) {
         let Resolved { subscription, index, record } = frame;
-        let next = Waiting { sequence, subscription, index, record, frames: 0 };
+        let next = UnresolvedRun { sequence, subscription, index, record, frames: 0 };
         self.waiting_frames += 1;
         match &mut self.latest {
             Some(run) if run.after(run.frames) == next => run.frames += 1,
-            latest => self.waiting.extend(latest.replace(Waiting { frames: 1, ..next }).map(Reverse)),
+            latest => self.waiting.extend(latest.replace(UnresolvedRun { frames: 1, ..next }).map(Reverse)),
         }
     }
 
@@ -74,34 +74,34 @@ impl Ledger {
     }
 
     /// Queues an ack. An ack without changes is skipped, unless it reports a commit (`unseen` is `Some`).
-    pub(crate) fn ack(&mut self, standing: Standing, committed: u64, unseen: Option<Vec<(RecordId, Fingerprint)>>) {
+    pub(crate) fn ack(&mut self, standing: StandbyState, committed: u64, unseen: Option<Vec<(RecordId, Fingerprint)>>) {
         self.waiting.extend(self.latest.take_if(|run| run.sequence <= committed).map(Reverse));
         while let Some(&Reverse(run)) = self.waiting.peek()
             && run.sequence <= committed
         {
             self.waiting.pop();
             let done = run.frames.min(committed - run.sequence + 1);
-            let resolved = |Waiting { subscription, index, record, .. }| Resolved { subscription, index, record };
+            let resolved = |UnresolvedRun { subscription, index, record, .. }| Resolved { subscription, index, record };
             self.resolved.extend((0..done).map(|frames| resolved(run.after(frames))));
             self.waiting.extend((done < run.frames).then(|| Reverse(run.after(done))));
             self.waiting_frames -= done as usize;
         }
-        if let Some(capacity) = room::to_cut(self.waiting.len(), self.waiting.capacity()) {
+        if let Some(capacity) = shrink::shrunk_capacity(self.waiting.len(), self.waiting.capacity()) {
             self.waiting.shrink_to(capacity);
         }
-        if unseen.is_none() && self.resolved.is_empty() && self.told == Some(standing) {
+        if unseen.is_none() && self.resolved.is_empty() && self.last_sent == Some(standing) {
             return;
         }
-        self.told = Some(standing);
-        let Standing { subscription, aligned, whole, redundant } = standing;
+        self.last_sent = Some(standing);
+        let StandbyState { subscription, aligned, whole, redundant } = standing;
         let resolved = std::mem::take(&mut self.resolved);
         let unseen = unseen.unwrap_or_default();
         self.messages.push(ToStandby::Ack(Ack { subscription, unseen, resolved, aligned, whole, redundant }));
     }
 
     /// Returns whether this state differs from the last one sent to the standby.
-    pub(crate) fn is_news(&self, standing: Standing) -> bool {
-        self.told.is_some_and(|told| told != standing)
+    pub(crate) fn has_changed(&self, standing: StandbyState) -> bool {
+        self.last_sent.is_some_and(|reported| reported != standing)
     }
 
     pub(crate) fn has_resolved(&self) -> bool {

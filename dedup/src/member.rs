@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use crate::joining::Joining;
-use crate::probation::{Held, Probation};
+use crate::probation::{HeldFrame, Probation};
 use crate::ring::Ring;
 use crate::slots::Slot;
 use crate::{Fingerprint, SubscriptionId};
@@ -41,7 +41,7 @@ impl Side {
 }
 
 #[derive(Debug)]
-pub(crate) struct Member<P> {
+pub(crate) struct MergeInput<P> {
     pub(crate) id: SubscriptionId,
     pub(crate) next_index: u64,
     /// The connection is up, as last reported by the caller.
@@ -51,15 +51,15 @@ pub(crate) struct Member<P> {
     /// The last three frames, newest first, and the number of equal frames directly before the newest.
     pub(crate) last: [Option<Fingerprint>; 3],
     pub(crate) echoes: u32,
-    pub(crate) stage: Stage<P>,
+    pub(crate) stage: AlignmentState<P>,
     /// Set while the subscription is aligned but follows the other one.
     pub(crate) probation: Option<Probation>,
     /// Unmatched frames that are held back, oldest first.
-    pub(crate) held: VecDeque<Held<P>>,
+    pub(crate) held: VecDeque<HeldFrame<P>>,
 }
 
 #[derive(Debug)]
-pub(crate) enum Stage<P> {
+pub(crate) enum AlignmentState<P> {
     Joining(Joining<P>),
     Aligned(Aligned),
 }
@@ -75,13 +75,13 @@ pub(crate) struct Aligned {
 
 /// A superseded aligned subscription: the fallback reference for a joining subscription.
 #[derive(Debug)]
-pub(crate) struct Ended {
+pub(crate) struct EndedSubscription {
     pub(crate) aligned: Aligned,
     pub(crate) last_frame_ms: u64,
 }
 
-impl<P> Member<P> {
-    pub(crate) fn new(id: SubscriptionId, stage: Stage<P>, now_ms: u64) -> Self {
+impl<P> MergeInput<P> {
+    pub(crate) fn new(id: SubscriptionId, stage: AlignmentState<P>, now_ms: u64) -> Self {
         let (probation, held) = (None, VecDeque::new());
         Self {
             id,
@@ -118,15 +118,15 @@ impl<P> Member<P> {
 
     pub(crate) fn aligned(&self) -> Option<&Aligned> {
         match &self.stage {
-            Stage::Aligned(aligned) => Some(aligned),
-            Stage::Joining(_) => None,
+            AlignmentState::Aligned(aligned) => Some(aligned),
+            AlignmentState::Joining(_) => None,
         }
     }
 
     pub(crate) fn joining(&self) -> Option<&Joining<P>> {
         match &self.stage {
-            Stage::Aligned(_) => None,
-            Stage::Joining(joining) => Some(joining),
+            AlignmentState::Aligned(_) => None,
+            AlignmentState::Joining(joining) => Some(joining),
         }
     }
 

@@ -8,9 +8,9 @@
 mod channels;
 mod comparison;
 mod expiry;
+mod external;
 mod holding;
 mod joins;
-mod outside;
 mod spill;
 mod switch;
 mod takeover;
@@ -18,21 +18,21 @@ mod trust;
 
 use std::collections::VecDeque;
 
-pub use self::takeover::{Handover, Takeover};
-use crate::bug::Bug;
-use crate::evidence::Sample;
+pub use self::takeover::{TakeoverContinuity, TakeoverTimes};
+use crate::bug::MergeBug;
+use crate::evidence::FrameSample;
 use crate::joining::Joining;
-use crate::ledger::{Ledger, Standing};
-use crate::member::{Aligned, Ended, Member, Side, Stage};
+use crate::lag::{LagMonitor, MatchedCopy, Sampler};
+use crate::ledger::{AckLedger, StandbyState};
+use crate::member::{Aligned, AlignmentState, EndedSubscription, MergeInput, Side};
 use crate::queue::{BatchLimits, Queue};
 use crate::recurring::Recurring;
-use crate::ring::{Past, Ring};
+use crate::ring::{Ring, RingFrame};
 use crate::slots::SlotSet;
-use crate::watch::{Match, Sampler, Watch};
-use crate::window::{Entry, Sighting, Window};
+use crate::window::{ClaimedEntry, Window, WindowEntry};
 use crate::{
-    DiscardReason, Fingerprint, Frame, FrameCounts, HeldBytes, Ignored, Inspector, Notice, Observed, Options, Record,
-    RecordId, Resolved, Shape, SubscriptionId, ToStandby,
+    DiscardReason, Fingerprint, Frame, FrameCounts, HeldBytes, Ignored, Inspector, MergeOptions, Notice, Observed,
+    Record, RecordId, Resolved, Shape, SubscriptionId, ToStandby,
 };
 
 /// Maximum number of notices kept until the caller takes them; the oldest are dropped first.
@@ -47,20 +47,20 @@ const SUPERSEDED_MAX: usize = 64;
 /// standby's subscriptions in the order in which the standby opened them.
 #[derive(Debug)]
 pub struct Merge<P> {
-    options: Options,
+    options: MergeOptions,
     now_ms: u64,
     window: Window,
     queue: Queue<P>,
-    ledger: Ledger,
-    watch: Watch,
+    ledger: AckLedger,
+    watch: LagMonitor,
     inspector: Inspector<P>,
     /// The message kinds that belong to the live stream.
     kinds: Recurring,
     counts: FrameCounts,
     sampler: Sampler,
     /// Indexed by [`Side::index`].
-    members: [Option<Member<P>>; 2],
-    ended: Option<Ended>,
+    members: [Option<MergeInput<P>>; 2],
+    ended: Option<EndedSubscription>,
     superseded: VecDeque<(SubscriptionId, u64)>,
     standby_present: bool,
     /// The stream has never had a subscription. The first one is aligned by definition.
@@ -74,22 +74,22 @@ pub struct Merge<P> {
     /// Each subscription's frame count when the newer of the two was announced.
     met_at_frames: [u64; 2],
     /// When the full window last dropped an entry younger than the span, and that entry's age.
-    span_cut: Option<(u64, u64)>,
+    shortened_span: Option<(u64, u64)>,
     notices: VecDeque<Notice>,
 }
 
 impl<P> Merge<P> {
     /// Starts a stream that has not been written under this assignment. Its first subscription is aligned by definition.
     /// `epoch` is at least 1 and has never been used for this stream.
-    pub fn new(options: Options, epoch: u64) -> Self {
-        let options = options.bounded();
+    pub fn new(options: MergeOptions, epoch: u64) -> Self {
+        let options = options.clamped();
         Self {
             window: Window::new(&options),
-            watch: Watch::new(options.span_ms),
+            watch: LagMonitor::new(options.span_ms),
             options,
             now_ms: 0,
             queue: Queue::new(epoch),
-            ledger: Ledger::default(),
+            ledger: AckLedger::default(),
             inspector: Inspector::default(),
             kinds: Recurring::default(),
             counts: FrameCounts::default(),
@@ -103,14 +103,14 @@ impl<P> Merge<P> {
             covered_until_ms: None,
             expired: 0,
             met_at_frames: [0; 2],
-            span_cut: None,
+            shortened_span: None,
             notices: VecDeque::new(),
         }
     }
 
     /// Sets the function that returns [`Shape::of`] a payload. Shapes distinguish a silent channel, however slow, from
     /// per-connection control messages. On a fast feed only a sample of the messages is inspected.
-    pub fn look_at_shapes(&mut self, shape_of: fn(&P) -> Shape) {
+    pub fn set_shape_fn(&mut self, shape_of: fn(&P) -> Shape) {
         self.inspector.shape = shape_of;
     }
 
@@ -121,7 +121,7 @@ impl<P> Merge<P> {
 
     /// Returns the outcome counters for the frames received so far.
     pub fn counts(&self) -> FrameCounts {
-        let pending = |member: &Member<P>| member.held.len() + member.joining().map_or(0, Joining::len);
+        let pending = |member: &MergeInput<P>| member.held.len() + member.joining().map_or(0, Joining::len);
         FrameCounts { pending: self.members.iter().flatten().map(pending).sum::<usize>() as u64, ..self.counts }
     }
 
@@ -140,8 +140,8 @@ impl<P> Merge<P> {
 
     /// Applies new options. The rings and buffers of existing subscriptions keep their limits; the next subscription gets
     /// the new ones.
-    pub fn configure(&mut self, options: Options) {
-        self.options = Options { distinct: self.options.distinct, ..options.bounded() };
+    pub fn configure(&mut self, options: MergeOptions) {
+        self.options = MergeOptions { distinct: self.options.distinct, ..options.clamped() };
         self.window.set_span(self.options.span_ms);
         self.watch.set_span(self.options.span_ms);
     }
@@ -174,7 +174,7 @@ impl<P> Merge<P> {
     fn forget_standby(&mut self) {
         self.supersede(Side::Standby);
         self.superseded.clear();
-        self.ledger = Ledger::default();
+        self.ledger = AckLedger::default();
     }
 
     /// Merges a frame and returns the outcome.
@@ -193,7 +193,7 @@ impl<P> Merge<P> {
         }
         member.receive(frame.index, frame.fingerprint, now_ms);
         self.counts.received[side.index()] += 1;
-        let observed = self.take_in(side, frame, now_ms);
+        let observed = self.process(side, frame, now_ms);
         self.settle();
         self.retire();
         observed
@@ -203,15 +203,15 @@ impl<P> Merge<P> {
     /// not needed.
     pub fn is_copy(&mut self, subscription: SubscriptionId, fingerprint: Fingerprint) -> bool {
         let standby = self.members[Side::Standby.index()].as_ref().filter(|member| member.id == subscription);
-        let Some(aligned) = standby.and_then(Member::aligned) else { return false };
+        let Some(aligned) = standby.and_then(MergeInput::aligned) else { return false };
         let content = (!self.options.distinct.is_numbered(fingerprint)).then_some(0);
-        !self.options.has(Bug::DedupOff) && self.window.find(aligned.slot, fingerprint, content).is_some()
+        !self.options.has(MergeBug::DedupOff) && self.window.find(aligned.slot, fingerprint, content).is_some()
     }
 
     /// Returns whether the owner's subscription is expected to deliver the messages that the standby's delivered first.
     pub fn expects_own(&self) -> bool {
         let own = self.members[Side::Own.index()].as_ref();
-        own.is_some_and(Member::is_live_and_aligned) && !self.watch.is_behind(Side::Own)
+        own.is_some_and(MergeInput::is_live_and_aligned) && !self.watch.is_behind(Side::Own)
     }
 
     /// Returns the index at which the standby resumes a subscription after a broken relay; `None` if it is unknown.
@@ -229,17 +229,17 @@ impl<P> Merge<P> {
 
     /// Returns the next batch, in order: at most `records_max` records and `bytes_max` bytes, but at least one record.
     /// `None` while a batch is in flight, or if nothing is ready.
-    pub fn cut(&mut self, now_ms: u64, records_max: usize, bytes_max: usize) -> Option<Vec<Record<P>>> {
+    pub fn next_batch(&mut self, now_ms: u64, records_max: usize, bytes_max: usize) -> Option<Vec<Record<P>>> {
         self.advance(now_ms);
         self.settle();
-        self.look_if_due();
-        self.queue.cut(BatchLimits { records_max, bytes_max })
+        self.check_if_due();
+        self.queue.next_batch(BatchLimits { records_max, bytes_max })
     }
 
     /// Reports that the batch in flight is definitely committed, and queues the ack. Does nothing if none is in flight.
     pub fn committed(&mut self) {
         let Some(ordinals) = self.queue.commit() else { return };
-        if let Some(standing) = self.standing() {
+        if let Some(standing) = self.standby_state() {
             let unseen = ordinals.into_iter().filter_map(|ordinal| self.unseen_by_standby(ordinal)).collect();
             self.ledger.ack(standing, self.queue.committed(), Some(unseen));
         }
@@ -247,18 +247,18 @@ impl<P> Merge<P> {
     }
 
     /// Replaces a commit when there is nothing to commit, so that a quiet feed becomes redundant. Queues an ack on changes.
-    pub fn idle_cut(&mut self, now_ms: u64) {
+    pub fn idle_flush(&mut self, now_ms: u64) {
         self.advance(now_ms);
         self.settle();
-        self.look_if_due();
+        self.check_if_due();
         self.queue.commit_idle();
-        if let Some(standing) = self.standing() {
+        if let Some(standing) = self.standby_state() {
             self.ledger.ack(standing, self.queue.committed(), None);
         }
         self.retire();
     }
 
-    /// Returns whether [`Merge::cut`] would return a batch once none is in flight.
+    /// Returns whether [`Merge::next_batch`] would return a batch once none is in flight.
     pub fn has_ready(&self) -> bool {
         self.ready_records() > 0
     }
@@ -291,7 +291,7 @@ impl<P> Merge<P> {
 
     /// Returns the bytes held, as the sum of [`Frame::bytes`].
     pub fn bytes(&self) -> HeldBytes {
-        let pending = |member: &Member<P>| {
+        let pending = |member: &MergeInput<P>| {
             member.joining().map_or(0, Joining::bytes) + member.held.iter().map(|held| held.frame.bytes).sum::<usize>()
         };
         HeldBytes {
@@ -311,7 +311,7 @@ impl<P> Merge<P> {
         self.now_ms = self.now_ms.max(now_ms);
     }
 
-    fn recipient(&mut self, subscription: SubscriptionId) -> Result<(Side, &mut Member<P>), Ignored> {
+    fn recipient(&mut self, subscription: SubscriptionId) -> Result<(Side, &mut MergeInput<P>), Ignored> {
         let is_superseded = self.superseded.iter().any(|(id, _)| *id == subscription);
         for (side, member) in Side::BOTH.into_iter().zip(&mut self.members) {
             if let Some(member) = member
@@ -324,21 +324,21 @@ impl<P> Merge<P> {
     }
 
     fn announce(&mut self, side: Side, subscription: Option<SubscriptionId>) {
-        let is_current = |member: &&mut Member<P>| subscription.is_none_or(|id| member.id == id);
+        let is_current = |member: &&mut MergeInput<P>| subscription.is_none_or(|id| member.id == id);
         if let Some(member) = self.members[side.index()].as_mut().filter(is_current) {
             member.live = subscription.is_some();
             let at_ms = if member.live { self.now_ms } else { member.last_frame_ms };
-            if let Stage::Aligned(aligned) = &member.stage {
+            if let AlignmentState::Aligned(aligned) = &member.stage {
                 self.window.set_live(aligned.slot, member.live);
             }
-            self.count(at_ms);
+            self.update_active_sides(at_ms);
         } else if let Some(id) = subscription
             && self.superseded.iter().all(|(known, _)| *known != id)
         {
             self.supersede(side);
             let stage = self.first_stage(id);
-            self.members[side.index()] = Some(Member::new(id, stage, self.now_ms));
-            self.count(self.now_ms);
+            self.members[side.index()] = Some(MergeInput::new(id, stage, self.now_ms));
+            self.update_active_sides(self.now_ms);
             self.met_at_frames = Side::BOTH.map(|side| self.frames_of(side));
         }
         self.settle_held(side, false);
@@ -346,13 +346,13 @@ impl<P> Merge<P> {
         self.settle();
     }
 
-    fn first_stage(&mut self, id: SubscriptionId) -> Stage<P> {
+    fn first_stage(&mut self, id: SubscriptionId) -> AlignmentState<P> {
         if !std::mem::take(&mut self.is_first) {
-            return Stage::Joining(Joining::new(&self.options, self.now_ms));
+            return AlignmentState::Joining(Joining::new(&self.options, self.now_ms));
         }
         (self.first, self.covered_until_ms) = (Some(id), Some(self.now_ms));
         let slot = self.window.open_slot(self.now_ms);
-        Stage::Aligned(Aligned { slot, ring: Ring::new(&self.options), redundant_from: 0 })
+        AlignmentState::Aligned(Aligned { slot, ring: Ring::new(&self.options), redundant_from: 0 })
     }
 
     /// Ends a side's subscription permanently. Its ring is kept as the fallback reference for a joining subscription.
@@ -362,11 +362,11 @@ impl<P> Merge<P> {
             self.switch_to(side);
         }
         self.settle_held(side, true);
-        if let Some(since_ms) = self.watch.lacking_alone_since_ms(side) {
+        if let Some(since_ms) = self.watch.behind_and_solo_since_ms(side) {
             // This side was missing messages, so coverage ends there, and the next unaligned switch reports a gap from there.
             self.covered_until_ms = self.covered_until_ms.map(|last_ms| last_ms.min(since_ms));
         }
-        let Some(Member { id, next_index, last_frame_ms, stage, .. }) = self.members[side.index()].take() else {
+        let Some(MergeInput { id, next_index, last_frame_ms, stage, .. }) = self.members[side.index()].take() else {
             return;
         };
         if side == Side::Standby {
@@ -376,20 +376,20 @@ impl<P> Merge<P> {
             }
         }
         match stage {
-            Stage::Aligned(aligned) => {
+            AlignmentState::Aligned(aligned) => {
                 self.window.set_live(aligned.slot, false);
-                self.keep_ended(Ended { aligned, last_frame_ms });
+                self.keep_ended(EndedSubscription { aligned, last_frame_ms });
             }
-            Stage::Joining(joining) => {
+            AlignmentState::Joining(joining) => {
                 for (_, frame) in joining.into_frames() {
                     self.discard(side, &frame, DiscardReason::Passive);
                 }
             }
         }
-        self.count(last_frame_ms);
+        self.update_active_sides(last_frame_ms);
     }
 
-    fn keep_ended(&mut self, ended: Ended) {
+    fn keep_ended(&mut self, ended: EndedSubscription) {
         let loser = match &self.ended {
             Some(kept) if kept.last_frame_ms > ended.last_frame_ms => Some(ended),
             _ => self.ended.replace(ended),
@@ -401,13 +401,13 @@ impl<P> Merge<P> {
 
     fn aligned_mut(&mut self, side: Side) -> Option<&mut Aligned> {
         match &mut self.members[side.index()].as_mut()?.stage {
-            Stage::Aligned(aligned) => Some(aligned),
-            Stage::Joining(_) => None,
+            AlignmentState::Aligned(aligned) => Some(aligned),
+            AlignmentState::Joining(_) => None,
         }
     }
 
     fn content_of(&self, frame: &Frame<P>) -> u64 {
-        if self.options.has(Bug::NumberIsIdentity) {
+        if self.options.has(MergeBug::NumberIsIdentity) {
             0
         } else {
             self.inspector.content_of(frame, self.options.distinct)
@@ -416,10 +416,10 @@ impl<P> Merge<P> {
 
     /// Matches the frame of an aligned subscription with an entry.
     #[inline]
-    fn claim(&mut self, side: Side, frame: &Frame<P>) -> Option<Sighting> {
+    fn claim(&mut self, side: Side, frame: &Frame<P>) -> Option<ClaimedEntry> {
         let slot = self.aligned_mut(side)?.slot;
         let content = self.content_of(frame);
-        if self.options.has(Bug::DedupOff) {
+        if self.options.has(MergeBug::DedupOff) {
             None
         } else {
             self.window.claim(slot, frame.fingerprint, content, self.now_ms)
@@ -428,7 +428,7 @@ impl<P> Merge<P> {
 
     /// Processes a subscription's next frame, which arrived at `at_ms`.
     #[inline]
-    fn take_in(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
+    fn process(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
         if self.joining(side).is_some() {
             return self.buffer(side, frame, at_ms);
         }
@@ -440,7 +440,7 @@ impl<P> Merge<P> {
             return Observed::Duplicate;
         }
         if self.confirm_held(side, &frame) {
-            return self.take_in(side, frame, at_ms);
+            return self.process(side, frame, at_ms);
         }
         let Some(frame) = self.hold(side, frame, at_ms) else { return Observed::Joining };
         self.write_waiting(side);
@@ -453,17 +453,17 @@ impl<P> Merge<P> {
     #[cold]
     #[inline(never)]
     fn buffer(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
-        while self.joining(side).is_some_and(|joining| !joining.has_room(frame.bytes)) {
+        while self.joining(side).is_some_and(|joining| !joining.has_capacity(frame.bytes)) {
             if !self.has_reference(side) {
                 self.switch_to(side);
-                return self.take_in(side, frame, at_ms);
+                return self.process(side, frame, at_ms);
             }
             if let Some(oldest) = self.joining_mut(side).and_then(Joining::evict) {
                 self.discard(side, &oldest, DiscardReason::Passive);
             }
         }
         let (content, shape) = (self.content_of(&frame), (self.inspector.shape)(&frame.payload));
-        let sample = Sample { fingerprint: frame.fingerprint, content, index: frame.index, at_ms, shape };
+        let sample = FrameSample { fingerprint: frame.fingerprint, content, index: frame.index, at_ms, shape };
         self.joining_mut(side).into_iter().zip([frame]).for_each(|(joining, frame)| joining.push(sample, frame));
         Observed::Joining
     }
@@ -472,7 +472,7 @@ impl<P> Merge<P> {
     #[inline]
     fn write(&mut self, side: Side, frame: Frame<P>, at_ms: u64) {
         let Some(slot) = self.aligned_mut(side).map(|aligned| aligned.slot) else { return };
-        let mut entry = Entry::new(frame.fingerprint, self.queue.next_record(), self.now_ms, SlotSet::of(slot));
+        let mut entry = WindowEntry::new(frame.fingerprint, self.queue.next_record(), self.now_ms, SlotSet::of(slot));
         entry.content = self.content_of(&frame);
         if self.sampler.picks(frame.fingerprint.as_u128() as u64, self.now_ms) {
             entry.shape = (self.inspector.shape)(&frame.payload);
@@ -488,13 +488,13 @@ impl<P> Merge<P> {
     }
 
     #[inline]
-    fn duplicate(&mut self, side: Side, frame: &Frame<P>, sighting: Sighting, at_ms: u64) {
-        let Sighting { ordinal, record, created_at_ms, shape, again, .. } = sighting;
+    fn duplicate(&mut self, side: Side, frame: &Frame<P>, sighting: ClaimedEntry, at_ms: u64) {
+        let ClaimedEntry { ordinal, record, created_at_ms, shape, again, .. } = sighting;
         self.counts.duplicate[side.index()] += 1;
         self.delivered(side, frame, (!again).then_some(ordinal), record, at_ms);
         if !again {
             let next = self.window.next_ordinal();
-            self.watch.matched(Match { side, ordinal, next, created_at_ms, at_ms, shape });
+            self.watch.matched(MatchedCopy { side, ordinal, next, created_at_ms, at_ms, shape });
         }
     }
 
@@ -507,7 +507,7 @@ impl<P> Merge<P> {
             self.covered_until_ms = self.covered_until_ms.max(Some(at_ms));
         }
         if let Some((aligned, ordinal)) = self.aligned_mut(side).zip(ordinal) {
-            aligned.ring.push(Past { fingerprint, ordinal, index, at_ms });
+            aligned.ring.push(RingFrame { fingerprint, ordinal, index, at_ms });
         }
         if side == Side::Standby {
             self.resolve_with_record(Resolved { subscription, index, record });
@@ -524,7 +524,7 @@ impl<P> Merge<P> {
 
     /// Resolves the frame when its record is committed.
     fn resolve_with_record(&mut self, resolved: Resolved) {
-        if self.queue.is_committed(resolved.record) || self.options.has(Bug::ReleaseBeforeCommit) {
+        if self.queue.is_committed(resolved.record) || self.options.has(MergeBug::ReleaseBeforeCommit) {
             self.ledger.resolve(resolved);
         } else {
             self.ledger.resolve_after(resolved.record.sequence, resolved);
@@ -539,11 +539,11 @@ impl<P> Merge<P> {
 
     /// Returns whether both sides are aligned, but too few copies have arrived to measure the skew and so detect silence.
     pub(in crate::merge) fn is_unmeasured(&self) -> bool {
-        self.lines().is_some() && self.watch.is_unmeasured()
+        self.aligned_slots().is_some() && self.watch.is_unmeasured()
     }
 
     /// Returns the state of the standby's subscription for an ack; `None` without a standby or without its subscription.
-    fn standing(&self) -> Option<Standing> {
+    fn standby_state(&self) -> Option<StandbyState> {
         let member = self.members[Side::Standby.index()].as_ref().filter(|_| self.standby_present)?;
         let aligned = member.aligned().filter(|_| member.live);
         let is_covered = |aligned: &Aligned| aligned.redundant_from <= self.queue.committed();
@@ -553,7 +553,7 @@ impl<P> Merge<P> {
             && !self.is_resuming(member);
         let is_covered = aligned.is_some_and(is_covered);
         let (subscription, redundant) = (member.id, is_covered && is_whole);
-        Some(Standing { subscription, aligned: aligned.is_some(), whole: is_covered, redundant })
+        Some(StandbyState { subscription, aligned: aligned.is_some(), whole: is_covered, redundant })
     }
 
     /// Returns whether messages older than everything in the topic may still be written. Always false.

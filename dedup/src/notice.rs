@@ -47,9 +47,9 @@ pub struct MergeStatus {
     /// When the standby's subscription started to lack messages that the owner's delivered; `None` while it keeps up.
     pub standby_behind_since_ms: Option<u64>,
     /// Messages of the last minute that only the owner's subscription delivered.
-    pub own_alone: Share,
+    pub own_alone: MessageShare,
     /// Messages of the last minute that only the standby's subscription delivered.
-    pub standby_alone: Share,
+    pub standby_alone: MessageShare,
     /// When the owner's live subscription started to wait for alignment; `None` if it is aligned or down.
     pub own_joining_since_ms: Option<u64>,
     /// When the standby's live subscription started to wait for alignment; `None` if it is aligned or down.
@@ -78,7 +78,7 @@ pub struct MergeStatus {
 
 /// A fraction of the messages in some period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Share {
+pub struct MessageShare {
     /// The number of messages counted.
     pub messages: u64,
     /// The total number of messages.
@@ -87,7 +87,7 @@ pub struct Share {
 
 /// A message that only one subscription delivered, for diagnostics. The caller may look up its payload by the record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Alone {
+pub struct UnmatchedMessage {
     /// Its record.
     pub record: RecordId,
     /// Its fingerprint.

@@ -3,11 +3,11 @@
 //! The caller fills them from its configuration. Values outside the bounds are clamped.
 
 use crate::Fingerprint;
-use crate::bug::Bug;
+use crate::bug::MergeBug;
 
 /// Memory limits and timeouts of a [`Merge`](crate::Merge) and a [`Retention`](crate::Retention).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Options {
+pub struct MergeOptions {
     /// How long an entry may be matched, in milliseconds of the *matching subscription's own progress*: a
     /// subscription that stalls (a broken relay) and catches up later still finds its entries. Default 10,000; at least 100.
     pub span_ms: u64,
@@ -38,7 +38,7 @@ pub struct Options {
     pub distinct: Distinct,
     /// A bug to inject. Default none.
     #[cfg(feature = "faults")]
-    pub bug: Option<Bug>,
+    pub bug: Option<MergeBug>,
 }
 
 /// The messages of a feed that are known never to repeat.
@@ -47,7 +47,7 @@ pub enum Distinct {
     /// None: a message that one subscription delivers twice is written twice.
     #[default]
     None,
-    /// Those with a sequence number ([`Identity::Numbered`](crate::Identity::Numbered)). Frames of one subscription with the same number
+    /// Those with a sequence number ([`MessageIdentity::Numbered`](crate::Identity::Numbered)). Frames of one subscription with the same number
     /// and different content are different messages.
     Numbered,
     /// All, because each has a unique id.
@@ -71,7 +71,7 @@ impl Distinct {
     }
 }
 
-impl Default for Options {
+impl Default for MergeOptions {
     fn default() -> Self {
         Self {
             span_ms: 10_000,
@@ -89,12 +89,12 @@ impl Default for Options {
     }
 }
 
-impl Options {
+impl MergeOptions {
     /// Minimum number of frames that a ring keeps regardless of their age, so that a quiet feed can be aligned.
     pub(crate) const RING_FRAMES_MIN: usize = 512;
 
     /// Returns the options with every value clamped to its documented bounds.
-    pub(crate) fn bounded(self) -> Self {
+    pub(crate) fn clamped(self) -> Self {
         Self {
             span_ms: self.span_ms.max(100),
             entries_max: self.entries_max.clamp(1_024, 16_777_216),
@@ -109,14 +109,14 @@ impl Options {
 
     /// Returns whether this bug is injected.
     #[cfg(feature = "faults")]
-    pub(crate) fn has(&self, bug: Bug) -> bool {
+    pub(crate) fn has(&self, bug: MergeBug) -> bool {
         self.bug == Some(bug)
     }
 
     /// Returns false: bugs cannot be injected without the feature `faults`.
     #[cfg(not(feature = "faults"))]
     #[inline(always)]
-    pub(crate) const fn has(&self, _: Bug) -> bool {
+    pub(crate) const fn has(&self, _: MergeBug) -> bool {
         false
     }
 }

@@ -1,9 +1,9 @@
-//! The overlap between the end of the topic and frames that no owner has aligned. Used by takeovers and by `Sieve`.
+//! The overlap between the end of the topic and frames that no owner has aligned. Used by takeovers and by `SpillReconciler`.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use crate::evidence::{ASSUMED_SKEW_MS, Pair, Resume, Sample, continuation, resume};
-use crate::fingerprint::Folding;
+use crate::evidence::{ASSUMED_SKEW_MS, FrameSample, Resume, SamplePair, continuation, resume};
+use crate::fingerprint::BuildFoldingHasher;
 use crate::{Distinct, Fingerprint, Frame, RecordId, Shape, TailRecord};
 
 /// The tail has no receive times. Its last records, this many more than there are frames, get the time of the topic's end.
@@ -28,10 +28,11 @@ pub(crate) fn overlap<P>(
     distinct: Distinct,
     received_ms: impl Fn(&P) -> u64,
 ) -> Overlap {
-    let sample = |fingerprint, index, at_ms| Sample { fingerprint, content: 0, index, at_ms, shape: Shape::UNKNOWN };
+    let sample =
+        |fingerprint, index, at_ms| FrameSample { fingerprint, content: 0, index, at_ms, shape: Shape::UNKNOWN };
     let written_ms = written_ms.saturating_add(LONG_AGO_MS);
     let at_ms = |frame: &Frame<P>| received_ms(&frame.payload).saturating_add(LONG_AGO_MS);
-    let joiner: Vec<Sample> =
+    let joiner: Vec<FrameSample> =
         frames.values().map(|frame| sample(frame.fingerprint, frame.index, at_ms(frame))).collect();
     let near = tail.len().saturating_sub(NEAR_RECORDS + joiner.len());
     // The tail has no content hashes, so an older sequence number may be from before a counter reset.
@@ -43,9 +44,9 @@ pub(crate) fn overlap<P>(
     let date = |(position, record): (usize, &TailRecord)| {
         sample(record.fingerprint, record.index, if position < near { 0 } else { written_ms })
     };
-    let topic: Vec<Sample> = tail.iter().enumerate().map(date).collect();
+    let topic: Vec<FrameSample> = tail.iter().enumerate().map(date).collect();
     let is_concurrent = joiner.first().is_some_and(|first| first.at_ms <= written_ms + ASSUMED_SKEW_MS);
-    let pair = Pair::new(&joiner, &topic, distinct, span_ms, is_concurrent);
+    let pair = SamplePair::new(&joiner, &topic, distinct, span_ms, is_concurrent);
     let mut positions = 0..;
     // For the same reason, a match of numbers counts only if it reaches the newest one.
     if let Some(cut) = continuation(&pair).filter(|cut| !tail[cut.ring..].iter().any(is_numbered)) {
@@ -53,7 +54,7 @@ pub(crate) fn overlap<P>(
         return Overlap::Aligned(tail[cut.ring..].iter().map(|record| record.id).collect());
     }
     let found = resume(&pair, written_ms, ASSUMED_SKEW_MS);
-    let known: HashSet<Fingerprint, Folding> = tail.iter().map(|record| record.fingerprint).collect();
+    let known: HashSet<Fingerprint, BuildFoldingHasher> = tail.iter().map(|record| record.fingerprint).collect();
     frames.retain(|_, frame| {
         let position = positions.next().unwrap_or(usize::MAX);
         position >= found.from && (position >= found.replay_until || !known.contains(&frame.fingerprint))

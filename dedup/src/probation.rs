@@ -17,20 +17,20 @@ pub(crate) enum Trust {
     /// Matching messages. The subscription is passive only while its preamble may last.
     Matched,
     /// A silence on both connections. The subscription is passive until a message has arrived on both.
-    Assumed(Balance),
+    Assumed(UnmatchedBalance),
     /// Matching messages among many unmatched ones on both sides. The subscription is passive for as long as that lasts.
     Differs,
 }
 
 impl Trust {
     pub(crate) fn assumed() -> Self {
-        Self::Assumed(Balance::default())
+        Self::Assumed(UnmatchedBalance::default())
     }
 }
 
 /// The unmatched messages of two subscriptions since their alignment was assumed.
 #[derive(Debug, Default)]
-pub(crate) struct Balance {
+pub(crate) struct UnmatchedBalance {
     /// Per kind: the leader's messages minus the follower's.
     kinds: Vec<(Shape, i32)>,
     /// The start time and message count of the current burst.
@@ -39,12 +39,12 @@ pub(crate) struct Balance {
 
 /// The subscription at fault when an assumed alignment fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Failed {
+pub(crate) enum FailedRole {
     Leader,
     Follower,
 }
 
-impl Balance {
+impl UnmatchedBalance {
     fn position(&mut self, shape: Shape) -> usize {
         self.kinds.iter().position(|(kind, _)| *kind == shape).unwrap_or_else(|| {
             self.kinds.push((shape, 0));
@@ -61,15 +61,15 @@ impl Balance {
     }
 
     /// Counts a message that only the leader has delivered (`step` 1) or only the follower (`step` -1).
-    pub(crate) fn count(&mut self, shape: Shape, step: i32, at_ms: u64) -> Option<Failed> {
+    pub(crate) fn count(&mut self, shape: Shape, step: i32, at_ms: u64) -> Option<FailedRole> {
         let position = self.position(shape);
         self.kinds[position].1 += step;
         self.burst =
             if at_ms >= self.burst.0 + UNMATCHED_WITHIN_MS { (at_ms, 1) } else { (self.burst.0, self.burst.1 + 1) };
         match self.kinds[position].1 {
-            balance if balance <= -IMBALANCE_MAX => Some(Failed::Leader),
-            balance if balance >= IMBALANCE_MAX => Some(Failed::Follower),
-            _ => (self.burst.1 >= UNMATCHED_MAX || self.kinds.len() > KINDS_MAX).then_some(Failed::Follower),
+            balance if balance <= -IMBALANCE_MAX => Some(FailedRole::Leader),
+            balance if balance >= IMBALANCE_MAX => Some(FailedRole::Follower),
+            _ => (self.burst.1 >= UNMATCHED_MAX || self.kinds.len() > KINDS_MAX).then_some(FailedRole::Follower),
         }
     }
 }
@@ -91,7 +91,7 @@ impl Probation {
 
 /// A frame that matched no entry, and waits for the other subscription to deliver it.
 #[derive(Debug)]
-pub(crate) struct Held<P> {
+pub(crate) struct HeldFrame<P> {
     pub(crate) frame: Frame<P>,
     pub(crate) at_ms: u64,
     pub(crate) shape: Shape,

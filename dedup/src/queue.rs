@@ -8,7 +8,7 @@ mod spilled;
 use std::collections::VecDeque;
 
 use self::blocks::Blocks;
-use self::spilled::Run;
+use self::spilled::SpilledRun;
 use crate::{Frame, Record, RecordId};
 
 /// Ordinals from this value up belong to no window entry.
@@ -21,22 +21,22 @@ pub(crate) struct Queue<P> {
     assigned: u64,
     committed: u64,
     /// The waiting records, oldest first: restored from the spill, only in the spill, and in memory.
-    restored: Blocks<Waiting<P>>,
-    spilled: VecDeque<Run>,
-    ready: Blocks<Waiting<P>>,
+    restored: Blocks<QueuedRecord<P>>,
+    spilled: VecDeque<SpilledRun>,
+    ready: Blocks<QueuedRecord<P>>,
     ready_bytes: usize,
     in_flight: Option<InFlight>,
 }
 
 /// A waiting record. The shared epoch is omitted to save memory, because a backlog can have millions of these.
 #[derive(Debug)]
-struct Waiting<P> {
+struct QueuedRecord<P> {
     ordinal: u64,
     sequence: u64,
     frame: Frame<P>,
 }
 
-impl<P> Waiting<P> {
+impl<P> QueuedRecord<P> {
     fn into_record(self, epoch: u64) -> Record<P> {
         let Frame { subscription, index, fingerprint, bytes, payload } = self.frame;
         Record { id: RecordId { epoch, sequence: self.sequence }, fingerprint, subscription, index, bytes, payload }
@@ -82,7 +82,7 @@ impl<P> Queue<P> {
     pub(crate) fn push(&mut self, frame: Frame<P>, ordinal: u64) {
         self.assigned += 1;
         self.ready_bytes += frame.bytes;
-        self.ready.push_back(Waiting { ordinal, sequence: self.assigned, frame });
+        self.ready.push_back(QueuedRecord { ordinal, sequence: self.assigned, frame });
     }
 
     /// Returns whether a record is committed. Those of earlier epochs always are, or this owner would not know of them.
@@ -98,7 +98,7 @@ impl<P> Queue<P> {
         self.committed
     }
 
-    pub(crate) fn cut(&mut self, limits: BatchLimits) -> Option<Vec<Record<P>>> {
+    pub(crate) fn next_batch(&mut self, limits: BatchLimits) -> Option<Vec<Record<P>>> {
         if self.in_flight.is_some() {
             return None;
         }

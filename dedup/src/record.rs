@@ -67,7 +67,7 @@ pub struct HeldBytes {
     pub ready: usize,
     /// Records of the batch in flight; the caller has them, and their bytes count until the commit.
     pub in_flight: usize,
-    /// Frames of joining subscriptions waiting for alignment; bounded by [`Options::joining_bytes_max`](crate::Options) for each side.
+    /// Frames of joining subscriptions waiting for alignment; bounded by [`MergeOptions::joining_bytes_max`](crate::Options) for each side.
     pub joining: usize,
 }
 

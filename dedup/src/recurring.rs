@@ -11,14 +11,14 @@ const LASTS_MS_MIN: u64 = 500;
 const NOVEL_MIN: u32 = 24;
 
 #[derive(Debug, Clone, Copy)]
-struct Kind {
+struct KindStats {
     shape: Shape,
     messages: u32,
     first_ms: u64,
     last_ms: u64,
 }
 
-impl Kind {
+impl KindStats {
     fn recurs(&self) -> bool {
         self.messages >= MESSAGES_MIN && self.last_ms >= self.first_ms + LASTS_MS_MIN
     }
@@ -26,14 +26,14 @@ impl Kind {
 
 #[derive(Debug, Default)]
 pub(crate) struct Recurring {
-    kinds: Vec<Kind>,
+    kinds: Vec<KindStats>,
     /// One bit for each of the latest messages: it was the first of its kind.
     novel: u32,
 }
 
 impl Recurring {
     pub(crate) fn note(&mut self, shape: Shape, at_ms: u64) {
-        let new = Kind { shape, messages: 1, first_ms: at_ms, last_ms: at_ms };
+        let new = KindStats { shape, messages: 1, first_ms: at_ms, last_ms: at_ms };
         self.novel = self.novel << 1 | 1;
         if let Some(kind) = self.kinds.iter_mut().find(|kind| kind.shape == shape) {
             self.novel &= !1;
@@ -57,7 +57,7 @@ impl Recurring {
     }
 
     /// Forgets the kinds that do not recur. Called for each new connection, so that reconnects do not make a preamble recur.
-    pub(crate) fn forget_the_rest(&mut self) {
-        self.kinds.retain(Kind::recurs);
+    pub(crate) fn retain_recurring(&mut self) {
+        self.kinds.retain(KindStats::recurs);
     }
 }

@@ -3,18 +3,18 @@
 //! The standby's relay feeds it; [`Merge::take_over`](crate::Merge::take_over) consumes it when the standby becomes the
 //! owner. It decides nothing about what is written.
 
-mod place;
-mod sieve;
+mod position;
+mod reconcile;
 mod spill;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use self::place::{Place, Settled};
-pub use self::sieve::{Sieve, Sifted};
-use crate::bug::Bug;
+use self::position::{SettledFrames, TopicPosition};
+pub use self::reconcile::{ReconciledSpill, SpillReconciler};
+use crate::bug::MergeBug;
 use crate::snapshot::{self, SnapshotError};
 use crate::{
-    Ack, Distinct, Fingerprint, Frame, Inspector, Options, Ranges, RecordId, Resolved, SubscriptionId, ToStandby,
+    Ack, Distinct, Fingerprint, Frame, Inspector, MergeOptions, Ranges, RecordId, Resolved, SubscriptionId, ToStandby,
 };
 
 /// Maximum number of this node's earlier subscriptions whose records are recognised in the topic's tail.
@@ -23,16 +23,16 @@ const EARLIER_SUBSCRIPTIONS_MAX: usize = 64;
 /// Retains the frames of a standby until they are resolved, and knows what else is in the topic.
 ///
 /// Its size is bounded by the owner's state: frames that wait for a commit, frames in flight and, while the subscription is
-/// not aligned, [`Options::joining_bytes_max`](crate::Options) in the owner's buffer. A caller can enforce its own limit with
+/// not aligned, [`MergeOptions::joining_bytes_max`](crate::MergeOptions) in the owner's buffer. A caller can enforce its own limit with
 /// [`Retention::drop_oldest`] or [`Retention::drop_newest`].
 #[derive(Debug)]
 pub struct Retention<P> {
-    options: Options,
+    options: MergeOptions,
     inspector: Inspector<P>,
     /// The last subscription, live or ended.
-    current: Option<Current>,
+    current: Option<CurrentSubscription>,
     /// Unresolved frames by index, per subscription, oldest subscription first.
-    held: VecDeque<Held<P>>,
+    held: VecDeque<RetainedFrames<P>>,
     bytes: usize,
     earlier: VecDeque<SubscriptionId>,
     surplus: BTreeMap<RecordId, Fingerprint>,
@@ -42,15 +42,15 @@ pub struct Retention<P> {
     /// Per subscription, the highest index and count of unresolved frames that were dropped although the owner relies on them.
     broken: BTreeMap<SubscriptionId, (u64, u64)>,
     /// The position that a second standby has found without the owner's help.
-    place: Option<Place>,
-    settled: Settled<P>,
-    /// The number of spilled frames that a [`Sieve`] found missing from the topic.
-    sifted: u64,
+    position: Option<TopicPosition>,
+    settled: SettledFrames<P>,
+    /// The number of spilled frames that a [`SpillReconciler`] found missing from the topic.
+    reconciled: u64,
 }
 
 /// The unresolved frames of one subscription.
 #[derive(Debug)]
-pub(crate) struct Held<P> {
+pub(crate) struct RetainedFrames<P> {
     pub(crate) id: SubscriptionId,
     /// The owner has aligned the subscription at some time, and so relies on these frames.
     pub(crate) was_aligned: bool,
@@ -72,7 +72,7 @@ pub struct Dropped<P> {
 }
 
 #[derive(Debug)]
-struct Current {
+struct CurrentSubscription {
     id: SubscriptionId,
     connected: bool,
     /// The owner has aligned the subscription at some time, so the surplus and the tail are relative to it.
@@ -98,14 +98,14 @@ pub(crate) struct Received {
 
 /// The parts of a retention that a takeover needs.
 #[derive(Debug)]
-pub(crate) struct Remains<P> {
+pub(crate) struct RetentionParts<P> {
     /// The subscription found its own position in the topic; `surplus` and the tail hold everything written after it.
     pub(crate) has_place: bool,
     pub(crate) current: Option<RemainingSubscription>,
-    pub(crate) held: VecDeque<Held<P>>,
+    pub(crate) held: VecDeque<RetainedFrames<P>>,
     pub(crate) earlier: BTreeSet<SubscriptionId>,
     pub(crate) surplus: BTreeMap<RecordId, Fingerprint>,
-    pub(crate) sifted: u64,
+    pub(crate) reconciled: u64,
     pub(crate) inspector: Inspector<P>,
 }
 
@@ -120,7 +120,7 @@ pub(crate) struct RemainingSubscription {
     pub(crate) was_aligned: bool,
 }
 
-impl<P> Held<P> {
+impl<P> RetainedFrames<P> {
     fn new(id: SubscriptionId) -> Self {
         Self { id, was_aligned: false, frames: BTreeMap::new(), copied_through: 0, evicted: Ranges::default() }
     }
@@ -132,9 +132,9 @@ impl<P> Held<P> {
 
 impl<P> Retention<P> {
     /// Starts without a subscription and without knowledge of the topic.
-    pub fn new(options: Options) -> Self {
+    pub fn new(options: MergeOptions) -> Self {
         Self {
-            options: options.bounded(),
+            options: options.clamped(),
             inspector: Inspector::default(),
             current: None,
             held: VecDeque::new(),
@@ -145,9 +145,9 @@ impl<P> Retention<P> {
             redundant: false,
             owner_gone: false,
             broken: BTreeMap::new(),
-            place: None,
-            settled: Settled::default(),
-            sifted: 0,
+            position: None,
+            settled: SettledFrames::default(),
+            reconciled: 0,
         }
     }
 
@@ -157,8 +157,8 @@ impl<P> Retention<P> {
     }
 
     /// Applies new options.
-    pub fn configure(&mut self, options: Options) {
-        self.options = Options { distinct: self.options.distinct, ..options.bounded() };
+    pub fn configure(&mut self, options: MergeOptions) {
+        self.options = MergeOptions { distinct: self.options.distinct, ..options.clamped() };
     }
 
     /// Reports a new connection. The frames of earlier ones stay retained.
@@ -169,7 +169,7 @@ impl<P> Retention<P> {
                 self.earlier.pop_front();
             }
         }
-        self.current = Some(Current {
+        self.current = Some(CurrentSubscription {
             id: subscription,
             connected: true,
             was_aligned: false,
@@ -178,8 +178,8 @@ impl<P> Retention<P> {
             history: VecDeque::new(),
             first_ms: None,
         });
-        (self.place, self.settled) = (None, Settled::default());
-        self.held.push_back(Held::new(subscription));
+        (self.position, self.settled) = (None, SettledFrames::default());
+        self.held.push_back(RetainedFrames::new(subscription));
         (self.aligned, self.redundant) = (false, false);
     }
 
@@ -200,7 +200,7 @@ impl<P> Retention<P> {
     /// Reports a new or restarted owner, which has none of the previous owner's state. A subscription that knows its own
     /// position continues; any other must continue as a new subscription.
     pub fn new_owner(&mut self) {
-        if self.keeps_place() {
+        if self.has_live_position() {
             (self.aligned, self.redundant) = (false, false);
         } else {
             self.disconnected();
@@ -224,7 +224,7 @@ impl<P> Retention<P> {
             return;
         }
         current.next_index = frame.index + 1;
-        let Options { distinct, entries_max, ring_frames_max, span_ms, .. } = self.options;
+        let MergeOptions { distinct, entries_max, ring_frames_max, span_ms, .. } = self.options;
         let (content, at_ms) =
             (self.inspector.content_of(&frame, distinct), (self.inspector.received_ms)(&frame.payload));
         current.first_ms.get_or_insert(at_ms);
@@ -240,7 +240,7 @@ impl<P> Retention<P> {
         current.history.push_back(Received { index: frame.index, fingerprint: frame.fingerprint, content, at_ms });
         if self.held.back().is_none_or(|held| held.id != frame.subscription) {
             let was_aligned = current.was_aligned;
-            self.held.push_back(Held { was_aligned, ..Held::new(frame.subscription) });
+            self.held.push_back(RetainedFrames { was_aligned, ..RetainedFrames::new(frame.subscription) });
         }
         if let Some(held) = self.held.back_mut() {
             self.bytes += frame.bytes;
@@ -266,7 +266,7 @@ impl<P> Retention<P> {
     }
 
     fn acknowledge(&mut self, ack: Ack) {
-        let ack = self.in_force(ack);
+        let ack = self.effective_ack(ack);
         let speaks_of_current = self.subscription() == Some(ack.subscription);
         if let Some(current) = self.current.as_mut().filter(|_| speaks_of_current) {
             // The alignment of a live subscription can be lost again; that of one that has ended cannot.
@@ -298,7 +298,7 @@ impl<P> Retention<P> {
         if let Some(held) = self.held.iter_mut().find(|held| held.id == resolved.subscription) {
             let frame = held.frames.remove(&resolved.index);
             self.bytes -= frame.as_ref().map_or(0, |frame| frame.bytes);
-            if self.options.has(Bug::PrefixAcks) {
+            if self.options.has(MergeBug::PrefixAcks) {
                 let rest = held.frames.split_off(&resolved.index);
                 let released = std::mem::replace(&mut held.frames, rest);
                 self.bytes -= released.into_values().map(|frame| frame.bytes).sum::<usize>();
@@ -333,7 +333,7 @@ impl<P> Retention<P> {
     }
 
     /// Returns whether this is the current subscription and it has delivered a frame.
-    pub fn has_numbered(&self, subscription: SubscriptionId) -> bool {
+    pub fn has_delivered(&self, subscription: SubscriptionId) -> bool {
         self.current.as_ref().is_some_and(|current| current.id == subscription && current.next_index > 1)
     }
 
@@ -373,7 +373,7 @@ impl<P> Retention<P> {
     /// Returns whether losing the owner now would lose nothing: the owner has reported so, or the live subscription knows
     /// its own position; and no frame that the owner relies on was dropped.
     pub fn is_redundant(&self) -> bool {
-        (self.redundant || self.keeps_place()) && self.broken.is_empty()
+        (self.redundant || self.has_live_position()) && self.broken.is_empty()
     }
 
     /// Returns whether the owner has confirmed that the topic holds everything before the live subscription. The retained
@@ -389,7 +389,7 @@ impl<P> Retention<P> {
 
     /// Returns whether a subscription that the owner never aligned has retained frames. The owner's acks do not cover them,
     /// so they may be copies of any recent record of the topic.
-    pub fn has_unplaced(&self) -> bool {
+    pub fn has_unaligned(&self) -> bool {
         let is_mute = self.current.as_ref().is_some_and(|current| !current.was_aligned && current.history.is_empty());
         is_mute || self.held.iter().any(|held| !held.was_aligned && held.len() > 0)
     }
@@ -406,7 +406,7 @@ impl<P> Retention<P> {
 
     /// Returns the number of retained frames, including evicted ones.
     pub fn retained_frames(&self) -> usize {
-        self.held.iter().map(Held::len).sum()
+        self.held.iter().map(RetainedFrames::len).sum()
     }
 
     /// Returns the oldest retained frame.
@@ -434,7 +434,7 @@ impl<P> Retention<P> {
     fn dropped(&mut self, position: usize, frame: Frame<P>) -> Dropped<P> {
         let id = self.held[position].id;
         self.bytes -= frame.bytes;
-        let is_settled = self.let_go(id, frame.index);
+        let is_settled = self.note_dropped(id, frame.index);
         let held = &self.held[position];
         let is_gap = !is_settled && (held.was_aligned || self.owner_gone);
         if is_gap {
@@ -450,20 +450,21 @@ impl<P> Retention<P> {
     }
 
     /// Splits the retention into the parts that a takeover needs.
-    pub(crate) fn into_remains(mut self) -> Remains<P> {
-        let has_place = self.apply_place();
-        let current =
-            self.current.map(|Current { id, connected, next_index, history, first_ms, was_aligned, .. }| {
+    pub(crate) fn into_parts(mut self) -> RetentionParts<P> {
+        let has_place = self.apply_position();
+        let current = self.current.map(
+            |CurrentSubscription { id, connected, next_index, history, first_ms, was_aligned, .. }| {
                 RemainingSubscription { id, connected, next_index, history, first_ms, was_aligned }
-            });
+            },
+        );
         let earlier = self.earlier.into_iter().collect();
-        Remains {
+        RetentionParts {
             has_place,
             current,
             held: self.held,
             earlier,
             surplus: self.surplus,
-            sifted: self.sifted,
+            reconciled: self.reconciled,
             inspector: self.inspector,
         }
     }

@@ -4,11 +4,11 @@
 
 use std::collections::VecDeque;
 
-use crate::{Fingerprint, Options};
+use crate::{Fingerprint, MergeOptions};
 
 /// A delivered frame and the ordinal of its window entry.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Past {
+pub(crate) struct RingFrame {
     pub(crate) fingerprint: Fingerprint,
     pub(crate) ordinal: u64,
     /// Position within its subscription.
@@ -18,7 +18,7 @@ pub(crate) struct Past {
 
 #[derive(Debug)]
 pub(crate) struct Ring {
-    frames: VecDeque<Past>,
+    frames: VecDeque<RingFrame>,
     /// Monotonic queue for the sliding minimum of the ordinals; the front is the lowest. Ordinals are not sorted, especially
     /// after a takeover, where the entries of the topic's tail precede those of all frames.
     lows: VecDeque<u64>,
@@ -27,7 +27,7 @@ pub(crate) struct Ring {
 }
 
 impl Ring {
-    pub(crate) fn new(options: &Options) -> Self {
+    pub(crate) fn new(options: &MergeOptions) -> Self {
         Self {
             frames: VecDeque::new(),
             lows: VecDeque::new(),
@@ -36,12 +36,12 @@ impl Ring {
         }
     }
 
-    pub(crate) fn push(&mut self, past: Past) {
+    pub(crate) fn push(&mut self, past: RingFrame) {
         // Remove at most two per push, to shrink without a stall. Remove first: exceeding a power of two doubles the capacity.
         for _ in 0..2 {
             let Some(front) = self.frames.front() else { break };
             let is_old = front.at_ms.saturating_add(self.span_ms) < past.at_ms;
-            if self.frames.len() >= self.frames_max || (is_old && self.frames.len() >= Options::RING_FRAMES_MIN) {
+            if self.frames.len() >= self.frames_max || (is_old && self.frames.len() >= MergeOptions::RING_FRAMES_MIN) {
                 self.lows.pop_front_if(|low| *low == front.ordinal);
                 self.frames.pop_front();
             }
@@ -56,7 +56,7 @@ impl Ring {
     }
 
     /// Returns the frames from position `from` on.
-    pub(crate) fn since(&self, from: usize) -> impl Iterator<Item = &Past> {
+    pub(crate) fn since(&self, from: usize) -> impl Iterator<Item = &RingFrame> {
         self.frames.range(from.min(self.frames.len())..)
     }
 
@@ -73,15 +73,15 @@ mod tests {
 
     #[test]
     fn the_floor_is_the_lowest_ordinal_at_every_moment() {
-        let options = Options { ring_frames_max: Options::RING_FRAMES_MIN, ..Options::default() };
+        let options = MergeOptions { ring_frames_max: MergeOptions::RING_FRAMES_MIN, ..MergeOptions::default() };
         let mut ring = Ring::new(&options);
         let fingerprint = Fingerprint::of(FrameKind::Text, b"x");
         // A permutation, because 7 and 1,000 are coprime.
         for step in 0..1_000 {
-            ring.push(Past { fingerprint, ordinal: step * 7 % 1_000, index: step, at_ms: step });
+            ring.push(RingFrame { fingerprint, ordinal: step * 7 % 1_000, index: step, at_ms: step });
             let lowest = ring.since(0).map(|past| past.ordinal).min();
             assert_eq!(ring.floor(), lowest, "after {step} steps");
         }
-        assert_eq!([ring.len(), ring.frames.capacity()], [Options::RING_FRAMES_MIN; 2]);
+        assert_eq!([ring.len(), ring.frames.capacity()], [MergeOptions::RING_FRAMES_MIN; 2]);
     }
 }

@@ -23,11 +23,11 @@ impl Shape {
         let (mut words, mut hash, mut has_digit) = (0_u64, 0_u64, false);
         // The appended space ends the last word.
         for &byte in payload.iter().take(BYTES_MAX).chain(b" ") {
-            match KINDS[usize::from(byte)] {
+            match BYTE_CLASSES[usize::from(byte)] {
                 // Many short words: hash in one pass with one multiplication per letter, which mixes the top bits best.
-                Kind::Letter => hash = (hash.rotate_left(5) ^ u64::from(byte)).wrapping_mul(0x517c_c1b7_2722_0a95),
-                Kind::Digit => has_digit = true,
-                Kind::Other => {
+                ByteClass::Letter => hash = (hash.rotate_left(5) ^ u64::from(byte)).wrapping_mul(0x517c_c1b7_2722_0a95),
+                ByteClass::Digit => has_digit = true,
+                ByteClass::Other => {
                     if hash != 0 && !has_digit {
                         words |= 1 << (hash >> 58) | 1 << (hash >> 52 & 63);
                     }
@@ -40,21 +40,21 @@ impl Shape {
 }
 
 #[derive(Clone, Copy)]
-enum Kind {
+enum ByteClass {
     Letter,
     Digit,
     Other,
 }
 
 /// The character class of each byte.
-const KINDS: [Kind; 256] = {
-    let mut kinds = [Kind::Other; 256];
+const BYTE_CLASSES: [ByteClass; 256] = {
+    let mut kinds = [ByteClass::Other; 256];
     let mut byte = 0;
     while byte < 256 {
         kinds[byte] = match byte as u8 {
-            b'0'..=b'9' => Kind::Digit,
-            b'a'..=b'z' | b'A'..=b'Z' | b'_' | 0x80.. => Kind::Letter,
-            _ => Kind::Other,
+            b'0'..=b'9' => ByteClass::Digit,
+            b'a'..=b'z' | b'A'..=b'Z' | b'_' | 0x80.. => ByteClass::Letter,
+            _ => ByteClass::Other,
         };
         byte += 1;
     }

@@ -8,11 +8,11 @@
 use std::collections::hash_map::Entry as Place;
 use std::collections::{HashMap, VecDeque};
 
-use crate::bug::Bug;
-use crate::chain::Chain;
-use crate::fingerprint::Folding;
+use crate::bug::MergeBug;
+use crate::chain::EntryChain;
+use crate::fingerprint::BuildFoldingHasher;
 use crate::slots::{Slot, SlotSet};
-use crate::{Distinct, Fingerprint, Options, RecordId, Shape, room};
+use crate::{Distinct, Fingerprint, MergeOptions, RecordId, Shape, shrink};
 
 /// A new message advances its subscription by the time since its last frame, but at most by the span divided by this:
 /// a subscription that catches up after a stall made no progress during the stall.
@@ -22,7 +22,7 @@ const SAME_NUMBER_MAX: usize = 64;
 
 /// One output record and the subscriptions that have seen it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Entry {
+pub(crate) struct WindowEntry {
     pub(crate) fingerprint: Fingerprint,
     pub(crate) record: RecordId,
     pub(crate) created_at_ms: u64,
@@ -32,7 +32,7 @@ pub(crate) struct Entry {
     pub(crate) seen: SlotSet,
 }
 
-impl Entry {
+impl WindowEntry {
     pub(crate) fn new(fingerprint: Fingerprint, record: RecordId, created_at_ms: u64, seen: SlotSet) -> Self {
         Self { fingerprint, record, created_at_ms, content: 0, shape: Shape::UNKNOWN, seen }
     }
@@ -40,14 +40,14 @@ impl Entry {
 
 /// A subscription's progress, measured in entry creation time.
 #[derive(Debug, Clone, Copy, Default)]
-struct Progress {
+struct SlotProgress {
     at_ms: u64,
     last_frame_ms: u64,
 }
 
 /// The result of [`Window::claim`]. `ordinal` is the entry's permanent number.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sighting {
+pub(crate) struct ClaimedEntry {
     pub(crate) ordinal: u64,
     pub(crate) record: RecordId,
     pub(crate) created_at_ms: u64,
@@ -62,21 +62,21 @@ pub(crate) struct Sighting {
 pub(crate) struct Window {
     span_ms: u64,
     distinct: Distinct,
-    entries: VecDeque<Entry>,
+    entries: VecDeque<WindowEntry>,
     /// Ordinal of the front entry.
     base: u64,
-    chains: HashMap<Fingerprint, Chain, Folding>,
+    chains: HashMap<Fingerprint, EntryChain, BuildFoldingHasher>,
     /// Slots that are in use, slots whose subscription is live, and freed slots that must be wiped before reuse.
     taken: SlotSet,
     live: SlotSet,
     stale: SlotSet,
-    progress: [Progress; Slot::COUNT],
+    progress: [SlotProgress; Slot::COUNT],
 }
 
 impl Window {
-    pub(crate) fn new(options: &Options) -> Self {
+    pub(crate) fn new(options: &MergeOptions) -> Self {
         Self {
-            span_ms: if options.has(Bug::NoTimeBound) { u64::MAX / 4 } else { options.span_ms },
+            span_ms: if options.has(MergeBug::NoTimeBound) { u64::MAX / 4 } else { options.span_ms },
             distinct: options.distinct,
             entries: VecDeque::new(),
             base: 0,
@@ -84,7 +84,7 @@ impl Window {
             taken: SlotSet::EMPTY,
             live: SlotSet::EMPTY,
             stale: SlotSet::EMPTY,
-            progress: [Progress::default(); Slot::COUNT],
+            progress: [SlotProgress::default(); Slot::COUNT],
         }
     }
 
@@ -100,7 +100,7 @@ impl Window {
         }
         self.taken = self.taken.with(slot);
         self.live = self.live.with(slot);
-        self.progress[slot.index()] = Progress { at_ms: from_ms, last_frame_ms: from_ms };
+        self.progress[slot.index()] = SlotProgress { at_ms: from_ms, last_frame_ms: from_ms };
         slot
     }
 
@@ -151,7 +151,7 @@ impl Window {
         let again =
             self.distinct.holds_for(fingerprint).then(|| chain.newest().take(SAME_NUMBER_MAX).find(is_sent_again));
         let ordinal = again.flatten().or_else(|| chain.first_match(slot, |ordinal| is_open(ordinal, false)))?;
-        Some((ordinal, matches!(chain, Chain::One(_))))
+        Some((ordinal, matches!(chain, EntryChain::One(_))))
     }
 
     /// Marks the entry that [`Window::find`] returns as seen by `slot`.
@@ -162,7 +162,7 @@ impl Window {
         fingerprint: Fingerprint,
         content: u64,
         now_ms: u64,
-    ) -> Option<Sighting> {
+    ) -> Option<ClaimedEntry> {
         let (ordinal, is_unique) = self.find(slot, fingerprint, Some(content))?;
         let entry = &mut self.entries[(ordinal - self.base) as usize];
         let again = entry.seen.contains(slot);
@@ -171,9 +171,9 @@ impl Window {
             entry.content = content;
         }
         let progress = &mut self.progress[slot.index()];
-        *progress = Progress { at_ms: progress.at_ms.max(entry.created_at_ms), last_frame_ms: now_ms };
-        let Entry { record, created_at_ms, shape, .. } = *entry;
-        Some(Sighting { ordinal, record, created_at_ms, shape, is_unique, again })
+        *progress = SlotProgress { at_ms: progress.at_ms.max(entry.created_at_ms), last_frame_ms: now_ms };
+        let WindowEntry { record, created_at_ms, shape, .. } = *entry;
+        Some(ClaimedEntry { ordinal, record, created_at_ms, shape, is_unique, again })
     }
 
     /// Returns whether an entry has this fingerprint.
@@ -183,7 +183,7 @@ impl Window {
 
     /// Returns whether an entry created at `since_ms` or later has this fingerprint and content.
     pub(crate) fn has_equal(&self, fingerprint: Fingerprint, content: u64, since_ms: u64) -> bool {
-        let ordinals = self.chains.get(&fingerprint).into_iter().flat_map(Chain::newest).take(SAME_NUMBER_MAX);
+        let ordinals = self.chains.get(&fingerprint).into_iter().flat_map(EntryChain::newest).take(SAME_NUMBER_MAX);
         ordinals
             .filter_map(|ordinal| self.get(ordinal))
             .any(|entry| entry.content == content && entry.created_at_ms >= since_ms)
@@ -191,7 +191,7 @@ impl Window {
 
     /// Returns whether exactly one entry has this fingerprint.
     pub(crate) fn is_unique(&self, fingerprint: Fingerprint) -> bool {
-        matches!(self.chains.get(&fingerprint), Some(Chain::One(_)))
+        matches!(self.chains.get(&fingerprint), Some(EntryChain::One(_)))
     }
 
     /// Returns whether the slot's subscription has yet to deliver the newest entry.
@@ -201,23 +201,27 @@ impl Window {
     }
 
     /// Returns the entries, newest first.
-    pub(crate) fn newest(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn newest(&self) -> impl Iterator<Item = &WindowEntry> {
         self.entries.iter().rev()
     }
 
     /// Adds the entry of a new message that `slot` has delivered; returns its ordinal.
     #[inline]
-    pub(crate) fn append(&mut self, slot: Slot, entry: Entry) -> u64 {
+    pub(crate) fn append(&mut self, slot: Slot, entry: WindowEntry) -> u64 {
         let (progress, now_ms) = (&mut self.progress[slot.index()], entry.created_at_ms);
         let step_ms = now_ms.saturating_sub(progress.last_frame_ms).min(self.span_ms / STEP_SHARE);
-        *progress = Progress { at_ms: progress.at_ms.max(now_ms.min(progress.at_ms + step_ms)), last_frame_ms: now_ms };
+        *progress =
+            SlotProgress { at_ms: progress.at_ms.max(now_ms.min(progress.at_ms + step_ms)), last_frame_ms: now_ms };
         self.insert(entry)
     }
 
     /// Adds an entry without advancing any slot; returns its ordinal.
-    pub(crate) fn insert(&mut self, entry: Entry) -> u64 {
+    pub(crate) fn insert(&mut self, entry: WindowEntry) -> u64 {
         let ordinal = self.next_ordinal();
-        self.chains.entry(entry.fingerprint).and_modify(|chain| chain.push(ordinal)).or_insert(Chain::One(ordinal));
+        self.chains
+            .entry(entry.fingerprint)
+            .and_modify(|chain| chain.push(ordinal))
+            .or_insert(EntryChain::One(ordinal));
         self.entries.push_back(entry);
         ordinal
     }
@@ -227,12 +231,12 @@ impl Window {
         self.base + self.entries.len() as u64
     }
 
-    pub(crate) fn get(&self, ordinal: u64) -> Option<&Entry> {
+    pub(crate) fn get(&self, ordinal: u64) -> Option<&WindowEntry> {
         self.entries.get(usize::try_from(ordinal.checked_sub(self.base)?).ok()?)
     }
 
     /// Marks every entry that `is_closed` selects as seen by `slot`.
-    pub(crate) fn close_for(&mut self, slot: Slot, is_closed: impl Fn(u64, &Entry) -> bool) {
+    pub(crate) fn close_for(&mut self, slot: Slot, is_closed: impl Fn(u64, &WindowEntry) -> bool) {
         for (ordinal, entry) in (self.base..).zip(&mut self.entries) {
             if is_closed(ordinal, entry) {
                 entry.seen = entry.seen.with(slot);
@@ -241,7 +245,7 @@ impl Window {
     }
 
     /// Returns the entries that must be sent to the node with this slot, so that it recognises them after a takeover.
-    pub(crate) fn unknown_to(&self, slot: Slot) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn unknown_to(&self, slot: Slot) -> impl Iterator<Item = &WindowEntry> {
         self.entries
             .iter()
             .filter(move |entry| self.is_unknown_to(slot, entry) && entry.created_at_ms >= self.oldest_ms(slot))
@@ -249,7 +253,7 @@ impl Window {
 
     /// Returns whether the slot's node must be sent this entry. If messages never repeat, that includes entries from before
     /// its subscription, because a later connection may start by resending them.
-    pub(crate) fn is_unknown_to(&self, slot: Slot, entry: &Entry) -> bool {
+    pub(crate) fn is_unknown_to(&self, slot: Slot, entry: &WindowEntry) -> bool {
         self.distinct == Distinct::All || !entry.seen.contains(slot)
     }
 
@@ -258,7 +262,7 @@ impl Window {
     }
 
     /// Returns the front entry and the live slots that have not seen it.
-    pub(crate) fn front(&self) -> Option<(u64, &Entry, SlotSet)> {
+    pub(crate) fn front(&self) -> Option<(u64, &WindowEntry, SlotSet)> {
         self.entries.front().map(|entry| (self.base, entry, self.live.minus(entry.seen)))
     }
 
@@ -281,8 +285,8 @@ impl Window {
         {
             place.remove();
         }
-        room::give_back(&mut self.entries);
-        if let Some(capacity) = room::to_cut(self.chains.len(), self.chains.capacity()) {
+        shrink::shrink_if_sparse(&mut self.entries);
+        if let Some(capacity) = shrink::shrunk_capacity(self.chains.len(), self.chains.capacity()) {
             self.chains.shrink_to(capacity);
         }
     }
@@ -290,7 +294,7 @@ impl Window {
     /// Returns the heap bytes allocated for the entries and their index.
     pub(crate) fn heap_bytes(&self) -> usize {
         // A bucket of the standard map: the pair and one control byte, at a load of 7/8.
-        let bucket = size_of::<(Fingerprint, Chain)>() + 1;
-        self.entries.capacity() * size_of::<Entry>() + self.chains.capacity() * bucket * 8 / 7
+        let bucket = size_of::<(Fingerprint, EntryChain)>() + 1;
+        self.entries.capacity() * size_of::<WindowEntry>() + self.chains.capacity() * bucket * 8 / 7
     }
 }

@@ -7,7 +7,7 @@
 use std::{collections::HashMap, path::Path, process::ExitCode};
 
 use libtest_mimic::{Arguments, Completion, Trial};
-use twinfeed_dedup::{Fingerprint, Frame, FrameKind, Merge, Notice, Options, SubscriptionId};
+use twinfeed_dedup::{Fingerprint, Frame, FrameKind, Merge, MergeOptions, Notice, SubscriptionId};
 
 /// Lags of the second connection behind the first, in frames. Neither the size nor the sign of the skew may matter.
 const LAGS_FRAMES: [isize; 4] = [-40, -3, 5, 60];
@@ -58,7 +58,7 @@ fn assert_output_equals_input(name: &str, capture: &str) {
     // The shortest capture has few messages after its midpoint to align on.
     let lag_max = feed.len() as isize / 8;
     for lag in LAGS_FRAMES.map(|lag| lag.min(lag_max)) {
-        let mut merge = Merge::new(Options::default(), 1);
+        let mut merge = Merge::new(MergeOptions::default(), 1);
         let (mut first, mut second) = (Connection::new(1, 0), Connection::new(2, 0));
         merge.own_subscription(Some(first.subscription), 0);
         let mut out = Vec::new();
@@ -84,13 +84,13 @@ fn assert_output_equals_input(name: &str, capture: &str) {
                 second.deliver(&mut merge, &feed, behind, now_ms);
             }
             if step % 7 == 0
-                && let Some(batch) = merge.cut(now_ms, 50, usize::MAX)
+                && let Some(batch) = merge.next_batch(now_ms, 50, usize::MAX)
             {
                 out.extend(batch.into_iter().map(|record| record.payload));
                 merge.committed();
             }
         }
-        while let Some(batch) = merge.cut(u64::MAX / 2, 50, usize::MAX) {
+        while let Some(batch) = merge.next_batch(u64::MAX / 2, 50, usize::MAX) {
             out.extend(batch.into_iter().map(|record| record.payload));
             merge.committed();
         }

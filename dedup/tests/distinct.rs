@@ -1,15 +1,15 @@
 //! Tests of streams whose messages never repeat, one guarantee each. The simulation covers longer scenarios.
 
 use twinfeed_dedup::{
-    Distinct, Fingerprint, Frame, FrameKind, Merge, Observed, Options, Retention, Side, SubscriptionId, TailRecord,
-    ToStandby,
+    Distinct, Fingerprint, Frame, FrameKind, Merge, MergeOptions, Observed, Retention, Side, SubscriptionId,
+    TailRecord, ToStandby,
 };
 
 const OWN: SubscriptionId = SubscriptionId(71);
 const STANDBY: SubscriptionId = SubscriptionId(13);
 
-fn options() -> Options {
-    Options { distinct: Distinct::All, ring_frames_max: 512, ..Options::default() }
+fn options() -> MergeOptions {
+    MergeOptions { distinct: Distinct::All, ring_frames_max: 512, ..MergeOptions::default() }
 }
 
 fn frame(subscription: SubscriptionId, index: u64, number: u64) -> Frame<u64> {
@@ -18,7 +18,7 @@ fn frame(subscription: SubscriptionId, index: u64, number: u64) -> Frame<u64> {
 }
 
 fn written(merge: &mut Merge<u64>, now_ms: u64) -> Vec<u64> {
-    let batch = merge.cut(now_ms, 1_000_000, usize::MAX).unwrap_or_default();
+    let batch = merge.next_batch(now_ms, 1_000_000, usize::MAX).unwrap_or_default();
     merge.committed();
     batch.into_iter().map(|record| record.payload).collect()
 }
@@ -53,7 +53,7 @@ fn a_subscription_is_not_behind_for_messages_that_precede_it() {
         }
         [Side::Own, Side::Standby].into_iter().for_each(|side| merge.caught_up(side, now_ms));
         all.extend(written(&mut merge, now_ms));
-        merge.idle_cut(now_ms);
+        merge.idle_flush(now_ms);
         let status = merge.status();
         assert_eq!(status.own_behind_since_ms, None, "after {now_ms} ms");
         redundant_at_ms = redundant_at_ms.or(status.redundant.then_some(now_ms));
@@ -79,11 +79,11 @@ fn subscriptions_with_frequent_resends_are_aligned() {
     assert_eq!((merge.status().standby_aligned, written(&mut merge, 400).len()), (true, 320));
 }
 
-/// `Options::distinct` is fixed for the lifetime of a stream.
+/// `MergeOptions::distinct` is fixed for the lifetime of a stream.
 #[test]
 fn new_options_do_not_change_distinct() {
     let mut merge = Merge::new(options(), 1);
-    merge.configure(Options::default());
+    merge.configure(MergeOptions::default());
     merge.own_subscription(Some(OWN), 0);
     for index in 1..=3 {
         merge.frame(frame(OWN, index, 7), 0);
@@ -132,7 +132,7 @@ fn a_message_from_another_source_is_written_once_even_if_a_subscription_delivers
     merge.frame(frame(OWN, 1, 1), 0);
     assert_eq!([1, 2, 2].map(|number| add(&mut merge, number)), [false, true, false]);
     assert_eq!(merge.frame(frame(OWN, 2, 2), 20), Observed::Duplicate);
-    let batch = merge.cut(20, 10, usize::MAX).expect("two records");
+    let batch = merge.next_batch(20, 10, usize::MAX).expect("two records");
     merge.committed();
     assert_eq!(
         batch.iter().map(|record| (record.subscription, record.payload)).collect::<Vec<_>>(),
@@ -149,7 +149,7 @@ fn a_message_from_another_source_is_written_once_even_if_a_subscription_delivers
         next.frame(frame(STANDBY, index, number), 40);
     }
     assert_eq!(written(&mut next, 1_000), [3]);
-    let mut repeating = Merge::new(Options { distinct: Distinct::None, ..options() }, 1);
+    let mut repeating = Merge::new(MergeOptions { distinct: Distinct::None, ..options() }, 1);
     repeating.own_subscription(Some(OWN), 0);
     assert!(!add(&mut repeating, 1), "it may be a repeat");
 }

@@ -8,7 +8,7 @@ mod simulation;
 use std::env;
 use twinfeed_dedup::Distinct;
 
-use simulation::{Bug, Outcome, Scenario, run};
+use simulation::{Outcome, ProtocolBug, Scenario, run};
 
 const SEEDS: u64 = 50;
 
@@ -102,7 +102,7 @@ fn assert_exact(name: &str, scenario: &Scenario, share: u64) {
 #[test]
 fn in_order_feeds_are_exact() {
     for repeats in [0.0, 0.3, 0.7, 0.95] {
-        assert_exact("in_order_feeds_are_exact", &Scenario::of_the_model(repeats, 0.0), 1);
+        assert_exact("in_order_feeds_are_exact", &Scenario::baseline(repeats, 0.0), 1);
     }
 }
 
@@ -111,7 +111,7 @@ fn in_order_feeds_are_exact() {
 fn interleaving_feeds_are_exact_up_to_thirty_percent_repeats() {
     for repeats in [0.0, 0.3] {
         let name = "interleaving_feeds_are_exact_up_to_thirty_percent_repeats";
-        assert_exact(name, &Scenario::of_the_model(repeats, 3.0), 1);
+        assert_exact(name, &Scenario::baseline(repeats, 3.0), 1);
     }
 }
 
@@ -119,7 +119,7 @@ fn interleaving_feeds_are_exact_up_to_thirty_percent_repeats() {
 fn interleaving_feeds_with_many_repeats_stay_within_the_error_bound() {
     for (repeats, residue_max) in [(0.7, 0.05), (0.95, 0.3)] {
         let name = "interleaving_feeds_with_many_repeats_stay_within_the_error_bound";
-        let total = runs(name, &Scenario::of_the_model(repeats, 3.0), 1);
+        let total = runs(name, &Scenario::baseline(repeats, 3.0), 1);
         println!("    {:.3} messages per takeover", total.per_takeover());
         if setting("TWINFEED_SEED").is_none() {
             assert!(total.per_takeover() <= residue_max, "{:.3} messages per takeover", total.per_takeover());
@@ -131,7 +131,7 @@ fn interleaving_feeds_with_many_repeats_stay_within_the_error_bound() {
 #[test]
 fn broken_relays_are_exact() {
     for repeats in [0.0, 0.3, 0.7, 0.95] {
-        let scenario = Scenario { relay_breaks: 3, messages: 12_000, ..Scenario::of_the_model(repeats, 0.0) };
+        let scenario = Scenario { relay_breaks: 3, messages: 12_000, ..Scenario::baseline(repeats, 0.0) };
         assert_exact("broken_relays_are_exact", &scenario, 5);
     }
 }
@@ -139,7 +139,7 @@ fn broken_relays_are_exact() {
 #[test]
 fn connections_that_drop_while_joining_are_exact() {
     for repeats in [0.0, 0.3, 0.7, 0.95] {
-        let scenario = Scenario { flaps: 12, flaps_while_joining: true, ..Scenario::of_the_model(repeats, 0.0) };
+        let scenario = Scenario { flaps: 12, flaps_while_joining: true, ..Scenario::baseline(repeats, 0.0) };
         assert_exact("connections_that_drop_while_joining_are_exact", &scenario, 2);
     }
 }
@@ -151,7 +151,7 @@ fn silent_subscriptions_are_detected_and_exact() {
         [(1.0, 0.0, 0.0), (1.0, 0.7, 0.0), (1.0, 0.3, 3.0), (20.0, 0.3, 0.0), (100.0, 0.0, 0.0)]
     {
         let messages = (60_000.0 / gap_ms) as usize;
-        let base = Scenario::of_the_model(repeats, reorder_ms);
+        let base = Scenario::baseline(repeats, reorder_ms);
         let scenario = Scenario { gap_ms, messages, silences: 4, flaps: 2, kills: 2, relay_breaks: 1, ..base };
         assert_exact("silent_subscriptions_are_detected_and_exact", &scenario, 12);
     }
@@ -162,7 +162,7 @@ fn silent_subscriptions_are_detected_and_exact() {
 fn slow_feeds_align_and_are_exact() {
     for (gap_ms, repeats) in [(20.0, 0.0), (20.0, 0.3), (200.0, 0.0), (200.0, 0.3), (1_000.0, 0.3)] {
         let messages = (120_000.0 / gap_ms) as usize;
-        let base = Scenario::of_the_model(repeats, 0.0);
+        let base = Scenario::baseline(repeats, 0.0);
         let scenario = Scenario { gap_ms, messages: messages.max(300), kills: 2, flaps: 2, ..base };
         assert_exact("slow_feeds_align_and_are_exact", &scenario, 5);
     }
@@ -171,7 +171,7 @@ fn slow_feeds_align_and_are_exact() {
 #[test]
 fn fast_feeds_are_exact() {
     for repeats in [0.0, 0.3, 0.95] {
-        let scenario = Scenario { gap_ms: 0.05, messages: 120_000, ..Scenario::of_the_model(repeats, 0.0) };
+        let scenario = Scenario { gap_ms: 0.05, messages: 120_000, ..Scenario::baseline(repeats, 0.0) };
         assert_exact("fast_feeds_are_exact", &scenario, 50);
     }
 }
@@ -188,7 +188,7 @@ fn distinct_messages_are_written_once_despite_resends() {
 }
 
 fn chased_by_kills(repeats: f64) -> Scenario {
-    Scenario { kills_chase_flaps: true, kills: 6, flaps: 6, messages: 20_000, ..Scenario::of_the_model(repeats, 0.0) }
+    Scenario { kills_chase_flaps: true, kills: 6, flaps: 6, messages: 20_000, ..Scenario::baseline(repeats, 0.0) }
 }
 
 /// Acks from before a reconnect arrive after it: they must not make the new subscription redundant.
@@ -204,11 +204,11 @@ fn kills_right_after_reconnects_are_exact() {
 #[cfg(feature = "faults")]
 #[test]
 fn each_injected_bug_is_detected() {
-    use twinfeed_dedup::Bug::{DedupOff, NoAlignment, PrefixAcks, ReleaseBeforeCommit};
+    use twinfeed_dedup::MergeBug::{DedupOff, NoAlignment, PrefixAcks, ReleaseBeforeCommit};
     for bug in [NoAlignment, PrefixAcks, ReleaseBeforeCommit, DedupOff] {
         // A later frame is resolved first only if the connections interleave differently.
         let (repeats, reorder_ms) = if bug == PrefixAcks { (0.0, 10.0) } else { (0.7, 0.0) };
-        let mut scenario = Scenario::of_the_model(repeats, reorder_ms);
+        let mut scenario = Scenario::baseline(repeats, reorder_ms);
         let mut total = Total::default();
         (0..60).for_each(|seed| total.add(seed, run(&scenario, seed)));
         assert_eq!(total.first_bad_seed, None, "without {bug:?}: {total:?}");
@@ -226,8 +226,8 @@ fn each_removed_rule_for_distinct_messages_is_detected() {
     let base = Scenario::of_distinct_messages();
     let mut forgetful = base.clone();
     forgetful.options.distinct = Distinct::None;
-    let hasty = Scenario { bug: Bug::NoWaitForRedundant, ..base.clone() };
-    let without_tail = Scenario { bug: Bug::NoTailRead, ..base };
+    let hasty = Scenario { bug: ProtocolBug::NoWaitForRedundant, ..base.clone() };
+    let without_tail = Scenario { bug: ProtocolBug::NoTailRead, ..base };
     for (rule, scenario) in [("distinct", forgetful), ("redundant", hasty), ("tail", without_tail)] {
         let mut total = Total::default();
         (0..60).for_each(|seed| total.add(seed, run(&scenario, seed)));
@@ -240,22 +240,22 @@ fn each_removed_rule_for_distinct_messages_is_detected() {
 #[test]
 fn each_removed_rule_is_detected() {
     for bug in [
-        Bug::NoAlignment,
-        Bug::NoWaitForRedundant,
-        Bug::AckWithoutSubscription,
-        Bug::PrefixAcks,
-        Bug::ReleasedBeforeCommit,
-        Bug::NoTailRead,
+        ProtocolBug::NoAlignment,
+        ProtocolBug::NoWaitForRedundant,
+        ProtocolBug::AckWithoutSubscription,
+        ProtocolBug::PrefixAcks,
+        ProtocolBug::ReleasedBeforeCommit,
+        ProtocolBug::NoTailRead,
     ] {
-        let mut scenario = Scenario { bug, ..Scenario::of_the_model(0.7, 0.0) };
-        if bug == Bug::NoAlignment {
+        let mut scenario = Scenario { bug, ..Scenario::baseline(0.7, 0.0) };
+        if bug == ProtocolBug::NoAlignment {
             scenario.options.reference_silence_ms_max = 0;
             scenario.options.fiat_wait_ms = 0;
         }
         match bug {
-            Bug::AckWithoutSubscription => scenario = Scenario { bug, ..chased_by_kills(0.7) },
+            ProtocolBug::AckWithoutSubscription => scenario = Scenario { bug, ..chased_by_kills(0.7) },
             // A later frame is resolved first only if the connections interleave differently.
-            Bug::PrefixAcks => scenario = Scenario { bug, ..Scenario::of_the_model(0.0, 10.0) },
+            ProtocolBug::PrefixAcks => scenario = Scenario { bug, ..Scenario::baseline(0.0, 10.0) },
             _ => {}
         }
         let mut total = Total::default();

@@ -14,13 +14,13 @@ use tokio::{
     net::TcpListener,
     runtime::{Builder, Runtime},
 };
-use twinfeed_dedup::{Before, Fields, FrameKind, Identity, Numbered, snapshot};
+use twinfeed_dedup::{Fields, FrameKind, MessageIdentity, Predecessor, SequenceFields, snapshot};
 use twinfeed_node::{
     config,
     control::State,
     feed::{Session, inbox},
     kafka::record::Stamp,
-    model::{command::Proposal, connector::Config, frame::FeedEvent, spec::ConnectorSpec, version::SPEAKS},
+    model::{command::Proposal, connector::Config, frame::FeedEvent, spec::ConnectorSpec, version::SUPPORTED_VERSIONS},
     raft, relay,
 };
 use twinfeed_transform::{Chain, Message};
@@ -28,7 +28,7 @@ use twinfeed_transform::{Chain, Message};
 type Target = fn(&[u8]);
 
 /// The field that the `identity` target excludes from the comparison.
-const LEFT_OUT: &str = "left out";
+const IGNORED_FIELD: &str = "left out";
 
 /// The targets by name. Each has a directory of that name in `corpora`.
 pub(crate) const TARGETS: [(&str, Target); 10] = [
@@ -50,7 +50,7 @@ fn apply(bytes: &[u8]) {
     let proposals = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Proposal>(line).ok());
     for (index, proposal) in proposals.enumerate() {
         // A node stops at a cluster version that it does not support.
-        if SPEAKS.check_stored(state.cluster_version()).is_err() {
+        if SUPPORTED_VERSIONS.check_stored(state.cluster_version()).is_err() {
             return;
         }
         let mut replica = State::from_json(&state.to_json()).expect("a snapshot round-trips");
@@ -90,17 +90,18 @@ fn identity(bytes: &[u8]) {
     let Ok(pointers) = std::str::from_utf8(pointers) else { return };
     let pointers: Vec<&str> = pointers.split(' ').collect();
     for fields in [Fields::all_but(&pointers), Fields::only(&pointers)].into_iter().flatten() {
-        Identity::Fields(Arc::new(fields)).of(FrameKind::Text, payload);
+        MessageIdentity::Fields(Arc::new(fields)).of(FrameKind::Text, payload);
     }
-    if let Ok(numbered) = Numbered::new(pointers[0], Before::Nothing, &pointers[1..]) {
-        numbered.place(payload);
+    if let Ok(numbered) = SequenceFields::new(pointers[0], Predecessor::Nothing, &pointers[1..]) {
+        numbered.range(payload);
     }
     // A message deeper than 64 levels, or without a field, is compared byte for byte.
     let levels_max = payload.iter().filter(|byte| matches!(byte, b'[' | b'{')).count();
     let has_fields = serde_json::from_slice::<BTreeMap<String, serde_json::Value>>(payload)
-        .is_ok_and(|fields| fields.keys().any(|name| name != LEFT_OUT));
+        .is_ok_and(|fields| fields.keys().any(|name| name != IGNORED_FIELD));
     if levels_max <= 64 && has_fields {
-        let identity = Identity::Fields(Arc::new(Fields::all_but(&[&format!("/{LEFT_OUT}")]).expect("a pointer")));
+        let identity =
+            MessageIdentity::Fields(Arc::new(Fields::all_but(&[&format!("/{IGNORED_FIELD}")]).expect("a pointer")));
         let spaced = [b"\n ", payload, b" "].concat();
         assert_eq!(
             identity.of(FrameKind::Text, payload),

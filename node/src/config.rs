@@ -17,7 +17,7 @@ use std::{
 };
 
 use thiserror::Error;
-use twinfeed_wire::Files;
+use twinfeed_wire::TlsFiles;
 
 use crate::{
     access::{CertificateRule, ClaimRule},
@@ -26,14 +26,15 @@ use crate::{
         network::{Network, ports},
         secret::{PROVIDERS_HINT, Secret},
     },
-    telemetry::{Dialect, logging, otlp},
+    telemetry::{CompatNames, logging, otlp},
 };
 
+pub use crate::deprecated::config::*;
 use check::Checker;
 pub use command::{Command, run};
 pub use reference::{document, paths, variables};
 pub use source::Problem;
-use source::{Origin, Raw, Values};
+use source::{RawValue, ValueOrigin, Values};
 
 /// Exit code for an invalid configuration (EX_CONFIG in sysexits.h). A restart will not help.
 pub const EXIT_CODE: u8 = 78;
@@ -59,7 +60,7 @@ pub struct NodeConfig {
     /// Interval of the stream summary in the log. Zero disables it.
     pub summary: Duration,
     /// Compatibility metric names that are exposed in addition to Twinfeed's own.
-    pub dialects: Vec<Dialect>,
+    pub dialects: Vec<CompatNames>,
     pub limits: Limits,
 }
 
@@ -103,7 +104,7 @@ pub struct Listen {
 /// The node's TLS files, and the TLS mode of each listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tls {
-    pub files: Files,
+    pub files: TlsFiles,
     pub internal: TlsMode,
     pub admin: TlsMode,
     pub http: TlsMode,
@@ -124,8 +125,8 @@ pub struct Access {
     /// Empty if unset. A reference is not resolved yet.
     pub root_token: Secret,
     pub certificates: Vec<CertificateRule>,
-    pub issuer: Option<IssuerAt>,
-    pub metrics: MetricsFor,
+    pub issuer: Option<IssuerConfig>,
+    pub metrics: MetricsAccess,
 }
 
 impl Access {
@@ -137,7 +138,7 @@ impl Access {
 
 /// An OpenID Connect provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct IssuerAt {
+pub struct IssuerConfig {
     pub url: String,
     /// A file, or an `https` URL.
     pub keys: String,
@@ -149,7 +150,7 @@ pub struct IssuerAt {
 
 /// Who may read the metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MetricsFor {
+pub enum MetricsAccess {
     Everybody,
     /// Callers with the read role, if authentication is on.
     Readers,
@@ -193,7 +194,7 @@ pub struct Limits {
 
 /// A loaded configuration and its warnings.
 #[derive(Debug, Clone)]
-pub struct Loaded {
+pub struct LoadedConfig {
     pub config: NodeConfig,
     /// Settings that are valid but probably unintended. They are logged at startup.
     pub warnings: Vec<String>,
@@ -202,7 +203,7 @@ pub struct Loaded {
     values: Values,
 }
 
-impl Loaded {
+impl LoadedConfig {
     /// Renders the effective values as a configuration file, with the origin of each and with secrets redacted.
     pub fn effective(&self) -> String {
         reference::effective(&self.values)
@@ -230,7 +231,7 @@ fn lines(problems: &[Problem]) -> String {
 ///
 /// # Errors
 /// When the file cannot be read, or with every unknown key and invalid value.
-pub fn load(path: Option<&Path>) -> Result<Loaded, ConfigError> {
+pub fn load(path: Option<&Path>) -> Result<LoadedConfig, ConfigError> {
     let text = path.map(read).transpose()?.unwrap_or_default();
     // Variables that are not Unicode cannot be ours: our names and values are ASCII or UTF-8.
     let unicode = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
@@ -262,9 +263,9 @@ fn hostname() -> String {
 }
 
 /// Parses and validates a configuration text together with an environment. Pure: `load` does the I/O.
-fn parse(text: &str, environment: &[(String, String)], hostname: &str) -> Result<Loaded, Vec<Problem>> {
+fn parse(text: &str, environment: &[(String, String)], hostname: &str) -> Result<LoadedConfig, Vec<Problem>> {
     let (mut values, problems) = source::collect(text, environment);
-    open_feeds(&mut values);
+    default_feed_networks(&mut values);
     let mut checker = Checker { values: &values, problems };
     let mut config = build(&mut checker);
     if config.name.is_empty() {
@@ -278,7 +279,7 @@ fn parse(text: &str, environment: &[(String, String)], hostname: &str) -> Result
     let problems = checker.problems;
     if problems.is_empty() {
         let warnings = warnings(&config);
-        Ok(Loaded { config, warnings, traces, values })
+        Ok(LoadedConfig { config, warnings, traces, values })
     } else {
         Err(problems)
     }
@@ -327,7 +328,7 @@ fn build(checker: &mut Checker<'_>) -> NodeConfig {
             },
         },
         summary: checker.duration("log.summary"),
-        dialects: checker.list("metrics.compat", |name| Dialect::named(name).map(|dialect| vec![dialect])),
+        dialects: checker.list("metrics.compat", |name| CompatNames::named(name).map(|dialect| vec![dialect])),
         limits: Limits {
             internal_message_bytes_max: bytes(checker.number("limits.internal_message_bytes_max")),
             admin_message_bytes_max: bytes(checker.number("limits.admin_message_bytes_max")),
@@ -360,7 +361,7 @@ fn tls(checker: &mut Checker<'_>) -> Tls {
                 .problem(path, "must be set for TLS unless `tls.directory` is: `twinfeed tls init` creates the files");
         }
     }
-    Tls { files: Files { own: certificate.zip(key), authority }, internal, admin, http }
+    Tls { files: TlsFiles { own: certificate.zip(key), authority }, internal, admin, http }
 }
 
 fn secret(checker: &mut Checker<'_>, key: &'static str) -> Secret {
@@ -374,14 +375,14 @@ fn secret(checker: &mut Checker<'_>, key: &'static str) -> Secret {
 fn access(checker: &mut Checker<'_>) -> Access {
     let root_token = secret(checker, "access.root_token");
     let metrics = match checker.text("access.metrics").as_str() {
-        "open" => MetricsFor::Everybody,
-        _ => MetricsFor::Readers,
+        "open" => MetricsAccess::Everybody,
+        _ => MetricsAccess::Readers,
     };
     let certificates = checker.list("access.certificates", |rule| rule.parse().map(|rule| vec![rule]));
     Access { root_token, certificates, issuer: issuer(checker), metrics }
 }
 
-fn issuer(checker: &mut Checker<'_>) -> Option<IssuerAt> {
+fn issuer(checker: &mut Checker<'_>) -> Option<IssuerConfig> {
     let (url, keys) = (checker.text("access.issuer"), checker.text("access.issuer_keys"));
     let (authority, audience) = (checker.text("access.issuer_authority"), checker.text("access.audience"));
     let rules = checker.list("access.claims", |rule| rule.parse().map(|rule| vec![rule]));
@@ -402,14 +403,14 @@ fn issuer(checker: &mut Checker<'_>) -> Option<IssuerAt> {
             "must be an https URL or a file: over plain http an attacker could replace the keys",
         );
     }
-    Some(IssuerAt { url, keys, authority: Some(authority).filter(|file| !file.is_empty()), audience, rules })
+    Some(IssuerConfig { url, keys, authority: Some(authority).filter(|file| !file.is_empty()), audience, rules })
 }
 
 /// Sets the default of `feeds.allow`. Private networks are allowed: most non-public feeds are there, open to any host in
 /// them. Loopback is allowed only if the admin API is on loopback, as its callers can then reach loopback anyway.
-fn open_feeds(values: &mut Values) {
-    let is_local = matches!(&values["listen.admin"], (Raw::Text(address), _) if is_loopback(address));
-    if let Some((Raw::List(allow), Origin::Default)) = values.get_mut("feeds.allow") {
+fn default_feed_networks(values: &mut Values) {
+    let is_local = matches!(&values["listen.admin"], (RawValue::Text(address), _) if is_loopback(address));
+    if let Some((RawValue::List(allow), ValueOrigin::Default)) = values.get_mut("feeds.allow") {
         *allow = ["loopback", "private"].into_iter().skip(usize::from(!is_local)).map(str::to_owned).collect();
     }
 }
@@ -502,7 +503,7 @@ fn check_listeners(checker: &mut Checker<'_>, listen: &Listen) {
 fn check_protection(checker: &mut Checker<'_>, config: &NodeConfig) {
     check_admin(checker, config);
     let NodeConfig { listen, tls, .. } = config;
-    if tls.internal == TlsMode::Off && others_reach(&listen.internal) && !listen.allow_unprotected {
+    if tls.internal == TlsMode::Off && is_externally_reachable(&listen.internal) && !listen.allow_unprotected {
         checker.problem(
             "listen.internal",
             format!(
@@ -525,7 +526,7 @@ fn check_admin(checker: &mut Checker<'_>, config: &NodeConfig) {
         (_, true) => "",
     };
     for (path, address) in [("listen.admin", &listen.admin), ("listen.connect", &listen.connect)] {
-        if !lacks.is_empty() && others_reach(address) && !listen.allow_unprotected {
+        if !lacks.is_empty() && is_externally_reachable(address) && !listen.allow_unprotected {
             let what = format!(
                 "other hosts can reach `{address}` and could delete every connector: {lacks}, or set \
                  `listen.allow_unprotected = true` if every host is trusted"
@@ -533,8 +534,8 @@ fn check_admin(checker: &mut Checker<'_>, config: &NodeConfig) {
             checker.problem(path, what);
         }
     }
-    let is_told = access.metrics == MetricsFor::Everybody || (tls.http != TlsMode::Off && has_keys);
-    if !is_told && others_reach(&listen.http) && !listen.allow_unprotected {
+    let is_reported = access.metrics == MetricsAccess::Everybody || (tls.http != TlsMode::Off && has_keys);
+    if !is_reported && is_externally_reachable(&listen.http) && !listen.allow_unprotected {
         let what = format!(
             "other hosts can reach `{}`: set `access.metrics = \"open\"` if they may read the metrics, or set `tls.http` and \
              `access.root_token`",
@@ -547,7 +548,7 @@ fn check_admin(checker: &mut Checker<'_>, config: &NodeConfig) {
 fn warnings(config: &NodeConfig) -> Vec<String> {
     let mut warnings = Vec::new();
     let NodeConfig { listen, tls, .. } = config;
-    if others_reach(&listen.internal) {
+    if is_externally_reachable(&listen.internal) {
         let address = &listen.internal;
         warnings.extend(match tls.internal {
             TlsMode::Off => Some(format!("listen.internal = {address} is open: let only trusted hosts reach it")),
@@ -559,7 +560,7 @@ fn warnings(config: &NodeConfig) -> Vec<String> {
     }
     for (path, address) in [("listen.admin", &listen.admin), ("listen.connect", &listen.connect)] {
         let is_open = tls.admin == TlsMode::Off || config.access.is_empty();
-        if is_open && others_reach(address) {
+        if is_open && is_externally_reachable(address) {
             warnings.push(format!("{path} = {address} is not protected: let only trusted hosts reach it"));
         }
     }
@@ -579,7 +580,7 @@ fn is_wildcard(address: &str) -> bool {
 }
 
 /// Whether other hosts can reach the address. False for a malformed address, which is reported separately.
-fn others_reach(address: &str) -> bool {
+fn is_externally_reachable(address: &str) -> bool {
     address.contains(':') && !is_loopback(address)
 }
 

@@ -7,7 +7,7 @@ fn environment(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
-fn fine(text: &str, pairs: &[(&str, &str)]) -> Loaded {
+fn fine(text: &str, pairs: &[(&str, &str)]) -> LoadedConfig {
     parse(text, &environment(pairs), "host-1").unwrap_or_else(|problems| panic!("{}", lines(&problems)))
 }
 
@@ -18,7 +18,7 @@ fn problems(text: &str, pairs: &[(&str, &str)]) -> Vec<String> {
 
 #[test]
 fn an_empty_configuration_is_a_single_node_cluster_on_loopback() {
-    let Loaded { config, warnings, .. } = fine("", &[]);
+    let LoadedConfig { config, warnings, .. } = fine("", &[]);
     assert_eq!(config.name, "host-1");
     assert_eq!(config.data_dir, PathBuf::from("./twinfeed-data"));
     assert!(config.cluster.members.is_empty());
@@ -57,7 +57,7 @@ fn the_log_summary_and_compatibility_metrics_are_configurable() {
     assert_eq!((config.summary, config.dialects.as_slice()), (Duration::from_secs(30), &[][..]));
     let file = "[log]\nsummary = \"0s\"\n[metrics]\ncompat = [\"strimzi\"]\n";
     let config = fine(file, &[]).config;
-    assert_eq!((config.summary, config.dialects.as_slice()), (Duration::ZERO, &[Dialect::Strimzi][..]));
+    assert_eq!((config.summary, config.dialects.as_slice()), (Duration::ZERO, &[CompatNames::Strimzi][..]));
     let problems = problems(file, &[("TWINFEED_METRICS__COMPAT", "strimzi,jmx")]);
     let expected = "`jmx` is unknown: use conduktor-readme, conduktor-runbook or strimzi";
     assert_eq!(problems, [format!("TWINFEED_METRICS__COMPAT: metrics.compat: {expected}")]);

@@ -96,6 +96,6 @@ pub const fn bug(_: Bug) -> bool {
 /// Applies the seeded bug to the merge options: without the feature, returns them unchanged.
 #[cfg(not(feature = "faults"))]
 #[inline(always)]
-pub const fn seeded(options: twinfeed_dedup::Options) -> twinfeed_dedup::Options {
+pub const fn seeded(options: twinfeed_dedup::MergeOptions) -> twinfeed_dedup::MergeOptions {
     options
 }

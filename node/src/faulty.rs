@@ -10,7 +10,7 @@ use twinfeed_node::{config, faults, node};
 
 fn main() -> ExitCode {
     if let Err(error) = faults::arm() {
-        node::complain(&error);
+        node::print_error(&error);
         return ExitCode::from(config::EXIT_CODE);
     }
     ordinary::main()

@@ -14,7 +14,7 @@ use std::{
 use clap::Args as ClapArgs;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tower::Service as _;
-use twinfeed_wire::{Credentials, Dialer, Protection, Whom};
+use twinfeed_wire::{Credentials, Dialer, ExpectedPeer, Protection};
 
 use crate::config::{self, ConfigError, NodeConfig, TlsMode};
 
@@ -77,20 +77,20 @@ fn check(args: &Args) -> Result<String, Error> {
         None => Some(config::load(args.config.as_deref())?.config),
     };
     let named = args.http.as_ref().or(configured.as_ref().map(|config| &config.listen.http));
-    let address = callable(named.map_or("", String::as_str));
+    let address = connectable(named.map_or("", String::as_str));
     let path = if args.live { "/livez" } else { "/readyz" };
     let protected = configured.filter(|config| config.tls.http == TlsMode::Required);
     let url = format!("http{}://{address}{path}", if protected.is_some() { "s" } else { "" });
     let answer = match &protected {
-        Some(config) => ask_protected(config, &address, path, args.timeout),
-        None => ask(&address, path, args.timeout),
+        Some(config) => request_tls(config, &address, path, args.timeout),
+        None => request(&address, path, args.timeout),
     };
     let answer = answer.map_err(|source| Error::Silent { url: url.clone(), timeout: args.timeout, source })?;
     if is_ok(&answer) { Ok(url) } else { Err(Error::Unhealthy { url, said: reasons(&answer) }) }
 }
 
 /// Replaces a wildcard listen address, which cannot be connected to, with loopback.
-fn callable(address: &str) -> String {
+fn connectable(address: &str) -> String {
     match address.rsplit_once(':') {
         Some(("0.0.0.0", port)) => format!("127.0.0.1:{port}"),
         Some(("[::]", port)) => format!("[::1]:{port}"),
@@ -99,7 +99,7 @@ fn callable(address: &str) -> String {
 }
 
 /// Sends one request and reads the response. Each step gets the remaining time.
-fn ask(address: &str, path: &str, timeout: Duration) -> io::Result<String> {
+fn request(address: &str, path: &str, timeout: Duration) -> io::Result<String> {
     let deadline = Instant::now() + timeout;
     // A timeout of zero would mean none.
     let left = || deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
@@ -121,11 +121,12 @@ fn ask(address: &str, path: &str, timeout: Duration) -> io::Result<String> {
     Err(refused)
 }
 
-/// Like [`ask`], over TLS. The certificate is verified against the node's identity, not against the address.
-fn ask_protected(config: &NodeConfig, address: &str, path: &str, timeout: Duration) -> io::Result<String> {
+/// Like [`request`], over TLS. The certificate is verified against the node's identity, not against the address.
+fn request_tls(config: &NodeConfig, address: &str, path: &str, timeout: Duration) -> io::Result<String> {
     let credentials = Credentials::load(config.tls.files.clone()).map_err(io::Error::other)?;
     let name = config.name.clone();
-    let whom = Whom::Node { cluster: config.cluster.name.clone(), names_at: Arc::new(move |_| vec![name.clone()]) };
+    let whom =
+        ExpectedPeer::Node { cluster: config.cluster.name.clone(), names_at: Arc::new(move |_| vec![name.clone()]) };
     let mut connector = Dialer::new(Protection::Required(credentials), whom).for_http1().connector();
     let uri = format!("http://{address}").parse().map_err(io::Error::other)?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
@@ -162,9 +163,9 @@ mod tests {
 
     #[test]
     fn a_wildcard_address_is_replaced_with_loopback() {
-        assert_eq!(callable("0.0.0.0:9464"), "127.0.0.1:9464");
-        assert_eq!(callable("[::]:1"), "[::1]:1");
-        assert_eq!(callable("10.0.0.1:9464"), "10.0.0.1:9464");
+        assert_eq!(connectable("0.0.0.0:9464"), "127.0.0.1:9464");
+        assert_eq!(connectable("[::]:1"), "[::1]:1");
+        assert_eq!(connectable("10.0.0.1:9464"), "10.0.0.1:9464");
     }
 
     #[test]

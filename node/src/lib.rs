@@ -16,6 +16,7 @@ pub mod clock;
 pub mod config;
 pub mod control;
 pub mod coordinator;
+mod deprecated;
 pub mod events;
 pub mod faults;
 pub mod feed;

@@ -54,7 +54,7 @@ fn tool<E: std::error::Error>(life: impl Future<Output = Result<bool, E>>) -> Ex
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            node::complain(&error);
+            node::print_error(&error);
             return ExitCode::from(2);
         }
     };
@@ -62,7 +62,7 @@ fn tool<E: std::error::Error>(life: impl Future<Output = Result<bool, E>>) -> Ex
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            node::complain(&error);
+            node::print_error(&error);
             ExitCode::from(2)
         }
     }

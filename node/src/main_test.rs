@@ -25,7 +25,7 @@ real Kafka and a real cluster.
 #[test]
 fn the_document_has_not_drifted() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/twinfeed.md");
-    reference::hold_against(&file, &reference::page(Arguments::command(), PREFACE)).unwrap();
+    reference::check_page(&file, &reference::page(Arguments::command(), PREFACE)).unwrap();
 }
 
 #[test]

@@ -1,13 +1,14 @@
 //! The composition root of a node: creates the components, wires their handles, and orders startup and shutdown. All
 //! decisions are made in the components.
 
+mod authenticator;
 mod certificates;
-mod gate;
 mod issuer_keys;
 mod listeners;
 mod own_process;
-mod settle;
+mod secrets;
 
+pub use crate::deprecated::node::*;
 use std::{
     path::PathBuf,
     process::ExitCode,
@@ -24,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use twinfeed_proto::internal::{
     Envelope, presence_service_server::PresenceServiceServer, relay_service_server::RelayServiceServer,
 };
-use twinfeed_wire::{Credentials, Listener, Peer};
+use twinfeed_wire::{ConnectionPeer, Credentials, Listener};
 
 use listeners::{Listeners, protection, serve};
 
@@ -32,12 +33,12 @@ use crate::{
     access::IssuerKeys,
     api::{
         self, Admin, Guard,
-        connect::{AskClusterId, Connect},
+        connect::{Connect, FetchClusterId},
         http,
     },
     clock::wall_ms,
-    config::{self, MetricsFor, NodeConfig},
-    coordinator::{self, Local, PresenceServer},
+    config::{self, MetricsAccess, NodeConfig},
+    coordinator::{self, PresenceClient, PresenceServer},
     events::{self, EventLog, Journal},
     feed, kafka,
     model::{
@@ -47,8 +48,8 @@ use crate::{
     },
     raft::{self, RaftHandle, Seal},
     relay::{self, RelayServer},
-    spill::Spills,
-    supervise::{self, Lanes, Spawner, Supervisor, TaskError, TaskKind},
+    spill::SpillStore,
+    supervise::{self, Runtimes, Spawner, Supervisor, TaskError, TaskKind},
     taps::Taps,
     telemetry::{self, Facts, Metrics, RaftFacts, RelayFacts, levels::Levels, otlp::Export},
     worker::{Settings, Worker},
@@ -77,14 +78,14 @@ pub fn run(args: &Args) -> ExitCode {
     let loaded = match config::load(args.config.as_deref()) {
         Ok(loaded) => loaded,
         Err(error) => {
-            complain(&error);
+            print_error(&error);
             return ExitCode::from(config::EXIT_CODE);
         }
     };
     let levels = match telemetry::logging::init(&loaded.config.log) {
         Ok(levels) => levels,
         Err(error) => {
-            complain(&error);
+            print_error(&error);
             return ExitCode::from(config::EXIT_CODE);
         }
     };
@@ -93,14 +94,14 @@ pub fn run(args: &Args) -> ExitCode {
     let runtimes = match runtimes() {
         Ok(runtimes) => runtimes,
         Err(error) => {
-            complain(&error);
+            print_error(&error);
             return ExitCode::FAILURE;
         }
     };
     let [runtime, .., work] = &runtimes;
     let mut config = loaded.config;
     let sources = dial_options(&config).secrets;
-    let settled = runtime.block_on(settle::settle(&mut config, &sources));
+    let settled = runtime.block_on(secrets::resolve(&mut config, &sources));
     if let Err(why) = settled {
         eprintln!("error: {why}");
         return ExitCode::from(config::EXIT_CODE);
@@ -109,14 +110,14 @@ pub fn run(args: &Args) -> ExitCode {
         match config.tls.files.own.is_some().then(|| Credentials::load(config.tls.files.clone())).transpose() {
             Ok(credentials) => credentials,
             Err(error) => {
-                complain(&error);
+                print_error(&error);
                 return ExitCode::from(config::EXIT_CODE);
             }
         };
     let traces = match loaded.traces.map(|to| Export::start(&to, &config.name, work.handle())).transpose() {
         Ok(traces) => traces,
         Err(error) => {
-            complain(&error);
+            print_error(&error);
             return ExitCode::from(config::EXIT_CODE);
         }
     };
@@ -125,21 +126,21 @@ pub fn run(args: &Args) -> ExitCode {
         own_process::stop_with_stdin(stop.clone());
     }
     let [raft, control, opening, work] = runtimes.each_ref().map(|runtime| runtime.handle().clone());
-    let lanes = Lanes { raft, control, opening, work };
-    let outcome = runtime.block_on(live((config, credentials), levels, stop, lanes));
+    let lanes = Runtimes { raft, control, opening, work };
+    let outcome = runtime.block_on(run_until_stopped((config, credentials), levels, stop, lanes));
     drop(traces);
     runtimes.into_iter().rev().for_each(Runtime::shutdown_background);
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!(%error, "node.failed");
-            complain(&*error);
+            print_error(&*error);
             ExitCode::FAILURE
         }
     }
 }
 
-/// Builds the runtimes for [`Lanes`].
+/// Builds the runtimes for [`Runtimes`].
 fn runtimes() -> std::io::Result<[Runtime; 4]> {
     let runtime = |name: &str| {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
@@ -151,7 +152,7 @@ fn runtimes() -> std::io::Result<[Runtime; 4]> {
 }
 
 /// Prints an error and its causes to stderr.
-pub fn complain(error: &dyn std::error::Error) {
+pub fn print_error(error: &dyn std::error::Error) {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
@@ -168,14 +169,14 @@ struct Running {
     ready: http::Check,
 }
 
-async fn live(
+async fn run_until_stopped(
     (config, credentials): (NodeConfig, Option<Credentials>),
     levels: Levels,
     stop: CancellationToken,
-    lanes: Lanes,
+    lanes: Runtimes,
 ) -> Result<(), TaskError> {
     let listeners = Listeners::bind(&config, credentials.as_ref()).await?;
-    let metrics = Metrics::speaking(&config.name, env!("CARGO_PKG_VERSION"), &config.dialects);
+    let metrics = Metrics::with_compat(&config.name, env!("CARGO_PKG_VERSION"), &config.dialects);
     let counting = metrics.clone();
     let count: supervise::Observer = Box::new(move |ended| {
         counting.task_ended(ended.kind.as_str(), ended.outcome.as_str());
@@ -189,7 +190,7 @@ async fn live(
         http = %config.listen.http, %page, "node.started"
     );
     let failed = tokio::select! {
-        () = asked_to_stop() => None,
+        () = stop_signal() => None,
         () = stop.cancelled() => None,
         ended = supervisor.fatal() => Some(ended),
     };
@@ -208,7 +209,7 @@ async fn live(
         }
         running.raft.clone().shutdown().await;
     };
-    tokio::select! { () = stopping => {}, () = asked_to_stop() => tracing::warn!("node.stopped_at_once") }
+    tokio::select! { () = stopping => {}, () = stop_signal() => tracing::warn!("node.stopped_at_once") }
     match (cause, failed) {
         (Some(cause), _) => Err(cause.into()),
         (None, Some(ended)) => Err(format!("{ended}; see the log for details").into()),
@@ -230,7 +231,7 @@ async fn start(
     };
     let view = watch::Sender::new(ClusterView::default());
     let (leaving, is_leaving) = watch::channel(false);
-    let registry = relay::Registry::default();
+    let registry = relay::OwnerRegistry::default();
     let (coordination, coordinator) = coordinator::coordinator(
         (raft.clone(), view.subscribe()),
         config.name.clone(),
@@ -240,17 +241,17 @@ async fn start(
     );
     let coordinator = coordinator.rebalancing(config.cluster.rebalance);
     let (suspect, suspects) = mpsc::channel(SUSPECTS_MAX);
-    let keys = keep_credentials((config, credentials), &emit, spawner);
+    let keys = spawn_credential_reload((config, credentials), &emit, spawner);
     let settings = settings(config, emit, spills);
-    let ask_cluster_id = ask_cluster_id(&settings);
+    let ask_cluster_id = cluster_id_fetcher(&settings);
     let taps = settings.taps.clone();
     let worker = Worker::new(raft.clone(), settings, spawner.clone(), registry.clone(), suspect);
-    let local = Local {
+    let local = PresenceClient {
         raft: raft.clone(),
         name: config.name.clone(),
         page: listeners.page,
         streams: worker.reports(),
-        pulse: coordinator::Pulse::new(tokio::time::Instant::now()),
+        pulse: coordinator::RuntimeWatchdog::new(tokio::time::Instant::now()),
         leaving: is_leaving,
         events: events.clone(),
         suspects,
@@ -263,10 +264,10 @@ async fn start(
     let routes = routes.add_service(api::log_level_service(raft.clone(), levels.clone()));
     metrics.derive_from(facts(raft.clone(), &worker, view.subscribe(), credentials.cloned()));
     let mut admin = Admin::new(raft.clone(), view.subscribe(), events, levels, admin_limits(config))
-        .behind(gate::gate(config, &keys));
+        .with_authenticator(authenticator::authenticator(config, &keys));
     admin.taps = taps;
     let guard = admin.guard();
-    let metrics_guard = (config.access.metrics == MetricsFor::Readers).then(|| guard.clone());
+    let metrics_guard = (config.access.metrics == MetricsAccess::Readers).then(|| guard.clone());
 
     spawner.spawn(TaskKind::InternalServer, "internal listener", |stop| serve(listeners.internal, routes, stop));
     spawner.spawn(TaskKind::Membership, "membership", |_| async move { Ok(driver.run().await?) });
@@ -275,7 +276,7 @@ async fn start(
         Ok(())
     });
     spawner.spawn(TaskKind::EventJournal, "event journal", |stop| journal.run(stop));
-    be_present(local, spawner);
+    spawn_presence(local, spawner);
     spawner.spawn(TaskKind::Worker, "worker", |stop| worker.run(stop));
     let connect = Connect::new(admin.clone(), guard.clone(), ask_cluster_id);
     serve_admin((admin, connect, guard), (listeners.admin, listeners.connect), spawner);
@@ -286,7 +287,7 @@ async fn start(
     Ok(Running { raft, leaving, ready })
 }
 
-fn be_present(local: Local, spawner: &Spawner) {
+fn spawn_presence(local: PresenceClient, spawner: &Spawner) {
     local.pulse.beat(spawner);
     spawner.spawn(TaskKind::Presence, "presence", |_| async move {
         coordinator::keep_present(local).await;
@@ -315,13 +316,16 @@ fn summarize(every: Duration, metrics: &Metrics, spawner: &Spawner) {
     }
     let metrics = metrics.clone();
     spawner.spawn(TaskKind::Summary, "summary", move |_| async move {
-        tokio::join!(telemetry::summary::keep(metrics, every), telemetry::repeats::keep(every));
+        tokio::join!(
+            telemetry::summary::log_periodically(metrics, every),
+            telemetry::repeats::report_periodically(every)
+        );
         Ok(())
     });
 }
 
 /// Starts the tasks that reload the node's certificates and the issuer's keys.
-fn keep_credentials(
+fn spawn_credential_reload(
     (config, credentials): (&NodeConfig, Option<&Credentials>),
     emit: &coordinator::Emit,
     spawner: &Spawner,
@@ -329,7 +333,7 @@ fn keep_credentials(
     if let Some(credentials) = credentials.cloned() {
         let (node, emit) = (config.name.clone(), emit.clone());
         spawner.spawn(TaskKind::Certificates, "certificates", |_| async move {
-            certificates::keep(credentials, node, emit).await;
+            certificates::watch(credentials, node, emit).await;
             Ok(())
         });
     }
@@ -337,7 +341,7 @@ fn keep_credentials(
     if let Some(issuer) = &config.access.issuer {
         let (keys, issuer, options) = (keys.clone(), issuer.clone(), dial_options(config));
         spawner.spawn(TaskKind::Certificates, "issuer's keys", |_| async move {
-            issuer_keys::keep(keys, issuer, options).await;
+            issuer_keys::refresh(keys, issuer, options).await;
             Ok(())
         });
     }
@@ -345,7 +349,7 @@ fn keep_credentials(
 }
 
 /// Fetches the Kafka cluster id through the metadata clients that all writers share.
-fn ask_cluster_id(settings: &Settings) -> AskClusterId {
+fn cluster_id_fetcher(settings: &Settings) -> FetchClusterId {
     let mut options = kafka::Options::new(ClusterId::default(), &settings.bootstrap);
     options.properties.clone_from(&settings.kafka_properties);
     let topics = settings.topics.clone();
@@ -389,13 +393,13 @@ fn dial_options(config: &NodeConfig) -> feed::DialOptions {
     }
 }
 
-fn settings(config: &NodeConfig, emit: coordinator::Emit, spills: Spills) -> Settings {
+fn settings(config: &NodeConfig, emit: coordinator::Emit, spills: SpillStore) -> Settings {
     Settings {
         node: config.name.clone(),
         bootstrap: config.kafka.bootstrap.clone(),
         kafka_properties: config.kafka.properties.clone(),
-        topics: kafka::Topics::default(),
-        openings: kafka::Openings::default(),
+        topics: kafka::SharedTopicClients::default(),
+        openings: kafka::InitPermits::default(),
         message_bytes_max: config.limits.internal_message_bytes_max,
         dial: dial_options(config),
         emit,
@@ -449,9 +453,9 @@ fn raft_options(config: &NodeConfig, credentials: Option<&Credentials>) -> raft:
 }
 
 /// Opens the event journal and the spills. Raft must have opened the data directory first, which locks it.
-async fn open_data(config: &NodeConfig, raft: &RaftHandle) -> Result<(EventLog, Journal, Spills), TaskError> {
+async fn open_data(config: &NodeConfig, raft: &RaftHandle) -> Result<(EventLog, Journal, SpillStore), TaskError> {
     let (data_dir, me) = (config.data_dir.clone(), raft.node_id());
-    let open = move || (events::open(&data_dir, me, wall_ms()), Spills::open(&data_dir));
+    let open = move || (events::open(&data_dir, me, wall_ms()), SpillStore::open(&data_dir));
     let ((events, journal), spills) = tokio::task::spawn_blocking(open).await?;
     Ok((events, journal, spills?))
 }
@@ -462,8 +466,8 @@ fn emit(events: &EventLog, event: Event) {
     events.record(event);
 }
 
-fn accepts(raft: RaftHandle) -> relay::Accepts {
-    Arc::new(move |peer: Option<&Peer>, envelope: &Envelope| raft.check(peer, Some(envelope)))
+fn accepts(raft: RaftHandle) -> relay::EnvelopeCheck {
+    Arc::new(move |peer: Option<&ConnectionPeer>, envelope: &Envelope| raft.check(peer, Some(envelope)))
 }
 
 /// Returns the source of metric data: the reports of this node's writers and, on the leader, its view of the cluster.
@@ -525,7 +529,7 @@ async fn follow_raft(raft: &RaftHandle, leader_known: &http::Check, metrics: &Me
     }
 }
 
-async fn asked_to_stop() {
+async fn stop_signal() {
     use tokio::signal::unix::{SignalKind, signal};
     let (Ok(mut term), Ok(mut int)) = (signal(SignalKind::terminate()), signal(SignalKind::interrupt())) else {
         return std::future::pending().await;
@@ -599,8 +603,8 @@ mod tests {
     async fn every_key_of_kafka_and_the_feeds_reaches_the_writers() {
         let mut config = loaded(FILE);
         let sources = dial_options(&config).secrets;
-        settle::settle(&mut config, &sources).await.expect("the references resolve");
-        let spills = Spills::open(tempfile::tempdir().expect("a directory").path()).expect("empty");
+        secrets::resolve(&mut config, &sources).await.expect("the references resolve");
+        let spills = SpillStore::open(tempfile::tempdir().expect("a directory").path()).expect("empty");
         let settings = settings(&config, Arc::new(|_| {}), spills);
         assert_eq!(settings.bootstrap, "k1:9092,k2:9092");
         assert_eq!(settings.kafka_properties["client.id"], "a-twinfeed-node");
@@ -612,8 +616,8 @@ mod tests {
         assert_eq!(settings.dial.secrets.env_prefix, "CARGO_PKG_N");
         assert_eq!(settings.dial.secrets.file_root, PathBuf::from("/run/secrets"));
         config.kafka.properties.insert("client.id".to_owned(), "${env:CARGO_PKG_NONE}".to_owned());
-        assert!(settle::settle(&mut config, &sources).await.expect_err("unset").contains("client.id"));
+        assert!(secrets::resolve(&mut config, &sources).await.expect_err("unset").contains("client.id"));
         config.kafka.properties = [("linger.ms".to_owned(), "1".to_owned())].into();
-        assert!(settle::settle(&mut config, &sources).await.expect_err("not allowed").contains("linger.ms"));
+        assert!(secrets::resolve(&mut config, &sources).await.expect_err("not allowed").contains("linger.ms"));
     }
 }

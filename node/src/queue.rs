@@ -36,7 +36,7 @@ pub struct Weight {
 }
 
 #[derive(Debug)]
-struct Room {
+struct QueueCapacity {
     items: Semaphore,
     bytes: Semaphore,
     items_max: u32,
@@ -48,7 +48,7 @@ struct Room {
 #[derive(Debug)]
 struct Entry<T> {
     value: T,
-    /// The permits held from `Room::items` and `Room::bytes`.
+    /// The permits held from `QueueCapacity::items` and `QueueCapacity::bytes`.
     permits: (u32, u32),
     bytes: usize,
 }
@@ -57,19 +57,19 @@ struct Entry<T> {
 #[derive(Debug)]
 pub struct Sender<T> {
     entries: mpsc::UnboundedSender<Entry<T>>,
-    room: Arc<Room>,
+    space: Arc<QueueCapacity>,
 }
 
 /// The receiving side. Dropping it fails every waiting send.
 #[derive(Debug)]
 pub struct Receiver<T> {
     entries: mpsc::UnboundedReceiver<Entry<T>>,
-    room: Arc<Room>,
+    space: Arc<QueueCapacity>,
 }
 
 /// Reports the queue length without access to the receiver.
 #[derive(Debug)]
-pub struct Gauge(Arc<Room>);
+pub struct Gauge(Arc<QueueCapacity>);
 
 impl Gauge {
     /// Returns the number of entries sent and not yet received. It never undercounts, and overcounts only during a
@@ -82,7 +82,7 @@ impl Gauge {
 /// Creates a queue with these bounds, each clamped to between 1 and 4 Gi.
 pub fn channel<T>(items_max: usize, bytes_max: usize) -> (Sender<T>, Receiver<T>) {
     let (items_max, bytes_max) = (permits(items_max.max(1), u32::MAX), permits(bytes_max.max(1), u32::MAX));
-    let room = Arc::new(Room {
+    let space = Arc::new(QueueCapacity {
         items: Semaphore::new(items_max as usize),
         bytes: Semaphore::new(bytes_max as usize),
         items_max,
@@ -92,7 +92,7 @@ pub fn channel<T>(items_max: usize, bytes_max: usize) -> (Sender<T>, Receiver<T>
     });
     // The channel itself is unbounded: a sender takes permits, which are returned when the item is received.
     let (sender, receiver) = mpsc::unbounded_channel();
-    (Sender { entries: sender, room: Arc::clone(&room) }, Receiver { entries: receiver, room })
+    (Sender { entries: sender, space: Arc::clone(&space) }, Receiver { entries: receiver, space })
 }
 
 fn permits(wanted: usize, max: u32) -> u32 {
@@ -105,12 +105,12 @@ impl<T> Sender<T> {
     /// # Errors
     /// The receiver has been dropped.
     pub async fn send(&self, value: T, weight: Weight) -> Result<(), Closed> {
-        let room = &self.room;
-        let (items, bytes) = room.permits(weight);
+        let space = &self.space;
+        let (items, bytes) = space.permits(weight);
         // Always take items before bytes. A sender waiting for bytes then depends only on the receiver, so it cannot
         // deadlock.
-        let held_items = room.items.acquire_many(items).await.map_err(|_| Closed)?;
-        let held_bytes = room.bytes.acquire_many(bytes).await.map_err(|_| Closed)?;
+        let held_items = space.items.acquire_many(items).await.map_err(|_| Closed)?;
+        let held_bytes = space.bytes.acquire_many(bytes).await.map_err(|_| Closed)?;
         held_items.forget();
         held_bytes.forget();
         self.enter(value, weight)
@@ -121,9 +121,10 @@ impl<T> Sender<T> {
     /// # Errors
     /// The queue is full, or the receiver has been dropped.
     pub fn try_send(&self, value: T, weight: Weight) -> Result<(), TrySendError<T>> {
-        let room = &self.room;
-        let (items, bytes) = room.permits(weight);
-        let held = room.items.try_acquire_many(items).and_then(|held| Ok((held, room.bytes.try_acquire_many(bytes)?)));
+        let space = &self.space;
+        let (items, bytes) = space.permits(weight);
+        let held =
+            space.items.try_acquire_many(items).and_then(|held| Ok((held, space.bytes.try_acquire_many(bytes)?)));
         match held {
             Ok((held_items, held_bytes)) => {
                 held_items.forget();
@@ -139,10 +140,10 @@ impl<T> Sender<T> {
     ///
     /// # Errors
     /// The receiver has been dropped.
-    pub async fn room(&self, weight: Weight) -> Result<(), Closed> {
-        let (items, bytes) = self.room.permits(weight);
-        let _items = self.room.items.acquire_many(items).await.map_err(|_| Closed)?;
-        self.room.bytes.acquire_many(bytes).await.map(drop).map_err(|_| Closed)
+    pub async fn wait_for_space(&self, weight: Weight) -> Result<(), Closed> {
+        let (items, bytes) = self.space.permits(weight);
+        let _items = self.space.items.acquire_many(items).await.map_err(|_| Closed)?;
+        self.space.bytes.acquire_many(bytes).await.map(drop).map_err(|_| Closed)
     }
 
     pub fn is_closed(&self) -> bool {
@@ -156,14 +157,14 @@ impl<T> Sender<T> {
 
     /// Enqueues an item whose permits are already taken.
     fn enter(&self, value: T, weight: Weight) -> Result<(), Closed> {
-        self.room.entries_waiting.fetch_add(1, Ordering::Relaxed);
-        self.room.bytes_waiting.fetch_add(weight.bytes, Ordering::Relaxed);
-        let entry = Entry { value, permits: self.room.permits(weight), bytes: weight.bytes };
+        self.space.entries_waiting.fetch_add(1, Ordering::Relaxed);
+        self.space.bytes_waiting.fetch_add(weight.bytes, Ordering::Relaxed);
+        let entry = Entry { value, permits: self.space.permits(weight), bytes: weight.bytes };
         self.entries.send(entry).map_err(|_| Closed)
     }
 }
 
-impl Room {
+impl QueueCapacity {
     /// Returns the item and byte permits that a weight needs, capped at the bounds.
     fn permits(&self, weight: Weight) -> (u32, u32) {
         (permits(weight.items, self.items_max), permits(weight.bytes, self.bytes_max))
@@ -172,7 +173,7 @@ impl Room {
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Self {
-        Self { entries: self.entries.clone(), room: Arc::clone(&self.room) }
+        Self { entries: self.entries.clone(), space: Arc::clone(&self.space) }
     }
 }
 
@@ -195,20 +196,20 @@ impl<T> Receiver<T> {
 
     /// Returns a gauge of the queue length, which may outlive the receiver.
     pub fn gauge(&self) -> Gauge {
-        Gauge(Arc::clone(&self.room))
+        Gauge(Arc::clone(&self.space))
     }
 
     /// Returns the number of queued bytes.
     pub fn bytes(&self) -> usize {
-        self.room.bytes_waiting.load(Ordering::Relaxed)
+        self.space.bytes_waiting.load(Ordering::Relaxed)
     }
 
     fn taken(&self, entry: Entry<T>) -> T {
         let (items, bytes) = entry.permits;
-        self.room.entries_waiting.fetch_sub(1, Ordering::Relaxed);
-        self.room.bytes_waiting.fetch_sub(entry.bytes, Ordering::Relaxed);
-        self.room.items.add_permits(items as usize);
-        self.room.bytes.add_permits(bytes as usize);
+        self.space.entries_waiting.fetch_sub(1, Ordering::Relaxed);
+        self.space.bytes_waiting.fetch_sub(entry.bytes, Ordering::Relaxed);
+        self.space.items.add_permits(items as usize);
+        self.space.bytes.add_permits(bytes as usize);
         entry.value
     }
 }
@@ -224,8 +225,8 @@ impl<T> Stream for Receiver<T> {
 
 impl<T> Drop for Receiver<T> {
     fn drop(&mut self) {
-        self.room.items.close();
-        self.room.bytes.close();
+        self.space.items.close();
+        self.space.bytes.close();
     }
 }
 
@@ -278,8 +279,8 @@ mod tests {
         let (sender, mut receiver) = channel(2, 10);
         assert_eq!(sender.try_send(1, weight(1, 6)), Ok(()));
         assert_eq!(sender.try_send(2, weight(1, 5)), Err(TrySendError::Full(2)));
-        assert_eq!(sender.room(weight(1, 5)).now_or_never(), None);
-        assert_eq!(sender.room(weight(1, 4)).now_or_never(), Some(Ok(())));
+        assert_eq!(sender.wait_for_space(weight(1, 5)).now_or_never(), None);
+        assert_eq!(sender.wait_for_space(weight(1, 4)).now_or_never(), Some(Ok(())));
         assert_eq!(sender.try_send(3, weight(1, 0)), Ok(()), "neither call kept a permit");
         assert_eq!(sender.try_send(4, weight(1, 0)), Err(TrySendError::Full(4)), "two items");
         assert_eq!((receiver.next().await, receiver.next().await, receiver.bytes()), (Some(1), Some(3), 0));
@@ -287,7 +288,7 @@ mod tests {
         assert_eq!(sender.closed().now_or_never(), None);
         drop(receiver);
         assert_eq!(sender.try_send(6, weight(1, 1)), Err(TrySendError::Closed));
-        assert_eq!((sender.room(weight(1, 1)).await, sender.is_closed()), (Err(Closed), true));
+        assert_eq!((sender.wait_for_space(weight(1, 1)).await, sender.is_closed()), (Err(Closed), true));
         sender.closed().await;
     }
 

@@ -1,6 +1,7 @@
 //! The relay session type shared by `relay`, which keeps a session open, and `pipeline`, which uses it: an ordered,
 //! byte-bounded queue in each direction. A full session blocks only the message that does not fit.
 
+pub use crate::deprecated::relay_session::*;
 use crate::{
     model::{
         ids::{Epoch, NodeId, StreamId},
@@ -17,27 +18,27 @@ const WAITING_MESSAGES_MAX: usize = 128;
 
 /// A relay session. It ends when either end closes.
 #[derive(Debug)]
-pub struct Session<In, Out> {
+pub struct RelaySession<In, Out> {
     pub incoming: Receiver<In>,
     pub outgoing: Sender<Out>,
 }
 
 /// A message tagged with its stream: one session carries all streams of a writer.
 #[derive(Debug)]
-pub struct Of<M> {
+pub struct StreamMessage<M> {
     pub stream: StreamId,
     pub message: M,
 }
 
 /// The owner's end of a session with a standby.
-pub type StandbySession = Session<Of<StandbyMessage>, Of<OwnerMessage>>;
+pub type StandbySession = RelaySession<StreamMessage<StandbyMessage>, StreamMessage<OwnerMessage>>;
 
 /// The standby's end of a session with the owner.
-pub type OwnerSession = Session<Of<OwnerMessage>, Of<StandbyMessage>>;
+pub type OwnerSession = RelaySession<StreamMessage<OwnerMessage>, StreamMessage<StandbyMessage>>;
 
 /// A relay session offered to a running writer. One for another epoch is dropped, and the standby retries.
 #[derive(Debug)]
-pub enum Offer {
+pub enum SessionOffer {
     /// Standby `node` has connected to this owner, to relay its frames or as the second standby.
     Standby { session: StandbySession, epoch: Epoch, node: NodeId, is_reserve: bool },
     /// This standby has connected to its owner, to relay its frames or as the second standby.
@@ -55,13 +56,13 @@ pub trait Weigh {
     }
 }
 
-impl Weigh for Of<StandbyMessage> {
+impl Weigh for StreamMessage<StandbyMessage> {
     fn bytes(&self) -> usize {
         self.message.bytes()
     }
 }
 
-impl Weigh for Of<OwnerMessage> {
+impl Weigh for StreamMessage<OwnerMessage> {
     fn bytes(&self) -> usize {
         self.message.bytes()
     }

@@ -3,6 +3,7 @@
 //! Modules get a cheap `Spawner`; `node.rs` owns the `Supervisor`, waits for `fatal()` and calls `stop()`. It never
 //! restarts a task: only the code that started one knows whether it is still needed.
 
+pub use crate::deprecated::supervise::*;
 use std::{
     any::Any,
     collections::BTreeMap,
@@ -196,7 +197,7 @@ impl TaskKind {
 /// The Tokio runtimes of a node. A task waits for all tasks woken before it on the same runtime, which takes a tenth of
 /// a second per step with a thousand busy feeds.
 #[derive(Debug, Clone)]
-pub struct Lanes {
+pub struct Runtimes {
     /// Raft has its own runtime, because a late heartbeat would cost the cluster its leader.
     pub raft: Handle,
     /// Failure detection and role assignment. Separate from Raft: with ten thousand streams a round of decisions is
@@ -207,7 +208,7 @@ pub struct Lanes {
     pub work: Handle,
 }
 
-impl Lanes {
+impl Runtimes {
     fn of(&self, kind: TaskKind) -> &Handle {
         match kind {
             TaskKind::InternalServer | TaskKind::Membership => &self.raft,
@@ -307,7 +308,7 @@ struct Shared {
     fatal: watch::Sender<Option<Ended>>,
     observer: Observer,
     /// `None`: tasks run on the runtime that spawns them.
-    lanes: Option<Lanes>,
+    runtimes: Option<Runtimes>,
 }
 
 impl fmt::Debug for Shared {
@@ -324,7 +325,7 @@ impl Default for Supervisor {
 
 impl Supervisor {
     /// Creates a supervisor that calls `observer` for every task that ends.
-    pub fn new(observer: Observer, lanes: Option<Lanes>) -> Self {
+    pub fn new(observer: Observer, runtimes: Option<Runtimes>) -> Self {
         Self {
             shared: Arc::new(Shared {
                 stops: std::array::from_fn(|_| CancellationToken::new()),
@@ -335,7 +336,7 @@ impl Supervisor {
                 ended_while_stopping: Mutex::default(),
                 fatal: watch::Sender::new(None),
                 observer,
-                lanes,
+                runtimes,
             }),
         }
     }
@@ -396,7 +397,7 @@ impl Spawner {
         let id = self.shared.next_id.fetch_add(1, Ordering::Relaxed);
         let name = name.into();
         lock(&self.shared.running).insert(id, (kind, name.clone()));
-        let end = End { shared: self.shared.clone(), id, stop: stop.clone(), outcome };
+        let end = TaskEndGuard { shared: self.shared.clone(), id, stop: stop.clone(), outcome };
         // Box first: each wrapping future would hold the inner one twice, and a thousand connections are a thousand
         // tasks.
         let work = supervised(kind, stop.clone(), work(stop.clone()).boxed());
@@ -406,8 +407,8 @@ impl Spawner {
             end.report(Ended { kind, name, outcome });
         };
         #[expect(clippy::disallowed_methods, reason = "the only place where tasks are spawned")]
-        match &self.shared.lanes {
-            Some(lanes) => drop(tracker.spawn_on(life, lanes.of(kind))),
+        match &self.shared.runtimes {
+            Some(runtimes) => drop(tracker.spawn_on(life, runtimes.of(kind))),
             None => drop(tracker.spawn(life)),
         }
         TaskHandle { stop, outcome: outcome_seen }
@@ -439,14 +440,14 @@ where
 }
 
 /// Guard that reports the end of a task, as aborted if the runtime drops the task.
-struct End {
+struct TaskEndGuard {
     shared: Arc<Shared>,
     id: u64,
     stop: CancellationToken,
     outcome: watch::Sender<Option<Outcome>>,
 }
 
-impl End {
+impl TaskEndGuard {
     fn report(self, ended: Ended) {
         let asked = self.stop.is_cancelled();
         log_end(&ended, asked);
@@ -471,7 +472,7 @@ impl End {
     }
 }
 
-impl Drop for End {
+impl Drop for TaskEndGuard {
     fn drop(&mut self) {
         lock(&self.shared.running).remove(&self.id);
         self.outcome.send_if_modified(|outcome| {

@@ -130,7 +130,7 @@ fn control_tasks_do_not_share_the_stream_runtime_but_the_watchdog_does() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let runtimes = [runtime(), runtime(), runtime(), runtime()];
     let [raft, control, opening, work] = runtimes.each_ref().map(|runtime| runtime.handle().clone());
-    let supervisor = Supervisor::new(Box::new(|_| {}), Some(Lanes { raft, control, opening, work }));
+    let supervisor = Supervisor::new(Box::new(|_| {}), Some(Runtimes { raft, control, opening, work }));
     let kinds = [
         TaskKind::Pulse,
         TaskKind::Writer,

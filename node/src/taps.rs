@@ -1,6 +1,7 @@
 //! Taps: listeners that see one connector's messages as this node reads them. A tap never delays the messages; a slow
 //! tap misses some instead. `pipeline` publishes the messages, and `api` opens taps.
 
+pub use crate::deprecated::taps::*;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -18,7 +19,7 @@ const READS_MAX: usize = 64;
 
 /// One batch of messages from a connection.
 #[derive(Debug)]
-pub struct Read {
+pub struct TapBatch {
     /// Number of messages published before these.
     before: u64,
     pub frames: Vec<Frame>,
@@ -34,19 +35,19 @@ pub struct Taps(Arc<Shared>);
 struct Shared {
     /// Number of open taps, across all connectors.
     open: AtomicUsize,
-    by_connector: Mutex<BTreeMap<String, Shown>>,
+    by_connector: Mutex<BTreeMap<String, TapChannel>>,
 }
 
 /// The broadcast channel to the taps of one connector.
-struct Shown {
-    reads: broadcast::Sender<Arc<Read>>,
+struct TapChannel {
+    reads: broadcast::Sender<Arc<TapBatch>>,
     messages: u64,
 }
 
 /// One listener.
 pub struct Tap {
     connector: String,
-    reads: broadcast::Receiver<Arc<Read>>,
+    reads: broadcast::Receiver<Arc<TapBatch>>,
     /// Number of messages that this tap has seen or missed.
     passed: u64,
     taps: Taps,
@@ -60,11 +61,11 @@ impl Taps {
     }
 
     /// Publishes a read to the taps of this connector.
-    pub fn show(&self, connector: &str, frames: &[Frame], is_stand_in: bool) {
+    pub fn publish(&self, connector: &str, frames: &[Frame], is_stand_in: bool) {
         let mut taps = self.0.by_connector.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(Shown { reads, messages }) = taps.get_mut(connector) {
+        if let Some(TapChannel { reads, messages }) = taps.get_mut(connector) {
             // Fails if the last tap is just being dropped.
-            let _ = reads.send(Arc::new(Read { before: *messages, frames: frames.to_vec(), is_stand_in }));
+            let _ = reads.send(Arc::new(TapBatch { before: *messages, frames: frames.to_vec(), is_stand_in }));
             *messages += frames.len() as u64;
         }
     }
@@ -72,8 +73,8 @@ impl Taps {
     /// Opens a tap on a connector, whether or not this node reads it.
     pub fn open(&self, connector: &str) -> Tap {
         let mut taps = self.0.by_connector.lock().unwrap_or_else(PoisonError::into_inner);
-        let new = || Shown { reads: broadcast::channel(READS_MAX).0, messages: 0 };
-        let Shown { reads, messages } = taps.entry(connector.to_owned()).or_insert_with(new);
+        let new = || TapChannel { reads: broadcast::channel(READS_MAX).0, messages: 0 };
+        let TapChannel { reads, messages } = taps.entry(connector.to_owned()).or_insert_with(new);
         self.0.open.fetch_add(1, Ordering::Relaxed);
         Tap { connector: connector.to_owned(), reads: reads.subscribe(), passed: *messages, taps: self.clone() }
     }
@@ -81,7 +82,7 @@ impl Taps {
 
 impl Tap {
     /// Returns the next read, and the number of messages missed before it. Cancel safe.
-    pub async fn next(&mut self) -> (Arc<Read>, u64) {
+    pub async fn next(&mut self) -> (Arc<TapBatch>, u64) {
         loop {
             match self.reads.recv().await {
                 Ok(read) => {
@@ -125,14 +126,14 @@ mod tests {
         assert!(!taps.is_any_open());
         let (mut one, mut other) = (taps.open("a"), taps.open("a"));
         assert!(taps.is_any_open());
-        taps.show("b", &[frame("b")], false);
-        taps.show("a", &[frame("1"), frame("2")], true);
+        taps.publish("b", &[frame("b")], false);
+        taps.publish("a", &[frame("1"), frame("2")], true);
         for tap in [&mut one, &mut other] {
             let (read, missed) = tap.next().await;
             assert_eq!((read.frames.len(), read.is_stand_in, missed), (2, true, 0));
         }
         drop(one);
-        taps.show("a", &[frame("3")], false);
+        taps.publish("a", &[frame("3")], false);
         assert_eq!(other.next().await.0.frames.len(), 1, "the other tap still receives");
         drop(other);
         assert!(!taps.is_any_open());
@@ -144,7 +145,7 @@ mod tests {
         let taps = Taps::default();
         let mut tap = taps.open("a");
         for _ in 0..READS_MAX + 3 {
-            taps.show("a", &[frame("x"), frame("y")], false);
+            taps.publish("a", &[frame("x"), frame("y")], false);
         }
         assert_eq!(tap.next().await.1, 6);
         assert_eq!(tap.next().await.1, 0);

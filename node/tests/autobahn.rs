@@ -84,7 +84,7 @@ impl Suite {
     }
 
     /// Returns the text that the server sends on one of its control paths before it closes.
-    async fn says(&self, path: &str) -> Result<String> {
+    async fn fetch_text(&self, path: &str) -> Result<String> {
         let tcp = TcpStream::connect(&self.address).await?;
         let (mut socket, _) = client_async(format!("ws://{}/{path}", self.address), tcp).await?;
         let mut said = String::new();
@@ -96,13 +96,13 @@ impl Suite {
 
     /// Returns the results of all cases.
     async fn report(&self) -> Result<Value> {
-        self.says(&format!("updateReports?agent={AGENT}")).await?;
+        self.fetch_text(&format!("updateReports?agent={AGENT}")).await?;
         let report = fs::read(self.directory.path().join("reports/index.json")).context("no report was written")?;
         Ok(serde_json::from_slice(&report)?)
     }
 
     /// Runs a case against a session until the server ends the connection.
-    async fn play(&self, case: u64) -> Result<()> {
+    async fn run_case(&self, case: u64) -> Result<()> {
         let between = listen().await;
         let url = format!("{}?case={case}&agent={AGENT}", between.url.replace("/feed", "/runCase"));
         let mut feed = Feed::start(&url, &[("twinfeed.websocket.message.bytes.max", "33554432")]);
@@ -136,7 +136,7 @@ impl Suite {
             far.write_all(before).await?;
             let mut handed_on = event;
             while let Some(event) = handed_on {
-                give_back(event, &mut far).await;
+                echo(event, &mut far).await;
                 handed_on = feed.events.recv().now_or_never().flatten();
             }
             far.write_all(close).await?;
@@ -157,7 +157,7 @@ fn close_at(said: &[u8]) -> usize {
     at.min(said.len())
 }
 
-async fn give_back(event: FeedEvent, far: &mut TcpStream) {
+async fn echo(event: FeedEvent, far: &mut TcpStream) {
     let FeedEvent::Frames { frames, .. } = event else { return };
     for frame in frames {
         // The server may have closed already, and then expects no echo.
@@ -187,10 +187,10 @@ fn masked(frame: &Frame) -> Vec<u8> {
 
 async fn every_case_of_autobahn_ends_well(python: &str) -> Result<()> {
     let suite = Suite::start(python).await?;
-    let count: u64 = suite.says("getCaseCount").await?.parse()?;
+    let count: u64 = suite.fetch_text("getCaseCount").await?.parse()?;
     ensure!(count > 200, "the suite has only {count} cases");
     for case in 1..=count {
-        timeout(CASE_MAX, suite.play(case)).await.with_context(|| format!("case {case} does not end"))??;
+        timeout(CASE_MAX, suite.run_case(case)).await.with_context(|| format!("case {case} does not end"))??;
     }
     let report = suite.report().await?;
     let cases = report[AGENT].as_object().context("a report of the session")?;

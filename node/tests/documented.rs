@@ -65,11 +65,11 @@ fn every_metric_and_every_alert_is_explained() {
 #[test]
 fn every_event_is_explained() {
     let mut kinds = BTreeSet::new();
-    for room in ["/src", "/writer/src"] {
-        collect(Path::new(&format!("{}{room}", env!("CARGO_MANIFEST_DIR"))), &mut kinds);
+    for module in ["/src", "/writer/src"] {
+        collect(Path::new(&format!("{}{module}", env!("CARGO_MANIFEST_DIR"))), &mut kinds);
     }
     // The kinds of the merge's events are in one table.
-    let words = include_str!("../writer/src/words.rs").split("#[cfg(test)]").next().unwrap();
+    let words = include_str!("../writer/src/reporting/texts.rs").split("#[cfg(test)]").next().unwrap();
     let dotted = |text: &&str| text.contains('.') && text.chars().all(|c| c.is_ascii_lowercase() || "._".contains(c));
     kinds.extend(words.split('"').filter(dotted).map(str::to_owned));
     assert!(kinds.len() > 20 && kinds.contains("line.behind"), "{kinds:?}");
@@ -119,8 +119,8 @@ fn named_tests(page: &str) -> BTreeSet<&str> {
 fn every_test_that_a_page_names_exists() {
     let mut sources = String::new();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    for room in ["node", "ctl", "dedup", "chaos-tests"] {
-        read(&root.join(room), &mut sources);
+    for module in ["node", "ctl", "dedup", "chaos-tests"] {
+        read(&root.join(module), &mut sources);
     }
     let pages = [include_str!("../../docs/parity-tests.md"), include_str!("../../docs/security-tests.md")];
     for page in pages {
@@ -149,8 +149,8 @@ fn every_security_requirement_has_a_test_or_a_reason() {
     }
 }
 
-fn read(room: &Path, into: &mut String) {
-    for entry in fs::read_dir(room).unwrap().map(Result::unwrap) {
+fn read(module: &Path, into: &mut String) {
+    for entry in fs::read_dir(module).unwrap().map(Result::unwrap) {
         let path = entry.path();
         if path.is_dir() {
             read(&path, into);

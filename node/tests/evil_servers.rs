@@ -72,7 +72,7 @@ fn attacks() -> Vec<Attack> {
 }
 
 /// Connects to a malicious server repeatedly, and checks the disconnect reason each time.
-async fn suffer(attack: Attack) {
+async fn run_attack(attack: Attack) {
     let server = listen().await;
     let mut pairs = QUICK.to_vec();
     pairs.extend([
@@ -136,7 +136,7 @@ async fn evil_servers_take_neither_memory_nor_time_from_an_honest_feed() {
         tcp
     });
     let before_kib = peak_kib();
-    let suffering = tokio::spawn(futures_util::future::join_all(attacks.into_iter().map(suffer)));
+    let suffering = tokio::spawn(futures_util::future::join_all(attacks.into_iter().map(run_attack)));
     let (mut last, mut silence) = (Instant::now(), Duration::ZERO);
     while !suffering.is_finished() {
         feed.frames(1).await;

@@ -13,7 +13,7 @@ use twinfeed_node::{
     supervise::{Outcome, Supervisor, TaskHandle, TaskKind},
     telemetry::Metrics,
 };
-use twinfeed_wire::{Clients, Credentials, Files, Listener, Protection, Terms};
+use twinfeed_wire::{ClientAuth, Credentials, Listener, ListenerConfig, Protection, TlsFiles};
 
 const DEADLINE: Duration = Duration::from_secs(10);
 
@@ -163,14 +163,14 @@ async fn a_healthcheck_uses_tls_where_it_is_required() {
         .unwrap();
     assert!(made.status.success(), "{made:?}");
     let own = out.join("n1");
-    let files = Files {
+    let files = TlsFiles {
         own: Some((own.join("certificate.pem"), own.join("key.pem"))),
         authority: Some(own.join("authority.pem")),
     };
-    let terms = Terms {
+    let terms = ListenerConfig {
         name: "http",
         protection: Protection::Required(Credentials::load(files).unwrap()),
-        clients: Clients::Anybody,
+        clients: ClientAuth::Anybody,
         protocols: &["http/1.1"],
         connections_max: 8,
     };

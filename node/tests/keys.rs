@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, fs, path::Path};
 use twinfeed_node::{config, model::spec_keys};
 
 /// Key, `file::test` relative to the crate, and a text that the test must contain.
-type Shown = (&'static str, &'static str, &'static str);
+type KeyTest = (&'static str, &'static str, &'static str);
 
 const CARRIES: &str = "tests/feed/session.rs::every_connection_carries_headers_and_subscription_and_a_new_id";
 const NUMBERS: &str = "src/model/spec_test.rs::numbers_of_messages_are_asked_for_as_a_whole";
@@ -22,7 +22,7 @@ const RAFT: &str = "src/node.rs::every_key_of_the_cluster_reaches_raft";
 const WRITERS: &str = "src/node.rs::every_key_of_kafka_and_the_feeds_reaches_the_writers";
 const LISTENER: &str = "src/node/listeners.rs::a_listener_that_cannot_be_bound_names_its_key";
 const TLS: &str = "src/node/listeners.rs::each_listener_uses_tls_as_configured";
-const GATE: &str = "src/node/gate.rs::the_configured_credentials_authenticate";
+const GATE: &str = "src/node/authenticator.rs::the_configured_credentials_authenticate";
 const OPENING: &str = "src/config_test.rs::an_unprotected_internal_listener_needs_an_explicit_opt_in";
 const WAITS: &str = "tests/feed/session.rs::stops_promptly_in_the_middle_of_a_dial_and_of_a_wait";
 const PACE: &str = "tests/feed/conversation.rs::subscription_messages_respect_the_rate_limit";
@@ -39,7 +39,7 @@ const BASIC: &str = "tests/feed/session.rs::credentials_are_taken_from_the_sourc
 
 const TOKEN: &str = "tests/feed/token.rs::a_token_is_requested_once_and_sent_on_every_connection_of_the_node";
 
-const OF_A_CONNECTOR: &[Shown] = &[
+const OF_A_CONNECTOR: &[KeyTest] = &[
     ("websocket.url", CARRIES, "/feed?q=1"),
     ("websocket.subscription.message", CARRIES, "websocket.subscription.message"),
     ("twinfeed.websocket.subscription.messages", CARRIES, "twinfeed.websocket.subscription.messages"),
@@ -184,12 +184,12 @@ const OF_A_CONNECTOR: &[Shown] = &[
     ("twinfeed.websocket.age.max.ms", WRITER, "twinfeed.websocket.age.max.ms"),
     (
         "twinfeed.websocket.proxy.url",
-        "tests/feed/way.rs::a_feed_is_reached_through_a_proxy",
+        "tests/feed/route.rs::a_feed_is_reached_through_a_proxy",
         "twinfeed.websocket.proxy.url",
     ),
     (
         "twinfeed.websocket.redirects.max",
-        "tests/feed/way.rs::redirects_are_followed_up_to_the_limit_and_credentials_stay_with_the_origin",
+        "tests/feed/route.rs::redirects_are_followed_up_to_the_limit_and_credentials_stay_with_the_origin",
         "twinfeed.websocket.redirects.max",
     ),
     (
@@ -215,7 +215,7 @@ const OF_A_CONNECTOR: &[Shown] = &[
     ("tasks.max", "src/model/spec_test.rs::the_framework_s_own_keys_are_checked", "tasks.max"),
 ];
 
-const OF_A_NODE: &[Shown] = &[
+const OF_A_NODE: &[KeyTest] = &[
     ("name", RAFT, "raft.name"),
     ("data_dir", RAFT, "raft.data_dir"),
     ("zone", RAFT, "raft.zone"),
@@ -275,7 +275,7 @@ const OF_A_NODE: &[Shown] = &[
     ),
     (
         "metrics.compat",
-        "src/telemetry/foreign.rs::only_the_configured_compatibility_names_are_exposed",
+        "src/telemetry/compat.rs::only_the_configured_compatibility_names_are_exposed",
         "names(&[\"strimzi\"])",
     ),
     ("limits.internal_message_bytes_max", RAFT, "raft.message_bytes_max"),
@@ -300,7 +300,7 @@ fn every_key_of_a_node_has_a_test_of_its_effect() {
     check(&known, OF_A_NODE);
 }
 
-fn check(known: &BTreeSet<String>, shown: &[Shown]) {
+fn check(known: &BTreeSet<String>, shown: &[KeyTest]) {
     let named: BTreeSet<String> = shown.iter().map(|(key, ..)| (*key).to_owned()).collect();
     assert_eq!(named.len(), shown.len(), "a key is listed twice");
     let missing: Vec<_> = known.difference(&named).collect();

@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The node's modules and their levels, as in node/src/lib.rs. A module imports only from strictly lower levels.
-const LEVELS: [(&str, u8); 26] = [
+const LEVELS: [(&str, u8); 27] = [
     ("model", 0),
     ("telemetry", 0),
     ("supervise", 0),
@@ -35,6 +35,7 @@ const LEVELS: [(&str, u8); 26] = [
     ("node", 5),
     ("tools", 5),
     ("healthcheck", 5),
+    ("deprecated", 6),
     ("main", 6),
     ("faulty", 6),
 ];
@@ -99,7 +100,7 @@ impl Source {
     }
 
     /// Returns the node's top-level module that contains this file.
-    fn room(&self) -> Option<&str> {
+    fn module(&self) -> Option<&str> {
         let inside = self.path.strip_prefix("node/src/")?;
         let room = inside.split('/').next()?.trim_end_matches(".rs");
         (room != "lib").then_some(room)
@@ -143,19 +144,20 @@ fn level(room: &str) -> Option<u8> {
 /// Returns the top-level modules that a file names through `crate::`, `twinfeed_node::` or enough `super::`.
 fn imports(source: &Source) -> BTreeSet<String> {
     let code = source.code();
-    let mut rooms = BTreeSet::new();
+    let mut modules = BTreeSet::new();
     let above = "super::".repeat(source.depth());
     for root in ["crate::", "twinfeed_node::", above.as_str()] {
         for (at, _) in code.match_indices(root) {
             let before = code[..at].chars().next_back();
             // Inside a string it is the name of a logger.
             if !before.is_some_and(|letter| letter.is_alphanumeric() || matches!(letter, '_' | ':' | '"')) {
-                first_names(&code[at + root.len()..], &mut rooms);
+                first_names(&code[at + root.len()..], &mut modules);
             }
         }
     }
-    rooms.retain(|room| level(room).is_some());
-    rooms
+    // A module re-exports its own deprecated aliases, which are kept in one file.
+    modules.retain(|room| level(room).is_some() && room != "deprecated");
+    modules
 }
 
 /// Collects the first segment of a path, or of every path in a `{…}` group.
@@ -233,7 +235,7 @@ fn check_sizes(source: &Source, found: &mut Vec<String>) {
 }
 
 fn check_imports(source: &Source, found: &mut Vec<String>) {
-    let Some(room) = source.room() else { return };
+    let Some(room) = source.module() else { return };
     let path = &source.path;
     let Some(own) = level(room) else {
         found.push(format!("{path}: module `{room}` has no level; give it one here and in node/src/lib.rs"));

@@ -19,8 +19,8 @@ use twinfeed_node::{
         ids::{ClusterId, Epoch, StreamId, WriterId},
         relay::{OwnerMessage, StandbyMessage},
     },
-    relay::{Links, Owned, Registry, RelayServer, Target, keep_connected},
-    relay_session::{Of, Offer, WAITING_BYTES_MAX, Weigh},
+    relay::{OwnedWriter, OwnerRegistry, RelayConnections, RelayServer, RelayTarget, keep_connected},
+    relay_session::{SessionOffer, StreamMessage, WAITING_BYTES_MAX, Weigh},
     supervise::{Supervisor, TaskKind},
 };
 use twinfeed_proto::internal::{
@@ -29,10 +29,10 @@ use twinfeed_proto::internal::{
     relay_service_server::{RelayService, RelayServiceServer},
     standby_message::Kind,
 };
-use twinfeed_wire::{Dialer, Protection, Whom};
+use twinfeed_wire::{Dialer, ExpectedPeer, Protection};
 
 /// Long enough for a loaded machine. Only a failing test reaches it.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const EPOCH: Epoch = Epoch(5);
 
 fn writer() -> WriterId {
@@ -63,9 +63,9 @@ fn unknown_to_owner() -> wire::StandbyMessage {
 #[tokio::test]
 async fn an_owner_ends_a_session_on_an_unknown_message_and_reports_why() {
     let supervisor = Supervisor::default();
-    let registry = Registry::default();
+    let registry = OwnerRegistry::default();
     let (offers, mut offered) = mpsc::channel(1);
-    registry.put(writer(), Owned { epoch: EPOCH, standby: Some(2), reserve: None, offers });
+    registry.put(writer(), OwnedWriter { epoch: EPOCH, standby: Some(2), reserve: None, offers });
     let relay = RelayServer { accepts: Arc::new(|_, _| Ok(())), registry, spawner: supervisor.spawner() };
     let address = serve(&supervisor, relay).await;
     let (out, outbound) = mpsc::channel(8);
@@ -76,14 +76,17 @@ async fn an_owner_ends_a_session_on_an_unknown_message_and_reports_why() {
     }
     let mut client = RelayServiceClient::connect(format!("http://{address}")).await.unwrap();
     let mut inbound = client.relay(ReceiverStream::new(outbound)).await.unwrap().into_inner();
-    let Some(Offer::Standby { mut session, .. }) = offered.recv().await else { panic!("a session is offered") };
+    let Some(SessionOffer::Standby { mut session, .. }) = offered.recv().await else { panic!("a session is offered") };
     let first = session.incoming.recv().await;
-    assert!(matches!(first, Some(Of { stream: STREAM, message: StandbyMessage::ReceivedThrough(4) })), "{first:?}");
+    assert!(
+        matches!(first, Some(StreamMessage { stream: STREAM, message: StandbyMessage::ReceivedThrough(4) })),
+        "{first:?}"
+    );
     out.send(unknown_to_owner()).await.unwrap();
-    let next = tokio::time::timeout(PATIENCE, session.incoming.recv()).await.expect("the session yields a result");
+    let next = tokio::time::timeout(TIMEOUT, session.incoming.recv()).await.expect("the session yields a result");
     assert!(next.is_none(), "nothing is skipped: the writer's session is over");
     drop(session);
-    let ended = tokio::time::timeout(PATIENCE, inbound.message()).await.unwrap().expect_err("an error with the reason");
+    let ended = tokio::time::timeout(TIMEOUT, inbound.message()).await.unwrap().expect_err("an error with the reason");
     assert_eq!(ended.code(), Code::Unimplemented);
     assert!(ended.message().contains("a kind that this version does not support"), "{ended:?}");
 }
@@ -92,20 +95,20 @@ async fn an_owner_ends_a_session_on_an_unknown_message_and_reports_why() {
 #[tokio::test]
 async fn a_session_that_the_owners_writer_ends_is_over_for_a_silent_standby() {
     let supervisor = Supervisor::default();
-    let registry = Registry::default();
+    let registry = OwnerRegistry::default();
     let (offers, mut offered) = mpsc::channel(1);
-    registry.put(writer(), Owned { epoch: EPOCH, standby: Some(2), reserve: None, offers });
+    registry.put(writer(), OwnedWriter { epoch: EPOCH, standby: Some(2), reserve: None, offers });
     let relay = RelayServer { accepts: Arc::new(|_, _| Ok(())), registry, spawner: supervisor.spawner() };
     let owner_address = serve(&supervisor, relay).await;
     let (lost_in, mut lost) = mpsc::channel(1);
     let _standby = standby(&supervisor, owner_address, lost_in).await;
-    let Some(Offer::Standby { session, .. }) = offered.recv().await else { panic!("a session is offered") };
+    let Some(SessionOffer::Standby { session, .. }) = offered.recv().await else { panic!("a session is offered") };
     drop(session);
-    assert_eq!(tokio::time::timeout(PATIENCE, lost.recv()).await.unwrap(), Some(1));
+    assert_eq!(tokio::time::timeout(TIMEOUT, lost.recv()).await.unwrap(), Some(1));
 }
 
 /// An owner of a later version.
-struct Later {
+struct NewerOwner {
     numbers: Vec<Option<wire::owner_message::Kind>>,
     gone: std::sync::Mutex<Option<oneshot::Sender<()>>>,
 }
@@ -113,7 +116,7 @@ struct Later {
 type OwnerStream = Pin<Box<dyn Stream<Item = Result<wire::OwnerMessage, Status>> + Send>>;
 
 #[tonic::async_trait]
-impl RelayService for Later {
+impl RelayService for NewerOwner {
     type RelayStream = OwnerStream;
 
     async fn relay(
@@ -136,9 +139,9 @@ impl RelayService for Later {
     }
 }
 
-fn target(owner_address: String) -> Target {
-    Target {
-        links: Links::new(Dialer::new(Protection::Off, Whom::Host)),
+fn target(owner_address: String) -> RelayTarget {
+    RelayTarget {
+        links: RelayConnections::new(Dialer::new(Protection::Off, ExpectedPeer::Host)),
         cluster: ClusterId("c".into()),
         version: 1,
         me: 2,
@@ -151,7 +154,11 @@ fn target(owner_address: String) -> Target {
     }
 }
 
-async fn standby(supervisor: &Supervisor, owner_address: String, lost: mpsc::Sender<u64>) -> mpsc::Receiver<Offer> {
+async fn standby(
+    supervisor: &Supervisor,
+    owner_address: String,
+    lost: mpsc::Sender<u64>,
+) -> mpsc::Receiver<SessionOffer> {
     let (offers, mut offered) = mpsc::channel(4);
     let target = target(owner_address);
     let (sessions_in, sessions) = mpsc::channel(4);
@@ -166,8 +173,8 @@ async fn standby(supervisor: &Supervisor, owner_address: String, lost: mpsc::Sen
     // Acts as the standby's writer: sends `Hello` and then listens.
     spawner.spawn(TaskKind::Writer, "standby", |_| async move {
         while let Some(offer) = offered.recv().await {
-            if let Offer::Owner { session, .. } = &offer {
-                let hello = Of { stream: STREAM, message: StandbyMessage::Hello { incarnation: 9 } };
+            if let SessionOffer::Owner { session, .. } = &offer {
+                let hello = StreamMessage { stream: STREAM, message: StandbyMessage::Hello { incarnation: 9 } };
                 let weight = hello.weight();
                 session.outgoing.send(hello, weight).await?;
             }
@@ -183,24 +190,27 @@ async fn a_standby_skips_no_message_of_its_owner() {
     let supervisor = Supervisor::default();
     let (gone_in, gone) = oneshot::channel();
     let ack = || Some(wire::owner_message::Kind::Ack(wire::Ack::default()));
-    let later = Later { numbers: vec![ack(), None, ack()], gone: std::sync::Mutex::new(Some(gone_in)) };
+    let later = NewerOwner { numbers: vec![ack(), None, ack()], gone: std::sync::Mutex::new(Some(gone_in)) };
     let owner_address = serve(&supervisor, later).await;
     let (lost_in, mut lost) = mpsc::channel(1);
     let mut sessions = standby(&supervisor, owner_address, lost_in).await;
-    let Some(Offer::Owner { mut session, .. }) = sessions.recv().await else { panic!("a session is offered") };
+    let Some(SessionOffer::Owner { mut session, .. }) = sessions.recv().await else { panic!("a session is offered") };
     let first = session.incoming.recv().await;
-    assert!(matches!(first, Some(Of { stream: STREAM, message: OwnerMessage::Merge { number: 1, .. } })), "{first:?}");
+    assert!(
+        matches!(first, Some(StreamMessage { stream: STREAM, message: OwnerMessage::Merge { number: 1, .. } })),
+        "{first:?}"
+    );
     assert!(session.incoming.recv().await.is_none(), "the third must not arrive, as it would confirm the second");
     drop(session);
-    assert_eq!(tokio::time::timeout(PATIENCE, lost.recv()).await.unwrap(), Some(1));
+    assert_eq!(tokio::time::timeout(TIMEOUT, lost.recv()).await.unwrap(), Some(1));
     // The owner sees its stream either ended or dropped, whichever happens first.
-    let _ = tokio::time::timeout(PATIENCE, gone).await.expect("the owner sees the end");
+    let _ = tokio::time::timeout(TIMEOUT, gone).await.expect("the owner sees the end");
 }
 
 /// Uses more writers than the default limit of concurrent HTTP/2 streams.
 #[tokio::test]
 async fn writers_share_one_connection_and_one_that_does_not_read_blocks_no_other() {
-    let (supervisor, registry) = (Supervisor::default(), Registry::default());
+    let (supervisor, registry) = (Supervisor::default(), OwnerRegistry::default());
     let spawner = supervisor.spawner();
     let relay = RelayServer { accepts: Arc::new(|_, _| Ok(())), registry: registry.clone(), spawner: spawner.clone() };
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -215,15 +225,17 @@ async fn writers_share_one_connection_and_one_that_does_not_read_blocks_no_other
     let mut ends = Vec::new();
     for writer in (0..300).map(|n| WriterId(n.to_string())) {
         let ((offers, mut at_owner), (to_standby, mut at_standby)) = (mpsc::channel(1), mpsc::channel(1));
-        registry.put(writer.clone(), Owned { epoch: EPOCH, standby: Some(2), reserve: None, offers });
-        let target = Target { writer, ..shared.clone() };
+        registry.put(writer.clone(), OwnedWriter { epoch: EPOCH, standby: Some(2), reserve: None, offers });
+        let target = RelayTarget { writer, ..shared.clone() };
         spawner.spawn(TaskKind::Relay, "dial", |_| async move {
             keep_connected(target, to_standby, |_| {}).await;
             Ok(())
         });
-        let offered = tokio::time::timeout(PATIENCE, async { (at_owner.recv().await, at_standby.recv().await) });
-        let Ok((Some(Offer::Standby { session: owner, .. }), Some(Offer::Owner { session: standby, .. }))) =
-            offered.await
+        let offered = tokio::time::timeout(TIMEOUT, async { (at_owner.recv().await, at_standby.recv().await) });
+        let Ok((
+            Some(SessionOffer::Standby { session: owner, .. }),
+            Some(SessionOffer::Owner { session: standby, .. }),
+        )) = offered.await
         else {
             panic!("no session after {} others", ends.len())
         };
@@ -231,7 +243,7 @@ async fn writers_share_one_connection_and_one_that_does_not_read_blocks_no_other
     }
     let large = || {
         let message = ToStandby::Surplus { subscription: SubscriptionId(1), snapshot: vec![0; 1 << 19] };
-        Of { stream: STREAM, message: OwnerMessage::Merge { number: 1, committed: Vec::new(), message } }
+        StreamMessage { stream: STREAM, message: OwnerMessage::Merge { number: 1, committed: Vec::new(), message } }
     };
     let [(owner, standby), others @ ..] = &mut ends[..] else { unreachable!() };
     let mut refused = 0;
@@ -241,7 +253,7 @@ async fn writers_share_one_connection_and_one_that_does_not_read_blocks_no_other
             refused += usize::from(stalled.outgoing.try_send(large(), large().weight()).is_err());
         }
         owner.outgoing.send(large(), large().weight()).await.unwrap();
-        assert!(tokio::time::timeout(PATIENCE, standby.incoming.recv()).await.unwrap().is_some());
+        assert!(tokio::time::timeout(TIMEOUT, standby.incoming.recv()).await.unwrap().is_some());
     }
     assert!(refused > 0, "all buffers of the stalled sessions were full");
 }
@@ -252,9 +264,9 @@ async fn the_queue_of_a_slow_writer_is_bounded_in_bytes() {
     const MESSAGE_BYTES: usize = 1 << 20;
     const MESSAGES: u64 = 24;
     let supervisor = Supervisor::default();
-    let registry = Registry::default();
+    let registry = OwnerRegistry::default();
     let (offers, mut offered) = mpsc::channel(1);
-    registry.put(writer(), Owned { epoch: EPOCH, standby: Some(2), reserve: None, offers });
+    registry.put(writer(), OwnedWriter { epoch: EPOCH, standby: Some(2), reserve: None, offers });
     let relay = RelayServer { accepts: Arc::new(|_, _| Ok(())), registry, spawner: supervisor.spawner() };
     let address = serve(&supervisor, relay).await;
     let (out, outbound) = mpsc::channel(MESSAGES as usize + 1);
@@ -268,7 +280,7 @@ async fn the_queue_of_a_slow_writer_is_bounded_in_bytes() {
     }
     let mut client = RelayServiceClient::connect(format!("http://{address}")).await.unwrap();
     let _inbound = client.relay(ReceiverStream::new(outbound)).await.unwrap();
-    let Some(Offer::Standby { mut session, .. }) = offered.recv().await else { panic!("a session is offered") };
+    let Some(SessionOffer::Standby { mut session, .. }) = offered.recv().await else { panic!("a session is offered") };
     // Wait until the queue is full.
     while session.incoming.bytes() + MESSAGE_BYTES + 1024 < WAITING_BYTES_MAX {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -277,8 +289,10 @@ async fn the_queue_of_a_slow_writer_is_bounded_in_bytes() {
     tokio::time::sleep(Duration::from_millis(500)).await;
     assert!(session.incoming.bytes() <= WAITING_BYTES_MAX, "{} bytes wait", session.incoming.bytes());
     for expected in 0..MESSAGES {
-        let next = tokio::time::timeout(PATIENCE, session.incoming.recv()).await.unwrap();
-        let Some(Of { message: StandbyMessage::Frames { first_index, .. }, .. }) = next else { panic!("{next:?}") };
+        let next = tokio::time::timeout(TIMEOUT, session.incoming.recv()).await.unwrap();
+        let Some(StreamMessage { message: StandbyMessage::Frames { first_index, .. }, .. }) = next else {
+            panic!("{next:?}")
+        };
         assert_eq!(first_index, expected);
     }
 }

@@ -27,14 +27,14 @@ const ROUND: Duration = Duration::from_millis(200);
 const STRIDE: usize = 1_000;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Reading {
+pub(super) struct FrameReadCost {
     pub(super) per_second: Option<Figure>,
     /// CPU time of the reading thread, in microseconds per frame.
     pub(super) cpu_us: Option<Figure>,
 }
 
 /// Measures reading text frames of `size_bytes`.
-pub(super) fn read(size_bytes: usize) -> Result<Reading> {
+pub(super) fn read(size_bytes: usize) -> Result<FrameReadCost> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let address = listener.local_addr()?;
     // The thread exits when the connection closes.
@@ -42,7 +42,7 @@ pub(super) fn read(size_bytes: usize) -> Result<Reading> {
     tokio::runtime::Builder::new_current_thread().enable_io().build()?.block_on(receive(address))
 }
 
-async fn receive(address: SocketAddr) -> Result<Reading> {
+async fn receive(address: SocketAddr) -> Result<FrameReadCost> {
     let stream = tokio::net::TcpStream::connect(address).await?;
     let config = WebSocketConfig::default().read_buffer_size(READ_BUFFER_BYTES);
     let mut socket = WebSocketStream::from_raw_socket(stream, Role::Client, Some(config)).await;
@@ -59,7 +59,7 @@ async fn receive(address: SocketAddr) -> Result<Reading> {
         per_second.push(frames as f64 / began.elapsed().as_secs_f64());
         cpu_us.push((cpu::own_thread_ns() - spent_ns) as f64 / 1e3 / frames as f64);
     }
-    Ok(Reading { per_second: Figure::of(per_second.split_off(1)), cpu_us: Figure::of(cpu_us.split_off(1)) })
+    Ok(FrameReadCost { per_second: Figure::of(per_second.split_off(1)), cpu_us: Figure::of(cpu_us.split_off(1)) })
 }
 
 fn send(listener: &TcpListener, frame: &[u8]) {

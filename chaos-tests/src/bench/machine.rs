@@ -10,10 +10,10 @@ use std::{
 use anyhow::Result;
 
 use super::cpu;
-use crate::harness::let_pass;
+use crate::harness::sleep_for;
 
 /// Sampling time for the background load, before anything is started.
-const LOOK: Duration = Duration::from_secs(1);
+const SAMPLE_TIME: Duration = Duration::from_secs(1);
 /// Maximum CPU share of other processes. Above it, the figures reflect their load as much as Twinfeed's.
 const OTHERS_MAX: f64 = 0.05;
 
@@ -32,10 +32,10 @@ pub(super) struct Machine {
 
 impl Machine {
     /// Inspects this machine. Call it before starting any process of the run.
-    pub(super) fn look() -> Result<Self> {
+    pub(super) fn inspect() -> Result<Self> {
         let cores = thread::available_parallelism()?.get();
         let (busy, since) = (cpu::machine_ns()?, Instant::now());
-        let_pass(LOOK);
+        sleep_for(SAMPLE_TIME);
         let others = (cpu::machine_ns()? - busy) / since.elapsed().as_nanos() as f64 / cores as f64;
         let kib: f64 = field("/proc/meminfo", "MemTotal").trim_end_matches(" kB").parse()?;
         let day = prost_types::Timestamp::from(SystemTime::now()).to_string();
@@ -77,6 +77,6 @@ fn field(file: &str, name: &str) -> String {
 fn commit() -> String {
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
     let described = Command::new("git").args(["-C", root, "describe", "--always", "--dirty"]).output();
-    let told = described.ok().filter(|output| output.status.success());
-    told.map_or_else(|| "unknown".to_owned(), |output| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    let reported = described.ok().filter(|output| output.status.success());
+    reported.map_or_else(|| "unknown".to_owned(), |output| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

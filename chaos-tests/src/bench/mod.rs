@@ -3,8 +3,9 @@
 //! `frames`, `merging`, `decisions` and `plain` measure components in isolation; `rig` measures the product. The figures
 //! are printed but not checked against bounds, because those would depend on the machine.
 
+mod baseline;
 mod cpu;
-mod decisions;
+mod features;
 mod figure;
 mod frames;
 mod intervals;
@@ -12,30 +13,29 @@ mod machine;
 mod merging;
 mod page;
 pub mod paired;
-mod plain;
+mod report;
 mod rig;
 mod search;
-mod sheet;
-mod shields;
 mod table;
-mod wishes;
+mod tls;
+mod writer_logic;
 
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
 use self::{
-    decisions::Deciding,
+    baseline::{BaselineLatency, BaselineThroughput},
     figure::Figure,
-    frames::Reading,
+    frames::FrameReadCost,
     machine::Machine,
-    plain::{Pacing, Producing},
-    rig::{Carried, Load, Rig, Shield},
+    rig::{BenchCluster, Load, LoadResult, TlsScope},
+    writer_logic::WriterLogicCost,
 };
 
 /// Messages per second of a typical feed, and of one that keeps a machine busy.
-const CALM: u64 = 5_000;
-const BUSY: u64 = 80_000;
+const TYPICAL_RATE: u64 = 5_000;
+const BUSY_RATE: u64 = 80_000;
 /// Size of a typical message.
 const USUAL_BYTES: usize = 200;
 const CALM_SECONDS: usize = 5;
@@ -52,81 +52,81 @@ const COMMIT_EVERY: Duration = Duration::from_millis(10);
 /// All measurements for one message size; `None` where a measurement failed.
 struct Column {
     size_bytes: usize,
-    reading: Option<Reading>,
+    reading: Option<FrameReadCost>,
     merging: Option<Figure>,
-    deciding: Option<Deciding>,
-    idempotent: Option<Producing>,
-    transactional: Option<Producing>,
-    paced: Option<Pacing>,
+    deciding: Option<WriterLogicCost>,
+    idempotent: Option<BaselineThroughput>,
+    transactional: Option<BaselineThroughput>,
+    paced: Option<BaselineLatency>,
     dual: Loads,
     single: Loads,
 }
 
 /// Results of one connector under each load.
 struct Loads {
-    calm: Option<Carried>,
-    busy: Option<Carried>,
+    calm: Option<LoadResult>,
+    busy: Option<LoadResult>,
     /// Result at the highest sustained rate.
-    highest: Option<Carried>,
+    highest: Option<LoadResult>,
 }
 
 /// Measures each message size and prints the tables. With `write`, also puts them into docs/performance.md.
 pub fn run(sizes_bytes: &[usize], write: bool) -> Result<()> {
     let began = Instant::now();
-    let machine = Machine::look()?;
+    let machine = Machine::inspect()?;
     eprintln!("{machine}");
-    let mut rig = Rig::start(Shield::None)?;
+    let mut rig = BenchCluster::start(TlsScope::None)?;
     let idle_cores = rig.idle_cores()?;
     let columns: Vec<Column> = sizes_bytes.iter().map(|size| Column::measure(*size, &mut rig, machine.cores)).collect();
-    let intervals = told("intervals", intervals::table(&mut rig));
+    let intervals = report_progress("intervals", intervals::table(&mut rig));
     drop(rig);
     let plain = columns.iter().find(|column| column.size_bytes == USUAL_BYTES).map(|column| &column.dual);
     let further = [
         ("Longer commit intervals", intervals),
-        ("Fingerprint modes and transforms", told("fingerprints and transforms", wishes::table())),
-        ("TLS and authentication", told("TLS", shields::table(plain, machine.cores))),
+        ("Fingerprint modes and transforms", report_progress("fingerprints and transforms", features::table())),
+        ("TLS and authentication", report_progress("TLS", tls::table(plain, machine.cores))),
     ];
-    let figures = format!("`just bench`, {machine}\n{}", sheet::sheet(idle_cores, &further, &columns));
+    let figures = format!("`just bench`, {machine}\n{}", report::sheet(idle_cores, &further, &columns));
     println!("\n{figures}");
     eprintln!("took {} s", began.elapsed().as_secs());
     if write { page::write(&figures) } else { Ok(()) }
 }
 
 impl Column {
-    fn measure(size_bytes: usize, rig: &mut Rig, cores: usize) -> Self {
-        let reading = told(&format!("{size_bytes} B, reading frames"), frames::read(size_bytes));
-        let merging = told(&format!("{size_bytes} B, merging"), merging::merge(size_bytes)).flatten();
-        let deciding = told(&format!("{size_bytes} B, writer logic"), decisions::decide(2, size_bytes));
+    fn measure(size_bytes: usize, rig: &mut BenchCluster, cores: usize) -> Self {
+        let reading = report_progress(&format!("{size_bytes} B, reading frames"), frames::read(size_bytes));
+        let merging = report_progress(&format!("{size_bytes} B, merging"), merging::merge(size_bytes)).flatten();
+        let deciding = report_progress(&format!("{size_bytes} B, writer logic"), writer_logic::measure(2, size_bytes));
         let [dual, single] = [2, 1].map(|lines| Loads::measure(lines, size_bytes, rig, cores));
         let every = dual.highest.as_ref().map_or(COMMIT_EVERY, |carried| {
             Duration::from_secs_f64(1.0 / carried.transactions_per_second.clamp(1.0, 1_000.0))
         });
         let mut produce = |what: &str, every| {
-            let produced = rig.with_topic(|kafka, topic| plain::produce(kafka, topic, size_bytes, every));
-            told(&format!("{size_bytes} B, {what}"), produced)
+            let produced = rig.with_topic(|kafka, topic| baseline::produce(kafka, topic, size_bytes, every));
+            report_progress(&format!("{size_bytes} B, {what}"), produced)
         };
         let idempotent = produce("librdkafka", None);
         let transactional = produce(&format!("librdkafka, a transaction every {every:.1?}"), Some(every));
-        let paced = rig.with_topic(|kafka, topic| plain::pace(kafka, topic, size_bytes, CALM));
-        let paced = told(&format!("{size_bytes} B, librdkafka, {CALM}/s"), paced);
+        let paced = rig.with_topic(|kafka, topic| baseline::pace(kafka, topic, size_bytes, TYPICAL_RATE));
+        let paced = report_progress(&format!("{size_bytes} B, librdkafka, {TYPICAL_RATE}/s"), paced);
         Self { size_bytes, reading, merging, deciding, idempotent, transactional, paced, dual, single }
     }
 }
 
 impl Loads {
-    fn measure(lines: usize, size_bytes: usize, rig: &mut Rig, cores: usize) -> Self {
+    fn measure(lines: usize, size_bytes: usize, rig: &mut BenchCluster, cores: usize) -> Self {
         let mut carry = |rate, seconds| {
-            let carried = rig.carry(&Load { lines, size_bytes, rate, seconds, interval_ms: None });
-            let carried = told(&format!("{size_bytes} B, {lines} subscriptions, {rate}/s"), carried)?;
+            let carried = rig.run_load(&Load { lines, size_bytes, rate, seconds, interval_ms: None });
+            let carried = report_progress(&format!("{size_bytes} B, {lines} subscriptions, {rate}/s"), carried)?;
             if let Some(why) = &carried.fell_behind {
                 eprintln!("  not sustained: {why}");
             }
             carried.fell_behind.is_none().then_some(carried)
         };
-        let (calm, busy) = (carry(CALM, CALM_SECONDS), carry(BUSY, BUSY_SECONDS));
+        let (calm, busy) = (carry(TYPICAL_RATE, CALM_SECONDS), carry(BUSY_RATE, BUSY_SECONDS));
         let first = match &busy {
-            Some(busy) => BUSY as f64 * FIRST_TRY * cores as f64 / busy.busy_cores,
-            None => BUSY as f64 / 2.0,
+            Some(busy) => BUSY_RATE as f64 * FIRST_TRY * cores as f64 / busy.busy_cores,
+            None => BUSY_RATE as f64 / 2.0,
         };
         let highest = search::highest(first, TRIES_MAX, |rate| carry(rate, TRY_SECONDS));
         Self { calm, busy, highest }
@@ -134,7 +134,7 @@ impl Loads {
 }
 
 /// Prints progress. A failed measurement leaves a dash in the table and does not stop the others.
-fn told<T>(what: &str, outcome: Result<T>) -> Option<T> {
+fn report_progress<T>(what: &str, outcome: Result<T>) -> Option<T> {
     match &outcome {
         Ok(_) => eprintln!("{what}: measured"),
         Err(error) => eprintln!("{what}: INVALID: {error:#}"),

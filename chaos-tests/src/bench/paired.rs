@@ -7,7 +7,7 @@ use super::{
     Loads, USUAL_BYTES,
     figure::{Figure, cell},
     machine::Machine,
-    rig::{Rig, Shield},
+    rig::{BenchCluster, TlsScope},
     table::Table,
 };
 use crate::harness::OLD_NODE;
@@ -39,8 +39,8 @@ const ROWS: [Row; 7] = [
 
 /// Measures a dual connector on both builds `pairs` times, and prints the medians.
 pub fn run(pairs: usize) -> Result<()> {
-    let machine = Machine::look()?;
-    let mut rigs = [Rig::start_binary(OLD_NODE, Shield::None)?, Rig::start(Shield::None)?];
+    let machine = Machine::inspect()?;
+    let mut rigs = [BenchCluster::start_binary(OLD_NODE, TlsScope::None)?, BenchCluster::start(TlsScope::None)?];
     let mut measure = |build: usize| Loads::measure(2, USUAL_BYTES, &mut rigs[build], machine.cores);
     // The broker's JVM needs a first load to warm up.
     measure(0);

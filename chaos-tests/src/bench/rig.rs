@@ -14,7 +14,7 @@ use twinfeed_proto::admin::ConnectorStatus;
 use super::{cpu::Threads, figure::Figure};
 use crate::harness::{
     Cluster, ClusterOptions, Distribution, Feed, FeedOptions, Kafka, KafkaOptions, create_topic, delete_topic,
-    exposition, let_pass, values, wait_for,
+    exposition, sleep_for, values, wait_for,
 };
 
 const NODES: usize = 3;
@@ -48,7 +48,7 @@ pub(super) struct Load {
 
 /// Measurements of one load.
 #[derive(Debug)]
-pub(super) struct Carried {
+pub(super) struct LoadResult {
     /// Reason why the load was not sustained, if any.
     pub(super) fell_behind: Option<String>,
     pub(super) records_per_second: f64,
@@ -69,12 +69,12 @@ pub(super) struct Carried {
     pub(super) threads_us: BTreeMap<String, [f64; NODES]>,
 }
 
-/// Roles of the nodes in the measured stream; the columns of `Carried::threads_us`.
-pub(super) const PLACES: [&str; NODES] = ["owner", "standby", "third node"];
+/// Roles of the nodes in the measured stream; the columns of `LoadResult::threads_us`.
+pub(super) const ROLES: [&str; NODES] = ["owner", "standby", "third node"];
 
 /// The connections that use TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Shield {
+pub(super) enum TlsScope {
     None,
     /// All listeners of the nodes use TLS.
     Nodes,
@@ -82,13 +82,13 @@ pub(super) enum Shield {
     NodesAndKafka,
 }
 
-pub(super) struct Rig {
+pub(super) struct BenchCluster {
     kafka: Kafka,
     cluster: Cluster,
 }
 
 /// A sample of all counters.
-struct Moment {
+struct CounterSample {
     at: Instant,
     /// In the order of `Cluster::nodes`.
     nodes: Vec<Threads>,
@@ -98,20 +98,20 @@ struct Moment {
     series: String,
 }
 
-impl Rig {
-    pub(super) fn start(shield: Shield) -> Result<Self> {
+impl BenchCluster {
+    pub(super) fn start(shield: TlsScope) -> Result<Self> {
         Self::start_binary("twinfeed", shield)
     }
 
-    pub(super) fn start_binary(binary: &'static str, shield: Shield) -> Result<Self> {
-        let guarded = shield == Shield::NodesAndKafka;
+    pub(super) fn start_binary(binary: &'static str, shield: TlsScope) -> Result<Self> {
+        let guarded = shield == TlsScope::NodesAndKafka;
         let which = if guarded { KafkaOptions::Guarded { long_lived: true } } else { KafkaOptions::Shared };
         let kafka = Kafka::start(which, IpAddr::V4(Ipv4Addr::LOCALHOST))?;
         let cluster = Cluster::start(ClusterOptions {
             nodes: NODES,
             binary,
             environment: kafka.environment.clone(),
-            protected: shield != Shield::None,
+            protected: shield != TlsScope::None,
             ..ClusterOptions::new(kafka.bootstrap())
         })?;
         Ok(Self { kafka, cluster })
@@ -123,9 +123,9 @@ impl Rig {
 
     /// Measures the cores that the idle nodes use.
     pub(super) fn idle_cores(&self) -> Result<f64> {
-        let before = self.moment("", None)?;
-        let_pass(2 * SLICE);
-        let now = self.moment("", None)?;
+        let before = self.sample("", None)?;
+        sleep_for(2 * SLICE);
+        let now = self.sample("", None)?;
         Ok(now.nodes_ns_since(&before) / now.seconds_since(&before) / 1e9)
     }
 
@@ -139,7 +139,7 @@ impl Rig {
     }
 
     /// Sets up a load, measures it and removes it.
-    pub(super) fn carry(&mut self, load: &Load) -> Result<Carried> {
+    pub(super) fn run_load(&mut self, load: &Load) -> Result<LoadResult> {
         let cluster = &self.cluster;
         let (topic, bootstrap) = (next_topic(), self.kafka.direct());
         create_topic(bootstrap, &topic, &TOPIC)?;
@@ -167,19 +167,19 @@ impl Rig {
         carried
     }
 
-    fn measure(&self, load: &Load, connector: &str, feed: &Feed) -> Result<Carried> {
+    fn measure(&self, load: &Load, connector: &str, feed: &Feed) -> Result<LoadResult> {
         wait_for("the stream to flow", SETTLE_MAX, || self.flowing(load, connector))?;
-        let_pass(WARM_UP);
+        sleep_for(WARM_UP);
         let roles = self.flowing(load, connector).context("the stream stopped flowing")?;
-        let mut moments = vec![self.moment(connector, Some(feed))?];
+        let mut moments = vec![self.sample(connector, Some(feed))?];
         for _ in 0..load.seconds {
-            let_pass(SLICE);
-            moments.push(self.moment(connector, Some(feed))?);
+            sleep_for(SLICE);
+            moments.push(self.sample(connector, Some(feed))?);
         }
         let after = self.flowing(load, connector);
         let is_steady = after.as_ref().is_some_and(|now| now.owner == roles.owner && now.standby == roles.standby);
         let places = [&roles.owner, &roles.standby].map(|name| self.cluster.nodes.iter().position(|n| n.name == *name));
-        let mut carried = Carried::of(&moments, places, load.size_bytes)?;
+        let mut carried = LoadResult::of(&moments, places, load.size_bytes)?;
         carried.fell_behind = carried.fell_behind.or_else(|| {
             let part = carried.records_per_second / load.rate as f64;
             (part < KEPT_MIN).then(|| format!("{:.0} % arrived in time", part * 100.0))
@@ -194,11 +194,11 @@ impl Rig {
     /// Returns the stream's status if it has committed records and has all its subscriptions.
     fn flowing(&self, load: &Load, connector: &str) -> Option<ConnectorStatus> {
         let connector = self.cluster.admin.connector(connector).ok()?;
-        let is_whole = load.lines == 1 || Cluster::says_redundant(&connector);
+        let is_whole = load.lines == 1 || Cluster::shows_redundant(&connector);
         connector.status.filter(|status| is_whole && status.records_committed > 0)
     }
 
-    fn moment(&self, connector: &str, feed: Option<&Feed>) -> Result<Moment> {
+    fn sample(&self, connector: &str, feed: Option<&Feed>) -> Result<CounterSample> {
         let (own, mut series) = (label(connector), String::new());
         let nodes = &self.cluster.nodes;
         for node in nodes {
@@ -208,7 +208,7 @@ impl Rig {
                 .for_each(|line| series.extend([line, "\n"]));
         }
         let of = |pid: Option<u32>| pid.map_or_else(|| Ok(Threads::default()), Threads::of);
-        Ok(Moment {
+        Ok(CounterSample {
             at: Instant::now(),
             nodes: nodes.iter().map(|node| Threads::of(self.cluster.pid(&node.name)?)).collect::<Result<_>>()?,
             feed: of(feed.map(|feed| feed.process().pid()))?,
@@ -242,7 +242,7 @@ impl Load {
     }
 }
 
-impl Moment {
+impl CounterSample {
     fn seconds_since(&self, earlier: &Self) -> f64 {
         (self.at - earlier.at).as_secs_f64()
     }
@@ -268,9 +268,9 @@ impl Moment {
     }
 }
 
-impl Carried {
+impl LoadResult {
     /// Computes the results from samples; `places` holds the node indexes of owner and standby.
-    fn of(moments: &[Moment], places: [Option<usize>; 2], size_bytes: usize) -> Result<Self> {
+    fn of(moments: &[CounterSample], places: [Option<usize>; 2], size_bytes: usize) -> Result<Self> {
         let (first, last) = (moments.first().context("no sample")?, moments.last().context("no sample")?);
         let seconds = last.seconds_since(first);
         let records = last.count_since(first, "twinfeed_records_acked_total");
@@ -279,7 +279,7 @@ impl Carried {
         let per_second = records / seconds;
         let lost = ["twinfeed_messages_dropped_total", "twinfeed_gap_events_total"];
         let lost = lost.into_iter().find(|name| last.count_since(first, name) > 0.0);
-        let us_each = |of: &dyn Fn(&Moment, &Moment) -> f64| {
+        let us_each = |of: &dyn Fn(&CounterSample, &CounterSample) -> f64| {
             let slices = moments.windows(2);
             Figure::of(slices.map(|pair| of(&pair[1], &pair[0]) / 1e3 / (per_second * pair[1].seconds_since(&pair[0]))))
         };
@@ -298,7 +298,7 @@ impl Carried {
             latency_p99_ms: latency.quantile_ms(0.99),
             transactions_per_second: last.count_since(first, "twinfeed_commit_duration_seconds_count") / seconds,
             relayed_share: last.count_since(first, RELAYED) / records / size_bytes as f64,
-            nodes_us: us_each(&Moment::nodes_ns_since),
+            nodes_us: us_each(&CounterSample::nodes_ns_since),
             feed_us: us_each(&|now, before| now.feed.sum_since(&before.feed)),
             broker_us: us_each(&|now, before| now.broker.sum_since(&before.broker)).filter(|us| us.median > 0.0),
             busy_cores: last.all_ns_since(first) / seconds / 1e9,

@@ -17,9 +17,9 @@ use clap::{Parser, Subcommand, value_parser};
 use twinfeed_chaos::{
     bench, results,
     run::{self, Settings},
+    scenario::{Scale, Scenario, ScenarioInfo},
     scenarios, self_test,
-    story::{Facts, Scale, Story},
-    tier::Missing,
+    tier::MissingRequirement,
     verdict::{RunResult, Verdict},
 };
 
@@ -114,7 +114,7 @@ fn main() -> Result<ExitCode> {
     let args = Args::parse();
     match args.command {
         Some(Command::List) => {
-            for facts in scenarios::ALL.iter().map(|story| story.facts()) {
+            for facts in scenarios::ALL.iter().map(|scenario| scenario.facts()) {
                 let rows = facts.rows.iter().map(u8::to_string).collect::<Vec<_>>().join(",");
                 println!("{:<26} {rows:<8} {}", facts.name, facts.tells);
             }
@@ -135,7 +135,7 @@ fn main() -> Result<ExitCode> {
         Some(Command::Compare { pairs }) => bench::paired::run(pairs.into()).map(|()| ExitCode::SUCCESS),
         Some(Command::SelfTest { bugs, rate }) => self_test(&bugs, rate),
         Some(Command::Soak { minutes, seed, results }) => soak(Duration::from_secs(minutes * 60), seed, results),
-        None => play(&args),
+        None => run_scenarios(&args),
     }
 }
 
@@ -149,13 +149,13 @@ fn self_test(bugs: &[String], rate: u64) -> Result<ExitCode> {
 }
 
 /// Prints results as they arrive and keeps the worst verdict.
-struct Ledger {
+struct ResultSink {
     results: Option<PathBuf>,
     worst: Verdict,
     unwritten: Option<anyhow::Error>,
 }
 
-impl Ledger {
+impl ResultSink {
     fn new(results: Option<PathBuf>) -> Self {
         Self { results, worst: Verdict::Pass, unwritten: None }
     }
@@ -169,15 +169,15 @@ impl Ledger {
     }
 
     /// Runs the scenarios in order, `jobs` at a time.
-    fn play(&mut self, stories: &[&dyn Story], settings: &Settings, jobs: u16) {
+    fn run_scenarios(&mut self, scenarios: &[&dyn Scenario], settings: &Settings, jobs: u16) {
         let next = AtomicUsize::new(0);
         let (sender, results) = mpsc::channel();
         thread::scope(|scope| {
             for sender in vec![sender; jobs.into()] {
                 let next = &next;
                 scope.spawn(move || {
-                    while let Some(story) = stories.get(next.fetch_add(1, Ordering::Relaxed)) {
-                        run::run(*story, settings, |result| drop(sender.send(result.clone())));
+                    while let Some(scenario) = scenarios.get(next.fetch_add(1, Ordering::Relaxed)) {
+                        run::run(*scenario, settings, |result| drop(sender.send(result.clone())));
                     }
                 });
             }
@@ -196,11 +196,15 @@ impl Ledger {
 }
 
 fn soak(time: Duration, seed: u64, results: Option<PathBuf>) -> Result<ExitCode> {
-    let story = scenarios::find("composition")?;
-    let per_stage = story.facts().faults_per_stage;
-    let (until, mut ledger) = (Instant::now() + time, Ledger::new(results));
+    let scenario = scenarios::find("composition")?;
+    let per_fixture = scenario.facts().faults_per_stage;
+    let (until, mut ledger) = (Instant::now() + time, ResultSink::new(results));
     for seed in seed.. {
-        ledger.play(&[story], &Settings { runs: per_stage, seed, scale: Scale::Full, ..Settings::default() }, 1);
+        ledger.run_scenarios(
+            &[scenario],
+            &Settings { runs: per_fixture, seed, scale: Scale::Full, ..Settings::default() },
+            1,
+        );
         if Instant::now() > until {
             break;
         }
@@ -208,16 +212,16 @@ fn soak(time: Duration, seed: u64, results: Option<PathBuf>) -> Result<ExitCode>
     ledger.exit_code()
 }
 
-fn play(args: &Args) -> Result<ExitCode> {
-    let stories: Vec<&dyn Story> = if args.names == ["all"] {
-        let has_data = |facts: Facts| match facts.missing() {
-            Some(Missing::Data(path)) => {
+fn run_scenarios(args: &Args) -> Result<ExitCode> {
+    let scenarios: Vec<&dyn Scenario> = if args.names == ["all"] {
+        let has_data = |facts: ScenarioInfo| match facts.missing() {
+            Some(MissingRequirement::Data(path)) => {
                 println!("IGNORED {} needs {}", facts.name, path.display());
                 false
             }
             _ => !facts.needs_old_node,
         };
-        scenarios::ALL.iter().copied().filter(|story| has_data(story.facts())).collect()
+        scenarios::ALL.iter().copied().filter(|scenario| has_data(scenario.facts())).collect()
     } else {
         args.names.iter().map(|name| scenarios::find(name)).collect::<Result<_>>()?
     };
@@ -233,10 +237,10 @@ fn play(args: &Args) -> Result<ExitCode> {
         protected: args.protected,
         old_node: args.old,
     };
-    let mut ledger = Ledger::new(args.results.clone());
+    let mut ledger = ResultSink::new(args.results.clone());
     let (exclusive, others): (Vec<_>, Vec<_>) =
-        stories.into_iter().partition(|story| args.jobs == 1 || story.facts().is_exclusive(settings.strict));
-    ledger.play(&exclusive, &settings, 1);
-    ledger.play(&others, &settings, args.jobs);
+        scenarios.into_iter().partition(|scenario| args.jobs == 1 || scenario.facts().is_exclusive(settings.strict));
+    ledger.run_scenarios(&exclusive, &settings, 1);
+    ledger.run_scenarios(&others, &settings, args.jobs);
     ledger.exit_code()
 }

@@ -9,12 +9,12 @@ use std::{
 use rdkafka::consumer::Consumer as _;
 
 use super::{
-    Error, READY_MS_MAX, client,
+    Error, READY_MS_MAX, cached_software, client,
     process::BrokerProcess,
     properties::{Properties, Proxied},
     reserve_ports,
-    software::Software,
-    started_before, wait_ready,
+    software::KafkaInstall,
+    wait_ready,
 };
 use crate::port::Port;
 
@@ -25,7 +25,7 @@ const TRANSACTION_STATE: &str = "__transaction_state";
 
 /// Listeners and roles of the brokers.
 #[derive(Debug, Clone, Copy)]
-pub struct ClusterOptions {
+pub struct BrokerClusterOptions {
     /// Listen address of all brokers; loopback by default.
     pub host: IpAddr,
     /// Opens a second listener per broker, advertised under the address of its proxy (`BrokerCluster::proxied`).
@@ -35,7 +35,7 @@ pub struct ClusterOptions {
     pub controllers: usize,
 }
 
-impl Default for ClusterOptions {
+impl Default for BrokerClusterOptions {
     fn default() -> Self {
         Self { host: IpAddr::V4(Ipv4Addr::LOCALHOST), proxies: None, controllers: BROKERS }
     }
@@ -53,8 +53,8 @@ pub struct BrokerCluster {
 
 impl BrokerCluster {
     /// Starts three brokers and waits up to 60 s until all have joined.
-    pub fn start(options: &ClusterOptions) -> Result<Self, Error> {
-        Self::start_on(&started_before()?, options)
+    pub fn start(options: &BrokerClusterOptions) -> Result<Self, Error> {
+        Self::start_on(&cached_software()?, options)
     }
 
     /// Returns `host:port` of all brokers, for `bootstrap.servers`.
@@ -137,7 +137,7 @@ impl BrokerCluster {
         self.leader_of(TRANSACTION_STATE)
     }
 
-    fn start_on(software: &Software, options: &ClusterOptions) -> Result<Self, Error> {
+    fn start_on(software: &KafkaInstall, options: &BrokerClusterOptions) -> Result<Self, Error> {
         let host = options.host;
         let reserved = reserve_ports(3 * BROKERS)?;
         let ports: Vec<u16> = reserved.iter().map(Port::number).collect();

@@ -4,10 +4,10 @@
 //! crate may use this module. No broker outlives its test: dropping a `Broker` kills the process, and a watchdog shell
 //! kills it if the test process dies, even by SIGKILL.
 
+pub mod acls;
 mod cluster;
 mod process;
 mod properties;
-pub mod rights;
 mod software;
 mod tokens;
 
@@ -22,11 +22,13 @@ use rdkafka::{
     consumer::{BaseConsumer, Consumer as _},
 };
 
-pub use cluster::{BrokerCluster, ClusterOptions};
+pub use crate::deprecated::broker::*;
+pub use crate::deprecated::broker_modules::*;
+use acls::{SecureAccess, SecurePorts};
+pub use cluster::{BrokerCluster, BrokerClusterOptions};
 use process::BrokerProcess;
 use properties::{Properties, Proxied};
-use rights::{Guard, Guarded};
-use software::Software;
+use software::KafkaInstall;
 
 use crate::{cache, jars, port::Port};
 
@@ -75,7 +77,7 @@ impl Default for BrokerOptions {
 pub struct Broker {
     bootstrap: String,
     proxied: Option<SocketAddr>,
-    guard: Option<Guard>,
+    guard: Option<SecureAccess>,
     own: Option<BrokerProcess>,
     _ports: Vec<Port>,
 }
@@ -95,7 +97,7 @@ impl Broker {
 
     /// Starts a dedicated broker, for tests that need special listeners or inject faults.
     pub fn start_own(options: &BrokerOptions) -> Result<Self, Error> {
-        let software = started_before()?.long_lived(options.long_lived);
+        let software = cached_software()?.long_lived(options.long_lived);
         Self::start_on(&software, options)
     }
 
@@ -116,7 +118,7 @@ impl Broker {
     }
 
     /// Returns the authenticated listeners, if `BrokerOptions::guarded` was set.
-    pub fn guard(&self) -> Option<&Guard> {
+    pub fn guard(&self) -> Option<&SecureAccess> {
         self.guard.as_ref()
     }
 
@@ -147,18 +149,18 @@ impl Broker {
         self.own("resumed")?.resume()
     }
 
-    fn start_on(software: &Software, options: &BrokerOptions) -> Result<Self, Error> {
+    fn start_on(software: &KafkaInstall, options: &BrokerOptions) -> Result<Self, Error> {
         let host = options.host;
         let ports = reserve_ports(5)?;
         let [port, controller, proxied, sasl, certificates] = std::array::from_fn(|n| ports[n].number());
         let proxied = options.proxy.map(|advertised| Proxied { port: proxied, advertised });
-        let guarded = options.guarded.then_some(Guarded { sasl, certificates });
+        let guarded = options.guarded.then_some(SecurePorts { sasl, certificates });
         let properties =
             Properties { position: 0, host, port, brokers: 1, controllers: &[controller], proxied, guarded };
-        let credentials = if options.guarded { Guarded::credentials().to_vec() } else { Vec::new() };
+        let credentials = if options.guarded { SecurePorts::credentials().to_vec() } else { Vec::new() };
         let mut own = BrokerProcess::format(software, (1, &credentials), |directory| {
             if options.guarded {
-                Guarded::prepare(directory, &host.to_string())?;
+                SecurePorts::prepare(directory, &host.to_string())?;
             }
             Ok(properties.text(directory))
         })?;
@@ -168,7 +170,13 @@ impl Broker {
         let guard = match guarded {
             Some(_) => {
                 let tokens = tokens::serve().map_err(process("start the token server for"))?;
-                Some(Guard { sasl: at(sasl), certificates: at(certificates), plain: at(port), tokens, directory })
+                Some(SecureAccess {
+                    sasl: at(sasl),
+                    certificates: at(certificates),
+                    plain: at(port),
+                    tokens,
+                    directory,
+                })
             }
             None => None,
         };
@@ -191,16 +199,16 @@ impl Broker {
 }
 
 /// Returns Kafka with the start-up cache of this machine. The first call starts and stops a broker to fill the cache.
-fn started_before() -> Result<Software, Error> {
-    let software = Software::new()?;
+fn cached_software() -> Result<KafkaInstall, Error> {
+    let software = KafkaInstall::new()?;
     let remembered = cache::filled(&format!("kafka-{}-started", jars::KAFKA_VERSION), |directory| {
-        let mut first = Broker::start_on(&software.remembering(directory), &BrokerOptions::default())?;
+        let mut first = Broker::start_on(&software.writing_cache(directory), &BrokerOptions::default())?;
         let own = first.own("stopped")?;
-        Software::remember_storage(&own.directory().join("data"), directory)?;
+        KafkaInstall::cache_storage(&own.directory().join("data"), directory)?;
         Ok(own.stop()?)
     });
     let remembered = remembered.map_err(|error| Error::NoKafka { why: format!("{error:#}") })?;
-    Ok(software.with_remembered(&remembered))
+    Ok(software.with_cache(&remembered))
 }
 
 /// Polls for readiness: each attempt is a metadata request with its own deadline, so there is no blind sleep.

@@ -12,7 +12,7 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use super::{Error, process, software::Software};
+use super::{Error, process, software::KafkaInstall};
 
 const STOPPED_MS_MAX: u64 = 5_000;
 /// Timeout for a controlled shutdown, which waits until other brokers take over leadership.
@@ -35,7 +35,7 @@ wait $pid
 /// A formatted broker in its own directory, with its process while it runs.
 #[derive(Debug)]
 pub(super) struct BrokerProcess {
-    software: Software,
+    software: KafkaInstall,
     directory: TempDir,
     running: Option<Running>,
 }
@@ -51,7 +51,7 @@ struct Running {
 impl BrokerProcess {
     /// Formats a directory for a node, configured by `properties`, without starting it. `credentials` are SCRAM users.
     pub(super) fn format(
-        software: &Software,
+        software: &KafkaInstall,
         (node, credentials): (usize, &[String]),
         properties: impl FnOnce(&Path) -> Result<String, Error>,
     ) -> Result<Self, Error> {
@@ -139,7 +139,7 @@ impl BrokerProcess {
 }
 
 impl Running {
-    fn start(software: &Software, directory: &Path) -> Result<Self, Error> {
+    fn start(software: &KafkaInstall, directory: &Path) -> Result<Self, Error> {
         let mut shell = Command::new("sh")
             .args(["-c", WATCHDOG, "watchdog"])
             .args(software.java("kafka.Kafka"))

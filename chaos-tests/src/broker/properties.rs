@@ -5,7 +5,7 @@ use std::{
     path::Path,
 };
 
-use super::rights::Guarded;
+use super::acls::SecurePorts;
 
 /// Settings of one broker in a cluster.
 #[derive(Debug, Clone)]
@@ -21,7 +21,7 @@ pub(super) struct Properties<'a> {
     pub(super) controllers: &'a [u16],
     pub(super) proxied: Option<Proxied>,
     /// Listeners that require authentication.
-    pub(super) guarded: Option<Guarded>,
+    pub(super) guarded: Option<SecurePorts>,
 }
 
 /// A second listener, advertised under a proxy's address so that metadata directs the proxy's clients back to the proxy.
@@ -52,12 +52,12 @@ impl Properties<'_> {
             listeners.push_str(&format!(",PROXIED://{host}:{port}"));
             advertised.push_str(&format!(",PROXIED://{at}"));
         }
-        if let Some(Guarded { sasl, certificates }) = guarded {
+        if let Some(SecurePorts { sasl, certificates }) = guarded {
             let further = format!(",SASL://{host}:{sasl},CERTIFICATES://{host}:{certificates}");
             listeners.push_str(&further);
             advertised.push_str(&further);
         }
-        let rights = guarded.map(|_| Guarded::text(directory)).unwrap_or_default();
+        let rights = guarded.map(|_| SecurePorts::text(directory)).unwrap_or_default();
         format!(
             "process.roles={roles}\n\
              node.id={id}\n\

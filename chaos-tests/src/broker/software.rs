@@ -22,21 +22,21 @@ const CLASSES: &str = "classes.jsa";
 
 /// Kafka's jars and the start-up cache.
 #[derive(Debug, Clone)]
-pub(super) struct Software {
+pub(super) struct KafkaInstall {
     jars: PathBuf,
     classes: Option<String>,
     features: Option<PathBuf>,
     long_lived: bool,
 }
 
-impl Software {
+impl KafkaInstall {
     /// Returns Kafka without a start-up cache.
     pub(super) fn new() -> Result<Self, Error> {
         Ok(Self { jars: jars::directory()?, classes: None, features: None, long_lived: false })
     }
 
     /// Returns a copy that archives its loaded classes in `directory` on a clean exit.
-    pub(super) fn remembering(&self, directory: &Path) -> Self {
+    pub(super) fn writing_cache(&self, directory: &Path) -> Self {
         Self {
             classes: Some(format!("-XX:ArchiveClassesAtExit={}", directory.join(CLASSES).display())),
             ..self.clone()
@@ -44,7 +44,7 @@ impl Software {
     }
 
     /// Uses the start-up cache in `directory`.
-    pub(super) fn with_remembered(self, directory: &Path) -> Self {
+    pub(super) fn with_cache(self, directory: &Path) -> Self {
         let classes = Some(format!("-XX:SharedArchiveFile={}", directory.join(CLASSES).display()));
         Self { classes, features: Some(directory.join(FEATURES)), ..self }
     }
@@ -55,7 +55,7 @@ impl Software {
     }
 
     /// Caches the formatted storage of `data` in `directory`.
-    pub(super) fn remember_storage(data: &Path, directory: &Path) -> std::io::Result<()> {
+    pub(super) fn cache_storage(data: &Path, directory: &Path) -> std::io::Result<()> {
         fs::copy(data.join(FEATURES), directory.join(FEATURES)).map(drop)
     }
 

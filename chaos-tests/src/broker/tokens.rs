@@ -14,7 +14,7 @@ use base64::{
 };
 use serde_json::json;
 
-use super::rights::{PASSWORD, USER};
+use super::acls::{PASSWORD, USER};
 
 /// Token lifetime. Clients request a new token before it ends.
 const LIFE: Duration = Duration::from_secs(3600);

@@ -18,10 +18,10 @@ use twinfeed_proto::admin::{
     connector_service_client::ConnectorServiceClient,
 };
 
-use super::keys::{Badge, Caller};
+use super::keys::{BearerToken, Caller};
 
 /// A connection that sends the caller's token.
-type Line = InterceptedService<Channel, Badge>;
+type AuthenticatedChannel = InterceptedService<Channel, BearerToken>;
 
 /// Maximum number of concurrent connector creations.
 const CREATIONS_MAX: usize = 16;
@@ -47,7 +47,7 @@ impl Admin {
     /// # Errors
     /// If the token is not a valid header value.
     pub fn with_token(mut self, token: &str) -> Result<Self> {
-        self.caller = Caller { badge: Badge::new(token)?, ..Caller::default() };
+        self.caller = Caller { badge: BearerToken::new(token)?, ..Caller::default() };
         Ok(self)
     }
 
@@ -60,24 +60,29 @@ impl Admin {
     ///
     /// # Errors
     /// If another runtime cannot be created.
-    pub fn alone_at(&self, address: &str) -> Result<Self> {
+    pub fn only_at(&self, address: &str) -> Result<Self> {
         Ok(Self { caller: self.caller.clone(), ..Self::new(vec![address.to_owned()])? })
     }
 
     /// Tries this address last from now on: a partitioned node has a stale view without knowing it.
-    pub fn ask_last(&mut self, address: &str) {
+    pub fn try_last(&mut self, address: &str) {
         self.endpoints.sort_by_key(|endpoint| endpoint == address);
     }
 
     /// Calls the first node that responds; `call` may run several times.
-    fn ask<T, F>(&self, limit: Duration, call: impl Fn(Line) -> F) -> Result<T>
+    fn call<T, F>(&self, limit: Duration, call: impl Fn(AuthenticatedChannel) -> F) -> Result<T>
     where
         F: Future<Output = Result<T, tonic::Status>>,
     {
-        self.ask_of(&self.endpoints, limit, call)
+        self.call_any(&self.endpoints, limit, call)
     }
 
-    fn ask_of<T, F>(&self, endpoints: &[String], limit: Duration, call: impl Fn(Line) -> F) -> Result<T>
+    fn call_any<T, F>(
+        &self,
+        endpoints: &[String],
+        limit: Duration,
+        call: impl Fn(AuthenticatedChannel) -> F,
+    ) -> Result<T>
     where
         F: Future<Output = Result<T, tonic::Status>>,
     {
@@ -99,30 +104,30 @@ impl Admin {
     }
 
     pub fn status(&self) -> Result<GetStatusResponse> {
-        self.ask(Duration::from_secs(3), |channel| async {
+        self.call(Duration::from_secs(3), |channel| async {
             Ok(ClusterServiceClient::new(channel).get_status(GetStatusRequest {}).await?.into_inner())
         })
     }
 
     pub fn connector(&self, name: &str) -> Result<Connector> {
-        self.ask(Duration::from_secs(3), |channel| get_connector(channel, name))
+        self.call(Duration::from_secs(3), |channel| get_connector(channel, name))
     }
 
     /// Returns the connector as seen by the node at this address.
     pub fn connector_at(&self, address: &str, name: &str) -> Result<Connector> {
         let only = [address.to_owned()];
-        self.ask_of(&only, Duration::from_secs(3), |channel| get_connector(channel, name))
+        self.call_any(&only, Duration::from_secs(3), |channel| get_connector(channel, name))
     }
 
     pub fn create(&self, name: &str, config: &[(&str, String)]) -> Result<()> {
-        self.ask(Duration::from_secs(10), |channel| async {
+        self.call(Duration::from_secs(10), |channel| async {
             ConnectorServiceClient::new(channel).create_connector(creation(name, config)).await.map(drop)
         })
     }
 
     /// Creates all these connectors, several at a time, as a deployment would.
     pub fn create_all(&self, connectors: &[(String, Vec<(&str, String)>)], state: TargetState) -> Result<()> {
-        self.ask(CREATIONS_WITHIN, |channel| async move {
+        self.call(CREATIONS_WITHIN, |channel| async move {
             let creations = connectors.iter().map(|(name, config)| {
                 let mut client = ConnectorServiceClient::new(channel.clone());
                 let mut request = creation(name, config);
@@ -140,7 +145,7 @@ impl Admin {
             ("kafka.topic", name.to_owned()),
             ("websocket.subscription.message", "x".repeat(bytes)),
         ];
-        self.ask(Duration::from_secs(3), |channel| async {
+        self.call(Duration::from_secs(3), |channel| async {
             let mut request = creation(name, &config);
             request.set_initial_state(TargetState::Stopped);
             ConnectorServiceClient::new(channel).create_connector(request).await.map(drop)
@@ -157,13 +162,13 @@ impl Admin {
             update_mask: Some(FieldMask { paths }),
             ..UpdateConnectorRequest::default()
         };
-        self.ask(Duration::from_secs(10), |channel| async {
+        self.call(Duration::from_secs(10), |channel| async {
             ConnectorServiceClient::new(channel).update_connector(request.clone()).await.map(drop)
         })
     }
 
     pub fn failover(&self, name: &str, to_node: &str) -> Result<FailoverConnectorResponse> {
-        self.ask(Duration::from_secs(30), |channel| async {
+        self.call(Duration::from_secs(30), |channel| async {
             let request = FailoverConnectorRequest {
                 name: name.to_owned(),
                 to_node: to_node.to_owned(),
@@ -174,35 +179,35 @@ impl Admin {
     }
 
     pub fn restart(&self, name: &str) -> Result<()> {
-        self.ask(Duration::from_secs(10), |channel| async {
+        self.call(Duration::from_secs(10), |channel| async {
             let request = RestartConnectorRequest { name: name.to_owned(), ..RestartConnectorRequest::default() };
             ConnectorServiceClient::new(channel).restart_connector(request).await.map(drop)
         })
     }
 
     pub fn resume(&self, name: &str) -> Result<()> {
-        self.ask(Duration::from_secs(10), |channel| async {
+        self.call(Duration::from_secs(10), |channel| async {
             let request = ResumeConnectorRequest { name: name.to_owned(), ..ResumeConnectorRequest::default() };
             ConnectorServiceClient::new(channel).resume_connector(request).await.map(drop)
         })
     }
 
     pub fn pause(&self, name: &str) -> Result<()> {
-        self.ask(Duration::from_secs(10), |channel| async {
+        self.call(Duration::from_secs(10), |channel| async {
             let request = PauseConnectorRequest { name: name.to_owned(), ..PauseConnectorRequest::default() };
             ConnectorServiceClient::new(channel).pause_connector(request).await.map(drop)
         })
     }
 
     pub fn stop(&self, name: &str) -> Result<()> {
-        self.ask(Duration::from_secs(10), |channel| async {
+        self.call(Duration::from_secs(10), |channel| async {
             let request = StopConnectorRequest { name: name.to_owned(), ..StopConnectorRequest::default() };
             ConnectorServiceClient::new(channel).stop_connector(request).await.map(drop)
         })
     }
 
     pub fn delete(&self, name: &str) -> Result<()> {
-        self.ask(Duration::from_secs(10), |channel| async {
+        self.call(Duration::from_secs(10), |channel| async {
             let request = DeleteConnectorRequest { name: name.to_owned(), ..DeleteConnectorRequest::default() };
             ConnectorServiceClient::new(channel).delete_connector(request).await.map(drop)
         })
@@ -210,34 +215,34 @@ impl Admin {
 
     /// Removes a node that is permanently gone.
     pub fn remove_node(&self, node: &str) -> Result<()> {
-        self.ask(Duration::from_secs(30), |channel| async {
+        self.call(Duration::from_secs(30), |channel| async {
             let request = RemoveNodeRequest { node: node.to_owned(), ..RemoveNodeRequest::default() };
             ClusterServiceClient::new(channel).remove_node(request).await.map(drop)
         })
     }
 
     pub fn drain(&self, node: &str) -> Result<()> {
-        self.ask(Duration::from_secs(60), |channel| async {
+        self.call(Duration::from_secs(60), |channel| async {
             let request = DrainNodeRequest { node: node.to_owned(), ..DrainNodeRequest::default() };
             ClusterServiceClient::new(channel).drain_node(request).await.map(drop)
         })
     }
 
     pub fn undrain(&self, node: &str) -> Result<()> {
-        self.ask(Duration::from_secs(10), |channel| async {
+        self.call(Duration::from_secs(10), |channel| async {
             let request = UndrainNodeRequest { node: node.to_owned(), ..UndrainNodeRequest::default() };
             ClusterServiceClient::new(channel).undrain_node(request).await.map(drop)
         })
     }
 
     /// Returns the cluster's recent events.
-    pub fn events(&self) -> Result<Vec<EventLine>> {
-        self.ask(Duration::from_secs(5), |channel| async {
+    pub fn events(&self) -> Result<Vec<ClusterEvent>> {
+        self.call(Duration::from_secs(5), |channel| async {
             let request = StreamEventsRequest { last: 1_000, no_follow: true, ..Default::default() };
             let mut stream = ClusterServiceClient::new(channel).stream_events(request).await?.into_inner();
             let mut events = Vec::new();
             while let Some(response) = stream.message().await? {
-                events.extend(response.event.map(EventLine::from));
+                events.extend(response.event.map(ClusterEvent::from));
             }
             Ok(events)
         })
@@ -249,7 +254,7 @@ fn creation(name: &str, config: &[(&str, String)]) -> CreateConnectorRequest {
     CreateConnectorRequest { name: name.to_owned(), config, ..CreateConnectorRequest::default() }
 }
 
-async fn get_connector(channel: Line, name: &str) -> Result<Connector, tonic::Status> {
+async fn get_connector(channel: AuthenticatedChannel, name: &str) -> Result<Connector, tonic::Status> {
     let request = GetConnectorRequest { name: name.to_owned() };
     let response = ConnectorServiceClient::new(channel).get_connector(request).await?.into_inner();
     response.connector.ok_or_else(|| tonic::Status::internal("the response has no connector"))
@@ -257,7 +262,7 @@ async fn get_connector(channel: Line, name: &str) -> Result<Connector, tonic::St
 
 /// An event reported by the cluster.
 #[derive(Debug, Clone)]
-pub struct EventLine {
+pub struct ClusterEvent {
     /// Milliseconds since 1970.
     pub at_ms: u64,
     pub kind: String,
@@ -268,7 +273,7 @@ pub struct EventLine {
     pub attributes: std::collections::HashMap<String, String>,
 }
 
-impl From<Event> for EventLine {
+impl From<Event> for ClusterEvent {
     fn from(event: Event) -> Self {
         let at_ms = event.time.map_or(0, |t| t.seconds as u64 * 1_000 + t.nanos as u64 / 1_000_000);
         let Event { kind, node, connector, epoch, message, attributes, .. } = event;
@@ -276,7 +281,7 @@ impl From<Event> for EventLine {
     }
 }
 
-impl fmt::Display for EventLine {
+impl fmt::Display for ClusterEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { at_ms, kind, node, epoch, message, .. } = self;
         write!(f, "{:.3} {node} {kind} e{epoch} {message}", (at_ms % 86_400_000) as f64 / 1_000.0)

@@ -17,10 +17,10 @@ use twinfeed_proto::admin::{Connector, ConnectorState, ConnectorStatus};
 use super::{
     admin::Admin,
     faults,
-    keys::{Keys, Tls},
-    life::{NodeLife, memory_kib},
+    keys::{ClusterCertificates, Tls},
     network::Network,
-    process::{Process, binary, let_pass, wait_for},
+    node_history::{NodeHistory, memory_kib},
+    process::{Process, binary, sleep_for, wait_for},
 };
 use crate::port::Port;
 
@@ -40,7 +40,7 @@ const ASKED_EVERY: Duration = Duration::from_millis(250);
 const PORTS: [u16; 4] = [7400, 9090, 9464, 8083];
 
 /// Longer `[cluster]` timeouts for debug builds, whose pauses on a busy machine must not cause an election.
-pub const PATIENCE: &[(&str, &str)] = if cfg!(debug_assertions) {
+pub const RAFT_TIMEOUTS: &[(&str, &str)] = if cfg!(debug_assertions) {
     &[("heartbeat", "100ms"), ("election_min", "300ms"), ("election_max", "400ms")]
 } else {
     &[]
@@ -95,9 +95,10 @@ impl Node {
     fn configure<'a>(&self, bootstrap: &str, members: impl IntoIterator<Item = &'a Self>) -> Result<()> {
         let Self { name, internal, admin, http, connect, config, .. } = self;
         let members: Vec<_> = members.into_iter().map(|node| format!("\"{}={}\"", node.name, node.internal)).collect();
-        let patience = PATIENCE.iter().map(|(key, time)| format!("{key} = \"{time}\"\n")).collect::<Vec<_>>().concat();
+        let timeout =
+            RAFT_TIMEOUTS.iter().map(|(key, time)| format!("{key} = \"{time}\"\n")).collect::<Vec<_>>().concat();
         let text = format!(
-            "name = \"{name}\"\ndata_dir = \"{}\"\n[cluster]\nname = \"{CLUSTER}\"\nmembers = [{}]\n{patience}\
+            "name = \"{name}\"\ndata_dir = \"{}\"\n[cluster]\nname = \"{CLUSTER}\"\nmembers = [{}]\n{timeout}\
              [listen]\ninternal = \"{internal}\"\nadmin = \"{admin}\"\nhttp = \"{http}\"\nconnect = \"{connect}\"\n\
              allow_unprotected = true\n\
              [kafka]\nbootstrap = \"{bootstrap}\"\n[log]\nformat = \"text\"\n",
@@ -115,9 +116,9 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     pub admin: Admin,
     options: ClusterOptions,
-    lives: BTreeMap<String, NodeLife>,
+    lives: BTreeMap<String, NodeHistory>,
     ports: Vec<Port>,
-    keys: Option<Keys>,
+    keys: Option<ClusterCertificates>,
     keep: bool,
     dir: Option<TempDir>,
 }
@@ -177,7 +178,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If the certificates cannot be created.
-    pub fn protect(&mut self, tls: Tls) -> Result<&Keys> {
+    pub fn protect(&mut self, tls: Tls) -> Result<&ClusterCertificates> {
         let keys = match self.keys.take() {
             Some(keys) => keys,
             None => {
@@ -186,7 +187,7 @@ impl Cluster {
                 let hosts: Vec<String> = self.nodes.iter().map(|node| host(&node.internal)).collect();
                 let nodes: Vec<(&str, &str)> =
                     self.nodes.iter().zip(&hosts).map(|(node, host)| (node.name.as_str(), host.as_str())).collect();
-                Keys::make(self.dir().join("tls"), CLUSTER, &nodes)?
+                ClusterCertificates::create(self.dir().join("tls"), CLUSTER, &nodes)?
             }
         };
         keys.protect(&mut self.options.environment, tls);
@@ -264,7 +265,7 @@ impl Cluster {
 
     /// Sends SIGKILL. The node stays down until `start_node`.
     pub fn kill(&mut self, name: &str) -> Result<()> {
-        self.look_at_nodes();
+        self.sample_nodes();
         self.node_mut(name)?.process.take().context("the node is not running")?.kill()
     }
 
@@ -282,7 +283,7 @@ impl Cluster {
 
     /// Sends SIGTERM and waits for the exit.
     pub fn terminate(&mut self, name: &str) -> Result<i32> {
-        self.look_at_nodes();
+        self.sample_nodes();
         let mut process = self.node_mut(name)?.process.take().context("the node is not running")?;
         process.signal(Signal::TERM)?;
         process.wait(Duration::from_secs(60))
@@ -314,7 +315,7 @@ impl Cluster {
         let mut asked = Instant::now();
         let all = wait_for("redundant streams", limit, || {
             // Limit the poll rate: the response is large with many connectors.
-            let_pass(ASKED_EVERY.saturating_sub(asked.elapsed()));
+            sleep_for(ASKED_EVERY.saturating_sub(asked.elapsed()));
             asked = Instant::now();
             let status = self.admin.status().inspect_err(|error| left = format!("{error:#}")).ok()?;
             let missing: Vec<_> = status.connectors.iter().filter(|connector| !Self::is_safe(connector)).collect();
@@ -327,11 +328,11 @@ impl Cluster {
 
     /// Returns the connector if its owner delivers and the stream is redundant.
     pub fn is_redundant(&self, connector: &str) -> Option<Connector> {
-        self.admin.connector(connector).ok().filter(Self::says_redundant)
+        self.admin.connector(connector).ok().filter(Self::shows_redundant)
     }
 
     /// Returns whether the connector's status shows a redundant stream.
-    pub fn says_redundant(connector: &Connector) -> bool {
+    pub fn shows_redundant(connector: &Connector) -> bool {
         connector.status.as_ref().is_some_and(|s| !s.at_risk && s.aligned && !s.owner.is_empty())
     }
 
@@ -339,7 +340,7 @@ impl Cluster {
     fn is_safe(connector: &Connector) -> bool {
         let is_safe =
             |status: &ConnectorStatus| (status.idle && !status.at_risk) || status.state() == ConnectorState::Stopped;
-        Self::says_redundant(connector) || connector.status.as_ref().is_some_and(is_safe)
+        Self::shows_redundant(connector) || connector.status.as_ref().is_some_and(is_safe)
     }
 
     /// Returns the sum of a metric over all series of all nodes.
@@ -354,16 +355,16 @@ impl Cluster {
     }
 
     /// Records memory use, file descriptors and unexpected exits of all nodes.
-    pub fn look_at_nodes(&mut self) {
+    pub fn sample_nodes(&mut self) {
         for node in &mut self.nodes {
             let Some(process) = &mut node.process else { continue };
-            let life = self.lives.entry(node.name.clone()).or_insert_with(|| NodeLife::of(&node.name));
-            life.look_at(process);
+            let life = self.lives.entry(node.name.clone()).or_insert_with(|| NodeHistory::of(&node.name));
+            life.sample(process);
         }
     }
 
     /// Returns each node's history so far, including the panics and gaps in its log.
-    pub fn lives(&self) -> Vec<NodeLife> {
+    pub fn node_histories(&self) -> Vec<NodeHistory> {
         let dir = self.dir();
         self.lives.values().map(|life| life.clone().with_log(&dir.join(format!("{}.log", life.name)))).collect()
     }

@@ -19,7 +19,7 @@ const CUT: &str = "import fcntl, os, struct, sys; \
 /// By default ext4 commits its journal every 5 s, which would save data that the node has not synced.
 const MOUNT_OPTIONS: &str = "loop,commit=600";
 const BALLAST: &str = "ballast";
-const LET_GO_MAX: Duration = Duration::from_secs(10);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A mounted disk with a node's data. Dropping it unmounts it and discards its contents.
 #[derive(Debug)]
@@ -30,10 +30,10 @@ pub struct Disk {
 
 impl Disk {
     /// Moves the data to an in-memory file system with `room_mib` MiB of free space.
-    pub fn small(data: &Path, room_mib: u64) -> Result<Self> {
+    pub fn small(data: &Path, space_mib: u64) -> Result<Self> {
         let used = run("du", &["-s", "--block-size=1M", &data.display().to_string()])?;
         let used_mib: u64 = used.split_whitespace().next().unwrap_or_default().parse().context("du")?;
-        Self::under(data, None, &["-t", "tmpfs", "-o", &format!("size={}m", used_mib + room_mib), "none"])
+        Self::under(data, None, &["-t", "tmpfs", "-o", &format!("size={}m", used_mib + space_mib), "none"])
     }
 
     /// Moves the data to an ext4 file system in an image file.
@@ -75,12 +75,12 @@ impl Disk {
     }
 
     /// Undoes `fill`.
-    pub fn make_room(&self) -> Result<()> {
+    pub fn free_space(&self) -> Result<()> {
         fs::remove_file(self.at.join(BALLAST)).context("no ballast")
     }
 
     /// Simulates a power failure: unsynced data is lost.
-    pub fn cut(&self) -> Result<()> {
+    pub fn lose_power(&self) -> Result<()> {
         run("python3", &["-c", CUT, &self.at.display().to_string()])?;
         let probe = File::create(self.at.join("probe")).is_err();
         ensure!(probe, "the disk still accepts writes after the power failure");
@@ -98,7 +98,7 @@ impl Disk {
                 // Removing the mount point detaches it in every namespace.
                 fs::remove_dir(&self.at)?;
                 fs::create_dir(&self.at)?;
-                wait_for("the failed disk to be released", LET_GO_MAX, || {
+                wait_for("the failed disk to be released", RELEASE_TIMEOUT, || {
                     run("losetup", &["--associated", &image]).is_ok_and(|devices| devices.is_empty()).then_some(())
                 })?;
                 run("mount", &["-o", MOUNT_OPTIONS, &image, &at]).map(drop)
@@ -108,7 +108,7 @@ impl Disk {
     }
 
     /// Moves the data back to the original file system.
-    pub fn give_back(self) -> Result<()> {
+    pub fn move_data_back(self) -> Result<()> {
         let aside = self.at.with_extension("aside");
         fs::create_dir(&aside)?;
         copy(&self.at, &aside)?;

@@ -21,11 +21,11 @@ const BUILD: &[&str] = &["build", "--workspace", "--features", "twinfeed-node/fa
 /// Timeout for hitting a point that every batch or takeover passes; ample even on a loaded machine.
 const HIT_MAX: Duration = Duration::from_secs(30);
 /// Timeout for a signal that the node sends to itself to take effect.
-const OBEYED_MAX: Duration = Duration::from_secs(5);
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The action that a node performs once at a failpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Action {
+pub enum FailpointAction {
     /// SIGKILL.
     Kill,
     /// SIGSTOP.
@@ -34,7 +34,7 @@ pub enum Action {
     Pause,
 }
 
-impl Action {
+impl FailpointAction {
     fn word(self) -> &'static str {
         match self {
             Self::Kill => "kill",
@@ -47,19 +47,19 @@ impl Action {
 /// An armed failpoint, which may or may not have fired.
 #[derive(Debug)]
 #[must_use = "an armed point proves nothing until it is hit"]
-pub struct Armed {
+pub struct ArmedFailpoint {
     node: String,
     point: &'static str,
-    action: Action,
+    action: FailpointAction,
     directory: PathBuf,
 }
 
-impl Armed {
+impl ArmedFailpoint {
     /// Arms a point, such as `opening.after_init`, so that the node performs `action` the next time it gets there.
     ///
     /// # Errors
     /// If the node has no such point, or was built without failpoints.
-    pub fn new(cluster: &Cluster, node: &str, point: &'static str, action: Action) -> Result<Self> {
+    pub fn new(cluster: &Cluster, node: &str, point: &'static str, action: FailpointAction) -> Result<Self> {
         let directory = directory(cluster.dir(), node);
         let known =
             fs::read_to_string(directory.join("points")).with_context(|| format!("{node} has no failpoints"))?;
@@ -71,7 +71,7 @@ impl Armed {
     }
 
     /// Resumes a node that waits at the point, and re-arms the point with another action.
-    pub fn then(self, action: Action) -> Result<Self> {
+    pub fn then(self, action: FailpointAction) -> Result<Self> {
         let next = Self { action, ..self };
         next.order()?;
         fs::remove_file(next.proof())?;
@@ -96,14 +96,14 @@ impl Armed {
         let process = cluster.process(node)?;
         ensure!(pid.trim() == process.pid().to_string(), "{point} was hit by process {pid}, not by {node}");
         match action {
-            Action::Kill => {
-                let code = cluster.wait_exit(node, OBEYED_MAX)?;
+            FailpointAction::Kill => {
+                let code = cluster.wait_exit(node, SIGNAL_TIMEOUT)?;
                 ensure!(code == -1, "{node} ended with exit code {code} at {point} instead of by a signal");
                 Ok(())
             }
-            Action::Pause => Ok(()),
-            Action::Stop => {
-                wait_for("the process to stop", OBEYED_MAX, || (process.state().ok()? == 'T').then_some(()))
+            FailpointAction::Pause => Ok(()),
+            FailpointAction::Stop => {
+                wait_for("the process to stop", SIGNAL_TIMEOUT, || (process.state().ok()? == 'T').then_some(()))
             }
         }
     }
@@ -111,7 +111,7 @@ impl Armed {
     /// Resumes a node that is stopped or waiting at the point.
     pub fn release(self, cluster: &Cluster) -> Result<()> {
         fs::remove_file(self.proof())?;
-        if self.action == Action::Stop { cluster.resume(&self.node) } else { Ok(()) }
+        if self.action == FailpointAction::Stop { cluster.resume(&self.node) } else { Ok(()) }
     }
 
     fn proof(&self) -> PathBuf {

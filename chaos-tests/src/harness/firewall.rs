@@ -1,6 +1,7 @@
 //! Network partitions as iptables rules, and their drop counts. Pure: `network` applies the rules inside a host's
 //! namespace, where they affect only that node.
 
+pub use crate::deprecated::harness_firewall::*;
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// Direction of the dropped packets.
@@ -38,13 +39,13 @@ pub enum Share {
 
 /// A silent partition: packets are dropped without notifying either end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cut {
+pub struct DropRule {
     pub direction: Direction,
     pub peer: Peer,
     pub share: Share,
 }
 
-impl Cut {
+impl DropRule {
     /// Drops all packets in both directions.
     pub fn both(peer: impl Into<Peer>) -> Self {
         Self { direction: Direction::Both, peer: peer.into(), share: Share::All }
@@ -105,17 +106,20 @@ mod tests {
     #[test]
     fn a_one_way_partition_from_a_service_does_not_affect_other_ports() {
         let at = SocketAddr::from(([10, 213, 0, 1], 9092));
-        let cut = Cut { direction: Direction::In, ..Cut::both(at) };
+        let cut = DropRule { direction: Direction::In, ..DropRule::both(at) };
         assert_eq!(cut.rules(), ["-I INPUT -p tcp -s 10.213.0.1 --sport 9092 -j DROP".split(' ').collect::<Vec<_>>()]);
-        assert_eq!(Cut::both(Peer::Host(Ipv4Addr::LOCALHOST)).rules().len(), 2);
+        assert_eq!(DropRule::both(Peer::Host(Ipv4Addr::LOCALHOST)).rules().len(), 2);
     }
 
     #[test]
     fn a_share_is_a_match_before_the_target() {
-        let rule = |cut: Cut| cut.rules()[0].join(" ");
-        let lossy = Cut { share: Share::Percent(7), ..Cut::both(Peer::Anyone) };
+        let rule = |cut: DropRule| cut.rules()[0].join(" ");
+        let lossy = DropRule { share: Share::Percent(7), ..DropRule::both(Peer::Anyone) };
         assert_eq!(rule(lossy), "-I INPUT ! -i lo -m statistic --mode random --probability 0.07 -j DROP");
-        let slow = Cut { share: Share::Above { kilobytes_a_second: 64 }, ..Cut::both(Peer::Host(Ipv4Addr::LOCALHOST)) };
+        let slow = DropRule {
+            share: Share::Above { kilobytes_a_second: 64 },
+            ..DropRule::both(Peer::Host(Ipv4Addr::LOCALHOST))
+        };
         assert!(rule(slow).contains("--hashlimit-above 64kb/s --hashlimit-burst 64kb --hashlimit-name i1 -j DROP"));
     }
 

@@ -1,5 +1,6 @@
 //! A minimal HTTP client: one request per connection, as a script would send it.
 
+pub use crate::deprecated::harness_http::*;
 use std::{
     io::{Read as _, Write as _},
     net::TcpStream,
@@ -30,14 +31,14 @@ impl<'a> Request<'a> {
 }
 
 #[derive(Debug)]
-pub struct Answer {
+pub struct HttpResponse {
     pub status: u16,
     pub location: Option<String>,
     /// Null if there is no body; a string if it is not JSON.
     pub body: Value,
 }
 
-pub fn ask(address: &str, request: &Request<'_>) -> Result<Answer> {
+pub fn send(address: &str, request: &Request<'_>) -> Result<HttpResponse> {
     let Request { method, path, body, content_type, accept, headers } = request;
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(ANSWER_MAX))?;
@@ -63,5 +64,5 @@ pub fn ask(address: &str, request: &Request<'_>) -> Result<Answer> {
         "" => Value::Null,
         body => serde_json::from_str(body).unwrap_or_else(|_| Value::String(body.to_owned())),
     };
-    Ok(Answer { status, location, body })
+    Ok(HttpResponse { status, location, body })
 }

@@ -7,8 +7,8 @@ use anyhow::{Context as _, Result};
 
 use super::kafka_proxy::KafkaProxy;
 use crate::broker::{
-    Broker, BrokerCluster, BrokerOptions, ClusterOptions,
-    rights::{FURTHER, LEAST, Login, PASSWORD},
+    Broker, BrokerCluster, BrokerClusterOptions, BrokerOptions,
+    acls::{Login, OPTIONAL_ACLS, PASSWORD, REQUIRED_ACLS},
 };
 
 /// Choice of broker.
@@ -56,7 +56,7 @@ impl Kafka {
         let at: Vec<SocketAddr> = proxies.iter().map(KafkaProxy::address).collect();
         let (mut one, mut three) = (None, None);
         let (direct, behind) = if let KafkaOptions::Three { controllers, .. } = options {
-            let options = ClusterOptions { host, proxies: at.try_into().ok(), controllers };
+            let options = BrokerClusterOptions { host, proxies: at.try_into().ok(), controllers };
             let brokers = three.insert(BrokerCluster::start(&options)?);
             (brokers.bootstrap().to_owned(), brokers.proxied().to_vec())
         } else {
@@ -68,13 +68,13 @@ impl Kafka {
             })?);
             (broker.bootstrap().to_owned(), broker.proxied().into_iter().collect())
         };
-        proxies.iter().zip(&behind).for_each(|(proxy, broker)| proxy.lead_to(*broker));
+        proxies.iter().zip(&behind).for_each(|(proxy, broker)| proxy.set_target(*broker));
         let through: Vec<String> = proxies.iter().map(|proxy| proxy.address().to_string()).collect();
         let mut bootstrap = if through.is_empty() { direct.clone() } else { through.join(",") };
         let mut environment = Vec::new();
         if let Some(guard) = one.as_ref().and_then(Broker::guard) {
-            guard.grant(LEAST)?;
-            guard.grant(FURTHER)?;
+            guard.grant(REQUIRED_ACLS)?;
+            guard.grant(OPTIONAL_ACLS)?;
             bootstrap = guard.bootstrap(Login::Scram512);
             let properties = guard.properties(Login::Scram512, "${env:TWINFEED_SECRET_KAFKA}");
             let properties: Vec<String> = properties.iter().map(|(key, value)| format!("{key}={value}")).collect();

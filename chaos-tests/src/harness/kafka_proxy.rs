@@ -5,6 +5,7 @@
 //! A held request is delivered even after its client has disconnected, as on a slow network. Later requests on the same
 //! connection wait behind it.
 
+pub use crate::deprecated::harness_kafka_proxy::*;
 use std::{
     collections::{HashMap, VecDeque},
     io,
@@ -28,7 +29,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::gate::{Gate, dial, reset};
+use super::proxy_listener::{ProxyListener, dial, reset};
 
 /// Maximum size of a request or response.
 const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -51,7 +52,7 @@ pub enum Api {
 
 /// The fault applied to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Action {
+pub enum RequestFault {
     /// Delivered after this time.
     Hold(Duration),
     /// Delivered when `release` is called.
@@ -69,7 +70,7 @@ pub enum Action {
 /// A running proxy.
 #[derive(Debug)]
 pub struct KafkaProxy {
-    gate: Gate,
+    gate: ProxyListener,
     shared: Arc<Shared>,
 }
 
@@ -93,12 +94,12 @@ struct Shared {
 struct Rule {
     /// Number of requests to let through before the rule applies.
     passed: u32,
-    action: Action,
+    action: RequestFault,
     times: u32,
 }
 
 impl KafkaProxy {
-    /// Listens on a free port of `listen`. Connections are served once `lead_to` has set the broker.
+    /// Listens on a free port of `listen`. Connections are served once `set_target` has set the broker.
     pub fn start(listen: SocketAddr) -> Result<Self> {
         let shared = Arc::new(Shared {
             target: watch::Sender::new(None),
@@ -110,7 +111,7 @@ impl KafkaProxy {
             late: AtomicU64::new(0),
         });
         let accepting = Arc::clone(&shared);
-        let gate = Gate::open(listen, move |client| run(client, Arc::clone(&accepting)))?;
+        let gate = ProxyListener::open(listen, move |client| run(client, Arc::clone(&accepting)))?;
         Ok(Self { gate, shared })
     }
 
@@ -119,17 +120,17 @@ impl KafkaProxy {
     }
 
     /// Sets the broker listener to forward to.
-    pub fn lead_to(&self, target: SocketAddr) {
+    pub fn set_target(&self, target: SocketAddr) {
         self.shared.target.send_replace(Some(target));
     }
 
     /// Applies `action` to the next `times` requests of this type, replacing any previous rule.
-    pub fn set(&self, api: Api, action: Action, times: u32) {
+    pub fn set(&self, api: Api, action: RequestFault, times: u32) {
         self.set_after(0, api, action, times);
     }
 
     /// Like `set`, but first lets `passed` requests of this type through.
-    pub fn set_after(&self, passed: u32, api: Api, action: Action, times: u32) {
+    pub fn set_after(&self, passed: u32, api: Api, action: RequestFault, times: u32) {
         self.shared.rules().insert(api as i16, Rule { passed, action, times });
     }
 
@@ -171,7 +172,7 @@ impl Shared {
     }
 
     /// Counts a request and returns the action to apply.
-    fn judge(&self, api_key: i16) -> Option<Action> {
+    fn action_for(&self, api_key: i16) -> Option<RequestFault> {
         if let Some(seen) = usize::try_from(api_key).ok().and_then(|key| self.seen.get(key)) {
             seen.fetch_add(1, Ordering::Relaxed);
         }
@@ -192,7 +193,7 @@ struct Request {
     frame: Vec<u8>,
     correlation_id: i32,
     wait: Wait,
-    fate: Fate,
+    fate: ResponseHandling,
 }
 
 enum Wait {
@@ -203,7 +204,7 @@ enum Wait {
 
 /// Handling of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum ResponseHandling {
     Deliver,
     /// Response to a held request, whose client may still be connected.
     DeliverLate,
@@ -214,21 +215,21 @@ enum Fate {
 
 /// Outstanding responses, by correlation id. A duplicate shares the id of its original.
 #[derive(Debug, Default)]
-struct Owed {
-    fates: Mutex<HashMap<i32, VecDeque<Fate>>>,
+struct PendingResponses {
+    fates: Mutex<HashMap<i32, VecDeque<ResponseHandling>>>,
     count: watch::Sender<usize>,
 }
 
-impl Owed {
-    fn owe(&self, correlation_id: i32, fate: Fate) {
+impl PendingResponses {
+    fn expect_response(&self, correlation_id: i32, fate: ResponseHandling) {
         self.fates().entry(correlation_id).or_default().push_back(fate);
         self.count.send_modify(|count| *count += 1);
     }
 
-    fn paid(&self, correlation_id: i32) -> Fate {
+    fn take_response(&self, correlation_id: i32) -> ResponseHandling {
         let mut fates = self.fates();
-        let Some(queue) = fates.get_mut(&correlation_id) else { return Fate::Deliver };
-        let fate = queue.pop_front().unwrap_or(Fate::Deliver);
+        let Some(queue) = fates.get_mut(&correlation_id) else { return ResponseHandling::Deliver };
+        let fate = queue.pop_front().unwrap_or(ResponseHandling::Deliver);
         if queue.is_empty() {
             fates.remove(&correlation_id);
         }
@@ -236,7 +237,7 @@ impl Owed {
         fate
     }
 
-    fn fates(&self) -> std::sync::MutexGuard<'_, HashMap<i32, VecDeque<Fate>>> {
+    fn fates(&self) -> std::sync::MutexGuard<'_, HashMap<i32, VecDeque<ResponseHandling>>> {
         self.fates.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -248,7 +249,7 @@ async fn run(mut client: TcpStream, shared: Arc<Shared>) {
     let whole = {
         let ((client_in, client_out), (server_in, server_out)) = (client.split(), server.split());
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
-        let owed = Owed::default();
+        let owed = PendingResponses::default();
         let up = async {
             tokio::join!(
                 read_requests(client_in, sender, &shared),
@@ -272,20 +273,23 @@ async fn read_requests(mut from: ReadHalf<'_>, to: mpsc::Sender<Request>, shared
     while let Ok(mut frame) = read_frame(&mut from).await {
         // Size, api_key, api_version, correlation id: the same in every version of the header.
         let Some((api_key, correlation_id)) = header(&frame) else { break };
-        let (mut wait, mut fate) = (Wait::None, Fate::Deliver);
-        match shared.judge(api_key) {
+        let (mut wait, mut fate) = (Wait::None, ResponseHandling::Deliver);
+        match shared.action_for(api_key) {
             None => {}
-            Some(Action::Hold(time)) => (wait, fate) = (Wait::Until(Instant::now() + time), Fate::DeliverLate),
-            Some(Action::HoldUntilReleased) => (wait, fate) = (Wait::Release, Fate::DeliverLate),
-            Some(Action::LoseResponse) => fate = Fate::Lose,
-            Some(Action::ListNobody) => fate = Fate::WithoutBrokers,
-            Some(Action::Misaddress(topic)) => {
+            Some(RequestFault::Hold(time)) => {
+                (wait, fate) = (Wait::Until(Instant::now() + time), ResponseHandling::DeliverLate)
+            }
+            Some(RequestFault::HoldUntilReleased) => (wait, fate) = (Wait::Release, ResponseHandling::DeliverLate),
+            Some(RequestFault::LoseResponse) => fate = ResponseHandling::Lose,
+            Some(RequestFault::ListNobody) => fate = ResponseHandling::WithoutBrokers,
+            Some(RequestFault::Misaddress(topic)) => {
                 if let Some(at) = frame.windows(topic.len()).position(|bytes| bytes == topic.as_bytes()) {
                     frame[at] = b'_';
                 }
             }
-            Some(Action::Duplicate(after)) => {
-                let copy = Request { frame: frame.clone(), correlation_id, wait: Wait::None, fate: Fate::Swallow };
+            Some(RequestFault::Duplicate(after)) => {
+                let copy =
+                    Request { frame: frame.clone(), correlation_id, wait: Wait::None, fate: ResponseHandling::Swallow };
                 let to = to.clone();
                 #[expect(
                     clippy::disallowed_methods,
@@ -310,7 +314,7 @@ async fn read_requests(mut from: ReadHalf<'_>, to: mpsc::Sender<Request>, shared
 async fn write_requests(
     mut requests: mpsc::Receiver<Request>,
     mut to: WriteHalf<'_>,
-    owed: &Owed,
+    owed: &PendingResponses,
     shared: &Shared,
 ) -> io::Result<()> {
     while let Some(request) = requests.recv().await {
@@ -325,7 +329,7 @@ async fn write_requests(
             }
             shared.held.fetch_sub(1, Ordering::Relaxed);
         }
-        owed.owe(request.correlation_id, request.fate);
+        owed.expect_response(request.correlation_id, request.fate);
         to.write_all(&request.frame).await?;
     }
     // The client has disconnected. Keep the broker connection open until the broker has processed everything.
@@ -334,24 +338,29 @@ async fn write_requests(
 }
 
 /// Forwards responses until the broker disconnects or a response is deliberately lost.
-async fn read_responses(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, owed: &Owed, shared: &Shared) -> io::Result<()> {
+async fn read_responses(
+    mut from: ReadHalf<'_>,
+    mut to: WriteHalf<'_>,
+    owed: &PendingResponses,
+    shared: &Shared,
+) -> io::Result<()> {
     loop {
         let frame = read_frame(&mut from).await?;
         let Some(correlation_id) = frame.get(4..8).map(|id| i32::from_be_bytes([id[0], id[1], id[2], id[3]])) else {
             return Err(io::ErrorKind::InvalidData.into());
         };
-        let fate = owed.paid(correlation_id);
-        if matches!(fate, Fate::DeliverLate | Fate::Swallow) {
+        let fate = owed.take_response(correlation_id);
+        if matches!(fate, ResponseHandling::DeliverLate | ResponseHandling::Swallow) {
             shared.late.fetch_add(1, Ordering::Relaxed);
         }
         match fate {
             // Writes to a disconnected client fail, but its responses must still be accounted for.
-            Fate::Deliver | Fate::DeliverLate => drop(to.write_all(&frame).await),
-            Fate::WithoutBrokers => {
+            ResponseHandling::Deliver | ResponseHandling::DeliverLate => drop(to.write_all(&frame).await),
+            ResponseHandling::WithoutBrokers => {
                 drop(to.write_all(&without_brokers(&frame).ok_or(io::ErrorKind::InvalidData)?).await);
             }
-            Fate::Swallow => {}
-            Fate::Lose => return Err(io::ErrorKind::ConnectionReset.into()),
+            ResponseHandling::Swallow => {}
+            ResponseHandling::Lose => return Err(io::ErrorKind::ConnectionReset.into()),
         }
     }
 }
@@ -396,10 +405,13 @@ mod tests {
 
     #[test]
     fn the_response_to_a_duplicate_is_dropped_and_the_original_delivered() {
-        let owed = Owed::default();
-        owed.owe(7, Fate::Deliver);
-        owed.owe(7, Fate::Swallow);
-        assert_eq!((owed.paid(7), owed.paid(7)), (Fate::Deliver, Fate::Swallow));
-        assert_eq!((owed.paid(8), *owed.count.borrow()), (Fate::Deliver, 0));
+        let owed = PendingResponses::default();
+        owed.expect_response(7, ResponseHandling::Deliver);
+        owed.expect_response(7, ResponseHandling::Swallow);
+        assert_eq!(
+            (owed.take_response(7), owed.take_response(7)),
+            (ResponseHandling::Deliver, ResponseHandling::Swallow)
+        );
+        assert_eq!((owed.take_response(8), *owed.count.borrow()), (ResponseHandling::Deliver, 0));
     }
 }

@@ -8,7 +8,7 @@ use tonic::{
     metadata::{Ascii, MetadataValue},
     service::Interceptor,
 };
-use twinfeed_wire::{Credentials, Dialer, Files, Protection, Whom};
+use twinfeed_wire::{Credentials, Dialer, ExpectedPeer, Protection, TlsFiles};
 
 use super::process::binary;
 
@@ -30,13 +30,13 @@ pub enum Tls {
 
 /// A directory with a CA and the certificates of each node and of the suite.
 #[derive(Debug, Clone)]
-pub struct Keys {
+pub struct ClusterCertificates {
     directory: PathBuf,
 }
 
-impl Keys {
+impl ClusterCertificates {
     /// Creates a CA for the cluster, and certificates for nodes at these hosts.
-    pub(super) fn make(directory: PathBuf, cluster: &str, nodes: &[(&str, &str)]) -> Result<Self> {
+    pub(super) fn create(directory: PathBuf, cluster: &str, nodes: &[(&str, &str)]) -> Result<Self> {
         let keys = Self { directory };
         let nodes: Vec<String> = nodes.iter().map(|(name, host)| format!("{name}={host}")).collect();
         let init: Vec<&str> =
@@ -71,9 +71,9 @@ impl Keys {
         let own = self.directory.join(CLIENT);
         let file = |name: &str| own.join(name);
         let files =
-            Files { own: Some((file("certificate.pem"), file("key.pem"))), authority: Some(file("authority.pem")) };
+            TlsFiles { own: Some((file("certificate.pem"), file("key.pem"))), authority: Some(file("authority.pem")) };
         let protection = Protection::Optional(Credentials::load(files).context("the suite's own certificate")?);
-        Ok(Caller { protection, badge: Badge::new(ROOT_TOKEN)? })
+        Ok(Caller { protection, badge: BearerToken::new(ROOT_TOKEN)? })
     }
 
     /// Returns the directory with all certificates and keys.
@@ -86,13 +86,13 @@ impl Keys {
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
     pub(super) protection: Protection,
-    pub(super) badge: Badge,
+    pub(super) badge: BearerToken,
 }
 
 impl Default for Caller {
     /// An anonymous plaintext client.
     fn default() -> Self {
-        Self { protection: Protection::Off, badge: Badge(None) }
+        Self { protection: Protection::Off, badge: BearerToken(None) }
     }
 }
 
@@ -102,21 +102,21 @@ impl Caller {
             // During a CA rotation the files can be inconsistent; the previously loaded ones then stay in use.
             let _ = credentials.refresh();
         }
-        Dialer::new(self.protection.clone(), Whom::Host)
+        Dialer::new(self.protection.clone(), ExpectedPeer::Host)
     }
 }
 
 /// Adds the bearer token to every request.
 #[derive(Debug, Clone)]
-pub(super) struct Badge(Option<MetadataValue<Ascii>>);
+pub(super) struct BearerToken(Option<MetadataValue<Ascii>>);
 
-impl Badge {
+impl BearerToken {
     pub(super) fn new(token: &str) -> Result<Self> {
         Ok(Self(Some(format!("Bearer {token}").parse().context("the token is not a valid header value")?)))
     }
 }
 
-impl Interceptor for Badge {
+impl Interceptor for BearerToken {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         if let Some(token) = &self.0 {
             request.metadata_mut().insert("authorization", token.clone());

@@ -13,7 +13,7 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
 };
 
-use super::firewall::{self, Cut};
+use super::firewall::{self, DropRule};
 
 /// Maximum number of networks on one machine; each takes a /24 of `10.213.0.0/16`.
 const NETWORKS_MAX: u8 = 250;
@@ -70,7 +70,7 @@ impl Network {
         let number = NUMBER.fetch_add(1, Ordering::Relaxed) % 100;
         let maker = format!("{PREFIX}{:x}", std::process::id());
         // Held until the address is on the bridge, so that concurrent starts choose different subnets.
-        let _turn = turn()?;
+        let _turn = lock()?;
         reap();
         let subnet = free_subnet()?;
         let address = |last: u8| Ipv4Addr::new(10, 213, subnet, last);
@@ -149,7 +149,7 @@ impl Host {
     ///
     /// # Errors
     /// iptables failed.
-    pub fn cut(&self, cut: Cut) -> Result<(), Error> {
+    pub fn partition(&self, cut: DropRule) -> Result<(), Error> {
         cut.rules().iter().try_for_each(|rule| self.iptables(rule).map(drop))
     }
 
@@ -213,7 +213,7 @@ fn require() -> Result<(), Error> {
     Ok(())
 }
 
-fn turn() -> Result<File, Error> {
+fn lock() -> Result<File, Error> {
     let path = std::env::temp_dir().join("twinfeed-network.lock");
     let unavailable = |error| Error::Unavailable { why: format!("cannot lock {}: {error}", path.display()) };
     let file = File::options().create(true).append(true).open(&path).map_err(unavailable)?;
@@ -223,7 +223,7 @@ fn turn() -> Result<File, Error> {
 
 /// Removes namespaces and bridges whose creator is dead. Failures are left for the next start.
 fn reap() {
-    let orphaned = |name: &str| maker(name).is_some_and(|pid| !Path::new(&format!("/proc/{pid}")).exists());
+    let orphaned = |name: &str| creator_pid(name).is_some_and(|pid| !Path::new(&format!("/proc/{pid}")).exists());
     let namespaces = ip(&["netns", "list"]).unwrap_or_default();
     for name in namespaces.lines().filter_map(|line| line.split_whitespace().next()).filter(|name| orphaned(name)) {
         let _ = ip(&["netns", "del", name]);
@@ -251,7 +251,7 @@ fn let_through(change: &str, bridge: &str) -> Result<(), Error> {
 }
 
 /// Extracts the creator's pid from one of our names: the hexadecimal digits before the last `b` (bridge) or `n` (namespace).
-fn maker(name: &str) -> Option<u32> {
+fn creator_pid(name: &str) -> Option<u32> {
     let rest = name.strip_prefix(PREFIX)?;
     let (pid, number) = rest.rsplit_once(['b', 'n'])?;
     let numbered = number.chars().all(|c| c.is_ascii_digit() || c == '-') && !number.is_empty();
@@ -290,11 +290,11 @@ mod tests {
 
     #[test]
     fn only_our_names_contain_a_creator_pid() {
-        assert_eq!(maker("tw1a2bb0"), Some(0x1a2b));
-        assert_eq!(maker("twbb12"), Some(0xb));
-        assert_eq!(maker("tw3fffffn12-2"), Some(0x3f_ffff));
+        assert_eq!(creator_pid("tw1a2bb0"), Some(0x1a2b));
+        assert_eq!(creator_pid("twbb12"), Some(0xb));
+        assert_eq!(creator_pid("tw3fffffn12-2"), Some(0x3f_ffff));
         for foreign in ["br-1a2b", "twins", "docker0", "tw", "twxyzb1", "tw1a2bb", "tw12b1x"] {
-            assert_eq!(maker(foreign), None, "{foreign}");
+            assert_eq!(creator_pid(foreign), None, "{foreign}");
         }
     }
 }

@@ -9,7 +9,7 @@ use anyhow::Result;
 use rdkafka::{Message as _, Offset};
 use serde::Deserialize;
 
-use super::{ReaderBooks, contents::reader, streams::StreamId};
+use super::{VerifierReport, contents::reader, streams::StreamId};
 
 /// Reading ends after this long without a record: if every stream has the last message, and if one does not.
 const QUIET: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(15)];
@@ -39,7 +39,7 @@ pub fn numbers(bootstrap: &str, topics: &BTreeSet<String>, streams: usize, last:
     Ok(numbers)
 }
 
-impl ReaderBooks {
+impl VerifierReport {
     /// Checks one stream that must have every message up to `last`, once and in order. It must start at `first_max` or
     /// earlier, and is checked from its lowest number.
     pub fn of_numbers(written: &[u64], first_max: u64, last: u64) -> Self {
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn loss_duplicates_and_order_count_from_the_first_record() {
         let counts = |written: &[u64]| {
-            let books = ReaderBooks::of_numbers(written, 5, 7);
+            let books = VerifierReport::of_numbers(written, 5, 7);
             (books.lost, books.duplicated, books.reordered)
         };
         assert_eq!([counts(&[3, 4, 5, 6, 7]), counts(&[5, 6, 7])], [(0, 0, 0); 2]);

@@ -177,7 +177,7 @@ pub fn wait_for<T>(what: &str, limit: Duration, mut condition: impl FnMut() -> O
 }
 
 /// Sleeps. Use it only where a fault's duration is part of the scenario, never to wait for a condition.
-pub fn let_pass(time: Duration) {
+pub fn sleep_for(time: Duration) {
     let until = Instant::now() + time;
     while let Some(left) = until.checked_duration_since(Instant::now()).filter(|left| !left.is_zero()) {
         std::thread::park_timeout(left);

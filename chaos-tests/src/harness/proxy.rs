@@ -23,7 +23,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::gate::{Gate, dial, reset};
+use super::proxy_listener::{ProxyListener, dial, reset};
 
 /// Read buffer size.
 const CHUNK_BYTES: usize = 16 * 1024;
@@ -61,7 +61,7 @@ struct Counters {
 /// A running proxy.
 #[derive(Debug)]
 pub struct Proxy {
-    gate: Gate,
+    gate: ProxyListener,
     switches: Switches,
     counters: Arc<Counters>,
 }
@@ -86,7 +86,7 @@ impl Proxy {
         let counters = Arc::new(Counters::default());
         let (up, down, torn) = (switches.up.subscribe(), switches.down.subscribe(), switches.torn.subscribe());
         let counted = Arc::clone(&counters);
-        let gate = Gate::open(listen, move |client| {
+        let gate = ProxyListener::open(listen, move |client| {
             counted.connections.fetch_add(1, Ordering::Relaxed);
             let counters = Arc::clone(&counted);
             Connection { up: up.clone(), down: down.clone(), torn: torn.clone(), counters }.run(client, target)

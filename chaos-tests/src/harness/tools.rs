@@ -101,80 +101,80 @@ impl Feed {
 
     /// Starts the schedule without waiting for subscribers.
     pub fn start_schedule(&self) -> Result<()> {
-        self.order("start")
+        self.command("start")
     }
 
     /// Delays new subscriptions to this path by `ms`.
     pub fn delay(&self, path: &str, ms: u64) -> Result<()> {
-        self.order(&format!("delay/{path}/{ms}"))
+        self.command(&format!("delay/{path}/{ms}"))
     }
 
     /// Ends the feed's schedule: no further messages; the ledger stays readable until the process is dropped.
     pub fn finish(&self) -> Result<()> {
-        self.order("finish")
+        self.command("finish")
     }
 
     /// Closes all connections of a path gracefully, so that everything sent arrives.
     pub fn close(&self, path: &str) -> Result<()> {
-        self.order(&format!("close/{path}"))
+        self.command(&format!("close/{path}"))
     }
 
     /// Resets all connections of a path, losing the data in flight.
     pub fn reset(&self, path: &str) -> Result<()> {
-        self.order(&format!("reset/{path}"))
+        self.command(&format!("reset/{path}"))
     }
 
     /// Closes all connections of a path and accepts none until `up`.
     pub fn down(&self, path: &str) -> Result<()> {
-        self.order(&format!("down/{path}"))
+        self.command(&format!("down/{path}"))
     }
 
     pub fn up(&self, path: &str) -> Result<()> {
-        self.order(&format!("up/{path}"))
+        self.command(&format!("up/{path}"))
     }
 
     /// Stops sending on a path, including on future connections. Pings are still answered.
     pub fn silence(&self, path: &str) -> Result<()> {
-        self.order(&format!("silence/{path}"))
+        self.command(&format!("silence/{path}"))
     }
 
     /// Like `silence`, for one channel of a path.
     pub fn silence_channel(&self, path: &str, channel: u32) -> Result<()> {
-        self.order(&format!("silence/{path}/{channel}"))
+        self.command(&format!("silence/{path}/{channel}"))
     }
 
     /// Omits one in `one_of` messages of a path.
-    pub fn lack(&self, path: &str, one_of: u64) -> Result<()> {
-        self.order(&format!("lack/{path}/{one_of}"))
+    pub fn omit(&self, path: &str, one_of: u64) -> Result<()> {
+        self.command(&format!("lack/{path}/{one_of}"))
     }
 
     /// Resumes sending all messages on a path.
-    pub fn speak(&self, path: &str) -> Result<()> {
-        self.order(&format!("speak/{path}"))
+    pub fn unsilence(&self, path: &str) -> Result<()> {
+        self.command(&format!("speak/{path}"))
     }
 
     /// Answers connection attempts on a path with 429 and Retry-After for `seconds`.
     pub fn refuse(&self, path: &str, seconds: u64) -> Result<()> {
-        self.order(&format!("refuse/{path}/{seconds}"))
+        self.command(&format!("refuse/{path}/{seconds}"))
     }
 
     /// Requires this bearer token from now on.
-    pub fn ask_for_token(&self, token: &str) -> Result<()> {
-        self.order(&format!("token/{token}"))
+    pub fn require_token(&self, token: &str) -> Result<()> {
+        self.command(&format!("token/{token}"))
     }
 
     /// Pauses the whole feed until `resume`.
     pub fn pause(&self) -> Result<()> {
-        self.order("pause")
+        self.command("pause")
     }
 
     /// Multiplies the rate of the whole feed by `times` until `resume`.
     pub fn surge(&self, times: u64) -> Result<()> {
-        self.order(&format!("surge/{times}"))
+        self.command(&format!("surge/{times}"))
     }
 
     pub fn resume(&self) -> Result<()> {
-        self.order("resume")
+        self.command("resume")
     }
 
     /// Returns the number of closed connections in the ledger, which keeps the last 200.
@@ -182,7 +182,7 @@ impl Feed {
         Ok(self.ledger()?.connections.iter().filter(|connection| connection.ended.is_some()).count())
     }
 
-    fn order(&self, order: &str) -> Result<()> {
+    fn command(&self, order: &str) -> Result<()> {
         let mut stream = std::net::TcpStream::connect(&self.address)?;
         let head = format!("POST /{order} HTTP/1.1\r\nhost: feed\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
         stream.write_all(head.as_bytes())?;
@@ -213,7 +213,7 @@ impl Feed {
 
 /// The verifier's results; the fields of `twinfeed verify --json`.
 #[derive(Debug, Clone, Default, Deserialize)]
-pub struct ReaderBooks {
+pub struct VerifierReport {
     pub sent: u64,
     pub written: u64,
     pub lost: u64,
@@ -230,7 +230,7 @@ pub struct ReaderBooks {
     pub silences: Vec<Silence>,
     /// Messages missing from the topic, whether or not they were sent to a subscriber.
     #[serde(default)]
-    pub missing: Vec<Missing>,
+    pub missing: Vec<MissingRange>,
     /// Lost repeated messages outside the ranges in `missing`.
     #[serde(default)]
     pub missing_elsewhere: u64,
@@ -262,7 +262,7 @@ fn zero_if_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u64
     Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
-impl ReaderBooks {
+impl VerifierReport {
     /// Adds the results of another stream of the same fixture. Silences and `first_n` stay those of `self`.
     pub fn and(mut self, other: Self) -> Self {
         self.sent += other.sent;
@@ -287,14 +287,14 @@ impl ReaderBooks {
 
 /// A range of messages missing from the topic, and when the feed sent them, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, Deserialize)]
-pub struct Missing {
+pub struct MissingRange {
     pub first: u64,
     pub last: u64,
     pub from_ms: u64,
     pub to_ms: u64,
 }
 
-impl fmt::Display for Missing {
+impl fmt::Display for MissingRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { first, last, from_ms, to_ms } = self;
         write!(f, "messages {first} to {last}, sent from {from_ms} to {to_ms} ms, are missing")
@@ -317,9 +317,9 @@ pub struct Verifier {
 impl Verifier {
     /// Starts a verifier that follows `topic`, which may be a comma-separated list. After the feed has ended, messages
     /// still missing once nothing has arrived for `patience` count as lost.
-    pub fn start(dir: &Path, bootstrap: &str, topic: &str, feed: &Feed, patience: Duration) -> Result<Self> {
-        let patience = patience.as_millis().to_string();
-        Self::start_with(dir, bootstrap, topic, feed, &["--follow", "--idle-ms", &patience])
+    pub fn start(dir: &Path, bootstrap: &str, topic: &str, feed: &Feed, timeout: Duration) -> Result<Self> {
+        let timeout = timeout.as_millis().to_string();
+        Self::start_with(dir, bootstrap, topic, feed, &["--follow", "--idle-ms", &timeout])
     }
 
     /// Verifies one of the streams that share a topic, from the topic's current contents.
@@ -336,7 +336,7 @@ impl Verifier {
     }
 
     /// Waits for the end of the feed and for the records in flight, and returns the results.
-    pub fn verdict(mut self, limit: Duration) -> Result<ReaderBooks> {
+    pub fn verdict(mut self, limit: Duration) -> Result<VerifierReport> {
         let (code, text) = self.process.wait_with_stdout(limit)?;
         let line = text.lines().rfind(|line| line.starts_with('{')).with_context(|| {
             format!("the verifier exited with {code} and no verdict: {text}\n{}", self.process.log_tail())

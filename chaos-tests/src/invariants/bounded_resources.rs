@@ -30,12 +30,12 @@ pub(super) fn broken(seen: &Observation) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::NodeLife;
+    use crate::harness::NodeHistory;
 
     #[test]
     fn memory_and_descriptors_are_capped() {
         let seen = |rss_mib_max, fds_max| {
-            let node = NodeLife { name: "n1".to_owned(), rss_mib_max, fds_max, ..NodeLife::default() };
+            let node = NodeHistory { name: "n1".to_owned(), rss_mib_max, fds_max, ..NodeHistory::default() };
             Observation { nodes: vec![node], ..Observation::default() }
         };
         assert_eq!(broken(&seen(RSS_MIB_MAX, FDS_MAX)), None);

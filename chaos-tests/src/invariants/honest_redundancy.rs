@@ -25,13 +25,13 @@ pub(super) fn broken(seen: &Observation) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::{Look, SilentLine};
+    use crate::observation::{RedundancyPoll, SilentSubscription};
 
     #[test]
     fn a_stream_may_be_reported_redundant_only_until_the_limit() {
         let seen = |after_ms, redundant| {
-            let looks = vec![Look { after_ms: 100, redundant: true }, Look { after_ms, redundant }];
-            let line = SilentLine { what: "a is silent".to_owned(), skew_ms: 20, looks };
+            let looks = vec![RedundancyPoll { after_ms: 100, redundant: true }, RedundancyPoll { after_ms, redundant }];
+            let line = SilentSubscription { what: "a is silent".to_owned(), skew_ms: 20, looks };
             Observation { silent_lines: vec![line], ..Observation::default() }
         };
         assert_eq!(broken(&Observation::default()), None);

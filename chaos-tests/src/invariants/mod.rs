@@ -15,7 +15,7 @@ mod single_writer;
 
 pub(crate) use convergence::MS_MAX as CONVERGENCE_MS_MAX;
 
-use crate::{observation::Observation, story::Facts};
+use crate::{observation::Observation, scenario::ScenarioInfo};
 
 /// A property that must hold after a scenario.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,7 +104,7 @@ impl Invariant {
     }
 
     /// Describes the violation; `None` if the invariant holds.
-    pub fn broken(self, facts: &Facts, seen: &Observation) -> Option<String> {
+    pub fn broken(self, facts: &ScenarioInfo, seen: &Observation) -> Option<String> {
         match self {
             I::NoLoss => no_loss::broken(seen),
             I::NoSilentLoss => no_silent_loss::broken(seen),

@@ -22,7 +22,7 @@ pub(super) fn broken(seen: &Observation) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::Missing;
+    use crate::harness::MissingRange;
 
     #[test]
     fn one_lost_message_is_a_violation() {
@@ -36,9 +36,9 @@ mod tests {
     fn loss_is_excused_only_within_a_declared_period() {
         let mut seen = Observation { excused: vec![(1_000, 2_000)], ..Observation::default() };
         seen.books.lost = 5;
-        seen.books.missing = vec![Missing { first: 10, last: 20, from_ms: 1_000, to_ms: 2_000 }];
+        seen.books.missing = vec![MissingRange { first: 10, last: 20, from_ms: 1_000, to_ms: 2_000 }];
         assert_eq!(broken(&seen), None);
-        seen.books.missing.push(Missing { first: 30, last: 31, from_ms: 1_990, to_ms: 2_001 });
+        seen.books.missing.push(MissingRange { first: 30, last: 31, from_ms: 1_990, to_ms: 2_001 });
         assert!(broken(&seen).is_some_and(|text| text.contains("30 to 31")));
     }
 }

@@ -12,12 +12,12 @@ pub(super) fn broken(seen: &Observation) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::NodeLife;
+    use crate::harness::NodeHistory;
 
     #[test]
     fn a_panic_and_an_unexpected_exit_are_both_violations() {
         let seen = |panics, died| {
-            let node = NodeLife { name: "n1".to_owned(), panics, died, ..NodeLife::default() };
+            let node = NodeHistory { name: "n1".to_owned(), panics, died, ..NodeHistory::default() };
             Observation { nodes: vec![node], ..Observation::default() }
         };
         assert_eq!(broken(&seen(Vec::new(), None)), None);

@@ -3,10 +3,10 @@
 use crate::observation::Observation;
 
 /// Maximum number of findings reported. Later ones are mostly consequences of the first.
-const TOLD_MAX: usize = 5;
+const REPORTED_MAX: usize = 5;
 
 pub(super) fn broken(seen: &Observation) -> Option<String> {
-    (!seen.findings.is_empty()).then(|| seen.findings[..seen.findings.len().min(TOLD_MAX)].join("; "))
+    (!seen.findings.is_empty()).then(|| seen.findings[..seen.findings.len().min(REPORTED_MAX)].join("; "))
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ pub(super) fn broken(seen: &Observation) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::EventLine;
+    use crate::harness::ClusterEvent;
 
     #[test]
     fn zombies_and_broken_sequences_are_both_violations() {
@@ -42,7 +42,7 @@ mod tests {
 
     #[test]
     fn an_epoch_has_one_owner() {
-        let event = |kind: &str, node: &str, epoch| EventLine {
+        let event = |kind: &str, node: &str, epoch| ClusterEvent {
             attributes: Default::default(),
             at_ms: 0,
             kind: kind.to_owned(),

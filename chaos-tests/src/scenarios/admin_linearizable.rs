@@ -8,9 +8,9 @@ use anyhow::Result;
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
+    fixture::Fixture,
     harness::{Recorder, wait_for},
-    stage::Stage,
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) struct AdminLinearizable;
@@ -22,38 +22,38 @@ const FROZEN_MS: std::ops::RangeInclusive<u64> = 1_000..=3_000;
 const ANSWERED_MIN: usize = 60;
 const ANSWERED_WITHIN: Duration = Duration::from_secs(60);
 
-impl Story for AdminLinearizable {
-    fn facts(&self) -> Facts {
+impl Scenario for AdminLinearizable {
+    fn facts(&self) -> ScenarioInfo {
         let tells = "six clients use the admin API of all nodes while the Raft leader is killed or paused";
-        Facts { faults_per_stage: 5, ..Facts::new("admin-linearizable", &[3], tells) }
+        ScenarioInfo { faults_per_stage: 5, ..ScenarioInfo::new("admin-linearizable", &[3], tells) }
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-        let endpoints = stage.cluster.nodes.iter().map(|node| node.admin.clone()).collect();
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        let endpoints = fixture.cluster.nodes.iter().map(|node| node.admin.clone()).collect();
         let recorder = Recorder::start(endpoints, CLIENTS, random.random())?;
         wait_answered(&recorder)?;
-        let leader = stage.cluster.leader()?;
+        let leader = fixture.cluster.leader()?;
         if random.random_bool(0.5) {
-            stage.fault(&format!("kill the leader {leader}"));
-            stage.cluster.kill(&leader)?;
-            stage.wait_down(&leader)?;
-            stage.cluster.start_node(&leader)?;
+            fixture.fault(&format!("kill the leader {leader}"));
+            fixture.cluster.kill(&leader)?;
+            fixture.wait_down(&leader)?;
+            fixture.cluster.start_node(&leader)?;
         } else {
             let frozen = Duration::from_millis(random.random_range(FROZEN_MS));
-            stage.fault(&format!("pause the leader {leader} for {} ms", frozen.as_millis()));
+            fixture.fault(&format!("pause the leader {leader} for {} ms", frozen.as_millis()));
             let since = std::time::Instant::now();
-            stage.cluster.pause(&leader)?;
+            fixture.cluster.pause(&leader)?;
             wait_for("the end of the pause", frozen * 2, || (since.elapsed() >= frozen).then_some(()))?;
-            stage.cluster.resume(&leader)?;
+            fixture.cluster.resume(&leader)?;
         }
-        stage.cluster.wait_settled()?;
+        fixture.cluster.wait_settled()?;
         wait_answered(&recorder)?;
         let history = recorder.stop()?;
         let (known, all) = (history.known(), history.operations.len());
-        *stage.seen.figures.entry("admin_calls".to_owned()).or_default() += all as f64;
-        *stage.seen.figures.entry("admin_calls_unknown".to_owned()).or_default() += (all - known) as f64;
+        *fixture.seen.figures.entry("admin_calls".to_owned()).or_default() += all as f64;
+        *fixture.seen.figures.entry("admin_calls_unknown".to_owned()).or_default() += (all - known) as f64;
         if let Err(violation) = history.check() {
-            stage.found(format!("I5: {violation}"));
+            fixture.add_finding(format!("I5: {violation}"));
         }
         Ok(())
     }

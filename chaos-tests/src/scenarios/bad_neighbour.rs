@@ -6,14 +6,14 @@ use twinfeed_proto::admin::ConnectorState;
 
 use super::topic_deleted::{RATE, STEP_MAX, WRITERS, delivers, reached};
 use crate::{
-    broker::rights::{Operation, Resource, Right},
-    harness::{EventLine, FeedOptions, KafkaOptions, create_topic, wait_for},
-    stage::{Stage, StageOptions, wall_ms},
-    story::{Facts, Story},
+    broker::acls::{Acl, Operation, Resource},
+    fixture::{Fixture, FixtureOptions, wall_ms},
+    harness::{ClusterEvent, FeedOptions, KafkaOptions, create_topic, wait_for},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) enum BadNeighbour {
-    /// Misbehaves in each [`Manner`].
+    /// Misbehaves in each [`NeighbourBehaviour`].
     Restless,
     /// The write permission on its topic is revoked, then granted again.
     Forbidden,
@@ -23,7 +23,7 @@ const NEIGHBOUR: &str = "neighbour";
 
 /// Behaviour of the neighbour between its creation and deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Manner {
+enum NeighbourBehaviour {
     Polite,
     /// Kafka rejects all its records, which exceed its topic's size limit.
     TooLarge,
@@ -36,7 +36,7 @@ enum Manner {
     Paused,
 }
 
-impl Manner {
+impl NeighbourBehaviour {
     const ALL: [Self; 7] =
         [Self::Polite, Self::TooLarge, Self::Quick, Self::Full, Self::Reconfigured, Self::Restarted, Self::Paused];
 
@@ -51,8 +51,8 @@ impl Manner {
     }
 }
 
-impl Story for BadNeighbour {
-    fn facts(&self) -> Facts {
+impl Scenario for BadNeighbour {
+    fn facts(&self) -> ScenarioInfo {
         let (name, tells, silence_ms_max) = match self {
             Self::Restless => (
                 "bad-neighbour",
@@ -66,10 +66,10 @@ impl Story for BadNeighbour {
                 1_500,
             ),
         };
-        Facts { silence_ms_max: Some(silence_ms_max), needs_all: true, ..Facts::new(name, &[24], tells) }
+        ScenarioInfo { silence_ms_max: Some(silence_ms_max), needs_all: true, ..ScenarioInfo::new(name, &[24], tells) }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         // The other connectors only ensure that the neighbour gets no writer of its own. Running them in a debug build
         // would leave the TLS broker a fifth of a slow machine.
         let declared = cfg!(debug_assertions) && matches!(self, Self::Forbidden);
@@ -79,85 +79,88 @@ impl Story for BadNeighbour {
             Self::Restless => KafkaOptions::Shared,
             Self::Forbidden => KafkaOptions::Guarded { long_lived: true },
         };
-        Ok(StageOptions { feed, kafka, sharing: WRITERS - 1, declared, ..StageOptions::default() })
+        Ok(FixtureOptions { feed, kafka, sharing: WRITERS - 1, declared, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
         match self {
-            Self::Restless => Manner::ALL.into_iter().try_for_each(|manner| come_and_go(stage, manner)),
-            Self::Forbidden => forbid(stage),
+            Self::Restless => {
+                NeighbourBehaviour::ALL.into_iter().try_for_each(|manner| create_and_delete(fixture, manner))
+            }
+            Self::Forbidden => forbid(fixture),
         }
     }
 }
 
-fn forbid(stage: &mut Stage) -> Result<()> {
-    let guard = stage.kafka.one()?.guard().context("this broker has no ACLs")?.clone();
-    let right = |operation| Right { resource: Resource::Topic, prefix: NEIGHBOUR, operation };
+fn forbid(fixture: &mut Fixture) -> Result<()> {
+    let guard = fixture.kafka.one()?.guard().context("this broker has no ACLs")?.clone();
+    let right = |operation| Acl { resource: Resource::Topic, prefix: NEIGHBOUR, operation };
     guard.grant(&[right(Operation::Read), right(Operation::Write)])?;
-    let topic = format!("{NEIGHBOUR}-{}", stage.faults());
-    create_topic(stage.kafka.direct(), &topic, &[])?;
-    stage.cluster.admin.create(NEIGHBOUR, &stage.feed.connector(&topic))?;
-    stage.cluster.wait_redundant(NEIGHBOUR)?;
-    stage.fault(&format!("revoke the write permission on {topic}"));
+    let topic = format!("{NEIGHBOUR}-{}", fixture.faults());
+    create_topic(fixture.kafka.direct(), &topic, &[])?;
+    fixture.cluster.admin.create(NEIGHBOUR, &fixture.feed.connector(&topic))?;
+    fixture.cluster.wait_redundant(NEIGHBOUR)?;
+    fixture.fault(&format!("revoke the write permission on {topic}"));
     guard.revoke(&[right(Operation::Write)])?;
-    reached(stage, NEIGHBOUR, "the status to name the permission", |status| {
+    reached(fixture, NEIGHBOUR, "the status to name the permission", |status| {
         status.message.contains("grant WRITE on the topic")
     })?;
     guard.grant(&[right(Operation::Write)])?;
-    reached(stage, NEIGHBOUR, "the neighbour to deliver again", delivers)?;
-    stage.cluster.admin.delete(NEIGHBOUR)?;
-    stage.fault_over();
+    reached(fixture, NEIGHBOUR, "the neighbour to deliver again", delivers)?;
+    fixture.cluster.admin.delete(NEIGHBOUR)?;
+    fixture.fault_over();
     Ok(())
 }
 
-fn come_and_go(stage: &mut Stage, manner: Manner) -> Result<()> {
-    let topic = format!("{}-neighbour-{}", stage.topic, stage.faults());
-    let own = manner.feed().map(|options| stage.further_feed(&options)).transpose()?;
-    let mut config = own.as_ref().unwrap_or(&stage.feed).connector(&topic);
-    if manner == Manner::Full {
+fn create_and_delete(fixture: &mut Fixture, manner: NeighbourBehaviour) -> Result<()> {
+    let topic = format!("{}-neighbour-{}", fixture.topic, fixture.faults());
+    let own = manner.feed().map(|options| fixture.further_feed(&options)).transpose()?;
+    let mut config = own.as_ref().unwrap_or(&fixture.feed).connector(&topic);
+    if manner == NeighbourBehaviour::Full {
         config.push(("twinfeed.buffer.bytes.max", "1048576".to_owned()));
     }
-    if manner == Manner::TooLarge {
-        create_topic(stage.kafka.direct(), &topic, &[("max.message.bytes", "100")])?;
+    if manner == NeighbourBehaviour::TooLarge {
+        create_topic(fixture.kafka.direct(), &topic, &[("max.message.bytes", "100")])?;
     }
-    stage.fault(&format!("create a neighbour: {manner:?}"));
-    stage.cluster.admin.create(NEIGHBOUR, &config)?;
-    misbehave(stage, manner)?;
-    stage.cluster.admin.delete(NEIGHBOUR)?;
-    stage.fault_over();
+    fixture.fault(&format!("create a neighbour: {manner:?}"));
+    fixture.cluster.admin.create(NEIGHBOUR, &config)?;
+    misbehave(fixture, manner)?;
+    fixture.cluster.admin.delete(NEIGHBOUR)?;
+    fixture.fault_over();
     Ok(())
 }
 
 /// Makes the neighbour misbehave, and returns once the effect is visible.
-fn misbehave(stage: &Stage, manner: Manner) -> Result<()> {
-    let (cluster, admin) = (&stage.cluster, &stage.cluster.admin);
+fn misbehave(fixture: &Fixture, manner: NeighbourBehaviour) -> Result<()> {
+    let (cluster, admin) = (&fixture.cluster, &fixture.cluster.admin);
     let redundant = || cluster.wait_redundant(NEIGHBOUR).map(drop);
     let since_ms = wall_ms();
-    let told = |what: &str, kind: &str| {
-        let is_it = |event: &EventLine| event.connector == NEIGHBOUR && event.kind == kind && event.at_ms >= since_ms;
+    let reported = |what: &str, kind: &str| {
+        let is_it =
+            |event: &ClusterEvent| event.connector == NEIGHBOUR && event.kind == kind && event.at_ms >= since_ms;
         wait_for(what, STEP_MAX, || admin.events().ok()?.iter().any(is_it).then_some(()))
     };
     match manner {
-        Manner::Polite => redundant(),
-        Manner::TooLarge => told("its refused records", "record.rejected"),
-        Manner::Quick => {
-            reached(stage, NEIGHBOUR, "its flood", |status| status.records_per_second > 5.0 * RATE as f64).map(drop)
+        NeighbourBehaviour::Polite => redundant(),
+        NeighbourBehaviour::TooLarge => reported("its refused records", "record.rejected"),
+        NeighbourBehaviour::Quick => {
+            reached(fixture, NEIGHBOUR, "its flood", |status| status.records_per_second > 5.0 * RATE as f64).map(drop)
         }
-        Manner::Full => told("its full buffer", "gap"),
-        Manner::Reconfigured => {
+        NeighbourBehaviour::Full => reported("its full buffer", "gap"),
+        NeighbourBehaviour::Reconfigured => {
             redundant()?;
             admin.configure(NEIGHBOUR, &[("websocket.reconnect.interval.ms", "300".to_owned())])?;
             redundant()
         }
-        Manner::Restarted => {
+        NeighbourBehaviour::Restarted => {
             redundant()?;
             admin.restart(NEIGHBOUR)?;
             redundant()
         }
-        Manner::Paused => {
+        NeighbourBehaviour::Paused => {
             redundant()?;
             admin.pause(NEIGHBOUR)?;
-            reached(stage, NEIGHBOUR, "its pause", |status| status.state() == ConnectorState::Paused)?;
+            reached(fixture, NEIGHBOUR, "its pause", |status| status.state() == ConnectorState::Paused)?;
             admin.resume(NEIGHBOUR)?;
             redundant()
         }

@@ -8,9 +8,9 @@ use anyhow::{Context as _, Result, ensure};
 use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use crate::{
+    fixture::Fixture,
     harness::wait_for,
-    stage::Stage,
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,26 +24,30 @@ const END_MAX: Duration = Duration::from_secs(20);
 /// Distance between corrupted bytes, small enough to hit every log record.
 const WRONG_BYTE_EVERY: usize = 64;
 
-impl Story for BadStore {
-    fn facts(&self) -> Facts {
+impl Scenario for BadStore {
+    fn facts(&self) -> ScenarioInfo {
         let facts = match self {
             Self::Corrupt => {
-                Facts::new("store-corrupt", &[35], "a killed node's log is corrupted; the node is replaced")
+                ScenarioInfo::new("store-corrupt", &[35], "a killed node's log is corrupted; the node is replaced")
             }
-            Self::WithoutLog => Facts::new("store-without-log", &[37], "a killed node loses its log but keeps its id"),
-            Self::Empty => Facts::new("store-empty", &[37], "a killed node's disk is wiped; it is removed and rejoins"),
+            Self::WithoutLog => {
+                ScenarioInfo::new("store-without-log", &[37], "a killed node loses its log but keeps its id")
+            }
+            Self::Empty => {
+                ScenarioInfo::new("store-empty", &[37], "a killed node's disk is wiped; it is removed and rejoins")
+            }
         };
-        Facts { silence_ms_max: Some(2_500), ..facts }
+        ScenarioInfo { silence_ms_max: Some(2_500), ..facts }
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-        let names: Vec<String> = stage.cluster.nodes.iter().map(|node| node.name.clone()).collect();
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        let names: Vec<String> = fixture.cluster.nodes.iter().map(|node| node.name.clone()).collect();
         let victim = names.choose(random).context("no nodes")?.clone();
-        let roles = stage.roles()?;
-        stage.fault(&format!("{self:?} at {victim}, owner {}", roles.owner));
-        stage.cluster.kill(&victim)?;
-        stage.wait_down(&victim)?;
-        let data = stage.cluster.data(&victim);
+        let roles = fixture.roles()?;
+        fixture.fault(&format!("{self:?} at {victim}, owner {}", roles.owner));
+        fixture.cluster.kill(&victim)?;
+        fixture.wait_down(&victim)?;
+        let data = fixture.cluster.data(&victim);
         let outside = match self {
             Self::Corrupt => {
                 corrupt(&data.join("raft/log/db"), random.random_range(0..WRONG_BYTE_EVERY))?;
@@ -58,37 +62,37 @@ impl Story for BadStore {
                 ("wsctl node remove", false)
             }
         };
-        stage.cluster.start_node(&victim)?;
-        self.stays_outside(stage, &victim, outside)?;
-        stage.cluster.admin.remove_node(&victim)?;
+        fixture.cluster.start_node(&victim)?;
+        self.stays_outside(fixture, &victim, outside)?;
+        fixture.cluster.admin.remove_node(&victim)?;
         if *self != Self::Empty {
             fs::remove_dir_all(&data)?;
-            stage.cluster.start_node(&victim)?;
+            fixture.cluster.start_node(&victim)?;
         }
-        stage.cluster.wait_settled()
+        fixture.cluster.wait_settled()
     }
 }
 
 impl BadStore {
     /// Checks that the node stays out of the cluster and logs why.
-    fn stays_outside(self, stage: &mut Stage, victim: &str, (word, ends): (&str, bool)) -> Result<()> {
+    fn stays_outside(self, fixture: &mut Fixture, victim: &str, (word, ends): (&str, bool)) -> Result<()> {
         if ends {
-            let code = stage.cluster.wait_exit(victim, END_MAX)?;
+            let code = fixture.cluster.wait_exit(victim, END_MAX)?;
             ensure!(code != 0, "{victim} exited with 0 on an untrustworthy store");
         }
         let said = wait_for("the node to log the reason", END_MAX, || {
-            let log = stage.cluster.log_tail(victim);
+            let log = fixture.cluster.log_tail(victim);
             log.lines().last().is_some_and(|last| last.contains(word)).then_some(log)
         });
-        let last = said.unwrap_or_else(|_| stage.cluster.log_tail(victim));
+        let last = said.unwrap_or_else(|_| fixture.cluster.log_tail(victim));
         for needed in [word, "wsctl node remove"] {
             if !last.contains(needed) {
-                stage.found(format!("{victim} does not log `{needed}`: {last}"));
+                fixture.add_finding(format!("{victim} does not log `{needed}`: {last}"));
             }
         }
-        let status = stage.cluster.admin.status()?;
+        let status = fixture.cluster.admin.status()?;
         if status.members.iter().any(|member| member.name == victim && member.up) {
-            stage.found(format!("{victim} is an active member with an untrustworthy store"));
+            fixture.add_finding(format!("{victim} is an active member with an untrustworthy store"));
         }
         Ok(())
     }

@@ -9,13 +9,13 @@ use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
+    fixture::{Fixture, FixtureOptions},
     harness::{
         KafkaOptions,
-        kafka_proxy::{Action, Api},
-        let_pass, wait_for,
+        kafka_proxy::{Api, RequestFault},
+        sleep_for, wait_for,
     },
-    stage::{Stage, StageOptions},
-    story::{Facts, Story, Unproven, proof},
+    scenario::{Scenario, ScenarioInfo, Unproven, proof},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,8 +35,8 @@ const DOWN_MS: std::ops::RangeInclusive<u64> = 1_000..=6_000;
 const STOPPED: Duration = Duration::from_secs(1);
 const REACHED_MAX: Duration = Duration::from_secs(90);
 
-impl Story for Brokers {
-    fn facts(&self) -> Facts {
+impl Scenario for Brokers {
+    fn facts(&self) -> ScenarioInfo {
         let (name, row, tells): (_, &'static [u8], _) = match self {
             Self::Killed => ("kill-broker", &[19], "kill -9 and restart of one of three brokers"),
             Self::Rolled => ("rolling-brokers", &[19], "rolling restart of three brokers with SIGTERM"),
@@ -48,102 +48,103 @@ impl Story for Brokers {
             }
             Self::TooFew => ("too-few-replicas", &[23], "kill -9 of two of three brokers: below min.insync.replicas"),
         };
-        let facts = Facts { faults_per_stage: 5, needs_all: true, ..Facts::new(name, row, tells) };
+        let facts = ScenarioInfo { faults_per_stage: 5, needs_all: true, ..ScenarioInfo::new(name, row, tells) };
         match self {
             // A write may meet a former partition leader and a former coordinator, and librdkafka waits 500 ms after each.
-            Self::Rolled => Facts { faults_per_stage: 3, silence_ms_max: Some(1_500), ..facts },
+            Self::Rolled => ScenarioInfo { faults_per_stage: 3, silence_ms_max: Some(1_500), ..facts },
             _ => facts,
         }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         let proxied = matches!(self, Self::CoordinatorKilled | Self::CoordinatorFrozen);
         // With three controllers, killing two brokers would also lose the controller quorum, and out-of-sync replicas
         // would go undetected.
         let controllers = if *self == Self::TooFew { 1 } else { 3 };
-        Ok(StageOptions { kafka: KafkaOptions::Three { proxied, controllers }, ..StageOptions::default() })
+        Ok(FixtureOptions { kafka: KafkaOptions::Three { proxied, controllers }, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
         let down = Duration::from_millis(random.random_range(DOWN_MS));
         match self {
-            Self::Killed => kill(stage, &[random.random_range(0..3)], down)?,
-            Self::Rolled => roll(stage)?,
-            Self::TooFew => kill(stage, &[1, 2], down)?,
-            Self::CoordinatorKilled | Self::CoordinatorFrozen => self.coordinator(stage, down, random)?,
+            Self::Killed => kill(fixture, &[random.random_range(0..3)], down)?,
+            Self::Rolled => roll(fixture)?,
+            Self::TooFew => kill(fixture, &[1, 2], down)?,
+            Self::CoordinatorKilled | Self::CoordinatorFrozen => self.coordinator(fixture, down, random)?,
         }
         let back_since = Instant::now();
-        wait_back(stage)?;
+        wait_back(fixture)?;
         // Most of the silence is the brokers' own recovery time.
         let back_ms = back_since.elapsed().as_secs_f64() * 1_000.0;
-        let longest = stage.seen.figures.entry("brokers_back_ms_max".to_owned()).or_default();
+        let longest = fixture.seen.figures.entry("brokers_back_ms_max".to_owned()).or_default();
         *longest = longest.max(back_ms);
         Ok(())
     }
 }
 
 impl Brokers {
-    fn coordinator(self, stage: &mut Stage, down: Duration, random: &mut StdRng) -> Result<()> {
-        let coordinator =
-            wait_for("a transaction coordinator", REACHED_MAX, || stage.kafka.three().ok()?.transaction_coordinator())?;
-        stage.fault(&format!("{} broker {coordinator} for {} ms", self.facts().name, down.as_millis()));
-        stage.kafka.proxies[coordinator].set(Api::EndTxn, Action::HoldUntilReleased, 1);
-        let proxy = &stage.kafka.proxies[coordinator];
+    fn coordinator(self, fixture: &mut Fixture, down: Duration, random: &mut StdRng) -> Result<()> {
+        let coordinator = wait_for("a transaction coordinator", REACHED_MAX, || {
+            fixture.kafka.three().ok()?.transaction_coordinator()
+        })?;
+        fixture.fault(&format!("{} broker {coordinator} for {} ms", self.facts().name, down.as_millis()));
+        fixture.kafka.proxies[coordinator].set(Api::EndTxn, RequestFault::HoldUntilReleased, 1);
+        let proxy = &fixture.kafka.proxies[coordinator];
         wait_for("an EndTxn", REACHED_MAX, || (proxy.held() > 0).then_some(())).context(Unproven)?;
         // If the request is released before the fault, the coordinator may process it without responding. Otherwise it
         // does not get the request in time.
         let before = random.random_bool(0.5);
         if before {
-            stage.kafka.proxies[coordinator].release();
+            fixture.kafka.proxies[coordinator].release();
         }
         if self == Self::CoordinatorKilled {
-            stage.kafka.three()?.kill(coordinator);
+            fixture.kafka.three()?.kill(coordinator);
         } else {
-            stage.kafka.three()?.pause(coordinator)?;
+            fixture.kafka.three()?.pause(coordinator)?;
         }
         if !before {
-            stage.kafka.proxies[coordinator].release();
+            fixture.kafka.proxies[coordinator].release();
         }
-        let_pass(down);
+        sleep_for(down);
         if self == Self::CoordinatorKilled {
-            stage.kafka.three()?.restart(coordinator)?;
+            fixture.kafka.three()?.restart(coordinator)?;
         } else {
-            stage.kafka.three()?.resume(coordinator)?;
+            fixture.kafka.three()?.resume(coordinator)?;
         }
         Ok(())
     }
 }
 
 /// Waits until all brokers respond and every replica is in sync.
-fn wait_back(stage: &mut Stage) -> Result<()> {
-    let topic = stage.topic.clone();
-    let brokers = stage.kafka.three()?;
+fn wait_back(fixture: &mut Fixture) -> Result<()> {
+    let topic = fixture.topic.clone();
+    let brokers = fixture.kafka.three()?;
     (0..3).try_for_each(|broker| brokers.wait_answer(broker))?;
     brokers.wait_members(3)?;
     wait_for("all replicas to be in sync", REACHED_MAX, || (brokers.in_sync_of(&topic)? == 3).then_some(()))
 }
 
-fn roll(stage: &mut Stage) -> Result<()> {
-    stage.fault("restart brokers 0, 1 and 2, one after the other");
+fn roll(fixture: &mut Fixture) -> Result<()> {
+    fixture.fault("restart brokers 0, 1 and 2, one after the other");
     for broker in 0..3 {
-        let brokers = stage.kafka.three()?;
+        let brokers = fixture.kafka.three()?;
         brokers.stop(broker)?;
-        let_pass(STOPPED);
+        sleep_for(STOPPED);
         brokers.restart(broker).with_context(|| format!("broker {broker}"))?;
-        wait_back(stage)?;
+        wait_back(fixture)?;
     }
-    stage.fault_over();
+    fixture.fault_over();
     Ok(())
 }
 
-fn kill(stage: &mut Stage, victims: &[usize], down: Duration) -> Result<()> {
-    stage.fault(&format!("kill brokers {victims:?} for {} ms", down.as_millis()));
-    let brokers = stage.kafka.three()?;
+fn kill(fixture: &mut Fixture, victims: &[usize], down: Duration) -> Result<()> {
+    fixture.fault(&format!("kill brokers {victims:?} for {} ms", down.as_millis()));
+    let brokers = fixture.kafka.three()?;
     for victim in victims {
         brokers.kill(*victim);
         proof(!brokers.is_alive(*victim), &format!("broker {victim} survived SIGKILL"))?;
     }
-    let_pass(down);
+    sleep_for(down);
     for victim in victims {
         brokers.restart(*victim).with_context(|| format!("broker {victim}"))?;
     }

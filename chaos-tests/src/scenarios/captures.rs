@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 use rand::rngs::StdRng;
 
 use crate::{
+    fixture::{Fixture, FixtureOptions},
     harness::FeedOptions,
-    stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) struct Captures;
@@ -34,12 +34,12 @@ pub(super) fn capture(seed: u64) -> Result<PathBuf> {
     Ok(files.swap_remove(seed as usize % files.len()))
 }
 
-impl Story for Captures {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for Captures {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             faults_per_stage: 1,
             needs_captures: true,
-            ..Facts::new(
+            ..ScenarioInfo::new(
                 "captures",
                 &[1, 29],
                 "a real capture is replayed on two skewed connections; kill -9 of the owner midway",
@@ -47,7 +47,7 @@ impl Story for Captures {
         }
     }
 
-    fn stage(&self, seed: u64) -> Result<StageOptions> {
+    fn stage(&self, seed: u64) -> Result<FixtureOptions> {
         let capture = capture(seed)?;
         let pass = BRIDGE + std::fs::read_to_string(&capture)?.lines().count();
         // A tiny capture would end before the kill, so it is sent several times.
@@ -56,18 +56,18 @@ impl Story for Captures {
         let more = ["--replay", &capture, "--count", &count, "--bridge", &bridge].map(str::to_owned).to_vec();
         // The whole capture in about ten seconds.
         let feed = FeedOptions { rate: Some(lines as u64 / 10), more, ..FeedOptions::default() };
-        Ok(StageOptions { feed, ..StageOptions::default() })
+        Ok(FixtureOptions { feed, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let roles = stage.roles()?;
-        stage.fault(&format!("kill {}", roles.owner));
-        stage.cluster.kill(&roles.owner)?;
-        stage.wait_new_owner(roles.epoch)?;
-        stage.cluster.start_node(&roles.owner)
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        let roles = fixture.roles()?;
+        fixture.fault(&format!("kill {}", roles.owner));
+        fixture.cluster.kill(&roles.owner)?;
+        fixture.wait_new_owner(roles.epoch)?;
+        fixture.cluster.start_node(&roles.owner)
     }
 
-    fn epilogue(&self, stage: &mut Stage) -> Result<()> {
-        stage.feed.wait_finished(REPLAY_MAX)
+    fn epilogue(&self, fixture: &mut Fixture) -> Result<()> {
+        fixture.feed.wait_finished(REPLAY_MAX)
     }
 }

@@ -15,9 +15,9 @@ use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use crate::{
-    harness::{build_shim, let_pass, metric, wait_for},
-    stage::{Stage, StageOptions},
-    story::{Facts, Story, Unproven},
+    fixture::{Fixture, FixtureOptions},
+    harness::{build_shim, metric, sleep_for, wait_for},
+    scenario::{Scenario, ScenarioInfo, Unproven},
 };
 
 pub(super) struct ClockJump;
@@ -31,19 +31,23 @@ const WRONG_FOR: Duration = Duration::from_secs(6);
 /// Minimum offset that proves a jump; far more than any drift during the test.
 const JUMPED_S_MIN: f64 = 1_800.0;
 
-impl Story for ClockJump {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for ClockJump {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             silence_ms_max: Some(5_000),
             // Damping would delay the replacement of a second stalled owner.
             faults_per_stage: 1,
-            ..Facts::new("clock-jump", &[31], "a node's wall clock jumps by an hour or a day, backwards or forwards")
+            ..ScenarioInfo::new(
+                "clock-jump",
+                &[31],
+                "a node's wall clock jumps by an hour or a day, backwards or forwards",
+            )
         }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         let library = build_shim(&clocks(), SHIM)?;
-        for n in 1..=StageOptions::default().nodes {
+        for n in 1..=FixtureOptions::default().nodes {
             fs::write(clocks().join(format!("n{n}")), 0_i64.to_ne_bytes())?;
         }
         let environment = [
@@ -51,21 +55,21 @@ impl Story for ClockJump {
             ("CLOCK_OFFSET", clocks().join("{node}").display().to_string()),
         ];
         let environment = environment.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-        Ok(StageOptions { environment, ..StageOptions::default() })
+        Ok(FixtureOptions { environment, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-        let before = stage.roles()?;
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        let before = fixture.roles()?;
         let victim = if random.random() { before.owner.clone() } else { before.standby.clone() };
         let jump = *JUMPS.choose(random).context("no jumps")?;
-        stage.fault(&format!("clock of {victim} {jump:+} s, owner {}", before.owner));
+        fixture.fault(&format!("clock of {victim} {jump:+} s, owner {}", before.owner));
         set_clock(&victim, jump)?;
-        prove(stage, &victim).context(Unproven)?;
-        let_pass(WRONG_FOR);
-        stage.wait_traffic()?;
+        prove(fixture, &victim).context(Unproven)?;
+        sleep_for(WRONG_FOR);
+        fixture.wait_traffic()?;
         // Either the new owner or the previous one has the wrong clock.
-        let roles = stage.roles()?;
-        stage.move_to(&roles.standby)?;
+        let roles = fixture.roles()?;
+        fixture.move_to(&roles.standby)?;
         set_clock(&victim, 0)
     }
 }
@@ -81,8 +85,8 @@ fn clocks() -> PathBuf {
 }
 
 /// Proves the jump: the node's metrics show a time far from ours.
-fn prove(stage: &Stage, victim: &str) -> Result<()> {
-    let node = stage.cluster.nodes.iter().find(|node| node.name == victim).context("no such node")?;
+fn prove(fixture: &Fixture, victim: &str) -> Result<()> {
+    let node = fixture.cluster.nodes.iter().find(|node| node.name == victim).context("no such node")?;
     wait_for("the node's clock to jump", Duration::from_secs(10), || {
         let theirs = metric(&node.http, "twinfeed_feed_last_message_timestamp_seconds").ok()?;
         let ours = SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_secs_f64();

@@ -8,9 +8,9 @@ use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
-    harness::{Action, Armed, KafkaOptions, wait_for},
-    stage::{Stage, StageOptions},
-    story::{Facts, Story, Unproven},
+    fixture::{Fixture, FixtureOptions},
+    harness::{ArmedFailpoint, FailpointAction, KafkaOptions, wait_for},
+    scenario::{Scenario, ScenarioInfo, Unproven},
 };
 
 pub(super) struct CommitUnanswered;
@@ -18,12 +18,12 @@ pub(super) struct CommitUnanswered;
 /// Longer than the commit timeout (5 s).
 const AWAY: Duration = Duration::from_secs(7);
 
-impl Story for CommitUnanswered {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for CommitUnanswered {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             needs_faulty_node: true,
             faults_per_stage: 3,
-            ..Facts::new(
+            ..ScenarioInfo::new(
                 "commit-unanswered",
                 &[20],
                 "the broker dies between the records and the commit of a transaction",
@@ -31,19 +31,19 @@ impl Story for CommitUnanswered {
         }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        Ok(StageOptions { kafka: KafkaOptions::Own { proxied: false }, ..StageOptions::default() })
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
+        Ok(FixtureOptions { kafka: KafkaOptions::Own { proxied: false }, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let owner = stage.roles()?.owner;
-        stage.fault(&format!("kill the broker before EndTxn of {owner}"));
-        let held = Armed::new(&stage.cluster, &owner, "owner.after_produce", Action::Pause)?;
-        held.wait_hit(&mut stage.cluster).context(Unproven)?;
-        stage.kafka.one()?.stop()?;
-        held.release(&stage.cluster)?;
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        let owner = fixture.roles()?.owner;
+        fixture.fault(&format!("kill the broker before EndTxn of {owner}"));
+        let held = ArmedFailpoint::new(&fixture.cluster, &owner, "owner.after_produce", FailpointAction::Pause)?;
+        held.wait_hit(&mut fixture.cluster).context(Unproven)?;
+        fixture.kafka.one()?.stop()?;
+        held.release(&fixture.cluster)?;
         let since = Instant::now();
         wait_for("the owner to give up", AWAY * 2, || (since.elapsed() >= AWAY).then_some(()))?;
-        Ok(stage.kafka.one()?.restart()?)
+        Ok(fixture.kafka.one()?.restart()?)
     }
 }

@@ -8,10 +8,10 @@ use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use crate::{
-    harness::let_pass,
+    fixture::{CONNECTOR, Fixture},
+    harness::sleep_for,
     invariants::Invariant,
-    stage::{CONNECTOR, Stage},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) struct Composition;
@@ -30,18 +30,22 @@ enum Act {
 
 const ACTS: &[Act] = &[Act::Kill, Act::Kill, Act::Pause, Act::Pause, Act::Terminate, Act::Move];
 
-impl Story for Composition {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for Composition {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             invariants: Invariant::REPORTED,
-            ..Facts::new("composition", &[5, 40], "two or three random faults at once, then everything is healed")
+            ..ScenarioInfo::new(
+                "composition",
+                &[5, 40],
+                "two or three random faults at once, then everything is healed",
+            )
         }
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-        let names: Vec<String> = stage.cluster.nodes.iter().map(|node| node.name.clone()).collect();
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        let names: Vec<String> = fixture.cluster.nodes.iter().map(|node| node.name.clone()).collect();
         let (mut down, mut frozen) = (BTreeSet::new(), BTreeSet::new());
-        let mut story = Vec::new();
+        let mut scenario = Vec::new();
         for _ in 0..random.random_range(FAULTS) {
             let act = *ACTS.choose(random).context("no acts")?;
             let node = names.choose(random).context("no nodes")?.clone();
@@ -49,34 +53,34 @@ impl Story for Composition {
             if down.contains(&node) || frozen.contains(&node) {
                 continue;
             }
-            story.push(format!("{act:?} {node}, then {} ms", apart.as_millis()));
-            if story.len() == 1 {
-                stage.fault("");
+            scenario.push(format!("{act:?} {node}, then {} ms", apart.as_millis()));
+            if scenario.len() == 1 {
+                fixture.fault("");
             }
             match act {
                 Act::Kill => {
-                    stage.cluster.kill(&node)?;
+                    fixture.cluster.kill(&node)?;
                     down.insert(node);
                 }
                 Act::Pause => {
-                    stage.cluster.pause(&node)?;
+                    fixture.cluster.pause(&node)?;
                     frozen.insert(node);
                 }
                 Act::Terminate => {
                     // This waits for the exit, which the node may delay by trying to move its stream to dead nodes.
-                    stage.cluster.terminate(&node)?;
+                    fixture.cluster.terminate(&node)?;
                     down.insert(node);
                 }
                 // A cluster without quorum or redundancy may rightly refuse the failover.
-                Act::Move => drop(stage.cluster.admin.failover(CONNECTOR, "")),
+                Act::Move => drop(fixture.cluster.admin.failover(CONNECTOR, "")),
             }
-            let_pass(apart);
+            sleep_for(apart);
         }
         let lasts = Duration::from_millis(random.random_range(LASTS_MS));
-        let_pass(lasts);
-        stage.seen.faults.last_mut().context("no fault")?.what =
-            format!("{}; healed after {lasts:?}", story.join("; "));
-        frozen.iter().try_for_each(|node| stage.cluster.resume(node))?;
-        down.iter().try_for_each(|node| stage.cluster.start_node(node))
+        sleep_for(lasts);
+        fixture.seen.faults.last_mut().context("no fault")?.what =
+            format!("{}; healed after {lasts:?}", scenario.join("; "));
+        frozen.iter().try_for_each(|node| fixture.cluster.resume(node))?;
+        down.iter().try_for_each(|node| fixture.cluster.start_node(node))
     }
 }

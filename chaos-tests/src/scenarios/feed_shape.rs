@@ -6,9 +6,9 @@ use rand::rngs::StdRng;
 
 use super::kill::Kill;
 use crate::{
+    fixture::{Fixture, FixtureOptions},
     harness::FeedOptions,
-    stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 /// The unusual property of the feed.
@@ -33,8 +33,8 @@ const SKEWED_RATE: u64 = 4_000;
 /// that no message is reordered across. Shuffling within 200 ms leaves too few, and such a stream is reported at risk.
 const REORDER_MS: u64 = 20;
 
-impl Story for FeedShape {
-    fn facts(&self) -> Facts {
+impl Scenario for FeedShape {
+    fn facts(&self) -> ScenarioInfo {
         let (name, rows, tells): (_, &'static [u8], _) = match self {
             Self::Skewed => ("skewed-feeds", &[27], "kill -9 of the owner; one side lags by 0 to 90 % of the span"),
             Self::Backfilling => {
@@ -45,10 +45,10 @@ impl Story for FeedShape {
             }
             Self::Shuffled => ("shuffled-feeds", &[30], "kill -9 of the owner; order differs within 20 ms"),
         };
-        Facts { faults_per_stage: 2, ..Facts::new(name, rows, tells) }
+        ScenarioInfo { faults_per_stage: 2, ..ScenarioInfo::new(name, rows, tells) }
     }
 
-    fn stage(&self, seed: u64) -> Result<StageOptions> {
+    fn stage(&self, seed: u64) -> Result<FixtureOptions> {
         let pick = |choices: &[u64]| choices[(seed as usize) % choices.len()];
         let usual = FeedOptions::default();
         let (feed, span_ms) = match self {
@@ -72,10 +72,10 @@ impl Story for FeedShape {
             }
         };
         let connector = span_ms.map(|ms| ("twinfeed.dedup.span.ms", ms.to_string())).into_iter().collect();
-        Ok(StageOptions { feed, connector, ..StageOptions::default() })
+        Ok(FixtureOptions { feed, connector, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-        Kill::Owner.fault(stage, random)
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        Kill::Owner.fault(fixture, random)
     }
 }

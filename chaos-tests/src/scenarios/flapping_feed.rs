@@ -7,9 +7,9 @@ use anyhow::Result;
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
-    harness::let_pass,
-    stage::Stage,
-    story::{Facts, Story, proof},
+    fixture::Fixture,
+    harness::sleep_for,
+    scenario::{Scenario, ScenarioInfo, proof},
 };
 
 pub(super) struct FlappingFeed;
@@ -19,32 +19,32 @@ const LASTS: Duration = Duration::from_secs(15);
 const PAUSE_MS_MIN: u64 = 200;
 const PAUSE_DOUBLINGS: f64 = 5.6;
 
-impl Story for FlappingFeed {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for FlappingFeed {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             silence_ms_max: Some(1_000),
-            ..Facts::new("flapping-feed", &[25], "one side's feed closes or resets every 0.2 to 10 s")
+            ..ScenarioInfo::new("flapping-feed", &[25], "one side's feed closes or resets every 0.2 to 10 s")
         }
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
         let path = if random.random_bool(0.5) { "a" } else { "b" };
-        let ended = stage.feed.ended_connections()?;
-        stage.fault(&format!("the feed of path {path} flaps"));
+        let ended = fixture.feed.ended_connections()?;
+        fixture.fault(&format!("the feed of path {path} flaps"));
         let (began, mut times) = (Instant::now(), 0);
         while began.elapsed() < LASTS {
             if random.random_bool(0.5) {
-                stage.feed.close(path)?
+                fixture.feed.close(path)?
             } else {
-                stage.feed.reset(path)?
+                fixture.feed.reset(path)?
             }
             times += 1;
             let pause = PAUSE_MS_MIN as f64 * random.random_range(0.0..PAUSE_DOUBLINGS).exp2();
-            let_pass(Duration::from_millis(pause as u64).min(LASTS.saturating_sub(began.elapsed())));
+            sleep_for(Duration::from_millis(pause as u64).min(LASTS.saturating_sub(began.elapsed())));
         }
-        let ended = stage.feed.ended_connections()? - ended;
+        let ended = fixture.feed.ended_connections()? - ended;
         proof(ended > 0, &format!("the feed was asked {times} times to close connections, but none closed"))?;
         // The next fault may hit the other subscription, and the leader's status may still predate this fault.
-        stage.wait_going_on()
+        fixture.wait_progress()
     }
 }

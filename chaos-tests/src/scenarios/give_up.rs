@@ -8,26 +8,26 @@ use rand::rngs::StdRng;
 use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
 
 use crate::{
+    fixture::{Fixture, FixtureOptions},
     harness::{FeedOptions, wait_for},
-    stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) struct GiveUp;
 
 const NAME: &str = "quitter";
 /// The connector's own two paths of the feed.
-const LINES: [&str; 2] = ["c", "d"];
+const PATHS: [&str; 2] = ["c", "d"];
 const STEP_MAX: Duration = Duration::from_secs(20);
 /// Timeout for the leader's view to reach every node. It is sent many times a second.
-const HEARD_MAX: Duration = Duration::from_secs(2);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 const ATTEMPTS_MAX: &str = "3";
 
-impl Story for GiveUp {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for GiveUp {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             faults_per_stage: 3,
-            ..Facts::new(
+            ..ScenarioInfo::new(
                 "give-up",
                 &[44],
                 "a connector runs out of reconnect attempts and reports FAILED with the reason",
@@ -35,65 +35,66 @@ impl Story for GiveUp {
         }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        Ok(StageOptions { feed: four_lines(), ..StageOptions::default() })
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
+        Ok(FixtureOptions { feed: four_paths(), ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
         let once = ("websocket.reconnect.enabled", "false".to_owned());
         let attempts = ("websocket.reconnect.max.attempts", ATTEMPTS_MAX.to_owned());
         // The server closes the connections, and reconnects are disabled.
-        create(stage, once)?;
-        stage.fault("the server closes; no reconnect is allowed");
-        LINES.iter().try_for_each(|line| stage.feed.close(line))?;
-        failed(stage, "the feed restarts")?;
-        resumed(stage)?;
+        create(fixture, once)?;
+        fixture.fault("the server closes; no reconnect is allowed");
+        PATHS.iter().try_for_each(|line| fixture.feed.close(line))?;
+        failed(fixture, "the feed restarts")?;
+        resumed(fixture)?;
 
         // The connections work at first, then the server goes down.
-        create(stage, attempts.clone())?;
-        stage.fault("the server is down for longer than the attempts last");
-        LINES.iter().try_for_each(|line| stage.feed.down(line))?;
-        failed(stage, "503")?;
-        LINES.iter().try_for_each(|line| stage.feed.up(line))?;
-        resumed(stage)?;
+        create(fixture, attempts.clone())?;
+        fixture.fault("the server is down for longer than the attempts last");
+        PATHS.iter().try_for_each(|line| fixture.feed.down(line))?;
+        failed(fixture, "503")?;
+        PATHS.iter().try_for_each(|line| fixture.feed.up(line))?;
+        resumed(fixture)?;
 
         // Connections that deliver nothing also count as attempts.
-        create(stage, attempts)?;
-        stage.fault("the server accepts connections and closes them without a message");
-        LINES.iter().try_for_each(|line| stage.feed.silence(line))?;
-        let closing = wait_failed(stage, || LINES.iter().try_for_each(|line| stage.feed.close(line)));
+        create(fixture, attempts)?;
+        fixture.fault("the server accepts connections and closes them without a message");
+        PATHS.iter().try_for_each(|line| fixture.feed.silence(line))?;
+        let closing = wait_failed(fixture, || PATHS.iter().try_for_each(|line| fixture.feed.close(line)));
         if let Err(error) = closing {
-            stage.found(format!("connections without messages do not count as attempts: {}", error.root_cause()));
+            fixture
+                .add_finding(format!("connections without messages do not count as attempts: {}", error.root_cause()));
         }
-        LINES.iter().try_for_each(|line| stage.feed.speak(line))?;
-        stage.cluster.admin.delete(NAME)
+        PATHS.iter().try_for_each(|line| fixture.feed.unsilence(line))?;
+        fixture.cluster.admin.delete(NAME)
     }
 }
 
 /// Returns a feed with two more paths than the fixture's main connector needs.
-pub(super) fn four_lines() -> FeedOptions {
+pub(super) fn four_paths() -> FeedOptions {
     FeedOptions { more: vec!["--paths".to_owned(), "a,b,c,d".to_owned()], ..FeedOptions::default() }
 }
 
-fn create(stage: &Stage, more: (&'static str, String)) -> Result<()> {
+fn create(fixture: &Fixture, more: (&'static str, String)) -> Result<()> {
     let config = [
-        ("websocket.url", stage.feed.url(LINES[0])),
-        ("twinfeed.websocket.secondary.url", stage.feed.url(LINES[1])),
-        ("kafka.topic", format!("{}-{NAME}", stage.topic)),
+        ("websocket.url", fixture.feed.url(PATHS[0])),
+        ("twinfeed.websocket.secondary.url", fixture.feed.url(PATHS[1])),
+        ("kafka.topic", format!("{}-{NAME}", fixture.topic)),
         ("websocket.reconnect.interval.ms", "200".to_owned()),
         ("websocket.reconnect.backoff.max.ms", "400".to_owned()),
         more,
     ];
-    stage.cluster.admin.create(NAME, &config)?;
-    stage.cluster.wait_redundant(NAME).map(drop)
+    fixture.cluster.admin.create(NAME, &config)?;
+    fixture.cluster.wait_redundant(NAME).map(drop)
 }
 
 /// Waits for FAILED, calling `again` before each poll.
-fn wait_failed(stage: &Stage, again: impl Fn() -> Result<()>) -> Result<ConnectorStatus> {
+fn wait_failed(fixture: &Fixture, again: impl Fn() -> Result<()>) -> Result<ConnectorStatus> {
     let mut last = String::new();
     let failed = wait_for("the connector to fail", STEP_MAX, || {
         again().ok()?;
-        let status = stage.cluster.admin.connector(NAME).ok()?.status?;
+        let status = fixture.cluster.admin.connector(NAME).ok()?.status?;
         last = format!("{:?}, `{}`", status.state(), status.message);
         (status.state() == ConnectorState::Failed).then_some(status)
     });
@@ -101,38 +102,41 @@ fn wait_failed(stage: &Stage, again: impl Fn() -> Result<()>) -> Result<Connecto
 }
 
 /// Checks that the connector has failed and that every node reports this with the reason. Deviations are findings.
-fn failed(stage: &mut Stage, why: &str) -> Result<()> {
-    let live =
-        |stage: &Stage| stage.feed.ledger().map(|ledger| LINES.iter().map(|line| ledger.live(line)).sum::<usize>());
-    match wait_failed(stage, || Ok(())) {
-        Err(error) => stage.found(format!("{}, {} of its connections are open", error.root_cause(), live(stage)?)),
+fn failed(fixture: &mut Fixture, why: &str) -> Result<()> {
+    let live = |fixture: &Fixture| {
+        fixture.feed.ledger().map(|ledger| PATHS.iter().map(|line| ledger.live(line)).sum::<usize>())
+    };
+    match wait_failed(fixture, || Ok(())) {
+        Err(error) => {
+            fixture.add_finding(format!("{}, {} of its connections are open", error.root_cause(), live(fixture)?))
+        }
         Ok(_) => {
             let nodes: Vec<(String, String)> =
-                stage.cluster.nodes.iter().map(|node| (node.name.clone(), node.admin.clone())).collect();
+                fixture.cluster.nodes.iter().map(|node| (node.name.clone(), node.admin.clone())).collect();
             for (node, address) in nodes {
                 // The other nodes learn it from the leader a moment later.
-                let mut told = String::new();
-                let says = wait_for("a node to report the failure", HEARD_MAX, || {
-                    let status = stage.cluster.admin.connector_at(&address, NAME).ok()?.status?;
-                    told = format!("{:?}, `{}`", status.state(), status.message);
+                let mut reported = String::new();
+                let says = wait_for("a node to report the failure", PROPAGATION_TIMEOUT, || {
+                    let status = fixture.cluster.admin.connector_at(&address, NAME).ok()?.status?;
+                    reported = format!("{:?}, `{}`", status.state(), status.message);
                     (status.state() == ConnectorState::Failed && status.message.contains(why)).then_some(())
                 });
                 if says.is_err() {
-                    stage.found(format!("{node} does not report FAILED and `{why}`: {told}"));
+                    fixture.add_finding(format!("{node} does not report FAILED and `{why}`: {reported}"));
                 }
             }
-            ensure!(live(stage)? == 0, "a failed connector still has an open connection");
+            ensure!(live(fixture)? == 0, "a failed connector still has an open connection");
         }
     }
     Ok(())
 }
 
 /// Checks that `resume` makes the connector redundant and delivering again, then deletes it.
-fn resumed(stage: &mut Stage) -> Result<()> {
-    stage.cluster.admin.resume(NAME)?;
-    let redundant = wait_for("redundancy after resume", STEP_MAX, || stage.cluster.is_redundant(NAME));
+fn resumed(fixture: &mut Fixture) -> Result<()> {
+    fixture.cluster.admin.resume(NAME)?;
+    let redundant = wait_for("redundancy after resume", STEP_MAX, || fixture.cluster.is_redundant(NAME));
     if let Err(error) = redundant {
-        stage.found(format!("{}", error.root_cause()));
+        fixture.add_finding(format!("{}", error.root_cause()));
     }
-    stage.cluster.admin.delete(NAME)
+    fixture.cluster.admin.delete(NAME)
 }

@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
-    harness::{Crowd, FeedOptions, Manner, wait_for},
-    stage::{Stage, StageOptions},
-    story::{Facts, Scale, Story, Unproven},
+    fixture::{Fixture, FixtureOptions},
+    harness::{BadClients, ClientBehaviour, FeedOptions, wait_for},
+    scenario::{Scale, Scenario, ScenarioInfo, Unproven},
 };
 
 pub(super) struct HostileClients;
@@ -23,7 +23,7 @@ const SLOWER_BY_MS: f64 = 50.0;
 /// Maximum memory growth of a node, for all these connections together.
 const GROWTH_MB_MAX: f64 = 64.0;
 
-impl Manner {
+impl ClientBehaviour {
     /// Returns the number of clients. A few flooding clients load a node as much as ten thousand silent ones.
     fn clients(self, scale: Scale) -> usize {
         match self {
@@ -33,48 +33,54 @@ impl Manner {
     }
 }
 
-const ALL: [Manner; 6] =
-    [Manner::Silent, Manner::SlowHandshake, Manner::HalfRequest, Manner::HalfGreeting, Manner::Headers, Manner::Body];
+const ALL: [ClientBehaviour; 6] = [
+    ClientBehaviour::Silent,
+    ClientBehaviour::SlowHandshake,
+    ClientBehaviour::HalfRequest,
+    ClientBehaviour::HalfGreeting,
+    ClientBehaviour::Headers,
+    ClientBehaviour::Body,
+];
 
-impl Story for HostileClients {
-    fn facts(&self) -> Facts {
+impl Scenario for HostileClients {
+    fn facts(&self) -> ScenarioInfo {
         let tells = "thousands of clients stall or flood all listeners of all nodes, in several ways in turn";
-        let facts = Facts::new("hostile-clients", &[46], tells);
-        Facts { silence_ms_max: Some(300), faults_per_stage: 1, needs_all: true, ..facts }
+        let facts = ScenarioInfo::new("hostile-clients", &[46], tells);
+        ScenarioInfo { silence_ms_max: Some(300), faults_per_stage: 1, needs_all: true, ..facts }
     }
 
-    fn stage(&self, seed: u64) -> Result<StageOptions> {
+    fn stage(&self, seed: u64) -> Result<FixtureOptions> {
         let feed = FeedOptions { rate: Some(RATE), ..FeedOptions::default() };
-        Ok(StageOptions { feed, protected: seed % 2 == 1, ..StageOptions::default() })
+        Ok(FixtureOptions { feed, protected: seed % 2 == 1, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let usual_ms = p99_of_calls(stage)?;
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        let usual_ms = p99_of_calls(fixture)?;
         let memory =
-            |stage: &Stage| Ok::<_, anyhow::Error>(stage.cluster.total("process_resident_memory_bytes")? / 1e6);
-        let memory_before = memory(stage)?;
-        stage.seen.figures.insert("call_ms_p99".to_owned(), usual_ms);
+            |fixture: &Fixture| Ok::<_, anyhow::Error>(fixture.cluster.total("process_resident_memory_bytes")? / 1e6);
+        let memory_before = memory(fixture)?;
+        fixture.seen.figures.insert("call_ms_p99".to_owned(), usual_ms);
         for manner in ALL {
-            let clients = manner.clients(stage.scale);
-            stage.fault(&format!("{clients} clients: {manner:?}"));
-            let nodes = &stage.cluster.nodes;
+            let clients = manner.clients(fixture.scale);
+            fixture.fault(&format!("{clients} clients: {manner:?}"));
+            let nodes = &fixture.cluster.nodes;
             let listeners = nodes.iter().flat_map(|node| [&node.internal, &node.admin, &node.connect, &node.http]);
-            let crowd = Crowd::gather(clients, &listeners.map(String::as_str).collect::<Vec<_>>(), manner)?;
-            wait_for("all clients to connect", GATHERED_WITHIN, || (crowd.came() >= clients).then_some(()))
+            let crowd = BadClients::start(clients, &listeners.map(String::as_str).collect::<Vec<_>>(), manner)?;
+            wait_for("all clients to connect", GATHERED_WITHIN, || (crowd.connected() >= clients).then_some(()))
                 .context(Unproven)?;
-            let ms = p99_of_calls(stage)?;
-            let grown = memory(stage)? - memory_before;
+            let ms = p99_of_calls(fixture)?;
+            let grown = memory(fixture)? - memory_before;
             drop(crowd);
-            stage.fault_over();
-            stage.seen.figures.insert(format!("call_ms_p99_{manner:?}"), ms);
-            stage.seen.figures.insert(format!("memory_mb_{manner:?}"), grown.round());
+            fixture.fault_over();
+            fixture.seen.figures.insert(format!("call_ms_p99_{manner:?}"), ms);
+            fixture.seen.figures.insert(format!("memory_mb_{manner:?}"), grown.round());
             if ms > SLOWER_MAX * usual_ms + SLOWER_BY_MS {
-                stage.found(format!(
+                fixture.add_finding(format!(
                     "legitimate calls take {ms:.0} ms with {manner:?} clients, {usual_ms:.0} ms without"
                 ));
             }
-            if grown > GROWTH_MB_MAX * stage.cluster.nodes.len() as f64 {
-                stage.found(format!("the nodes have grown by {grown:.0} MB with {manner:?} clients"));
+            if grown > GROWTH_MB_MAX * fixture.cluster.nodes.len() as f64 {
+                fixture.add_finding(format!("the nodes have grown by {grown:.0} MB with {manner:?} clients"));
             }
         }
         Ok(())
@@ -82,11 +88,11 @@ impl Story for HostileClients {
 }
 
 /// Measures the p99 latency of status calls, each on a new connection, cycling through the nodes.
-fn p99_of_calls(stage: &Stage) -> Result<f64> {
+fn p99_of_calls(fixture: &Fixture) -> Result<f64> {
     let callers: Vec<_> =
-        stage.cluster.nodes.iter().map(|node| stage.cluster.admin.alone_at(&node.admin)).collect::<Result<_>>()?;
+        fixture.cluster.nodes.iter().map(|node| fixture.cluster.admin.only_at(&node.admin)).collect::<Result<_>>()?;
     let mut took = Vec::new();
-    for caller in callers.iter().cycle().take(stage.scale.pick(CALLS[0], CALLS[1])) {
+    for caller in callers.iter().cycle().take(fixture.scale.pick(CALLS[0], CALLS[1])) {
         let began = Instant::now();
         caller.status()?;
         took.push(began.elapsed().as_secs_f64() * 1e3);

@@ -9,9 +9,9 @@ use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
-    harness::{Action, Armed, FeedOptions, wait_for},
-    stage::{Stage, StageOptions},
-    story::{Facts, Story, Unproven},
+    fixture::{Fixture, FixtureOptions},
+    harness::{ArmedFailpoint, FailpointAction, FeedOptions, wait_for},
+    scenario::{Scenario, ScenarioInfo, Unproven},
 };
 
 pub(super) struct KillOwnerInterleaved;
@@ -22,12 +22,12 @@ const REORDER_MS: u64 = 8;
 /// Many times longer than a block takes to arrive.
 const HELD: Duration = Duration::from_millis(100);
 
-impl Story for KillOwnerInterleaved {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for KillOwnerInterleaved {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             silence_ms_max: Some(1_500),
             needs_faulty_node: true,
-            ..Facts::new(
+            ..ScenarioInfo::new(
                 "kill-owner-interleaved",
                 &[30],
                 "the two connections deliver in different orders; the owner dies",
@@ -35,25 +35,25 @@ impl Story for KillOwnerInterleaved {
         }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         let reorder = REORDER_MS.to_string();
         let more = ["--reorder-path", "b", "--reorder-ms", &reorder].map(str::to_owned).to_vec();
         // Repeats combined with reordering are a documented limit of the merge, and not tested here.
         let feed =
             FeedOptions { rate: Some(RATE), repeats: 0.0, skew_ms: 0, jitter_ms: 0, more, ..FeedOptions::default() };
-        Ok(StageOptions { feed, ..StageOptions::default() })
+        Ok(FixtureOptions { feed, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let roles = stage.roles()?;
-        stage.fault(&format!("kill {} in the transaction after a long one", roles.owner));
-        let held = Armed::new(&stage.cluster, &roles.owner, "owner.after_produce", Action::Pause)?;
-        held.wait_hit(&mut stage.cluster).context(Unproven)?;
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        let roles = fixture.roles()?;
+        fixture.fault(&format!("kill {} in the transaction after a long one", roles.owner));
+        let held = ArmedFailpoint::new(&fixture.cluster, &roles.owner, "owner.after_produce", FailpointAction::Pause)?;
+        held.wait_hit(&mut fixture.cluster).context(Unproven)?;
         let since = Instant::now();
         wait_for("a block to arrive", HELD * 2, || (since.elapsed() >= HELD).then_some(()))?;
-        held.then(Action::Kill)?.wait_hit(&mut stage.cluster).context(Unproven)?;
-        stage.wait_new_owner(roles.epoch)?;
-        stage.wait_down(&roles.owner)?;
-        stage.cluster.start_node(&roles.owner)
+        held.then(FailpointAction::Kill)?.wait_hit(&mut fixture.cluster).context(Unproven)?;
+        fixture.wait_new_owner(roles.epoch)?;
+        fixture.wait_down(&roles.owner)?;
+        fixture.cluster.start_node(&roles.owner)
     }
 }

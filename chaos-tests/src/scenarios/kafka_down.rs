@@ -11,9 +11,9 @@ use twinfeed_proto::admin::ConnectorState;
 
 use crate::{
     broker::Broker,
-    harness::{KafkaOptions, let_pass, wait_for},
-    stage::{CONNECTOR, Stage, StageOptions},
-    story::{Facts, Story},
+    fixture::{CONNECTOR, Fixture, FixtureOptions},
+    harness::{KafkaOptions, sleep_for, wait_for},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,48 +29,53 @@ const EVENTS_MAX: usize = 25;
 /// A quarter of a second of the feed, which is always in flight.
 const WAITING_MAX: u64 = 1_250;
 
-impl Story for KafkaDown {
-    fn facts(&self) -> Facts {
+impl Scenario for KafkaDown {
+    fn facts(&self) -> ScenarioInfo {
         let facts = match self {
-            Self::Killed => Facts::new("kafka-killed", &[22], "kill -9 of the only broker, restarted after 11 to 15 s"),
-            Self::Frozen => Facts::new("kafka-frozen", &[22], "SIGSTOP of the only broker for 11 to 15 s"),
+            Self::Killed => {
+                ScenarioInfo::new("kafka-killed", &[22], "kill -9 of the only broker, restarted after 11 to 15 s")
+            }
+            Self::Frozen => ScenarioInfo::new("kafka-frozen", &[22], "SIGSTOP of the only broker for 11 to 15 s"),
         };
         // An owner that is starved of CPU when Kafka resumes is rightly replaced.
-        Facts { faults_per_stage: 3, needs_all: *self == Self::Frozen, ..facts }
+        ScenarioInfo { faults_per_stage: 3, needs_all: *self == Self::Frozen, ..facts }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        Ok(StageOptions { kafka: KafkaOptions::Own { proxied: false }, ..StageOptions::default() })
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
+        Ok(FixtureOptions { kafka: KafkaOptions::Own { proxied: false }, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
         let outage = outage(random);
-        let before = stage.roles()?;
-        let events_before = stage.cluster.admin.events()?.len();
-        stage.fault(&format!("Kafka {self:?} for {} ms", outage.as_millis()));
-        self.take_away(stage.kafka.one()?, outage)?;
+        let before = fixture.roles()?;
+        let events_before = fixture.cluster.admin.events()?.len();
+        fixture.fault(&format!("Kafka {self:?} for {} ms", outage.as_millis()));
+        self.take_away(fixture.kafka.one()?, outage)?;
         let back_at = Instant::now();
         let drained = wait_for("the backlog to be written", DRAINED_MAX * 2, || {
-            let status = stage.cluster.admin.connector(CONNECTOR).ok()?.status?;
+            let status = fixture.cluster.admin.connector(CONNECTOR).ok()?.status?;
             let running = status.state() == ConnectorState::Running;
             (running && status.unacked_records < WAITING_MAX && status.records_per_second > 0.0).then_some(status)
         })?;
         let took = back_at.elapsed();
-        let worst = stage.seen.figures.entry("drained_ms_max".to_owned()).or_default();
+        let worst = fixture.seen.figures.entry("drained_ms_max".to_owned()).or_default();
         *worst = worst.max(took.as_millis() as f64);
         if took > DRAINED_MAX {
-            stage.found(format!("the backlog was written only {took:?} after Kafka returned"));
+            fixture.add_finding(format!("the backlog was written only {took:?} after Kafka returned"));
         }
         if drained.owner != before.owner {
-            stage.found(format!("the stream moved from {} to {} while Kafka was down", before.owner, drained.owner));
+            fixture.add_finding(format!(
+                "the stream moved from {} to {} while Kafka was down",
+                before.owner, drained.owner
+            ));
         }
-        let events = stage.cluster.admin.events()?;
+        let events = fixture.cluster.admin.events()?;
         let new = events.get(events_before..).unwrap_or_default();
         if new.len() > EVENTS_MAX {
-            stage.found(format!("{} events in one outage, more than {EVENTS_MAX}", new.len()));
+            fixture.add_finding(format!("{} events in one outage, more than {EVENTS_MAX}", new.len()));
         }
         if let Some(gap) = new.iter().find(|event| event.kind == "gap") {
-            stage.found(format!("a gap although the buffer was large enough: {gap}"));
+            fixture.add_finding(format!("a gap although the buffer was large enough: {gap}"));
         }
         Ok(())
     }
@@ -83,7 +88,7 @@ impl KafkaDown {
             Self::Killed => broker.stop()?,
             Self::Frozen => broker.pause()?,
         }
-        let_pass(outage);
+        sleep_for(outage);
         match self {
             Self::Killed => broker.restart()?,
             Self::Frozen => broker.resume()?,

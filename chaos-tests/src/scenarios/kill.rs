@@ -6,9 +6,9 @@ use anyhow::{Context as _, Result, ensure};
 use rand::rngs::StdRng;
 
 use crate::{
+    fixture::{Fixture, FixtureOptions},
     harness::KafkaOptions,
-    stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 /// The node to kill.
@@ -58,49 +58,62 @@ const DATED: &[(&str, &str)] = &[
     ("transforms.dated.timestamp.format", "G"),
 ];
 
-impl Story for Kill {
-    fn facts(&self) -> Facts {
+impl Scenario for Kill {
+    fn facts(&self) -> ScenarioInfo {
         match self {
-            Self::Owner => Facts {
+            Self::Owner => ScenarioInfo {
                 silence_ms_max: Some(500),
-                ..Facts::new("kill-owner", &[1], "kill -9 of the owner, which is not the Raft leader")
+                ..ScenarioInfo::new("kill-owner", &[1], "kill -9 of the owner, which is not the Raft leader")
             },
-            Self::Standby => {
-                Facts { silence_ms_max: Some(500), ..Facts::new("kill-standby", &[2], "kill -9 of the standby") }
-            }
-            Self::Leader => Facts {
+            Self::Standby => ScenarioInfo {
                 silence_ms_max: Some(500),
-                ..Facts::new("kill-leader", &[3], "kill -9 of the Raft leader, which owns no stream")
+                ..ScenarioInfo::new("kill-standby", &[2], "kill -9 of the standby")
             },
-            Self::OwnerAndLeader => Facts {
+            Self::Leader => ScenarioInfo {
+                silence_ms_max: Some(500),
+                ..ScenarioInfo::new("kill-leader", &[3], "kill -9 of the Raft leader, which owns no stream")
+            },
+            Self::OwnerAndLeader => ScenarioInfo {
                 silence_ms_max: Some(1_500),
-                ..Facts::new("kill-owner-and-leader", &[4], "kill -9 of the owner, which is also the Raft leader")
+                ..ScenarioInfo::new(
+                    "kill-owner-and-leader",
+                    &[4],
+                    "kill -9 of the owner, which is also the Raft leader",
+                )
             },
-            Self::OwnerConverting => Facts {
+            Self::OwnerConverting => ScenarioInfo {
                 silence_ms_max: Some(500),
-                ..Facts::new(
+                ..ScenarioInfo::new(
                     "kill-owner-converting",
                     &[1],
                     "kill -9 of the owner of a connector with transforms and dead letters",
                 )
             },
-            Self::OwnerDated => Facts {
+            Self::OwnerDated => ScenarioInfo {
                 silence_ms_max: Some(500),
-                ..Facts::new("kill-owner-dated", &[1], "kill -9 of the owner of a connector with a TimestampRouter")
+                ..ScenarioInfo::new(
+                    "kill-owner-dated",
+                    &[1],
+                    "kill -9 of the owner of a connector with a TimestampRouter",
+                )
             },
-            Self::OwnerProtected => Facts {
+            Self::OwnerProtected => ScenarioInfo {
                 silence_ms_max: Some(500),
-                ..Facts::new("kill-owner-protected", &[1], "kill -9 of the owner; nodes and clients use TLS")
+                ..ScenarioInfo::new("kill-owner-protected", &[1], "kill -9 of the owner; nodes and clients use TLS")
             },
             // The takeover includes TLS handshakes and SCRAM logins, at a broker whose JVM has not warmed up.
-            Self::OwnerWithRights => Facts {
+            Self::OwnerWithRights => ScenarioInfo {
                 silence_ms_max: Some(1_000),
-                ..Facts::new("kill-owner-with-rights", &[1], "kill -9 of the owner; Kafka requires TLS, SCRAM and ACLs")
+                ..ScenarioInfo::new(
+                    "kill-owner-with-rights",
+                    &[1],
+                    "kill -9 of the owner; Kafka requires TLS, SCRAM and ACLs",
+                )
             },
         }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         let (transforms, further_topics) = match self {
             Self::OwnerConverting => (TRANSFORMS, Vec::new()),
             Self::OwnerDated => (DATED, vec!["-AD".to_owned()]),
@@ -113,46 +126,46 @@ impl Story for Kill {
             KafkaOptions::Shared
         };
         let (dead_letters, protected) = (*self == Self::OwnerConverting, *self == Self::OwnerProtected);
-        Ok(StageOptions { connector, further_topics, dead_letters, kafka, protected, ..StageOptions::default() })
+        Ok(FixtureOptions { connector, further_topics, dead_letters, kafka, protected, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        arrange(stage, *self)?;
-        let roles = stage.roles()?;
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        arrange(fixture, *self)?;
+        let roles = fixture.roles()?;
         let victim = match self {
-            Self::Leader => &stage.cluster.leader()?,
+            Self::Leader => &fixture.cluster.leader()?,
             Self::Standby => &roles.standby,
             _ => &roles.owner,
         };
-        stage.wait_traffic()?;
-        stage.fault(&format!("kill {victim}"));
-        stage.cluster.kill(victim)?;
+        fixture.wait_traffic()?;
+        fixture.fault(&format!("kill {victim}"));
+        fixture.cluster.kill(victim)?;
         if *victim == roles.owner {
-            stage.wait_new_owner(roles.epoch)?;
+            fixture.wait_new_owner(roles.epoch)?;
         }
         // Keep it down until the others have noticed: an immediate restart would be a milder fault.
-        stage.wait_down(victim)?;
-        stage.cluster.start_node(victim)
+        fixture.wait_down(victim)?;
+        fixture.cluster.start_node(victim)
     }
 
-    fn epilogue(&self, stage: &mut Stage) -> Result<()> {
+    fn epilogue(&self, fixture: &mut Fixture) -> Result<()> {
         if *self != Self::OwnerConverting {
             return Ok(());
         }
-        ensure!(stage.cluster.total("twinfeed_dead_letters_total")? > 0.0, "no message became a dead letter");
+        ensure!(fixture.cluster.total("twinfeed_dead_letters_total")? > 0.0, "no message became a dead letter");
         Ok(())
     }
 }
 
 /// Moves the stream so that its owner is, or is not, the Raft leader, as the scenario requires.
-fn arrange(stage: &Stage, story: Kill) -> Result<()> {
-    let owner = stage.roles()?.owner;
-    let leader = stage.cluster.leader()?;
-    let elsewhere = stage.cluster.nodes.iter().map(|n| &n.name).find(|n| **n != leader).context("one node only")?;
-    match story {
-        Kill::OwnerAndLeader if owner != leader => stage.move_to(&leader),
+fn arrange(fixture: &Fixture, scenario: Kill) -> Result<()> {
+    let owner = fixture.roles()?.owner;
+    let leader = fixture.cluster.leader()?;
+    let elsewhere = fixture.cluster.nodes.iter().map(|n| &n.name).find(|n| **n != leader).context("one node only")?;
+    match scenario {
+        Kill::OwnerAndLeader if owner != leader => fixture.move_to(&leader),
         Kill::OwnerAndLeader | Kill::Standby => Ok(()),
-        _ if owner == leader => stage.move_to(elsewhere),
+        _ if owner == leader => fixture.move_to(elsewhere),
         _ => Ok(()),
     }
 }

@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
-    harness::{Action, Armed},
-    stage::Stage,
-    story::{Facts, Story, Unproven},
+    fixture::Fixture,
+    harness::{ArmedFailpoint, FailpointAction},
+    scenario::{Scenario, ScenarioInfo, Unproven},
 };
 
 /// The node that dies.
@@ -28,30 +28,34 @@ impl KillAtPoint {
     }
 }
 
-impl Story for KillAtPoint {
-    fn facts(&self) -> Facts {
+impl Scenario for KillAtPoint {
+    fn facts(&self) -> ScenarioInfo {
         let facts = match self {
-            Self::Owner => Facts::new("kill-owner-at-points", &[1], "the owner dies at each step of a transaction"),
+            Self::Owner => {
+                ScenarioInfo::new("kill-owner-at-points", &[1], "the owner dies at each step of a transaction")
+            }
             Self::Standby => {
-                Facts::new("kill-standby-at-points", &[2], "the standby dies at each step of retaining a frame")
+                ScenarioInfo::new("kill-standby-at-points", &[2], "the standby dies at each step of retaining a frame")
             }
         };
-        Facts { silence_ms_max: Some(1_500), needs_faulty_node: true, faults_per_stage: 4, ..facts }
+        ScenarioInfo { silence_ms_max: Some(1_500), needs_faulty_node: true, faults_per_stage: 4, ..facts }
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
         for point in self.points() {
-            let roles = stage.roles()?;
-            stage.wait_traffic()?;
+            let roles = fixture.roles()?;
+            fixture.wait_traffic()?;
             let victim = if *self == Self::Owner { &roles.owner } else { &roles.standby };
-            stage.fault(&format!("kill {victim} at {point}"));
-            Armed::new(&stage.cluster, victim, point, Action::Kill)?.wait_hit(&mut stage.cluster).context(Unproven)?;
+            fixture.fault(&format!("kill {victim} at {point}"));
+            ArmedFailpoint::new(&fixture.cluster, victim, point, FailpointAction::Kill)?
+                .wait_hit(&mut fixture.cluster)
+                .context(Unproven)?;
             if *self == Self::Owner {
-                stage.wait_new_owner(roles.epoch)?;
+                fixture.wait_new_owner(roles.epoch)?;
             }
-            stage.wait_down(victim)?;
-            stage.cluster.start_node(victim)?;
-            if !stage.converge() {
+            fixture.wait_down(victim)?;
+            fixture.cluster.start_node(victim)?;
+            if !fixture.converge() {
                 break;
             }
         }

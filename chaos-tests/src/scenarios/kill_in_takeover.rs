@@ -7,10 +7,10 @@ use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
-    harness::{Action, Armed},
+    fixture::Fixture,
+    harness::{ArmedFailpoint, FailpointAction},
     invariants::Invariant,
-    stage::Stage,
-    story::{Facts, Story, Unproven},
+    scenario::{Scenario, ScenarioInfo, Unproven},
 };
 
 pub(super) struct KillInTakeover;
@@ -27,32 +27,36 @@ const POINTS: [&str; 8] = [
     "owner.after_commit",
 ];
 
-impl Story for KillInTakeover {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for KillInTakeover {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             invariants: Invariant::REPORTED,
             needs_faulty_node: true,
             faults_per_stage: 2,
-            ..Facts::new("kill-in-takeover", &[5], "the owner dies, then its successor at each step of the takeover")
+            ..ScenarioInfo::new(
+                "kill-in-takeover",
+                &[5],
+                "the owner dies, then its successor at each step of the takeover",
+            )
         }
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
         for point in POINTS {
-            let roles = stage.roles()?;
-            stage.wait_traffic()?;
-            let second = Armed::new(&stage.cluster, &roles.standby, point, Action::Kill)?;
-            stage.fault(&format!("kill {}, then {} at {point}", roles.owner, roles.standby));
+            let roles = fixture.roles()?;
+            fixture.wait_traffic()?;
+            let second = ArmedFailpoint::new(&fixture.cluster, &roles.standby, point, FailpointAction::Kill)?;
+            fixture.fault(&format!("kill {}, then {} at {point}", roles.owner, roles.standby));
             // The batch is committed but not acknowledged, so there is a tail to read.
-            Armed::new(&stage.cluster, &roles.owner, "owner.after_commit", Action::Kill)?
-                .wait_hit(&mut stage.cluster)
+            ArmedFailpoint::new(&fixture.cluster, &roles.owner, "owner.after_commit", FailpointAction::Kill)?
+                .wait_hit(&mut fixture.cluster)
                 .context(Unproven)?;
-            second.wait_hit(&mut stage.cluster)?;
+            second.wait_hit(&mut fixture.cluster)?;
             // Only one of three nodes is left, and assigning an owner needs a quorum.
-            stage.cluster.start_node(&roles.owner)?;
-            stage.cluster.start_node(&roles.standby)?;
-            stage.wait_new_owner(roles.epoch)?;
-            if !stage.converge() {
+            fixture.cluster.start_node(&roles.owner)?;
+            fixture.cluster.start_node(&roles.standby)?;
+            fixture.wait_new_owner(roles.epoch)?;
+            if !fixture.converge() {
                 break;
             }
         }

@@ -8,9 +8,9 @@ use anyhow::Result;
 use rand::rngs::StdRng;
 
 use crate::{
+    fixture::{CONNECTOR, Fixture, FixtureOptions},
     harness::wait_for,
-    stage::{CONNECTOR, Stage, StageOptions},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) struct KillTwo;
@@ -18,11 +18,11 @@ pub(super) struct KillTwo;
 /// Timeout for the second standby to align, which normally takes under two seconds.
 const COVERED_WITHIN: Duration = Duration::from_secs(30);
 
-impl Story for KillTwo {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for KillTwo {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             faults_per_stage: 3,
-            ..Facts::new(
+            ..ScenarioInfo::new(
                 "kill-two",
                 &[1],
                 "the owner dies, then its successor as soon as it writes; three nodes read the feed",
@@ -30,28 +30,28 @@ impl Story for KillTwo {
         }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         let connector = vec![("twinfeed.redundancy", "triple".to_owned())];
-        Ok(StageOptions { nodes: 5, connector, ..StageOptions::default() })
+        Ok(FixtureOptions { nodes: 5, connector, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let first = stage.roles()?;
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        let first = fixture.roles()?;
         wait_for("the stream to tolerate two faults", COVERED_WITHIN, || {
-            let status = stage.cluster.admin.connector(CONNECTOR).ok()?.status?;
+            let status = fixture.cluster.admin.connector(CONNECTOR).ok()?.status?;
             (status.faults_covered > 1).then_some(())
         })
-        .map_err(|error| stage.explain(error))?;
-        stage.wait_traffic()?;
-        stage.fault(&format!("kill {}, then its successor", first.owner));
-        stage.cluster.kill(&first.owner)?;
-        let second = stage.wait_new_owner(first.epoch)?;
-        stage.cluster.kill(&second.owner)?;
-        stage.wait_new_owner(second.epoch)?;
-        stage.fault_over();
+        .map_err(|error| fixture.explain(error))?;
+        fixture.wait_traffic()?;
+        fixture.fault(&format!("kill {}, then its successor", first.owner));
+        fixture.cluster.kill(&first.owner)?;
+        let second = fixture.wait_new_owner(first.epoch)?;
+        fixture.cluster.kill(&second.owner)?;
+        fixture.wait_new_owner(second.epoch)?;
+        fixture.fault_over();
         for victim in [&first.owner, &second.owner] {
-            stage.wait_down(victim)?;
-            stage.cluster.start_node(victim)?;
+            fixture.wait_down(victim)?;
+            fixture.cluster.start_node(victim)?;
         }
         Ok(())
     }

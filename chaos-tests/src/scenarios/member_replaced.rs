@@ -8,46 +8,50 @@ use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 
 use crate::{
+    fixture::Fixture,
     harness::wait_for,
-    stage::Stage,
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) struct MemberReplaced;
 
 const VOTERS_MAX: Duration = Duration::from_secs(30);
 
-impl Story for MemberReplaced {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for MemberReplaced {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             silence_ms_max: Some(1_500),
             faults_per_stage: 4,
-            ..Facts::new("member-replaced", &[37], "a new node joins, then the owner dies permanently and is removed")
+            ..ScenarioInfo::new(
+                "member-replaced",
+                &[37],
+                "a new node joins, then the owner dies permanently and is removed",
+            )
         }
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let newcomer = format!("n{}", stage.cluster.nodes.len() + 1);
-        let before = voters(stage)?;
-        stage.cluster.add_node(&newcomer)?;
-        wait_voters(stage, before + 1)?;
-        let roles = stage.roles()?;
-        stage.wait_traffic()?;
-        stage.fault(&format!("kill {} permanently", roles.owner));
-        stage.cluster.kill(&roles.owner)?;
-        stage.wait_new_owner(roles.epoch)?;
-        stage.wait_down(&roles.owner)?;
-        stage.cluster.admin.remove_node(&roles.owner)?;
-        wait_voters(stage, before)
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        let joining = format!("n{}", fixture.cluster.nodes.len() + 1);
+        let before = voters(fixture)?;
+        fixture.cluster.add_node(&joining)?;
+        wait_voters(fixture, before + 1)?;
+        let roles = fixture.roles()?;
+        fixture.wait_traffic()?;
+        fixture.fault(&format!("kill {} permanently", roles.owner));
+        fixture.cluster.kill(&roles.owner)?;
+        fixture.wait_new_owner(roles.epoch)?;
+        fixture.wait_down(&roles.owner)?;
+        fixture.cluster.admin.remove_node(&roles.owner)?;
+        wait_voters(fixture, before)
     }
 }
 
-fn voters(stage: &Stage) -> Result<usize> {
-    let status = stage.cluster.admin.status().context("no status")?;
+fn voters(fixture: &Fixture) -> Result<usize> {
+    let status = fixture.cluster.admin.status().context("no status")?;
     Ok(status.members.iter().filter(|member| member.voter).count())
 }
 
-fn wait_voters(stage: &Stage, wanted: usize) -> Result<()> {
-    wait_for(&format!("{wanted} voters"), VOTERS_MAX, || (voters(stage).ok()? == wanted).then_some(()))
-        .map_err(|error| stage.explain(error))
+fn wait_voters(fixture: &Fixture, wanted: usize) -> Result<()> {
+    wait_for(&format!("{wanted} voters"), VOTERS_MAX, || (voters(fixture).ok()? == wanted).then_some(()))
+        .map_err(|error| fixture.explain(error))
 }

@@ -7,9 +7,9 @@ use anyhow::Result;
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
-    harness::{FeedOptions, contents, let_pass, wait_for},
-    stage::{Stage, StageOptions},
-    story::{Facts, Story, proof},
+    fixture::{Fixture, FixtureOptions},
+    harness::{FeedOptions, contents, sleep_for, wait_for},
+    scenario::{Scenario, ScenarioInfo, proof},
 };
 
 pub(super) struct MissingNumbers;
@@ -20,13 +20,13 @@ const ONE_OF: u64 = 50;
 /// A gap is reported after half a second, and the archive is queried for reported gaps several times a second.
 const FILLED_MAX: Duration = Duration::from_secs(30);
 
-impl Story for MissingNumbers {
-    fn facts(&self) -> Facts {
+impl Scenario for MissingNumbers {
+    fn facts(&self) -> ScenarioInfo {
         let tells = "both subscriptions miss the same messages, which are backfilled from the feed server's archive";
-        Facts { faults_per_stage: 3, ..Facts::new("missing-numbers", &[48], tells) }
+        ScenarioInfo { faults_per_stage: 3, ..ScenarioInfo::new("missing-numbers", &[48], tells) }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         let connector = [
             ("twinfeed.dedup.mode", "sequence"),
             ("twinfeed.dedup.sequence.field", "/n"),
@@ -37,31 +37,33 @@ impl Story for MissingNumbers {
         // No repeats: a message without a number is not in the archive.
         let feed = FeedOptions { rate: Some(RATE), repeats: 0.0, ..FeedOptions::default() };
         let connector = connector.map(|(key, value)| (key, value.to_owned())).to_vec();
-        Ok(StageOptions { feed, connector, ..StageOptions::default() })
+        Ok(FixtureOptions { feed, connector, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
         let lacking = Duration::from_millis(random.random_range(1_000..=4_000));
-        stage.fault(&format!("both subscriptions miss one in {ONE_OF} messages for {} ms", lacking.as_millis()));
-        ["a", "b"].iter().try_for_each(|line| stage.feed.lack(line, ONE_OF))?;
-        let_pass(lacking);
-        let holes = stage.feed.ledger()?.covered.len();
-        ["a", "b"].iter().try_for_each(|line| stage.feed.speak(line))?;
-        stage.fault_over();
+        fixture.fault(&format!("both subscriptions miss one in {ONE_OF} messages for {} ms", lacking.as_millis()));
+        ["a", "b"].iter().try_for_each(|line| fixture.feed.omit(line, ONE_OF))?;
+        sleep_for(lacking);
+        let holes = fixture.feed.ledger()?.covered.len();
+        ["a", "b"].iter().try_for_each(|line| fixture.feed.unsilence(line))?;
+        fixture.fault_over();
         proof(holes > 1, "nothing was missing")?;
         // Messages served by the archive count as sent, so they must be in the topic.
         wait_for("all gaps to be requested from the archive", FILLED_MAX, || {
-            (stage.feed.ledger().ok()?.covered.len() == 1).then_some(())
+            (fixture.feed.ledger().ok()?.covered.len() == 1).then_some(())
         })
     }
 
-    fn epilogue(&self, stage: &mut Stage) -> Result<()> {
-        let topic = format!("{}-gaps", stage.topic);
-        let told = contents(stage.kafka.direct(), [topic.clone()], (1, 1))?;
-        let notices: u64 = told.get(&topic).into_iter().flatten().map(|(_, content)| content.records).sum();
-        stage.seen.figures.insert("notices".to_owned(), notices as f64);
+    fn epilogue(&self, fixture: &mut Fixture) -> Result<()> {
+        let topic = format!("{}-gaps", fixture.topic);
+        let reported = contents(fixture.kafka.direct(), [topic.clone()], (1, 1))?;
+        let notices: u64 = reported.get(&topic).into_iter().flatten().map(|(_, content)| content.records).sum();
+        fixture.seen.figures.insert("notices".to_owned(), notices as f64);
         if notices < 2 {
-            stage.found(format!("the gap topic has {notices} records, but each gap and its backfill must be reported"));
+            fixture.add_finding(format!(
+                "the gap topic has {notices} records, but each gap and its backfill must be reported"
+            ));
         }
         Ok(())
     }

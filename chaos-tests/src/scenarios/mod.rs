@@ -1,16 +1,17 @@
 //! The scenarios, each described at the top of its file. The caller sets the number of faults: a few in the test suite,
 //! any number with `chaos NAME --runs N`.
 
+mod acls_revoked;
 mod admin_linearizable;
 mod bad_neighbour;
 mod bad_store;
 mod brokers;
-mod calm;
 mod captures;
-mod changing_venue;
+mod changing_server;
 mod clock_jump;
 mod commit_unanswered;
 mod composition;
+mod disk_failure;
 mod feed_shape;
 mod feeds_down;
 mod flapping_feed;
@@ -27,6 +28,7 @@ mod late_requests;
 mod many_streams;
 mod member_replaced;
 mod missing_numbers;
+mod no_fault;
 mod overload;
 mod partition;
 mod pause;
@@ -35,13 +37,11 @@ mod poor_network;
 mod power_cut;
 mod real_feeds;
 mod retry_after;
-mod rights;
 mod rolling_restart;
 mod rolling_upgrade;
 mod shared_topic;
-mod sick_disk;
 mod side_stream;
-mod silent_line;
+mod silent_subscription;
 mod spill;
 mod tls_turned_on;
 mod topic_deleted;
@@ -49,10 +49,10 @@ mod unaligned;
 mod watched;
 mod zombie;
 
-use crate::story::Story;
+use crate::scenario::Scenario;
 
 /// All scenarios, in the order of the fault matrix, with measurements last.
-pub const ALL: &[&dyn Story] = &[
+pub const ALL: &[&dyn Scenario] = &[
     &kill::Kill::Owner,
     &kill::Kill::Standby,
     &kill::Kill::Leader,
@@ -61,7 +61,7 @@ pub const ALL: &[&dyn Story] = &[
     &kill::Kill::OwnerDated,
     &kill::Kill::OwnerProtected,
     &kill::Kill::OwnerWithRights,
-    &rights::Rights,
+    &acls_revoked::AclsRevoked,
     &tls_turned_on::TlsTurnedOn,
     &admin_linearizable::AdminLinearizable,
     &kill_at_point::KillAtPoint::Owner,
@@ -73,14 +73,14 @@ pub const ALL: &[&dyn Story] = &[
     &zombie::Zombie::BeforeInit,
     &pause::Pause::Standby,
     &pause::Pause::Leader,
-    &partition::Partition::OwnerFromPeers,
-    &partition::Partition::OwnerFromKafka,
-    &partition::Partition::OwnerFromFeed,
-    &partition::Partition::OwnerFromStandby,
-    &partition::Partition::Deaf,
-    &partition::Partition::Mute,
-    &partition::Partition::LeaderAlone,
-    &partition::Partition::FlappingMesh,
+    &partition::NetworkPartition::OwnerFromPeers,
+    &partition::NetworkPartition::OwnerFromKafka,
+    &partition::NetworkPartition::OwnerFromFeed,
+    &partition::NetworkPartition::OwnerFromStandby,
+    &partition::NetworkPartition::Deaf,
+    &partition::NetworkPartition::Mute,
+    &partition::NetworkPartition::LeaderAlone,
+    &partition::NetworkPartition::FlappingMesh,
     &poor_network::PoorNetwork::Slow,
     &poor_network::PoorNetwork::Lossy,
     &brokers::Brokers::Killed,
@@ -111,8 +111,8 @@ pub const ALL: &[&dyn Story] = &[
     &interleaved::KillOwnerInterleaved,
     &captures::Captures,
     &clock_jump::ClockJump,
-    &sick_disk::SickDisk::Full,
-    &sick_disk::SickDisk::SyncError,
+    &disk_failure::DiskFailure::Full,
+    &disk_failure::DiskFailure::SyncError,
     &power_cut::PowerCut::One,
     &power_cut::PowerCut::All,
     &bad_store::BadStore::Corrupt,
@@ -127,17 +127,17 @@ pub const ALL: &[&dyn Story] = &[
     &bad_store::BadStore::Empty,
     &member_replaced::MemberReplaced,
     &composition::Composition,
-    &silent_line::SilentLine::Owner,
-    &silent_line::SilentLine::Standby,
-    &silent_line::SilentLine::Channel,
-    &silent_line::SilentLine::Honest,
+    &silent_subscription::Silencing::Owner,
+    &silent_subscription::Silencing::Standby,
+    &silent_subscription::Silencing::Channel,
+    &silent_subscription::Silencing::Honest,
     &shared_topic::SharedTopic,
     &unaligned::Unaligned::LeastMemory,
     &unaligned::Unaligned::LargeMessages,
     &give_up::GiveUp,
     &retry_after::RetryAfter,
     &hostile_clients::HostileClients,
-    &changing_venue::ChangingVenue,
+    &changing_server::ChangingServer,
     &missing_numbers::MissingNumbers,
     &real_feeds::RealFeed::BookCreation,
     &real_feeds::RealFeed::BookFaults,
@@ -146,8 +146,8 @@ pub const ALL: &[&dyn Story] = &[
     &real_feeds::RealFeed::Captures,
     &real_feeds::RealFeed::SequenceReset,
     &rolling_upgrade::RollingUpgrade,
-    &calm::Calm::Latency,
-    &calm::Calm::Throughput,
+    &no_fault::NoFault::Latency,
+    &no_fault::NoFault::Throughput,
     &overload::Overload,
     &many_streams::ManyStreams::Calm,
     &many_streams::ManyStreams::Idle,
@@ -163,9 +163,9 @@ pub const ALL: &[&dyn Story] = &[
 ///
 /// # Errors
 /// If there is none; the error lists all names.
-pub fn find(name: &str) -> anyhow::Result<&'static dyn Story> {
-    let names = || ALL.iter().map(|story| story.facts().name).collect::<Vec<_>>().join(", ");
-    let found = ALL.iter().find(|story| story.facts().name == name);
+pub fn find(name: &str) -> anyhow::Result<&'static dyn Scenario> {
+    let names = || ALL.iter().map(|scenario| scenario.facts().name).collect::<Vec<_>>().join(", ");
+    let found = ALL.iter().find(|scenario| scenario.facts().name == name);
     found.copied().ok_or_else(|| anyhow::anyhow!("unknown scenario `{name}`; known: {}", names()))
 }
 
@@ -177,10 +177,10 @@ mod tests {
 
     #[test]
     fn names_are_unique_and_every_row_has_a_scenario() {
-        let names: BTreeSet<&str> = ALL.iter().map(|story| story.facts().name).collect();
+        let names: BTreeSet<&str> = ALL.iter().map(|scenario| scenario.facts().name).collect();
         assert_eq!(names.len(), ALL.len());
-        let told: BTreeSet<u8> = ALL.iter().flat_map(|story| story.facts().rows).copied().collect();
+        let reported: BTreeSet<u8> = ALL.iter().flat_map(|scenario| scenario.facts().rows).copied().collect();
         let wanted = (1..=37).chain(40..=50);
-        assert_eq!(wanted.filter(|row| !told.contains(row)).collect::<Vec<u8>>(), Vec::<u8>::new());
+        assert_eq!(wanted.filter(|row| !reported.contains(row)).collect::<Vec<u8>>(), Vec::<u8>::new());
     }
 }

@@ -9,20 +9,19 @@ use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use crate::{
+    fixture::{CONNECTOR, Fixture, FixtureOptions, Roles},
     harness::{
-        firewall::{Cut, Direction, Peer},
-        let_pass,
+        firewall::{Direction, DropRule, Peer},
         network::{Host, Network},
-        wait_for,
+        sleep_for, wait_for,
     },
     invariants::Invariant,
-    stage::{CONNECTOR, Roles, Stage, StageOptions},
-    story::{Facts, Story, proof},
+    scenario::{Scenario, ScenarioInfo, proof},
 };
 
 /// The kind of partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Partition {
+pub(super) enum NetworkPartition {
     /// The owner keeps Kafka and its feed, so it is a zombie that writes until it is fenced.
     OwnerFromPeers,
     OwnerFromKafka,
@@ -49,8 +48,8 @@ const USUAL_MS_MAX: f64 = 100.0;
 const FLAPS_FOR: Duration = Duration::from_secs(20);
 const FLAP_MS: std::ops::RangeInclusive<u64> = 500..=5_000;
 
-impl Story for Partition {
-    fn facts(&self) -> Facts {
+impl Scenario for NetworkPartition {
+    fn facts(&self) -> ScenarioInfo {
         let (name, rows, tells): (_, &'static [u8], _) = match self {
             Self::OwnerFromPeers => (
                 "isolate-owner-from-peers",
@@ -82,135 +81,135 @@ impl Story for Partition {
         let invariants = if *self == Self::FlappingMesh { Invariant::REPORTED } else { Invariant::ALL };
         // Damping delays a second replacement of a live owner, to prevent flapping.
         let faults_per_stage = if *self == Self::OwnerFromKafka { 1 } else { 5 };
-        Facts {
+        ScenarioInfo {
             silence_ms_max,
             invariants,
             faults_per_stage,
             needs_root: true,
             needs_all: true,
-            ..Facts::new(name, rows, tells)
+            ..ScenarioInfo::new(name, rows, tells)
         }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         // Short timeouts only where needed: on a busy machine, late pongs would be an additional fault.
         let keys = ["twinfeed.websocket.ping.interval.ms", "twinfeed.websocket.pong.timeout.ms"];
         let is_about_feed = *self == Self::OwnerFromFeed;
         let connector = keys.into_iter().filter(|_| is_about_feed).map(|key| (key, PING_MS.to_string())).collect();
-        Ok(StageOptions { network: true, connector, ..StageOptions::default() })
+        Ok(FixtureOptions { network: true, connector, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
         if *self == Self::FlappingMesh {
-            return flap(stage, random);
+            return flap(fixture, random);
         }
         if *self == Self::LeaderAlone {
-            let leader = stage.cluster.leader()?;
-            if stage.roles()?.owner != leader {
-                stage.move_to(&leader)?;
+            let leader = fixture.cluster.leader()?;
+            if fixture.roles()?.owner != leader {
+                fixture.move_to(&leader)?;
             }
         }
-        let roles = stage.roles()?;
-        let victim = self.victim(stage, &roles, random)?;
-        let network = stage.network()?;
-        let cuts = self.cuts(stage, &network, &roles, &victim)?;
+        let roles = fixture.roles()?;
+        let victim = self.victim(fixture, &roles, random)?;
+        let network = fixture.network()?;
+        let cuts = self.drop_rules(fixture, &network, &roles, &victim)?;
         let lasts = Duration::from_millis(random.random_range(LASTS_MS)).max(self.lasts_min());
-        let admin = stage.cluster.node(&victim)?.admin.clone();
-        stage.cluster.admin.ask_last(&admin);
-        stage.wait_traffic()?;
+        let admin = fixture.cluster.node(&victim)?.admin.clone();
+        fixture.cluster.admin.try_last(&admin);
+        fixture.wait_traffic()?;
         if *self == Self::OwnerFromKafka {
-            wait_for("the latency to normalise after the start", STARTED_MAX, || has_started(stage).then_some(()))?;
+            wait_for("the latency to normalise after the start", STARTED_MAX, || has_started(fixture).then_some(()))?;
         }
-        stage.fault(&format!("{} {victim} for {} ms", self.facts().name, lasts.as_millis()));
+        fixture.fault(&format!("{} {victim} for {} ms", self.facts().name, lasts.as_millis()));
         let (host, began) = (network.host(&victim)?, Instant::now());
-        cuts.iter().try_for_each(|cut| host.cut(*cut))?;
-        self.watch(stage, &roles, &victim);
-        let_pass(lasts.saturating_sub(began.elapsed()));
+        cuts.iter().try_for_each(|cut| host.partition(*cut))?;
+        self.watch(fixture, &roles, &victim);
+        sleep_for(lasts.saturating_sub(began.elapsed()));
         proof(host.heal()? > 0, "no packet was dropped: the partition had no effect")?;
         Ok(())
     }
 }
 
-fn has_started(stage: &Stage) -> bool {
-    let status = stage.cluster.admin.connector(CONNECTOR).ok().and_then(|connector| connector.status);
+fn has_started(fixture: &Fixture) -> bool {
+    let status = fixture.cluster.admin.connector(CONNECTOR).ok().and_then(|connector| connector.status);
     status.is_some_and(|status| status.latency_p50_ms > 0.0 && status.latency_p50_ms < USUAL_MS_MAX)
 }
 
-impl Partition {
+impl NetworkPartition {
     /// Returns the minimum duration of the partition that lets the expected reaction happen.
     fn lasts_min(self) -> Duration {
         Duration::from_millis(if self == Self::OwnerFromFeed { 4 * PING_MS } else { 0 })
     }
 
-    fn victim(self, stage: &Stage, roles: &Roles, random: &mut StdRng) -> Result<String> {
+    fn victim(self, fixture: &Fixture, roles: &Roles, random: &mut StdRng) -> Result<String> {
         if !matches!(self, Self::Deaf | Self::Mute) {
             return Ok(roles.owner.clone());
         }
-        let names: Vec<&String> = stage.cluster.nodes.iter().map(|node| &node.name).collect();
+        let names: Vec<&String> = fixture.cluster.nodes.iter().map(|node| &node.name).collect();
         Ok((*names.choose(random).context("no nodes")?).clone())
     }
 
-    fn cuts(self, stage: &Stage, network: &Network, roles: &Roles, victim: &str) -> Result<Vec<Cut>> {
+    fn drop_rules(self, fixture: &Fixture, network: &Network, roles: &Roles, victim: &str) -> Result<Vec<DropRule>> {
         let peers = || network.hosts().iter().filter(|host| host.name() != victim).map(Peer::from);
-        let towards = |direction| peers().map(|peer| Cut { direction, ..Cut::both(peer) }).collect();
+        let towards = |direction| peers().map(|peer| DropRule { direction, ..DropRule::both(peer) }).collect();
         Ok(match self {
             Self::OwnerFromPeers | Self::LeaderAlone => towards(Direction::Both),
             Self::Deaf => towards(Direction::In),
             Self::Mute => towards(Direction::Out),
-            Self::OwnerFromKafka => stage.kafka.addresses()?.into_iter().map(Cut::both).collect(),
-            Self::OwnerFromFeed => vec![Cut::both(stage.feed.address.parse::<std::net::SocketAddr>()?)],
-            Self::OwnerFromStandby => vec![Cut::both(network.host(&roles.standby)?)],
+            Self::OwnerFromKafka => fixture.kafka.addresses()?.into_iter().map(DropRule::both).collect(),
+            Self::OwnerFromFeed => vec![DropRule::both(fixture.feed.address.parse::<std::net::SocketAddr>()?)],
+            Self::OwnerFromStandby => vec![DropRule::both(network.host(&roles.standby)?)],
             Self::FlappingMesh => Vec::new(),
         })
     }
 
     /// Checks the reactions that must happen during the partition.
-    fn watch(self, stage: &mut Stage, roles: &Roles, victim: &str) {
+    fn watch(self, fixture: &mut Fixture, roles: &Roles, victim: &str) {
         match self {
             Self::OwnerFromPeers | Self::OwnerFromKafka | Self::LeaderAlone => {
-                if let Err(error) = stage.wait_new_owner(roles.epoch) {
-                    stage.found(format!("{victim} was isolated but not replaced: {}", error.root_cause()));
+                if let Err(error) = fixture.wait_new_owner(roles.epoch) {
+                    fixture.add_finding(format!("{victim} was isolated but not replaced: {}", error.root_cause()));
                 }
             }
             Self::OwnerFromFeed => {
-                let since = stage.seen.faults.last().map_or(0, |fault| fault.at_ms);
+                let since = fixture.seen.faults.last().map_or(0, |fault| fault.at_ms);
                 let lost = wait_for("the loss of the subscription", Duration::from_millis(4 * PING_MS), || {
-                    let events = stage.cluster.admin.events().ok()?;
-                    let its = |e: &&crate::harness::EventLine| e.kind == "subscription.lost" && e.node == victim;
+                    let events = fixture.cluster.admin.events().ok()?;
+                    let its = |e: &&crate::harness::ClusterEvent| e.kind == "subscription.lost" && e.node == victim;
                     events.iter().filter(its).find(|e| e.at_ms >= since).map(drop)
                 });
                 if let Err(error) = lost {
-                    stage.found(format!("a half-open feed was not noticed: {error}"));
+                    fixture.add_finding(format!("a half-open feed was not noticed: {error}"));
                 }
             }
             _ => {}
         }
         if self == Self::LeaderAlone {
-            self.ask_minority(stage, victim);
+            self.check_minority_refuses(fixture, victim);
         }
     }
 
     /// A leader without its quorum must not acknowledge a change.
-    fn ask_minority(self, stage: &mut Stage, victim: &str) {
-        let config = [("websocket.url", stage.feed.url("a")), ("kafka.topic", format!("{}-ghost", stage.topic))];
-        let alone = stage.cluster.node(victim).and_then(|node| stage.cluster.admin.alone_at(&node.admin));
+    fn check_minority_refuses(self, fixture: &mut Fixture, victim: &str) {
+        let config = [("websocket.url", fixture.feed.url("a")), ("kafka.topic", format!("{}-ghost", fixture.topic))];
+        let alone = fixture.cluster.node(victim).and_then(|node| fixture.cluster.admin.only_at(&node.admin));
         let created = alone.and_then(|admin| admin.create("ghost", &config));
         if created.is_ok() {
-            stage.found(format!("the isolated {victim} acknowledged a new connector"));
+            fixture.add_finding(format!("the isolated {victim} acknowledged a new connector"));
         }
-        if stage.cluster.admin.connector("ghost").is_ok() {
-            stage.found("the majority has a connector that was only requested from the minority".to_owned());
+        if fixture.cluster.admin.connector("ghost").is_ok() {
+            fixture.add_finding("the majority has a connector that was only requested from the minority".to_owned());
         }
     }
 }
 
-fn flap(stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-    let network = stage.network()?;
-    stage.wait_traffic()?;
-    stage.fault("links between nodes flap");
+fn flap(fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+    let network = fixture.network()?;
+    fixture.wait_traffic()?;
+    fixture.fault("links between nodes flap");
     let (began, mut dropped) = (Instant::now(), 0);
     while began.elapsed() < FLAPS_FOR {
-        let cut = |from: &Host, to: &Host| from.cut(Cut::both(to));
+        let cut = |from: &Host, to: &Host| from.partition(DropRule::both(to));
         for (n, from) in network.hosts().iter().enumerate() {
             for to in &network.hosts()[n + 1..] {
                 if random.random_bool(0.5) {
@@ -218,9 +217,9 @@ fn flap(stage: &mut Stage, random: &mut StdRng) -> Result<()> {
                 }
             }
         }
-        let_pass(Duration::from_millis(random.random_range(FLAP_MS)));
+        sleep_for(Duration::from_millis(random.random_range(FLAP_MS)));
         dropped += network.heal()?;
-        let_pass(Duration::from_millis(random.random_range(FLAP_MS) / 2));
+        sleep_for(Duration::from_millis(random.random_range(FLAP_MS) / 2));
     }
     proof(dropped > 0, "no packet was dropped: the partitions had no effect")?;
     Ok(())

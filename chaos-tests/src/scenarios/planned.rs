@@ -7,10 +7,10 @@ use anyhow::{Context as _, Result, ensure};
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
-    harness::{FeedOptions, let_pass, wait_for},
+    fixture::{CONNECTOR, Fixture, Roles},
+    harness::{FeedOptions, sleep_for, wait_for},
     invariants::Invariant,
-    stage::{CONNECTOR, Roles, Stage},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 /// A URL at which nothing listens.
@@ -40,114 +40,121 @@ pub(super) enum Planned {
     BadConfiguration,
 }
 
-impl Story for Planned {
-    fn facts(&self) -> Facts {
+impl Scenario for Planned {
+    fn facts(&self) -> ScenarioInfo {
         let facts = match self {
-            Self::Move => Facts::new("planned-move", &[36], "the owner is moved on request, make-before-break"),
-            Self::MoveOfSlow => {
-                Facts::new("move-of-slow", &[36], "a slow stream with one subscription is moved from node to node")
-            }
-            Self::Restart => Facts::new("restart-connector", &[36], "the connector is restarted, standby first"),
+            Self::Move => ScenarioInfo::new("planned-move", &[36], "the owner is moved on request, make-before-break"),
+            Self::MoveOfSlow => ScenarioInfo::new(
+                "move-of-slow",
+                &[36],
+                "a slow stream with one subscription is moved from node to node",
+            ),
+            Self::Restart => ScenarioInfo::new("restart-connector", &[36], "the connector is restarted, standby first"),
             Self::Configuration => {
-                Facts::new("new-configuration", &[36], "the connector is reconfigured, standby first")
+                ScenarioInfo::new("new-configuration", &[36], "the connector is reconfigured, standby first")
             }
             Self::KillInChangeover => {
                 let tells = "the owner or the standby dies during a rolling update";
-                return Facts { invariants: Invariant::REPORTED, ..Facts::new("kill-in-changeover", &[5], tells) };
+                return ScenarioInfo {
+                    invariants: Invariant::REPORTED,
+                    ..ScenarioInfo::new("kill-in-changeover", &[5], tells)
+                };
             }
-            Self::BadConfiguration => Facts::new(
+            Self::BadConfiguration => ScenarioInfo::new(
                 "bad-configuration",
                 &[36],
                 "the connector is given unreachable URLs, then the old ones again",
             ),
         };
-        Facts { silence_ms_max: Some(200), ..facts }
+        ScenarioInfo { silence_ms_max: Some(200), ..facts }
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-        let roles = stage.roles()?;
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        let roles = fixture.roles()?;
         match self {
             Self::Move => {
-                stage.fault(&format!("move off {}", roles.owner));
-                stage.cluster.admin.failover(CONNECTOR, "")?;
-                stage.wait_new_owner(roles.epoch).map(drop)
+                fixture.fault(&format!("move off {}", roles.owner));
+                fixture.cluster.admin.failover(CONNECTOR, "")?;
+                fixture.wait_new_owner(roles.epoch).map(drop)
             }
-            Self::MoveOfSlow => move_slow(stage),
+            Self::MoveOfSlow => move_slow(fixture),
             Self::Restart => {
-                stage.fault(&format!("restart, owner {}", roles.owner));
-                stage.cluster.admin.restart(CONNECTOR)?;
-                wait_changeover(stage, &roles)
+                fixture.fault(&format!("restart, owner {}", roles.owner));
+                fixture.cluster.admin.restart(CONNECTOR)?;
+                wait_rolling_update(fixture, &roles)
             }
             Self::Configuration => {
-                configure(stage, random, &roles.owner)?;
-                wait_changeover(stage, &roles)
+                configure(fixture, random, &roles.owner)?;
+                wait_rolling_update(fixture, &roles)
             }
             Self::KillInChangeover => {
-                configure(stage, random, &roles.owner)?;
-                let_pass(Duration::from_millis(random.random_range(DIES_AFTER_MS)));
+                configure(fixture, random, &roles.owner)?;
+                sleep_for(Duration::from_millis(random.random_range(DIES_AFTER_MS)));
                 let victim = if random.random() { roles.owner } else { roles.standby };
-                stage.cluster.kill(&victim)?;
-                stage.wait_down(&victim)?;
-                stage.cluster.start_node(&victim)
+                fixture.cluster.kill(&victim)?;
+                fixture.wait_down(&victim)?;
+                fixture.cluster.start_node(&victim)
             }
             Self::BadConfiguration => {
                 let urls = |a: String, b: String| [("websocket.url", a), ("twinfeed.websocket.secondary.url", b)];
-                let good = urls(stage.feed.url("a"), stage.feed.url("b"));
-                stage.fault(&format!("both URLs are unreachable, owner {}", roles.owner));
-                stage.cluster.admin.configure(CONNECTOR, &urls(NOWHERE.to_owned(), NOWHERE.to_owned()))?;
+                let good = urls(fixture.feed.url("a"), fixture.feed.url("b"));
+                fixture.fault(&format!("both URLs are unreachable, owner {}", roles.owner));
+                fixture.cluster.admin.configure(CONNECTOR, &urls(NOWHERE.to_owned(), NOWHERE.to_owned()))?;
                 wait_for("the new configuration to be reported as failing", Duration::from_secs(20), || {
-                    let status = stage.cluster.admin.connector(CONNECTOR).ok()?.status?;
+                    let status = fixture.cluster.admin.connector(CONNECTOR).ok()?.status?;
                     status.message.contains("continues with the old one").then_some(())
                 })?;
-                let_pass(WATCHED);
-                let status = stage.cluster.admin.connector(CONNECTOR)?.status.context("a connector without status")?;
+                sleep_for(WATCHED);
+                let status =
+                    fixture.cluster.admin.connector(CONNECTOR)?.status.context("a connector without status")?;
                 ensure!(status.owner == roles.owner && status.epoch == roles.epoch, "the owner was replaced");
                 if status.records_per_second < 1.0 {
-                    stage.found("the stream stopped because of a configuration that cannot work".to_owned());
+                    fixture.add_finding("the stream stopped because of a configuration that cannot work".to_owned());
                 }
-                stage.cluster.admin.configure(CONNECTOR, &good)?;
-                wait_changeover(stage, &roles)
+                fixture.cluster.admin.configure(CONNECTOR, &good)?;
+                wait_rolling_update(fixture, &roles)
             }
         }
     }
 }
 
-fn move_slow(stage: &mut Stage) -> Result<()> {
-    let name = format!("slow-{}", stage.faults());
+fn move_slow(fixture: &mut Fixture) -> Result<()> {
+    let name = format!("slow-{}", fixture.faults());
     let options = FeedOptions { rate: Some(SLOW_RATE), repeats: 0.0, subscribers: 1, ..FeedOptions::default() };
-    let feed = stage.further_feed(&options)?;
-    let mut config = feed.connector(&format!("{}-{name}", stage.topic));
+    let feed = fixture.further_feed(&options)?;
+    let mut config = feed.connector(&format!("{}-{name}", fixture.topic));
     config.push(("twinfeed.redundancy", "single".to_owned()));
-    stage.fault(&format!("move {name}"));
-    let admin = &stage.cluster.admin;
+    fixture.fault(&format!("move {name}"));
+    let admin = &fixture.cluster.admin;
     admin.create(&name, &config)?;
     let first = wait_for("its first record", Duration::from_secs(40), || {
         admin.connector(&name).ok()?.status.filter(|status| status.records_committed > 0)
     })?;
-    for node in stage.cluster.nodes.iter().filter(|node| node.name != first.owner) {
+    for node in fixture.cluster.nodes.iter().filter(|node| node.name != first.owner) {
         admin.failover(&name, &node.name)?;
     }
     let gaps = admin.events()?.iter().filter(|event| event.connector == name && event.kind == "gap").count();
     admin.delete(&name)?;
     if gaps > 0 {
-        stage.found(format!("{name} was moved before its subscriptions were aligned: {gaps} gaps were reported"));
+        fixture
+            .add_finding(format!("{name} was moved before its subscriptions were aligned: {gaps} gaps were reported"));
     }
     Ok(())
 }
 
 /// Waits until the stream is redundant, which means both nodes run the stored configuration. Roles must not change.
-fn wait_changeover(stage: &Stage, before: &Roles) -> Result<()> {
-    let now = stage.roles()?;
+fn wait_rolling_update(fixture: &Fixture, before: &Roles) -> Result<()> {
+    let now = fixture.roles()?;
     ensure!(now.owner == before.owner, "{} was replaced by {}", before.owner, now.owner);
     ensure!(now.epoch == before.epoch, "{} was reopened", before.owner);
     Ok(())
 }
 
 /// Applies a different, equally valid configuration.
-fn configure(stage: &mut Stage, random: &mut StdRng, owner: &str) -> Result<()> {
-    let config = &stage.cluster.admin.connector(CONNECTOR)?.config;
+fn configure(fixture: &mut Fixture, random: &mut StdRng, owner: &str) -> Result<()> {
+    let config = &fixture.cluster.admin.connector(CONNECTOR)?.config;
     let present: u64 = config.get(INTERVAL_KEY).map_or(Ok(10), |ms| ms.parse())?;
     let next = if present == 10 { random.random_range(5..10) } else { 10 };
-    stage.fault(&format!("commit every {next} ms instead of {present} ms, owner {owner}"));
-    stage.cluster.admin.configure(CONNECTOR, &[(INTERVAL_KEY, next.to_string())])
+    fixture.fault(&format!("commit every {next} ms instead of {present} ms, owner {owner}"));
+    fixture.cluster.admin.configure(CONNECTOR, &[(INTERVAL_KEY, next.to_string())])
 }

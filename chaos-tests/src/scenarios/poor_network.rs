@@ -8,12 +8,12 @@ use anyhow::Result;
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
+    fixture::{Fixture, FixtureOptions},
     harness::{
-        firewall::{Cut, Direction, Peer, Share},
-        let_pass,
+        firewall::{Direction, DropRule, Peer, Share},
+        sleep_for,
     },
-    stage::{Stage, StageOptions},
-    story::{Facts, Story, proof},
+    scenario::{Scenario, ScenarioInfo, proof},
 };
 
 pub(super) enum PoorNetwork {
@@ -31,32 +31,36 @@ const KILOBYTES_A_SECOND: std::ops::RangeInclusive<u32> = 12..=32;
 const LOSSY_SILENCE_MS_MAX: u64 = 8_000;
 const LOST_PERCENT: std::ops::RangeInclusive<u8> = 1..=30;
 
-impl Story for PoorNetwork {
-    fn facts(&self) -> Facts {
+impl Scenario for PoorNetwork {
+    fn facts(&self) -> ScenarioInfo {
         let facts = match self {
-            Self::Slow => Facts {
+            Self::Slow => ScenarioInfo {
                 silence_ms_max: Some(200),
-                ..Facts::new(
+                ..ScenarioInfo::new(
                     "slow-peers",
                     &[16],
                     "the owner's links to its peers are throttled below what the relay needs",
                 )
             },
-            Self::Lossy => Facts {
+            Self::Lossy => ScenarioInfo {
                 silence_ms_max: Some(LOSSY_SILENCE_MS_MAX),
-                ..Facts::new("lossy-owner", &[17], "1 to 30 % of the owner's packets are dropped, in both directions")
+                ..ScenarioInfo::new(
+                    "lossy-owner",
+                    &[17],
+                    "1 to 30 % of the owner's packets are dropped, in both directions",
+                )
             },
         };
-        Facts { faults_per_stage: 5, needs_root: true, needs_all: true, ..facts }
+        ScenarioInfo { faults_per_stage: 5, needs_root: true, needs_all: true, ..facts }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        Ok(StageOptions { network: true, ..StageOptions::default() })
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
+        Ok(FixtureOptions { network: true, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-        let roles = stage.roles()?;
-        let network = stage.network()?;
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        let roles = fixture.roles()?;
+        let network = fixture.network()?;
         let (peers, share) = match self {
             Self::Slow => {
                 let others = network.hosts().iter().filter(|host| host.name() != roles.owner).map(Peer::from);
@@ -65,15 +69,15 @@ impl Story for PoorNetwork {
             Self::Lossy => (vec![Peer::Anyone], Share::Percent(random.random_range(LOST_PERCENT))),
         };
         let lasts = Duration::from_millis(random.random_range(LASTS_MS));
-        let admin = stage.cluster.node(&roles.owner)?.admin.clone();
-        stage.cluster.admin.ask_last(&admin);
-        stage.wait_traffic()?;
-        stage.fault(&format!("{share:?} of {} for {} ms", roles.owner, lasts.as_millis()));
+        let admin = fixture.cluster.node(&roles.owner)?.admin.clone();
+        fixture.cluster.admin.try_last(&admin);
+        fixture.wait_traffic()?;
+        fixture.fault(&format!("{share:?} of {} for {} ms", roles.owner, lasts.as_millis()));
         let host = network.host(&roles.owner)?;
-        peers.into_iter().try_for_each(|peer| host.cut(Cut { direction: Direction::Both, peer, share }))?;
-        let_pass(lasts);
+        peers.into_iter().try_for_each(|peer| host.partition(DropRule { direction: Direction::Both, peer, share }))?;
+        sleep_for(lasts);
         proof(host.heal()? > 0, "no packet was dropped: the network was not degraded")?;
-        stage.fault_over();
+        fixture.fault_over();
         Ok(())
     }
 }

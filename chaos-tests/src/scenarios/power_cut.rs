@@ -6,10 +6,10 @@ use anyhow::{Context as _, Result};
 use rand::{rngs::StdRng, seq::IndexedRandom as _};
 
 use crate::{
+    fixture::Fixture,
     harness::{Disk, Writes},
     invariants::Invariant as I,
-    stage::Stage,
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,66 +21,66 @@ pub(super) enum PowerCut {
 /// Number of writes just before the power failure; each is 100 KiB.
 const WRITES: usize = 8;
 
-impl Story for PowerCut {
-    fn facts(&self) -> Facts {
+impl Scenario for PowerCut {
+    fn facts(&self) -> ScenarioInfo {
         let facts = match self {
-            Self::One => Facts {
+            Self::One => ScenarioInfo {
                 silence_ms_max: Some(2_500),
-                ..Facts::new("power-cut", &[34], "one node loses power after admin writes, then restarts")
+                ..ScenarioInfo::new("power-cut", &[34], "one node loses power after admin writes, then restarts")
             },
-            Self::All => Facts {
+            Self::All => ScenarioInfo {
                 invariants: I::REPORTED,
-                ..Facts::new("power-cut-all", &[34], "all nodes lose power at once, then restart")
+                ..ScenarioInfo::new("power-cut-all", &[34], "all nodes lose power at once, then restart")
             },
         };
-        Facts { needs_root: true, ..facts }
+        ScenarioInfo { needs_root: true, ..facts }
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-        let mut names: Vec<String> = stage.cluster.nodes.iter().map(|node| node.name.clone()).collect();
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        let mut names: Vec<String> = fixture.cluster.nodes.iter().map(|node| node.name.clone()).collect();
         if *self == Self::One {
             names = vec![names.choose(random).context("no nodes")?.clone()];
         }
         let mut disks = Vec::new();
         for name in &names {
-            stage.roles()?;
-            stage.cluster.terminate(name)?;
-            disks.push(Disk::with_power(&stage.cluster.data(name))?);
-            stage.cluster.start_node(name)?;
-            stage.cluster.wait_settled()?;
+            fixture.roles()?;
+            fixture.cluster.terminate(name)?;
+            disks.push(Disk::with_power(&fixture.cluster.data(name))?);
+            fixture.cluster.start_node(name)?;
+            fixture.cluster.wait_settled()?;
         }
-        let roles = stage.roles()?;
-        let mut writes = Writes::new(format!("w{}", stage.faults()));
-        writes.some(&mut stage.cluster, WRITES)?;
+        let roles = fixture.roles()?;
+        let mut writes = Writes::new(format!("w{}", fixture.faults()));
+        writes.some(&mut fixture.cluster, WRITES)?;
         let acknowledged = writes.acknowledged();
         anyhow::ensure!(acknowledged > 0, "no write was acknowledged before the power failure");
-        stage.fault(&format!("power cut at {names:?}, owner {}, {acknowledged} writes before", roles.owner));
-        disks.iter().try_for_each(Disk::cut)?;
+        fixture.fault(&format!("power cut at {names:?}, owner {}, {acknowledged} writes before", roles.owner));
+        disks.iter().try_for_each(Disk::lose_power)?;
         for name in &names {
-            stage.cluster.kill(name)?;
+            fixture.cluster.kill(name)?;
         }
         if *self == Self::One {
-            stage.wait_down(&names[0])?;
+            fixture.wait_down(&names[0])?;
         }
         disks.iter().try_for_each(Disk::restore)?;
         for name in &names {
-            stage.cluster.start_node(name)?;
+            fixture.cluster.start_node(name)?;
         }
         // The fault is proven, so a node that cannot start from its store is a finding, not a harness error.
-        if stage.cluster.wait_settled().is_err() {
-            stage.found(format!("I6: not all nodes restarted from the stores of {names:?}"));
+        if fixture.cluster.wait_settled().is_err() {
+            fixture.add_finding(format!("I6: not all nodes restarted from the stores of {names:?}"));
             return Ok(());
         }
-        let lost = writes.lost(&stage.cluster.admin);
+        let lost = writes.lost(&fixture.cluster.admin);
         if !lost.is_empty() {
-            stage.found(format!("I6: acknowledged writes were lost: {lost:?}"));
+            fixture.add_finding(format!("I6: acknowledged writes were lost: {lost:?}"));
         }
         for (name, disk) in names.iter().zip(disks) {
-            stage.roles()?;
-            stage.cluster.terminate(name)?;
-            disk.give_back()?;
-            stage.cluster.start_node(name)?;
-            stage.cluster.wait_settled()?;
+            fixture.roles()?;
+            fixture.cluster.terminate(name)?;
+            disk.move_data_back()?;
+            fixture.cluster.start_node(name)?;
+            fixture.cluster.wait_settled()?;
         }
         Ok(())
     }

@@ -8,10 +8,10 @@ use rand::{Rng as _, rngs::StdRng};
 
 use super::{captures::capture, side_stream::SideStream};
 use crate::{
+    fixture::{Fixture, FixtureOptions},
     harness::{Feed, FeedOptions},
     invariants::Invariant,
-    stage::{Stage, StageOptions},
-    story::{Facts, Story, proof},
+    scenario::{Scenario, ScenarioInfo, proof},
 };
 
 pub(super) enum RealFeed {
@@ -24,7 +24,7 @@ pub(super) enum RealFeed {
 }
 
 /// Messages per second of the fixture's main stream, which only proves that the cluster works.
-const STAGE_RATE: u64 = 250;
+const FIXTURE_RATE: u64 = 250;
 const BOOK_RATE: u64 = 50;
 const BOOK: &[&str] = &["--book", "20", "--welcome", "--heartbeat-every-ms", "1000"];
 /// How much later the second node subscribes: 5 to 25 updates.
@@ -37,93 +37,98 @@ const RESET_AFTER: u64 = 1_600;
 const CAPTURE_S: u64 = 20;
 const FEED_MAX: Duration = Duration::from_secs(60);
 
-impl Story for RealFeed {
-    fn facts(&self) -> Facts {
+impl Scenario for RealFeed {
+    fn facts(&self) -> ScenarioInfo {
         let facts = match self {
-            Self::BookCreation => Facts::new(
+            Self::BookCreation => ScenarioInfo::new(
                 "order-book-creation",
                 &[49],
                 "streams are created on a running order book, with either node first",
             ),
-            Self::BookFaults => Facts::new(
+            Self::BookFaults => ScenarioInfo::new(
                 "order-book-faults",
                 &[49],
                 "an order book; each connection reconnects, the owner is killed twice",
             ),
-            Self::BookChanges => Facts {
+            Self::BookChanges => ScenarioInfo {
                 invariants: Invariant::EXCUSED,
-                ..Facts::new(
+                ..ScenarioInfo::new(
                     "order-book-changes",
                     &[49],
                     "an order book goes from single to dual, is paused and resumed",
                 )
             },
-            Self::Slow => Facts {
+            Self::Slow => ScenarioInfo {
                 invariants: Invariant::EXCUSED,
-                ..Facts::new(
+                ..ScenarioInfo::new(
                     "slow-feed",
                     &[49],
                     "2 messages per second with identical acks: a server outage, a reconnect, a kill",
                 )
             },
-            Self::SequenceReset => {
-                Facts::new("sequence-reset", &[50], "sequence numbers start again at 1, then the owner is killed")
-            }
-            Self::Captures => Facts::new(
+            Self::SequenceReset => ScenarioInfo::new(
+                "sequence-reset",
+                &[50],
+                "sequence numbers start again at 1, then the owner is killed",
+            ),
+            Self::Captures => ScenarioInfo::new(
                 "captures-with-preambles",
                 &[49],
                 "a real capture, a preamble on each connection, three kills",
             ),
         };
-        Facts { needs_captures: matches!(self, Self::Captures), faults_per_stage: 1, ..facts }
+        ScenarioInfo { needs_captures: matches!(self, Self::Captures), faults_per_stage: 1, ..facts }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        let feed = FeedOptions { rate: Some(STAGE_RATE), ..FeedOptions::default() };
-        Ok(StageOptions { feed, ..StageOptions::default() })
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
+        let feed = FeedOptions { rate: Some(FIXTURE_RATE), ..FeedOptions::default() };
+        Ok(FixtureOptions { feed, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
         match self {
-            Self::BookCreation => book_creation(stage, random),
+            Self::BookCreation => book_creation(fixture, random),
             Self::BookFaults => {
-                let feed = running_book(stage, if random.random() { "a" } else { "b" }, random)?;
-                SideStream::create(stage, feed, &[])?.run(stage, |stream, stage| {
+                let feed = running_book(fixture, if random.random() { "a" } else { "b" }, random)?;
+                SideStream::create(fixture, feed, &[])?.run(fixture, |stream, fixture| {
                     ["a", "b"].iter().try_for_each(|path| {
-                        stream.reconnect(stage, path)?;
-                        stream.kill_owner(stage)
+                        stream.reconnect(fixture, path)?;
+                        stream.kill_owner(fixture)
                     })
                 })
             }
             Self::BookChanges => {
-                let feed = running_book(stage, if random.random() { "a" } else { "b" }, random)?;
-                SideStream::create(stage, feed, &[("twinfeed.redundancy", "single")])?.run(stage, |stream, stage| {
-                    stream.make_dual(stage)?;
-                    stream.pause(stage, Duration::from_secs(2))?;
-                    stream.kill_owner(stage)
-                })
+                let feed = running_book(fixture, if random.random() { "a" } else { "b" }, random)?;
+                SideStream::create(fixture, feed, &[("twinfeed.redundancy", "single")])?.run(
+                    fixture,
+                    |stream, fixture| {
+                        stream.make_dual(fixture)?;
+                        stream.pause(fixture, Duration::from_secs(2))?;
+                        stream.kill_owner(fixture)
+                    },
+                )
             }
-            Self::Slow => slow(stage),
-            Self::SequenceReset => sequence_reset(stage),
-            Self::Captures => captures(stage),
+            Self::Slow => slow(fixture),
+            Self::SequenceReset => sequence_reset(fixture),
+            Self::Captures => captures(fixture),
         }
     }
 }
 
 /// An order book that is already running, and on which subscribing to `late_path` takes longer.
-fn running_book(stage: &Stage, late_path: &str, random: &mut StdRng) -> Result<Feed> {
-    let feed = SideStream::feed(stage, BOOK_RATE, 0.0, BOOK)?;
+fn running_book(fixture: &Fixture, late_path: &str, random: &mut StdRng) -> Result<Feed> {
+    let feed = SideStream::feed(fixture, BOOK_RATE, 0.0, BOOK)?;
     feed.delay(late_path, random.random_range(LATE_MS))?;
     feed.start_schedule()?;
     Ok(feed)
 }
 
-fn book_creation(stage: &mut Stage, random: &mut StdRng) -> Result<()> {
+fn book_creation(fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
     // The owner reads path a, the standby path b.
     let (mut owner_first, mut standby_first) = (0_u32, 0_u32);
-    for _ in 0..stage.scale.pick(4, 50) {
-        let feed = running_book(stage, if owner_first > standby_first { "a" } else { "b" }, random)?;
-        SideStream::create(stage, feed, &[])?.run(stage, |stream, _| {
+    for _ in 0..fixture.scale.pick(4, 50) {
+        let feed = running_book(fixture, if owner_first > standby_first { "a" } else { "b" }, random)?;
+        SideStream::create(fixture, feed, &[])?.run(fixture, |stream, _| {
             let ledger = stream.feed.ledger()?;
             let first = ledger.connections.iter().min_by_key(|entry| entry.first_n).context("no connection")?;
             *(if first.path == "a" { &mut owner_first } else { &mut standby_first }) += 1;
@@ -131,44 +136,44 @@ fn book_creation(stage: &mut Stage, random: &mut StdRng) -> Result<()> {
             stream.wait_position(first.first_n + 2 * BOOK_RATE, FEED_MAX)
         })?;
     }
-    stage.seen.figures.insert("owner_first".to_owned(), owner_first.into());
-    stage.seen.figures.insert("standby_first".to_owned(), standby_first.into());
+    fixture.seen.figures.insert("owner_first".to_owned(), owner_first.into());
+    fixture.seen.figures.insert("standby_first".to_owned(), standby_first.into());
     proof(owner_first > 0 && standby_first > 0, "the same node subscribed first every time")
 }
 
-fn slow(stage: &mut Stage) -> Result<()> {
+fn slow(fixture: &mut Fixture) -> Result<()> {
     // Two payloads recur, so a subscription that its acks align at the wrong position loses or duplicates them.
-    let feed = SideStream::feed(stage, SLOW_RATE, 0.3, &["--hot", "2"])?;
-    SideStream::create(stage, feed, &[])?.run(stage, |stream, stage| {
+    let feed = SideStream::feed(fixture, SLOW_RATE, 0.3, &["--hot", "2"])?;
+    SideStream::create(fixture, feed, &[])?.run(fixture, |stream, fixture| {
         // First, while the owner still remembers the acks of the start: equal acks after the outage prove no continuity.
-        stream.outage(stage, Duration::from_secs(5))?;
-        stream.reconnect(stage, "b")?;
-        stream.kill_owner(stage)
+        stream.outage(fixture, Duration::from_secs(5))?;
+        stream.reconnect(fixture, "b")?;
+        stream.kill_owner(fixture)
     })
 }
 
-fn sequence_reset(stage: &mut Stage) -> Result<()> {
-    let feed = SideStream::feed(stage, RESET_RATE, 0.0, &["--sequence-reset", &RESET_AFTER.to_string()])?;
+fn sequence_reset(fixture: &mut Fixture) -> Result<()> {
+    let feed = SideStream::feed(fixture, RESET_RATE, 0.0, &["--sequence-reset", &RESET_AFTER.to_string()])?;
     let keys = [("twinfeed.dedup.mode", "sequence"), ("twinfeed.dedup.sequence.field", "/sequence")];
-    SideStream::create(stage, feed, &keys)?.run(stage, |stream, stage| {
+    SideStream::create(fixture, feed, &keys)?.run(fixture, |stream, fixture| {
         stream.wait_position(RESET_AFTER + 50, FEED_MAX)?;
-        stream.kill_owner(stage)?;
+        stream.kill_owner(fixture)?;
         // Past the old maximum, and through the next reset.
         stream.wait_position(2 * RESET_AFTER + RESET_RATE, FEED_MAX)
     })
 }
 
 /// The seed picks the capture. No numbered messages are mixed in.
-fn captures(stage: &mut Stage) -> Result<()> {
-    let path = capture(stage.seed)?;
+fn captures(fixture: &mut Fixture) -> Result<()> {
+    let path = capture(fixture.seed)?;
     let lines = std::fs::read_to_string(&path)?.lines().count() as u64;
     let path = path.display().to_string();
     let flags = ["--replay", &path, "--bridge", "0", "--welcome", "--backfill", "10", "--heartbeat-every-ms", "5000"];
-    let feed = SideStream::feed(stage, lines.div_ceil(CAPTURE_S), 0.0, &flags)?;
-    SideStream::create(stage, feed, &[])?.run(stage, |stream, stage| {
+    let feed = SideStream::feed(fixture, lines.div_ceil(CAPTURE_S), 0.0, &flags)?;
+    SideStream::create(fixture, feed, &[])?.run(fixture, |stream, fixture| {
         for quarter in 1..=3 {
             stream.wait_position(lines * quarter / 4, FEED_MAX)?;
-            stream.kill_owner(stage)?;
+            stream.kill_owner(fixture)?;
         }
         stream.wait_position(lines, FEED_MAX)
     })

@@ -6,74 +6,77 @@ use std::time::Duration;
 use anyhow::Result;
 use rand::rngs::StdRng;
 
-use super::give_up::four_lines;
+use super::give_up::four_paths;
 use crate::{
+    fixture::{Fixture, FixtureOptions},
     harness::wait_for,
-    stage::{Stage, StageOptions},
-    story::{Facts, Story, proof},
+    scenario::{Scenario, ScenarioInfo, proof},
 };
 
 pub(super) struct RetryAfter;
 
 const NAME: &str = "patient";
 /// The connector's own two paths of the feed.
-const LINES: [&str; 2] = ["c", "d"];
+const PATHS: [&str; 2] = ["c", "d"];
 /// Maximum reconnect delay after the requested time. Reconnects are jittered, but must happen eventually.
 const LATE_MS_MAX: u64 = 10_000;
 /// Tolerance, because the times are taken at different points of a request.
 const EARLY_MS_MAX: u64 = 20;
 
-impl Story for RetryAfter {
-    fn facts(&self) -> Facts {
-        Facts { faults_per_stage: 2, ..Facts::new("retry-after", &[45], "the server answers 429 with Retry-After") }
+impl Scenario for RetryAfter {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
+            faults_per_stage: 2,
+            ..ScenarioInfo::new("retry-after", &[45], "the server answers 429 with Retry-After")
+        }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
-        Ok(StageOptions { feed: four_lines(), ..StageOptions::default() })
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
+        Ok(FixtureOptions { feed: four_paths(), ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let seconds = stage.scale.pick(6, 20);
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        let seconds = fixture.scale.pick(6, 20);
         let config = [
-            ("websocket.url", stage.feed.url(LINES[0])),
-            ("twinfeed.websocket.secondary.url", stage.feed.url(LINES[1])),
-            ("kafka.topic", format!("{}-{NAME}", stage.topic)),
+            ("websocket.url", fixture.feed.url(PATHS[0])),
+            ("twinfeed.websocket.secondary.url", fixture.feed.url(PATHS[1])),
+            ("kafka.topic", format!("{}-{NAME}", fixture.topic)),
             ("websocket.reconnect.interval.ms", "200".to_owned()),
         ];
-        stage.cluster.admin.create(NAME, &config)?;
-        stage.cluster.wait_redundant(NAME)?;
-        stage.fault(&format!("429 for {seconds} s, then connections are accepted"));
-        LINES.iter().try_for_each(|line| stage.feed.refuse(line, seconds))?;
-        LINES.iter().try_for_each(|line| stage.feed.reset(line))?;
+        fixture.cluster.admin.create(NAME, &config)?;
+        fixture.cluster.wait_redundant(NAME)?;
+        fixture.fault(&format!("429 for {seconds} s, then connections are accepted"));
+        PATHS.iter().try_for_each(|line| fixture.feed.refuse(line, seconds))?;
+        PATHS.iter().try_for_each(|line| fixture.feed.reset(line))?;
         let limit = Duration::from_secs(seconds) + Duration::from_millis(LATE_MS_MAX);
-        let mut told = [false; 2];
+        let mut reported = [false; 2];
         let back = wait_for("both subscriptions to reconnect", limit, || {
             // Record the status while the subscriptions wait.
-            let status = stage.cluster.admin.connector(NAME).ok()?.status?;
-            for (line, told) in LINES.iter().zip(&mut told) {
+            let status = fixture.cluster.admin.connector(NAME).ok()?.status?;
+            for (line, reported) in PATHS.iter().zip(&mut reported) {
                 let its = status.subscriptions.iter().find(|s| s.url.ends_with(&format!("/{line}")));
-                *told |= its.is_some_and(|s| s.last_error.contains("429"));
+                *reported |= its.is_some_and(|s| s.last_error.contains("429"));
             }
-            let ledger = stage.feed.ledger().ok()?;
-            LINES.iter().all(|line| ledger.live(line) > 0).then_some(())
+            let ledger = fixture.feed.ledger().ok()?;
+            PATHS.iter().all(|line| ledger.live(line) > 0).then_some(())
         });
-        let ledger = stage.feed.ledger()?;
-        for (line, told) in LINES.iter().zip(told) {
+        let ledger = fixture.feed.ledger()?;
+        for (line, reported) in PATHS.iter().zip(reported) {
             let attempts = ledger.attempts(line);
             let refused: Vec<u64> = attempts.iter().filter_map(|(_, wait_s)| *wait_s).collect();
             proof(!refused.is_empty(), &format!("no connection was refused on {line}"))?;
             if let Some(early) = early(&attempts) {
-                stage.found(format!("{line}: {early}; {} attempts were refused", refused.len()));
+                fixture.add_finding(format!("{line}: {early}; {} attempts were refused", refused.len()));
             }
-            if !told {
-                stage.found(format!("the status of {line} does not report that the server answered 429"));
+            if !reported {
+                fixture.add_finding(format!("the status of {line} does not report that the server answered 429"));
             }
         }
         match back {
-            Err(error) => stage.found(format!("{}", error.root_cause())),
-            Ok(()) => drop(stage.cluster.wait_redundant(NAME)?),
+            Err(error) => fixture.add_finding(format!("{}", error.root_cause())),
+            Ok(()) => drop(fixture.cluster.wait_redundant(NAME)?),
         }
-        stage.cluster.admin.delete(NAME)
+        fixture.cluster.admin.delete(NAME)
     }
 }
 

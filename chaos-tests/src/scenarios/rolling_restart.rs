@@ -6,39 +6,39 @@ use anyhow::{Result, ensure};
 use rand::{rngs::StdRng, seq::SliceRandom as _};
 
 use crate::{
-    stage::{CONNECTOR, Stage},
-    story::{Facts, Story},
+    fixture::{CONNECTOR, Fixture},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) struct RollingRestart;
 
-impl Story for RollingRestart {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for RollingRestart {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             silence_ms_max: Some(300),
             faults_per_stage: 3,
-            ..Facts::new("rolling-restart", &[36], "rolling restart of all nodes with SIGTERM")
+            ..ScenarioInfo::new("rolling-restart", &[36], "rolling restart of all nodes with SIGTERM")
         }
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-        restart_all(stage, random)
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        restart_all(fixture, random)
     }
 }
 
 /// Restarts every node, each when the stream is redundant again.
-pub(super) fn restart_all(stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-    let mut names: Vec<String> = stage.cluster.nodes.iter().map(|node| node.name.clone()).collect();
+pub(super) fn restart_all(fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+    let mut names: Vec<String> = fixture.cluster.nodes.iter().map(|node| node.name.clone()).collect();
     names.shuffle(random);
     for name in names {
-        let roles = stage.roles()?;
-        let leads = stage.cluster.leader()? == name;
-        stage.fault(&format!("SIGTERM of {name}, owner {}, leads: {leads}", roles.owner));
-        let code = stage.cluster.terminate(&name)?;
+        let roles = fixture.roles()?;
+        let leads = fixture.cluster.leader()? == name;
+        fixture.fault(&format!("SIGTERM of {name}, owner {}, leads: {leads}", roles.owner));
+        let code = fixture.cluster.terminate(&name)?;
         ensure!(code == 0, "{name} exited with {code} after SIGTERM");
-        stage.cluster.start_node(&name)?;
-        stage.cluster.wait_settled()?;
-        stage.cluster.wait_redundant(CONNECTOR)?;
+        fixture.cluster.start_node(&name)?;
+        fixture.cluster.wait_settled()?;
+        fixture.cluster.wait_redundant(CONNECTOR)?;
     }
     Ok(())
 }

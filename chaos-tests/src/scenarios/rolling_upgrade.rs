@@ -6,41 +6,41 @@ use rand::rngs::StdRng;
 
 use super::rolling_restart::restart_all;
 use crate::{
+    fixture::{Fixture, FixtureOptions},
     harness::{OLD_NODE, binary},
-    stage::{Stage, StageOptions},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) struct RollingUpgrade;
 
-impl Story for RollingUpgrade {
-    fn facts(&self) -> Facts {
-        Facts {
+impl Scenario for RollingUpgrade {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo {
             silence_ms_max: Some(300),
             faults_per_stage: 3,
             needs_old_node: true,
-            ..Facts::new("rolling-upgrade", &[], "rolling upgrade from an older release to this one, and back")
+            ..ScenarioInfo::new("rolling-upgrade", &[], "rolling upgrade from an older release to this one, and back")
         }
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
         for name in ["twinfeed", OLD_NODE] {
-            stage.cluster.use_binary(name);
-            restart_all(stage, random)?;
+            fixture.cluster.use_binary(name);
+            restart_all(fixture, random)?;
             let wanted = binary(name)?.canonicalize()?;
-            for node in &stage.cluster.nodes {
-                let running = std::fs::read_link(format!("/proc/{}/exe", stage.cluster.pid(&node.name)?))?;
+            for node in &fixture.cluster.nodes {
+                let running = std::fs::read_link(format!("/proc/{}/exe", fixture.cluster.pid(&node.name)?))?;
                 ensure!(running == wanted, "{} runs {}, not {}", node.name, running.display(), wanted.display());
             }
         }
         Ok(())
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         ensure!(
             binary(OLD_NODE)?.canonicalize()? != binary("twinfeed")?.canonicalize()?,
             "both binaries are the same file"
         );
-        Ok(StageOptions::default())
+        Ok(FixtureOptions::default())
     }
 }

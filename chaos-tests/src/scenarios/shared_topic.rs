@@ -8,9 +8,9 @@ use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng};
 
 use crate::{
-    harness::{FeedOptions, Verifier, contents, let_pass, wait_for},
-    stage::{Roles, Stage, StageOptions, sharer},
-    story::{Facts, Scale, Story},
+    fixture::{Fixture, FixtureOptions, Roles, further_connector_name},
+    harness::{FeedOptions, Verifier, contents, sleep_for, wait_for},
+    scenario::{Scale, Scenario, ScenarioInfo},
 };
 
 pub(super) struct SharedTopic;
@@ -26,13 +26,13 @@ fn sharers(scale: Scale) -> usize {
     scale.pick(2, 10)
 }
 
-impl Story for SharedTopic {
-    fn facts(&self) -> Facts {
+impl Scenario for SharedTopic {
+    fn facts(&self) -> ScenarioInfo {
         let tells = "connectors share a topic and a feed; kill -9 of one owner, SIGSTOP of another";
-        Facts::new("shared-topic", &[42], tells)
+        ScenarioInfo::new("shared-topic", &[42], tells)
     }
 
-    fn stage_at(&self, scale: Scale, _seed: u64) -> Result<StageOptions> {
+    fn stage_at(&self, scale: Scale, _seed: u64) -> Result<FixtureOptions> {
         let sharing = sharers(scale);
         let feed = FeedOptions {
             rate: Some(RATE),
@@ -41,78 +41,78 @@ impl Story for SharedTopic {
             more: vec!["--hot".to_owned(), "1".to_owned()],
             ..FeedOptions::default()
         };
-        Ok(StageOptions { feed, sharing, topics: Some(1), ..StageOptions::default() })
+        Ok(FixtureOptions { feed, sharing, topics: Some(1), ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
-        let first = stage.faults() / 2 % sharers(stage.scale) + 1;
-        let (one, other) = (sharer(first), sharer(first % sharers(stage.scale) + 1));
-        let roles = roles_of(stage, &one)?;
-        stage.fault(&format!("kill {}, owner of {one}", roles.owner));
-        stage.cluster.kill(&roles.owner)?;
-        wait_new_owner(stage, &one, &roles)?;
-        stage.wait_down(&roles.owner)?;
-        stage.cluster.start_node(&roles.owner)?;
-        wait_all(stage)?;
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        let first = fixture.faults() / 2 % sharers(fixture.scale) + 1;
+        let (one, other) = (further_connector_name(first), further_connector_name(first % sharers(fixture.scale) + 1));
+        let roles = roles_of(fixture, &one)?;
+        fixture.fault(&format!("kill {}, owner of {one}", roles.owner));
+        fixture.cluster.kill(&roles.owner)?;
+        wait_new_owner(fixture, &one, &roles)?;
+        fixture.wait_down(&roles.owner)?;
+        fixture.cluster.start_node(&roles.owner)?;
+        wait_all(fixture)?;
 
-        let roles = roles_of(stage, &other)?;
+        let roles = roles_of(fixture, &other)?;
         let frozen = Duration::from_millis(random.random_range(FROZEN_MS));
-        stage.fault(&format!("pause {}, owner of {other}, for {} ms", roles.owner, frozen.as_millis()));
-        stage.cluster.pause(&roles.owner)?;
-        let_pass(frozen);
-        stage.cluster.resume(&roles.owner)?;
-        stage.fault_over();
-        stage.wait_going_on()?;
-        wait_all(stage)
+        fixture.fault(&format!("pause {}, owner of {other}, for {} ms", roles.owner, frozen.as_millis()));
+        fixture.cluster.pause(&roles.owner)?;
+        sleep_for(frozen);
+        fixture.cluster.resume(&roles.owner)?;
+        fixture.fault_over();
+        fixture.wait_progress()?;
+        wait_all(fixture)
     }
 
     /// Reads the shared topic at the end, attributes its records to streams, and verifies each stream.
-    fn epilogue(&self, stage: &mut Stage) -> Result<()> {
-        stage.feed.finish()?;
-        stage.feed.wait_finished(READ_MAX)?;
-        let (topic, sent) = (stage.topic_of(1), stage.feed.ledger()?.sent());
-        let wanted = sharers(stage.scale) as u64 * sent;
+    fn epilogue(&self, fixture: &mut Fixture) -> Result<()> {
+        fixture.feed.finish()?;
+        fixture.feed.wait_finished(READ_MAX)?;
+        let (topic, sent) = (fixture.topic_of(1), fixture.feed.ledger()?.sent());
+        let wanted = sharers(fixture.scale) as u64 * sent;
         // Fewer records mean a loss; the verifier reports which ones are missing.
-        let mut contents = contents(stage.kafka.direct(), [topic.clone()], (sharers(stage.scale), sent))?;
+        let mut contents = contents(fixture.kafka.direct(), [topic.clone()], (sharers(fixture.scale), sent))?;
         let streams = contents.remove(&topic).unwrap_or_default();
         let written: u64 = streams.values().map(|content| content.records).sum();
-        stage.seen.figures.insert("shared_records".to_owned(), written as f64);
+        fixture.seen.figures.insert("shared_records".to_owned(), written as f64);
         if written != wanted {
-            let connectors = sharers(stage.scale);
-            stage.found(format!(
+            let connectors = sharers(fixture.scale);
+            fixture.add_finding(format!(
                 "{connectors} connectors wrote {written} records of {sent} messages: expected {wanted}"
             ));
         }
         if let Some(nameless) = streams.get(&None) {
             let records = nameless.records;
-            stage.found(format!("{records} records of a shared topic have no stream id"));
+            fixture.add_finding(format!("{records} records of a shared topic have no stream id"));
         }
         let named: Vec<_> = streams.keys().flatten().copied().collect();
-        if named.len() != sharers(stage.scale) && !streams.contains_key(&None) {
-            stage.found(format!("{} connectors wrote {} streams", sharers(stage.scale), named.len()));
+        if named.len() != sharers(fixture.scale) && !streams.contains_key(&None) {
+            fixture.add_finding(format!("{} connectors wrote {} streams", sharers(fixture.scale), named.len()));
         }
         for stream in named {
-            let dir = stage.cluster.dir();
-            let verifier = Verifier::start_stream(dir, stage.kafka.direct(), &topic, &stage.feed, stream)?;
+            let dir = fixture.cluster.dir();
+            let verifier = Verifier::start_stream(dir, fixture.kafka.direct(), &topic, &fixture.feed, stream)?;
             let books = verifier.verdict(READ_MAX)?;
-            stage.seen.books = std::mem::take(&mut stage.seen.books).and(books);
+            fixture.seen.books = std::mem::take(&mut fixture.seen.books).and(books);
         }
         Ok(())
     }
 }
 
-fn roles_of(stage: &Stage, connector: &str) -> Result<Roles> {
-    let status = stage.cluster.wait_redundant(connector)?.status.context("a connector without status")?;
+fn roles_of(fixture: &Fixture, connector: &str) -> Result<Roles> {
+    let status = fixture.cluster.wait_redundant(connector)?.status.context("a connector without status")?;
     Ok(Roles { owner: status.owner, standby: status.standby, epoch: status.epoch })
 }
 
-fn wait_new_owner(stage: &Stage, connector: &str, before: &Roles) -> Result<()> {
+fn wait_new_owner(fixture: &Fixture, connector: &str, before: &Roles) -> Result<()> {
     wait_for("a new owner", TAKEOVER_MAX, || {
-        let status = stage.cluster.admin.connector(connector).ok()?.status?;
+        let status = fixture.cluster.admin.connector(connector).ok()?.status?;
         (status.epoch > before.epoch && status.owner != before.owner).then_some(())
     })
 }
 
-fn wait_all(stage: &Stage) -> Result<()> {
-    (1..=sharers(stage.scale)).try_for_each(|n| stage.cluster.wait_redundant(&sharer(n)).map(drop))
+fn wait_all(fixture: &Fixture) -> Result<()> {
+    (1..=sharers(fixture.scale)).try_for_each(|n| fixture.cluster.wait_redundant(&further_connector_name(n)).map(drop))
 }

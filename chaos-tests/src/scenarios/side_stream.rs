@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 
 use crate::{
-    harness::{Feed, FeedOptions, ReaderBooks, Verifier, let_pass, wait_for},
-    stage::{CONNECTOR, Stage, wall_ms},
-    story::proof,
+    fixture::{CONNECTOR, Fixture, wall_ms},
+    harness::{Feed, FeedOptions, Verifier, VerifierReport, sleep_for, wait_for},
+    scenario::proof,
 };
 
 /// Acknowledgements in the preamble of every connection.
@@ -37,23 +37,23 @@ pub(super) struct SideStream {
 
 impl SideStream {
     /// Starts a feed whose connections begin with equal acknowledgements, and which has the further `flags`.
-    pub(super) fn feed(stage: &Stage, rate: u64, repeats: f64, flags: &[&str]) -> Result<Feed> {
+    pub(super) fn feed(fixture: &Fixture, rate: u64, repeats: f64, flags: &[&str]) -> Result<Feed> {
         let acks = ACKS.to_string();
         let more = ["--acks", &acks].iter().chain(flags).map(|flag| (*flag).to_owned()).collect();
-        let seed = stage.seed + stage.faults() as u64;
-        stage.further_feed(&FeedOptions { rate: Some(rate), repeats, seed, more, ..FeedOptions::default() })
+        let seed = fixture.seed + fixture.faults() as u64;
+        fixture.further_feed(&FeedOptions { rate: Some(rate), repeats, seed, more, ..FeedOptions::default() })
     }
 
     /// Creates the connector with these further keys.
-    pub(super) fn create(stage: &mut Stage, feed: Feed, keys: &[(&'static str, &str)]) -> Result<Self> {
-        let name = format!("side-{}", stage.faults());
-        let topic = format!("{}-{name}", stage.topic);
+    pub(super) fn create(fixture: &mut Fixture, feed: Feed, keys: &[(&'static str, &str)]) -> Result<Self> {
+        let name = format!("side-{}", fixture.faults());
+        let topic = format!("{}-{name}", fixture.topic);
         let mut config = feed.connector(&topic);
         let reconnect = [("websocket.reconnect.interval.ms", "200"), ("websocket.reconnect.backoff.max.ms", "500")];
         config.extend(reconnect.iter().chain(keys).map(|(key, value)| (*key, (*value).to_owned())));
         let was_running = feed.ledger()?.began_at_ms.is_some();
-        stage.fault(&format!("create {name}"));
-        stage.cluster.admin.create(&name, &config)?;
+        fixture.fault(&format!("create {name}"));
+        fixture.cluster.admin.create(&name, &config)?;
         let is_single = keys.contains(&("twinfeed.redundancy", "single"));
         Ok(Self {
             feed,
@@ -68,67 +68,67 @@ impl SideStream {
     /// Waits until the stream has started, runs `faults`, verifies the topic even after an error, and deletes the connector.
     pub(super) fn run(
         mut self,
-        stage: &mut Stage,
-        faults: impl FnOnce(&mut Self, &mut Stage) -> Result<()>,
+        fixture: &mut Fixture,
+        faults: impl FnOnce(&mut Self, &mut Fixture) -> Result<()>,
     ) -> Result<()> {
-        let started = if self.is_single { self.wait_connections(1) } else { self.wait_redundant(stage) };
+        let started = if self.is_single { self.wait_connections(1) } else { self.wait_redundant(fixture) };
         if let Some(positions) = &mut self.first_positions {
             positions.extend(self.feed.ledger()?.connections.iter().map(|entry| entry.first_n));
         }
-        let outcome = started.and_then(|()| faults(&mut self, stage));
-        outcome.and(self.verify(stage))?;
-        stage.cluster.admin.delete(&self.name)
+        let outcome = started.and_then(|()| faults(&mut self, fixture));
+        outcome.and(self.verify(fixture))?;
+        fixture.cluster.admin.delete(&self.name)
     }
 
     /// Closes the connections of a path, and waits until the stream is redundant again.
-    pub(super) fn reconnect(&self, stage: &mut Stage, path: &str) -> Result<()> {
+    pub(super) fn reconnect(&self, fixture: &mut Fixture, path: &str) -> Result<()> {
         let ended = self.feed.ended_connections()?;
-        stage.fault(&format!("close path {path} of {}", self.name));
+        fixture.fault(&format!("close path {path} of {}", self.name));
         self.feed.close(path)?;
         let closed = wait_for("the close", STEP_MAX, || (self.feed.ended_connections().ok()? > ended).then_some(()));
         proof(closed.is_ok(), "no connection was closed")?;
-        self.wait_redundant(stage)
+        self.wait_redundant(fixture)
     }
 
     /// Kills the owner, restarts it once the others have noticed, and waits until the stream is redundant again.
-    pub(super) fn kill_owner(&self, stage: &mut Stage) -> Result<()> {
-        let status = stage.cluster.wait_redundant(&self.name)?.status.context("a connector without status")?;
-        stage.fault(&format!("kill {}, owner of {}", status.owner, self.name));
-        stage.cluster.kill(&status.owner)?;
+    pub(super) fn kill_owner(&self, fixture: &mut Fixture) -> Result<()> {
+        let status = fixture.cluster.wait_redundant(&self.name)?.status.context("a connector without status")?;
+        fixture.fault(&format!("kill {}, owner of {}", status.owner, self.name));
+        fixture.cluster.kill(&status.owner)?;
         wait_for("a new owner", STEP_MAX, || {
-            (stage.cluster.admin.connector(&self.name).ok()?.status?.epoch > status.epoch).then_some(())
+            (fixture.cluster.admin.connector(&self.name).ok()?.status?.epoch > status.epoch).then_some(())
         })?;
-        stage.wait_down(&status.owner)?;
-        stage.cluster.start_node(&status.owner)?;
-        stage.cluster.wait_settled()?;
-        self.wait_redundant(stage)
+        fixture.wait_down(&status.owner)?;
+        fixture.cluster.start_node(&status.owner)?;
+        fixture.cluster.wait_settled()?;
+        self.wait_redundant(fixture)
     }
 
     /// Adds the second subscription to a stream that has one.
-    pub(super) fn make_dual(&self, stage: &mut Stage) -> Result<()> {
-        stage.fault(&format!("{} from single to dual", self.name));
-        stage.cluster.admin.configure(&self.name, &[("twinfeed.redundancy", "dual".to_owned())])?;
-        self.wait_redundant(stage)
+    pub(super) fn make_dual(&self, fixture: &mut Fixture) -> Result<()> {
+        fixture.fault(&format!("{} from single to dual", self.name));
+        fixture.cluster.admin.configure(&self.name, &[("twinfeed.redundancy", "dual".to_owned())])?;
+        self.wait_redundant(fixture)
     }
 
     /// Pauses the connector while the feed continues, then resumes it.
-    pub(super) fn pause(&mut self, stage: &mut Stage, length: Duration) -> Result<()> {
-        stage.fault(&format!("pause {}", self.name));
+    pub(super) fn pause(&mut self, fixture: &mut Fixture, length: Duration) -> Result<()> {
+        fixture.fault(&format!("pause {}", self.name));
         let from_ms = wall_ms();
-        stage.cluster.admin.pause(&self.name)?;
-        let_pass(length);
-        stage.cluster.admin.resume(&self.name)?;
-        self.end_interruption(stage, from_ms)
+        fixture.cluster.admin.pause(&self.name)?;
+        sleep_for(length);
+        fixture.cluster.admin.resume(&self.name)?;
+        self.end_interruption(fixture, from_ms)
     }
 
     /// Makes the server refuse all connections while its schedule continues.
-    pub(super) fn outage(&mut self, stage: &mut Stage, length: Duration) -> Result<()> {
-        stage.fault(&format!("the server of {} is down", self.name));
+    pub(super) fn outage(&mut self, fixture: &mut Fixture, length: Duration) -> Result<()> {
+        fixture.fault(&format!("the server of {} is down", self.name));
         let from_ms = wall_ms();
         ["a", "b"].iter().try_for_each(|path| self.feed.down(path))?;
-        let_pass(length);
+        sleep_for(length);
         ["a", "b"].iter().try_for_each(|path| self.feed.up(path))?;
-        self.end_interruption(stage, from_ms)?;
+        self.end_interruption(fixture, from_ms)?;
         proof(self.feed.ledger()?.covered.len() > 1, "no message fell into the outage")
     }
 
@@ -137,17 +137,17 @@ impl SideStream {
         wait_for(&format!("message {n}"), limit, || (self.feed.ledger().ok()?.covered.last()?.1 > n).then_some(()))
     }
 
-    fn end_interruption(&mut self, stage: &mut Stage, from_ms: u64) -> Result<()> {
-        let outcome = self.wait_redundant(stage);
-        stage.fault_over();
+    fn end_interruption(&mut self, fixture: &mut Fixture, from_ms: u64) -> Result<()> {
+        let outcome = self.wait_redundant(fixture);
+        fixture.fault_over();
         self.interruptions.push((from_ms - IN_FLIGHT_MS_MAX, wall_ms()));
         outcome
     }
 
     /// Also waits for the fixture's main stream, because the next fault may hit its nodes.
-    fn wait_redundant(&self, stage: &Stage) -> Result<()> {
+    fn wait_redundant(&self, fixture: &Fixture) -> Result<()> {
         self.wait_connections(2)?;
-        [&self.name, CONNECTOR].iter().try_for_each(|name| stage.cluster.wait_redundant(name).map(drop))
+        [&self.name, CONNECTOR].iter().try_for_each(|name| fixture.cluster.wait_redundant(name).map(drop))
     }
 
     fn wait_connections(&self, wanted: usize) -> Result<()> {
@@ -162,15 +162,15 @@ impl SideStream {
     }
 
     /// Ends the feed and adds the verifier's counts to those of the fixture, which the invariants check.
-    fn verify(&self, stage: &mut Stage) -> Result<()> {
+    fn verify(&self, fixture: &mut Fixture) -> Result<()> {
         self.feed.finish()?;
         let mut flags = vec!["--follow", "--idle-ms", IDLE_MS, "--in-order"];
         flags.extend(self.first_positions.as_ref().map(|_| "--from-first-record"));
         let verifier =
-            Verifier::start_with(stage.cluster.dir(), stage.kafka.direct(), &self.topic, &self.feed, &flags)?;
+            Verifier::start_with(fixture.cluster.dir(), fixture.kafka.direct(), &self.topic, &self.feed, &flags)?;
         let books = verifier.verdict(2 * STEP_MAX)?;
         let mut findings = self.findings(&books);
-        let events = stage.cluster.admin.events()?;
+        let events = fixture.cluster.admin.events()?;
         for gap in events.iter().filter(|event| event.kind == "gap" && event.connector == self.name) {
             let bound = |key: &str| gap.attributes.get(key)?.parse::<u64>().ok();
             let overlaps =
@@ -182,15 +182,16 @@ impl SideStream {
         if !findings.is_empty() {
             events.iter().filter(|event| event.connector == self.name).for_each(|event| eprintln!("{event}"));
         }
-        findings.iter().for_each(|finding| stage.found(format!("{}: {finding}", self.name)));
-        stage.seen.excused.extend(&self.interruptions);
-        stage.seen.books = std::mem::take(&mut stage.seen.books).and(books);
+        findings.iter().for_each(|finding| fixture.add_finding(format!("{}: {finding}", self.name)));
+        fixture.seen.excused.extend(&self.interruptions);
+        fixture.seen.books = std::mem::take(&mut fixture.seen.books).and(books);
         Ok(())
     }
 
     /// Lists the topic's problems other than loss, duplicates and reordering.
-    fn findings(&self, books: &ReaderBooks) -> Vec<String> {
-        let ReaderBooks { greetings, acks, snapshots, book_errors, foreign, first_n, missing_elsewhere, .. } = *books;
+    fn findings(&self, books: &VerifierReport) -> Vec<String> {
+        let VerifierReport { greetings, acks, snapshots, book_errors, foreign, first_n, missing_elsewhere, .. } =
+            *books;
         let (starts, mut findings) = (1 + self.interruptions.len() as u64, Vec::new());
         if book_errors > 0 {
             findings.push(format!("the rebuilt book differs from the server's after {book_errors} records"));

@@ -7,10 +7,10 @@ use anyhow::Result;
 use rand::rngs::StdRng;
 
 use crate::{
-    harness::{KafkaOptions, let_pass, wait_for},
+    fixture::{CONNECTOR, Fixture, FixtureOptions, wall_ms},
+    harness::{KafkaOptions, sleep_for, wait_for},
     invariants::Invariant,
-    stage::{CONNECTOR, Stage, StageOptions, wall_ms},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 #[derive(Debug, Clone, Copy)]
@@ -27,70 +27,79 @@ const OUTAGE_IN_FULL: Duration = Duration::from_secs(300);
 const UNWRITTEN_MS_MAX: u64 = if cfg!(debug_assertions) { 3_000 } else { 500 };
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
-impl Story for Spill {
-    fn facts(&self) -> Facts {
+impl Scenario for Spill {
+    fn facts(&self) -> ScenarioInfo {
         let facts = match self {
             Self::Outage => {
-                Facts::new("spill", &[], "Kafka is down for longer than the buffer lasts; 5 minutes with --full")
+                ScenarioInfo::new("spill", &[], "Kafka is down for longer than the buffer lasts; 5 minutes with --full")
             }
-            Self::KillOwner => {
-                Facts::new("spill-kill-owner", &[22], "Kafka is down, the backlog is on disk, kill -9 of the owner")
-            }
-            Self::KillAll => Facts {
+            Self::KillOwner => ScenarioInfo::new(
+                "spill-kill-owner",
+                &[22],
+                "Kafka is down, the backlog is on disk, kill -9 of the owner",
+            ),
+            Self::KillAll => ScenarioInfo {
                 invariants: Invariant::EXCUSED,
-                ..Facts::new("spill-kill-all", &[22], "Kafka is down, the backlog is on disk, kill -9 of all nodes")
+                ..ScenarioInfo::new(
+                    "spill-kill-all",
+                    &[22],
+                    "Kafka is down, the backlog is on disk, kill -9 of all nodes",
+                )
             },
         };
-        Facts { faults_per_stage: 3, ..facts }
+        ScenarioInfo { faults_per_stage: 3, ..facts }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         let connector =
             vec![("twinfeed.buffer.full", "spill".to_owned()), ("twinfeed.buffer.bytes.max", BUFFER_BYTES.to_string())];
-        Ok(StageOptions { kafka: KafkaOptions::Own { proxied: false }, connector, ..StageOptions::default() })
+        Ok(FixtureOptions { kafka: KafkaOptions::Own { proxied: false }, connector, ..FixtureOptions::default() })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let owner = stage.roles()?.owner;
-        let status = |stage: &Stage| stage.cluster.admin.connector(CONNECTOR).ok()?.status;
-        stage.fault(&format!("Kafka is killed, then {self:?}"));
-        stage.kafka.one()?.stop()?;
-        let_pass(stage.scale.pick(Duration::ZERO, OUTAGE_IN_FULL));
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        let owner = fixture.roles()?.owner;
+        let status = |fixture: &Fixture| fixture.cluster.admin.connector(CONNECTOR).ok()?.status;
+        fixture.fault(&format!("Kafka is killed, then {self:?}"));
+        fixture.kafka.one()?.stop()?;
+        sleep_for(fixture.scale.pick(Duration::ZERO, OUTAGE_IN_FULL));
         let backlog = wait_for("a backlog on disk", WAIT_MAX, || {
-            status(stage).filter(|now| now.spilled_bytes > 3 * BUFFER_BYTES)
+            status(fixture).filter(|now| now.spilled_bytes > 3 * BUFFER_BYTES)
         })?;
-        let memory = stage.cluster.total("process_resident_memory_bytes")?;
+        let memory = fixture.cluster.total("process_resident_memory_bytes")?;
         let victims: Vec<String> = match self {
             Self::Outage => Vec::new(),
             Self::KillOwner => vec![owner],
-            Self::KillAll => stage.cluster.nodes.iter().map(|node| node.name.clone()).collect(),
+            Self::KillAll => fixture.cluster.nodes.iter().map(|node| node.name.clone()).collect(),
         };
         let killed_at_ms = wall_ms();
-        victims.iter().try_for_each(|name| stage.cluster.kill(name))?;
-        victims.iter().try_for_each(|name| stage.cluster.start_node(name))?;
-        stage.kafka.one()?.restart()?;
+        victims.iter().try_for_each(|name| fixture.cluster.kill(name))?;
+        victims.iter().try_for_each(|name| fixture.cluster.start_node(name))?;
+        fixture.kafka.one()?.restart()?;
         let back_at = Instant::now();
         wait_for("the backlog to be written", WAIT_MAX, || {
-            status(stage).filter(|now| now.spilled_bytes == 0 && now.records_committed > 0)
+            status(fixture).filter(|now| now.spilled_bytes == 0 && now.records_committed > 0)
         })?;
-        stage.fault_over();
+        fixture.fault_over();
         if matches!(self, Self::KillAll) {
-            stage.seen.excused.push((killed_at_ms - UNWRITTEN_MS_MAX, wall_ms()));
+            fixture.seen.excused.push((killed_at_ms - UNWRITTEN_MS_MAX, wall_ms()));
         }
         // The excused period could cover much of a short backlog, so also check how much was recovered from disk.
-        let events = stage.cluster.admin.events()?;
+        let events = fixture.cluster.admin.events()?;
         let recovered = events.iter().filter(|event| event.kind == "spill.recovered" && event.epoch > backlog.epoch);
         // Take the largest count: a rebalancing move may follow and recover only the remainder.
         let recovered = recovered.filter_map(|event| event.attributes.get("messages")?.parse().ok()).max().unwrap_or(0);
         if !victims.is_empty() && recovered < backlog.unacked_records * 9 / 10 {
-            stage.found(format!("only {recovered} of {} messages were recovered from disk", backlog.unacked_records));
+            fixture.add_finding(format!(
+                "only {recovered} of {} messages were recovered from disk",
+                backlog.unacked_records
+            ));
         }
         let figures = [
             ("spilled_mb", backlog.spilled_bytes as f64 / 1e6),
             ("memory_mb", memory / 1e6),
             ("drained_ms", back_at.elapsed().as_millis() as f64),
         ];
-        stage.seen.figures.extend(figures.map(|(name, figure)| (name.to_owned(), figure.round())));
+        fixture.seen.figures.extend(figures.map(|(name, figure)| (name.to_owned(), figure.round())));
         Ok(())
     }
 }

@@ -8,51 +8,55 @@ use rand::rngs::StdRng;
 
 use super::rolling_restart::restart_all;
 use crate::{
+    fixture::{CONNECTOR, Fixture},
     harness::{Tls, wait_for},
-    stage::{CONNECTOR, Stage},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) struct TlsTurnedOn;
 
 /// A node checks its certificate files every second.
-const TAKEN_WITHIN: Duration = Duration::from_secs(15);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(15);
 /// The three steps that rotate the CA and all certificates signed by it.
-const EXCHANGE: [&[&str]; 3] = [&["rotate"], &["renew"], &["rotate", "--finish"]];
+const ROTATION_STEPS: [&[&str]; 3] = [&["rotate"], &["renew"], &["rotate", "--finish"]];
 
-impl Story for TlsTurnedOn {
-    fn facts(&self) -> Facts {
+impl Scenario for TlsTurnedOn {
+    fn facts(&self) -> ScenarioInfo {
         let tells = "TLS and tokens are enabled in a running cluster, then the CA and certificates are rotated";
-        Facts { silence_ms_max: Some(300), faults_per_stage: 1, ..Facts::new("tls-turned-on", &[36], tells) }
+        ScenarioInfo {
+            silence_ms_max: Some(300),
+            faults_per_stage: 1,
+            ..ScenarioInfo::new("tls-turned-on", &[36], tells)
+        }
     }
 
-    fn fault(&self, stage: &mut Stage, random: &mut StdRng) -> Result<()> {
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
         for tls in [Tls::Optional, Tls::Required] {
-            stage.cluster.protect(tls)?;
-            restart_all(stage, random)?;
+            fixture.cluster.protect(tls)?;
+            restart_all(fixture, random)?;
         }
-        let keys = stage.cluster.protect(Tls::Required)?.clone();
-        for step in EXCHANGE {
-            stage.fault(&format!("twinfeed tls {}", step.join(" ")));
+        let keys = fixture.cluster.protect(Tls::Required)?.clone();
+        for step in ROTATION_STEPS {
+            fixture.fault(&format!("twinfeed tls {}", step.join(" ")));
             let since_ms = now_ms();
             keys.tls(step)?;
-            wait_for("all nodes to load their new certificates", TAKEN_WITHIN, || {
-                all_took(stage, since_ms).then_some(())
+            wait_for("all nodes to load their new certificates", RELOAD_TIMEOUT, || {
+                all_reloaded(fixture, since_ms).then_some(())
             })?;
         }
         // Existing connections survive the rotation, so only a restart proves that the new certificates work.
-        restart_all(stage, random)?;
-        stage.cluster.wait_redundant(CONNECTOR)?;
+        restart_all(fixture, random)?;
+        fixture.cluster.wait_redundant(CONNECTOR)?;
         Ok(())
     }
 }
 
-fn all_took(stage: &Stage, since_ms: u64) -> bool {
-    let events = stage.cluster.admin.events().unwrap_or_default();
+fn all_reloaded(fixture: &Fixture, since_ms: u64) -> bool {
+    let events = fixture.cluster.admin.events().unwrap_or_default();
     let took = |name: &str| {
         events.iter().any(|event| event.kind == "certificate.taken" && event.node == name && event.at_ms >= since_ms)
     };
-    stage.cluster.nodes.iter().all(|node| took(&node.name))
+    fixture.cluster.nodes.iter().all(|node| took(&node.name))
 }
 
 fn now_ms() -> u64 {

@@ -8,9 +8,9 @@ use rand::rngs::StdRng;
 use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
 
 use crate::{
+    fixture::{CONNECTOR, Fixture, FixtureOptions},
     harness::{FeedOptions, create_topic, delete_topic, wait_for},
-    stage::{CONNECTOR, Stage, StageOptions},
-    story::{Facts, Story},
+    scenario::{Scenario, ScenarioInfo},
 };
 
 pub(super) enum TopicDeleted {
@@ -27,15 +27,15 @@ pub(super) const WRITERS: usize = 3 * 8;
 pub(super) const RATE: u64 = 100;
 pub(super) const STEP_MAX: Duration = Duration::from_secs(40);
 
-impl Story for TopicDeleted {
-    fn facts(&self) -> Facts {
+impl Scenario for TopicDeleted {
+    fn facts(&self) -> ScenarioInfo {
         let facts = match self {
-            Self::Apart => Facts::new(
+            Self::Apart => ScenarioInfo::new(
                 "topic-deleted",
                 &[24],
                 "a connector's topic is deleted and recreated, and the connector is restarted",
             ),
-            Self::SharingAWriter => Facts::new(
+            Self::SharingAWriter => ScenarioInfo::new(
                 "topic-deleted-beside",
                 &[24],
                 "the topic of a connector that shares the stream's writer is deleted and recreated",
@@ -43,45 +43,45 @@ impl Story for TopicDeleted {
         };
         // A producer that has hit a deleted topic is unusable, so all streams that share it wait for a new one.
         let needs_all = matches!(self, Self::SharingAWriter);
-        Facts { silence_ms_max: Some(if needs_all { 1_000 } else { 500 }), needs_all, ..facts }
+        ScenarioInfo { silence_ms_max: Some(if needs_all { 1_000 } else { 500 }), needs_all, ..facts }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         Ok(match self {
-            Self::Apart => StageOptions::default(),
+            Self::Apart => FixtureOptions::default(),
             Self::SharingAWriter => {
                 let feed = FeedOptions { rate: Some(RATE), subscribers: 2 * WRITERS, ..FeedOptions::default() };
-                StageOptions { feed, sharing: WRITERS - 1, ..StageOptions::default() }
+                FixtureOptions { feed, sharing: WRITERS - 1, ..FixtureOptions::default() }
             }
         })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let topic = format!("{}-doomed-{}", stage.topic, stage.faults());
-        stage.cluster.admin.create(DOOMED, &stage.feed.connector(&topic))?;
-        stage.cluster.wait_redundant(DOOMED)?;
-        let before = stage.roles()?;
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        let topic = format!("{}-doomed-{}", fixture.topic, fixture.faults());
+        fixture.cluster.admin.create(DOOMED, &fixture.feed.connector(&topic))?;
+        fixture.cluster.wait_redundant(DOOMED)?;
+        let before = fixture.roles()?;
 
-        stage.fault(&format!("topic {topic} is deleted"));
-        delete_topic(stage.kafka.direct(), &topic)?;
+        fixture.fault(&format!("topic {topic} is deleted"));
+        delete_topic(fixture.kafka.direct(), &topic)?;
         let failed =
-            reached(stage, DOOMED, "the connector to fail", |status| status.state() == ConnectorState::Failed)?;
+            reached(fixture, DOOMED, "the connector to fail", |status| status.state() == ConnectorState::Failed)?;
         for word in [topic.as_str(), "wsctl connector restart doomed"] {
             if !failed.message.contains(word) {
-                stage.found(format!("the failure message does not contain `{word}`: {}", failed.message));
+                fixture.add_finding(format!("the failure message does not contain `{word}`: {}", failed.message));
             }
         }
-        let neighbour = stage.cluster.admin.connector(CONNECTOR)?.status.context("a connector without status")?;
+        let neighbour = fixture.cluster.admin.connector(CONNECTOR)?.status.context("a connector without status")?;
         if neighbour.state() != ConnectorState::Running || neighbour.epoch != before.epoch {
-            stage.found(format!("the other connector was affected: {neighbour:?}"));
+            fixture.add_finding(format!("the other connector was affected: {neighbour:?}"));
         }
         ensure!(neighbour.records_per_second > 0.0, "the other connector has no traffic");
 
-        create_topic(stage.kafka.direct(), &topic, &[])?;
-        stage.cluster.admin.restart(DOOMED)?;
-        reached(stage, DOOMED, "the connector to deliver again", delivers)?;
-        stage.cluster.wait_redundant(DOOMED)?;
-        stage.cluster.admin.delete(DOOMED)
+        create_topic(fixture.kafka.direct(), &topic, &[])?;
+        fixture.cluster.admin.restart(DOOMED)?;
+        reached(fixture, DOOMED, "the connector to deliver again", delivers)?;
+        fixture.cluster.wait_redundant(DOOMED)?;
+        fixture.cluster.admin.delete(DOOMED)
     }
 }
 
@@ -90,10 +90,10 @@ pub(super) fn delivers(status: &ConnectorStatus) -> bool {
 }
 
 pub(super) fn reached(
-    stage: &Stage,
+    fixture: &Fixture,
     connector: &str,
     what: &str,
     is_it: impl Fn(&ConnectorStatus) -> bool,
 ) -> Result<ConnectorStatus> {
-    wait_for(what, STEP_MAX, || stage.cluster.admin.connector(connector).ok()?.status.filter(|status| is_it(status)))
+    wait_for(what, STEP_MAX, || fixture.cluster.admin.connector(connector).ok()?.status.filter(|status| is_it(status)))
 }

@@ -9,9 +9,9 @@ use rand::rngs::StdRng;
 use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
 
 use crate::{
-    harness::{FeedOptions, Verifier, let_pass, wait_for},
-    stage::{PATIENCE, Stage, StageOptions},
-    story::{Facts, Scale, Story, proof},
+    fixture::{Fixture, FixtureOptions, VERIFIER_TIMEOUT},
+    harness::{FeedOptions, Verifier, sleep_for, wait_for},
+    scenario::{Scale, Scenario, ScenarioInfo, proof},
 };
 
 pub(super) enum Unaligned {
@@ -45,8 +45,8 @@ impl Unaligned {
     }
 }
 
-impl Story for Unaligned {
-    fn facts(&self) -> Facts {
+impl Scenario for Unaligned {
+    fn facts(&self) -> ScenarioInfo {
         let (name, tells) = match self {
             Self::LeastMemory => {
                 ("unaligned-with-limits", "no fault: subscriptions with differing bytes, a buffer of 1 MiB")
@@ -55,16 +55,19 @@ impl Story for Unaligned {
                 ("unaligned-large-messages", "no fault: subscriptions with differing bytes, messages of 40 KB")
             }
         };
-        Facts { faults_per_stage: 1, ..Facts::new(name, &[43], tells) }
+        ScenarioInfo { faults_per_stage: 1, ..ScenarioInfo::new(name, &[43], tells) }
     }
 
-    fn stage(&self, _seed: u64) -> Result<StageOptions> {
+    fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         // The main stream, which aligns, runs at a low rate to leave the machine to the unaligned one.
-        Ok(StageOptions { feed: FeedOptions { rate: Some(300), ..FeedOptions::default() }, ..StageOptions::default() })
+        Ok(FixtureOptions {
+            feed: FeedOptions { rate: Some(300), ..FeedOptions::default() },
+            ..FixtureOptions::default()
+        })
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        let shape = self.shape(stage.scale);
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        let shape = self.shape(fixture.scale);
         let options = FeedOptions {
             rate: Some(shape.rate),
             size_bytes: shape.size_bytes,
@@ -72,37 +75,38 @@ impl Story for Unaligned {
             more: vec!["--mark-connections".to_owned()],
             ..FeedOptions::default()
         };
-        let feed = stage.further_feed(&options)?;
-        let topic = format!("{}-{NAME}", stage.topic);
+        let feed = fixture.further_feed(&options)?;
+        let topic = format!("{}-{NAME}", fixture.topic);
         let mut config = feed.connector(&topic);
         config.extend(shape.buffer_bytes_max.map(|bytes| (BUFFER_KEY, bytes.to_string())));
-        stage.fault(&format!("none; {} differing messages of {} B per second", shape.rate, shape.size_bytes));
-        stage.cluster.admin.create(NAME, &config)?;
-        let verifier = Verifier::start(stage.cluster.dir(), stage.kafka.direct(), &topic, &feed, PATIENCE)?;
+        fixture.fault(&format!("none; {} differing messages of {} B per second", shape.rate, shape.size_bytes));
+        fixture.cluster.admin.create(NAME, &config)?;
+        let verifier = Verifier::start(fixture.cluster.dir(), fixture.kafka.direct(), &topic, &feed, VERIFIER_TIMEOUT)?;
         wait_for("both subscriptions of the unaligned stream", STEP_MAX, || {
             let is_up = |status: &ConnectorStatus| status.state() == ConnectorState::Running;
             let ledger = feed.ledger().ok()?;
-            let up = stage.cluster.admin.connector(NAME).ok()?.status.as_ref().is_some_and(is_up);
+            let up = fixture.cluster.admin.connector(NAME).ok()?.status.as_ref().is_some_and(is_up);
             (up && ledger.live("a") > 0 && ledger.live("b") > 0 && ledger.sent() > shape.rate).then_some(())
         })?;
-        let_pass(shape.lasts);
-        let status = stage.cluster.admin.connector(NAME)?.status.context("a connector without status")?;
+        sleep_for(shape.lasts);
+        let status = fixture.cluster.admin.connector(NAME)?.status.context("a connector without status")?;
         ensure!(!status.aligned, "subscriptions with differing bytes are reported as aligned");
         feed.finish()?;
         let books = verifier.verdict(VERDICT_MAX)?;
         let wanted = shape.rate as f64 * shape.lasts.as_secs_f64();
         let sent = books.sent;
-        stage.seen.books = std::mem::take(&mut stage.seen.books).and(books);
+        fixture.seen.books = std::mem::take(&mut fixture.seen.books).and(books);
         proof(sent as f64 > wanted / 2.0, &format!("only {sent} messages were sent: the machine is too slow"))?;
-        let gaps: Vec<String> = gap_events(stage)?;
+        let gaps: Vec<String> = gap_events(fixture)?;
         if let Some(first) = gaps.first() {
-            stage.found(format!("nothing was missing, but {} gaps were reported, such as: {first}", gaps.len()));
+            fixture
+                .add_finding(format!("nothing was missing, but {} gaps were reported, such as: {first}", gaps.len()));
         }
-        stage.cluster.admin.delete(NAME)
+        fixture.cluster.admin.delete(NAME)
     }
 }
 
-fn gap_events(stage: &Stage) -> Result<Vec<String>> {
-    let events = stage.cluster.admin.events()?;
+fn gap_events(fixture: &Fixture) -> Result<Vec<String>> {
+    let events = fixture.cluster.admin.events()?;
     Ok(events.into_iter().filter(|e| e.kind == "gap" && e.connector == NAME).map(|e| e.to_string()).collect())
 }

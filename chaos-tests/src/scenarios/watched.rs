@@ -11,15 +11,15 @@ use std::{
 use anyhow::{Context as _, Result, anyhow, ensure};
 use rand::rngs::StdRng;
 
-use super::calm::LATENCY;
+use super::no_fault::LATENCY;
 use crate::{
+    fixture::{CONNECTOR, Fixture, FixtureOptions},
     harness::{
         Distribution, FeedOptions, exposition,
         http::{self, Request},
-        let_pass,
+        sleep_for,
     },
-    stage::{CONNECTOR, Stage, StageOptions},
-    story::{Facts, Scale, Story},
+    scenario::{Scale, Scenario, ScenarioInfo},
 };
 
 pub(super) struct Watched;
@@ -43,46 +43,46 @@ const CALLERS: [(&str, [&str; 3]); 2] = [
 /// Duration of each call in milliseconds, by caller.
 type Calls = BTreeMap<&'static str, Vec<f64>>;
 
-impl Story for Watched {
-    fn facts(&self) -> Facts {
+impl Scenario for Watched {
+    fn facts(&self) -> ScenarioInfo {
         let tells = "no fault: many busy streams, alternately with and without polling of the REST API and status page";
-        Facts { faults_per_stage: 1, ..Facts::new("watched-streams", &[], tells) }
+        ScenarioInfo { faults_per_stage: 1, ..ScenarioInfo::new("watched-streams", &[], tells) }
     }
 
-    fn stage_at(&self, scale: Scale, _seed: u64) -> Result<StageOptions> {
+    fn stage_at(&self, scale: Scale, _seed: u64) -> Result<FixtureOptions> {
         let feed = FeedOptions { rate: Some(RATE), ..FeedOptions::default() };
-        let mut options = StageOptions { feed, sharing: scale.pick(7, 99), ..StageOptions::default() };
+        let mut options = FixtureOptions { feed, sharing: scale.pick(7, 99), ..FixtureOptions::default() };
         options.feed.subscribers = 2 * options.running();
         Ok(options)
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        stage.fault("none");
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        fixture.fault("none");
         // Exclude the cost of start-up.
-        let_pass(TURN);
+        sleep_for(TURN);
         let (mut alone, mut watched, mut calls) = (Turns::default(), Turns::default(), Calls::new());
-        for round in 0..stage.scale.pick(6, 30) {
+        for round in 0..fixture.scale.pick(6, 30) {
             // Alternate which kind of period comes first.
             for is_watched in [round % 2 == 1, round % 2 == 0] {
-                let before = latencies(stage)?;
+                let before = latencies(fixture)?;
                 if is_watched {
-                    call(stage, &mut calls)?;
-                    watched.add(&before, &latencies(stage)?);
+                    call(fixture, &mut calls)?;
+                    watched.add(&before, &latencies(fixture)?);
                 } else {
-                    let_pass(TURN);
-                    alone.add(&before, &latencies(stage)?);
+                    sleep_for(TURN);
+                    alone.add(&before, &latencies(fixture)?);
                 }
             }
         }
         for (caller, took_ms) in calls {
-            note(stage, &format!("{caller}_calls"), took_ms.len() as f64);
+            note(fixture, &format!("{caller}_calls"), took_ms.len() as f64);
             let p99_ms = quantile(took_ms, 0.99).context("no call")?;
-            note(stage, &format!("{caller}_p99_ms"), p99_ms);
+            note(fixture, &format!("{caller}_p99_ms"), p99_ms);
             if p99_ms > CALL_P99_MS_MAX {
-                stage.found(format!("p99 of {caller} calls is {p99_ms:.0} ms, more than {CALL_P99_MS_MAX}"));
+                fixture.add_finding(format!("p99 of {caller} calls is {p99_ms:.0} ms, more than {CALL_P99_MS_MAX}"));
             }
         }
-        compare(stage, &alone, &watched)
+        compare(fixture, &alone, &watched)
     }
 }
 
@@ -126,27 +126,27 @@ fn by_connector<'a>(text: &'a str, series: &'a str) -> impl Iterator<Item = (&'a
     })
 }
 
-fn latencies(stage: &Stage) -> Result<String> {
-    stage.cluster.nodes.iter().map(|node| exposition(&node.http)).collect()
+fn latencies(fixture: &Fixture) -> Result<String> {
+    fixture.cluster.nodes.iter().map(|node| exposition(&node.http)).collect()
 }
 
-fn compare(stage: &mut Stage, alone: &Turns, watched: &Turns) -> Result<()> {
+fn compare(fixture: &mut Fixture, alone: &Turns, watched: &Turns) -> Result<()> {
     for (kind, turns) in [("alone", alone), ("watched", watched)] {
         let latency = turns.after.clone().since(&turns.before);
         for (name, part) in [("p50", 0.5), ("p99", 0.99)] {
-            note(stage, &format!("latency_{name}_{kind}_ms"), latency.quantile_ms(part).context("no message")?);
+            note(fixture, &format!("latency_{name}_{kind}_ms"), latency.quantile_ms(part).context("no message")?);
         }
     }
-    let (ratios, streams) = (watched.ratios_to(alone), 1 + stage.seen.further_connectors);
+    let (ratios, streams) = (watched.ratios_to(alone), 1 + fixture.seen.further_connectors);
     ensure!(ratios.len() == streams, "{} of {streams} streams were measured", ratios.len());
     for (name, part) in [("best", 0.0), ("median", 0.5), ("worst", 1.0)] {
         let ratio = quantile(ratios.clone(), part).context("no stream")?;
-        note(stage, &format!("{name}_stream_slower_percent"), (ratio - 1.0) * 100.0);
+        note(fixture, &format!("{name}_stream_slower_percent"), (ratio - 1.0) * 100.0);
     }
-    let bound = stage.scale.pick(SLOWER, SLOWER_SATURATED);
+    let bound = fixture.scale.pick(SLOWER, SLOWER_SATURATED);
     let slower = ratios.iter().filter(|ratio| **ratio > bound).count();
     if slower > 0 {
-        stage.found(format!(
+        fixture.add_finding(format!(
             "{slower} of {streams} streams take more than {bound} times as long while the nodes are polled"
         ));
     }
@@ -154,8 +154,8 @@ fn compare(stage: &mut Stage, alone: &Turns, watched: &Turns) -> Result<()> {
 }
 
 /// Runs all callers against all nodes for one period.
-fn call(stage: &Stage, calls: &mut Calls) -> Result<()> {
-    let callers = stage.cluster.nodes.iter().flat_map(|node| CALLERS.map(|caller| (node.connect.as_str(), caller)));
+fn call(fixture: &Fixture, calls: &mut Calls) -> Result<()> {
+    let callers = fixture.cluster.nodes.iter().flat_map(|node| CALLERS.map(|caller| (node.connect.as_str(), caller)));
     thread::scope(|scope| {
         let running: Vec<_> =
             callers.map(|(address, (name, paths))| (name, scope.spawn(move || keep_asking(address, &paths)))).collect();
@@ -170,10 +170,10 @@ fn keep_asking(address: &str, paths: &[&str]) -> Result<Vec<f64>> {
     let (began, mut took_ms) = (Instant::now(), Vec::new());
     for path in paths.iter().cycle().take_while(|_| began.elapsed() < TURN) {
         let asked = Instant::now();
-        let answer = http::ask(address, &Request::get(&path.replace("{}", CONNECTOR)))?;
+        let answer = http::send(address, &Request::get(&path.replace("{}", CONNECTOR)))?;
         ensure!(answer.status == 200, "{path}: {} {}", answer.status, answer.body);
         took_ms.push(asked.elapsed().as_secs_f64() * 1e3);
-        let_pass(EVERY.div_f64(paths.len() as f64).saturating_sub(asked.elapsed()));
+        sleep_for(EVERY.div_f64(paths.len() as f64).saturating_sub(asked.elapsed()));
     }
     Ok(took_ms)
 }
@@ -183,8 +183,8 @@ fn quantile(mut values: Vec<f64>, part: f64) -> Option<f64> {
     values.get(((values.len() as f64 * part).ceil() as usize).saturating_sub(1)).copied()
 }
 
-fn note(stage: &mut Stage, name: &str, figure: f64) {
-    stage.seen.figures.insert(name.to_owned(), (figure * 10.0).round() / 10.0);
+fn note(fixture: &mut Fixture, name: &str, figure: f64) {
+    fixture.seen.figures.insert(name.to_owned(), (figure * 10.0).round() / 10.0);
 }
 
 #[cfg(test)]

@@ -3,14 +3,14 @@
 //! evaluates the rules. A running Prometheus also scrapes the nodes, and afterwards answers the queries of the dashboard
 //! and the rules. The tests need both programs.
 
-mod house;
+mod fixture;
+mod foreign_producer;
 mod prometheus;
 mod queries;
 mod rules;
-mod scenes;
+mod scenarios;
+mod scraper;
 mod series;
-mod stranger;
-mod watch;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,13 +19,13 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow};
-use house::House;
+use fixture::AlertFixture;
 use libtest_mimic::{Arguments, Failed, Trial};
 use prometheus::Prometheus;
-use rules::{CLUSTER, Rules, TWIN};
-use scenes::Scene;
+use rules::{CLUSTER, HEALTHY_CLUSTER, Rules};
+use scenarios::AlertScenario;
 use series::{Series, Span};
-use twinfeed_chaos::tier::{Missing, Tier};
+use twinfeed_chaos::tier::{MissingRequirement, Tier};
 
 /// Healthy period recorded before each fault.
 const WELL_S: u64 = 3;
@@ -34,33 +34,33 @@ const WELL_S: u64 = 3;
 type Outcomes = BTreeMap<&'static str, Result<(), String>>;
 
 /// Runs the scenarios and then, if `asked`, checks the queries of dashboard, rules and docs.
-fn play(scenes: &[&Scene], asked: bool) -> Result<Outcomes> {
+fn run_scenarios(scenes: &[&AlertScenario], asked: bool) -> Result<Outcomes> {
     let rules = Rules::read()?;
     let wanted = series::names(&rules.text);
-    let mut house = House::open()?;
-    let nodes: Vec<&str> = house.cluster.nodes.iter().map(|node| node.http.as_str()).collect();
+    let mut fixture = AlertFixture::open()?;
+    let nodes: Vec<&str> = fixture.cluster.nodes.iter().map(|node| node.http.as_str()).collect();
     let prometheus = asked.then(|| Prometheus::start(&rules.path, &nodes)).transpose()?;
     let mut files = tempfile::tempdir()?;
     files.disable_cleanup(std::env::var_os("TWINFEED_KEEP").is_some());
-    let judge = |scene: &Scene, series: &Series, twin: &Series| {
-        let judged = rules::Scene { series, twin, lasting: scene.lasting as usize, expected: &scene.expected };
-        let outcome = rules.judge(&files.path().join(format!("{}.yml", scene.name)), &judged);
+    let judge = |scene: &AlertScenario, series: &Series, other_side: &Series| {
+        let judged =
+            rules::RecordedScenario { series, other_side, lasting: scene.lasting as usize, expected: &scene.expected };
+        let outcome = rules.evaluate(&files.path().join(format!("{}.yml", scene.name)), &judged);
         let outcome = outcome.map_err(|error| format!("{error:#}"));
         eprintln!("{}: {}", scene.name, if outcome.is_ok() { "as expected" } else { "not as expected" });
         outcome
     };
     // Each scenario is evaluated while the next one runs.
     std::thread::scope(|threads| {
-        let (mut judging, mut twin) = (BTreeMap::new(), None);
+        let (mut judging, mut other_side) = (BTreeMap::new(), None);
         for &scene in scenes {
-            let series = watched(&mut house, scene, &wanted).map_err(|error| format!("{error:#}"));
-            let twin = series
-                .as_ref()
-                .ok()
-                .map(|series| Arc::clone(twin.get_or_insert_with(|| Arc::new(series.as_ever(TWIN, CLUSTER)))));
+            let series = record(&mut fixture, scene, &wanted).map_err(|error| format!("{error:#}"));
+            let other_side = series.as_ref().ok().map(|series| {
+                Arc::clone(other_side.get_or_insert_with(|| Arc::new(series.healthy_copy(HEALTHY_CLUSTER, CLUSTER))))
+            });
             let judged = threads.spawn(move || {
-                let (series, twin) = (series?, twin.ok_or("no scenario has been recorded yet")?);
-                judge(scene, &series, &twin)
+                let (series, other_side) = (series?, other_side.ok_or("no scenario has been recorded yet")?);
+                judge(scene, &series, &other_side)
             });
             judging.insert(scene.name, judged);
         }
@@ -72,24 +72,24 @@ fn play(scenes: &[&Scene], asked: bool) -> Result<Outcomes> {
 }
 
 /// Runs a scenario and returns the nodes' metrics during it.
-fn watched(house: &mut House, scene: &Scene, wanted: &BTreeSet<String>) -> Result<Series> {
-    house.refresh().context("before the scenario")?;
-    (scene.prepare)(house).context("while preparing the scenario")?;
-    let from = house.watch.now() + 1;
-    house.seconds(WELL_S);
-    let played = (scene.fault)(house);
-    house.seconds(scene.watched);
-    let to = house.watch.now();
-    (scene.mend)(house).context("after the scenario")?;
+fn record(fixture: &mut AlertFixture, scene: &AlertScenario, wanted: &BTreeSet<String>) -> Result<Series> {
+    fixture.refresh().context("before the scenario")?;
+    (scene.prepare)(fixture).context("while preparing the scenario")?;
+    let from = fixture.watch.now() + 1;
+    fixture.seconds(WELL_S);
+    let played = (scene.fault)(fixture);
+    fixture.seconds(scene.watched);
+    let to = fixture.watch.now();
+    (scene.repair)(fixture).context("after the scenario")?;
     played.context("in the scenario")?;
-    let span = Span { from, to, at: house.watch.began_at + from as f64 };
-    Ok(Series::of(&house.watch.between(from, to), span, CLUSTER, wanted))
+    let span = Span { from, to, at: fixture.watch.began_at + from as f64 };
+    Ok(Series::of(&fixture.watch.between(from, to), span, CLUSTER, wanted))
 }
 
 /// Checks that every rule fires in some scenario.
 fn every_alert_fires() -> Result<(), Failed> {
     let rules = Rules::read()?;
-    let expected = scenes::ALL.iter().flat_map(|scene| [scene.expected.soon, scene.expected.late]).flatten();
+    let expected = scenarios::ALL.iter().flat_map(|scene| [scene.expected.soon, scene.expected.late]).flatten();
     let fired: BTreeSet<&str> = expected.filter_map(|alert| alert.split(' ').next()).collect();
     let missing: Vec<_> = rules.alerts().into_iter().filter(|alert| !fired.contains(alert)).collect();
     if missing.is_empty() { Ok(()) } else { Err(format!("alerts that fire in no scenario: {missing:?}").into()) }
@@ -101,20 +101,21 @@ fn main() -> ExitCode {
     arguments.test_threads = Some(1);
     let filter = arguments.filter.clone();
     let outcomes = Arc::new(OnceLock::new());
-    let names = scenes::ALL.iter().map(|scene| scene.name).chain([queries::NAME]);
+    let names = scenarios::ALL.iter().map(|scene| scene.name).chain([queries::NAME]);
     let trials = names.map(|name| {
         let (outcomes, filter) = (Arc::clone(&outcomes), filter.clone());
         Tier::Full.trial(
             name,
-            || Missing::program(&["promtool", "prometheus"]),
+            || MissingRequirement::program(&["promtool", "prometheus"]),
             move || {
                 let wanted = |name: &str| filter.as_ref().is_none_or(|filter| name.contains(filter.as_str()));
                 let asked = wanted(queries::NAME);
-                let scenes = scenes::ALL.iter();
+                let scenes = scenarios::ALL.iter();
                 let scenes =
                     scenes.filter(|scene| wanted(scene.name) || asked && queries::SCENES.contains(&scene.name));
-                let scenes: Vec<&Scene> = scenes.collect();
-                let played = outcomes.get_or_init(|| play(&scenes, asked).map_err(|error| format!("{error:#}")));
+                let scenes: Vec<&AlertScenario> = scenes.collect();
+                let played =
+                    outcomes.get_or_init(|| run_scenarios(&scenes, asked).map_err(|error| format!("{error:#}")));
                 let outcome = played
                     .as_ref()
                     .map_err(|error| anyhow!("{error}"))?

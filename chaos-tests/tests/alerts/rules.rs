@@ -14,9 +14,9 @@ const LATE_S: u64 = TAIL_S - 30;
 const EVALUATE_EVERY: &str = "30s";
 pub(super) const CLUSTER: &str = "test";
 /// A second cluster, with healthy connectors of the same names.
-pub(super) const TWIN: &str = "twin";
+pub(super) const HEALTHY_CLUSTER: &str = "twin";
 const FIRING: &str = "ALERTS{alertstate=\"firing\"}";
-const SAID: &str = "alertname, cluster, connector, feed";
+const GROUP_LABELS: &str = "alertname, cluster, connector, feed";
 
 /// An alert name, its connector and its subscription, as in `LineBehind prices secondary`.
 pub(super) type Alert = &'static str;
@@ -52,9 +52,9 @@ impl Rules {
     ///
     /// # Errors
     /// Lists the alerts that fire unexpectedly, and the expected ones that do not.
-    pub(super) fn judge(&self, file: &Path, scene: &Scene<'_>) -> Result<()> {
-        let Scene { series, twin, lasting, expected } = scene;
-        let lines = series.lines(*lasting).chain(twin.lines(BEFORE_S));
+    pub(super) fn evaluate(&self, file: &Path, scene: &RecordedScenario<'_>) -> Result<()> {
+        let RecordedScenario { series, other_side, lasting, expected } = scene;
+        let lines = series.lines(*lasting).chain(other_side.lines(BEFORE_S));
         let input: Vec<Value> = lines.map(|(series, values)| json!({"series": series, "values": values})).collect();
         let end = HISTORY_S + series.seconds();
         let others = except(&[expected.soon, expected.late, expected.passing].concat());
@@ -86,9 +86,9 @@ impl Rules {
 
 /// The recorded series of a scenario, and the expected alerts.
 #[derive(Debug)]
-pub(super) struct Scene<'a> {
+pub(super) struct RecordedScenario<'a> {
     pub(super) series: &'a Series,
-    pub(super) twin: &'a Series,
+    pub(super) other_side: &'a Series,
     /// Number of final seconds that are extrapolated.
     pub(super) lasting: usize,
     pub(super) expected: &'a Expected,
@@ -103,7 +103,7 @@ fn except(alerts: &[Alert]) -> String {
 fn fires(what: &str, at_s: u64, alerts: &[Alert]) -> Value {
     let samples: Vec<Value> =
         alerts.iter().map(|alert| json!({"labels": format!("{{{}}}", selector(alert)), "value": 1})).collect();
-    json!({"expr": format!("group by ({SAID})({what})"), "eval_time": format!("{at_s}s"), "exp_samples": samples})
+    json!({"expr": format!("group by ({GROUP_LABELS})({what})"), "eval_time": format!("{at_s}s"), "exp_samples": samples})
 }
 
 fn never(what: &str, until_s: u64) -> Value {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::watch::Scrape;
+use super::scraper::Scrape;
 
 /// The job name in deploy/observability/prometheus.yml.
 const JOB: &str = "twinfeed";
@@ -111,7 +111,7 @@ impl Series {
     }
 
     /// Returns only the first, healthy seconds, relabelled as another cluster.
-    pub(super) fn as_ever(&self, cluster: &str, of: &str) -> Self {
+    pub(super) fn healthy_copy(&self, cluster: &str, of: &str) -> Self {
         let seconds = BEFORE_S.min(self.seconds);
         let renamed = |key: &str| key.replace(&format!("cluster=\"{of}\""), &format!("cluster=\"{cluster}\""));
         let first = |samples: &Vec<Sample>| samples[..seconds].to_vec();

@@ -162,8 +162,8 @@ fn a_node_that_crashes_leaves_no_copy_of_its_memory() {
     .unwrap();
     kill_process(Pid::from_raw(cluster.pid("n1").unwrap().cast_signed()).unwrap(), Signal::ABORT).unwrap();
     wait_for("the crash", Duration::from_secs(20), || cluster.has_ended("n1").then_some(())).unwrap();
-    cluster.look_at_nodes();
-    let died = cluster.lives()[0].died.clone().unwrap();
+    cluster.sample_nodes();
+    let died = cluster.node_histories()[0].died.clone().unwrap();
     let how = died.lines().next().unwrap();
     assert!(how.contains("SIGABRT") && !how.contains("core dumped"), "{how}");
 }

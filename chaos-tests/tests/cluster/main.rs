@@ -6,5 +6,6 @@ mod canary;
 mod connect_rest;
 mod documents;
 mod planned_changes;
+mod released;
 mod traces;
 mod verdict;

@@ -4,27 +4,27 @@
 use anyhow::{Result, bail};
 use rand::rngs::StdRng;
 use twinfeed_chaos::{
+    fixture::Fixture,
     run::{self, Settings},
-    stage::Stage,
-    story::{Facts, Story, proof},
+    scenario::{Scenario, ScenarioInfo, proof},
     verdict::{RunResult, Verdict},
 };
 
 /// A scenario that consists of one function.
-struct Scripted(fn(&mut Stage) -> Result<()>);
+struct Scripted(fn(&mut Fixture) -> Result<()>);
 
-impl Story for Scripted {
-    fn facts(&self) -> Facts {
-        Facts::new("scripted", &[], "a scenario that ends with an error")
+impl Scenario for Scripted {
+    fn facts(&self) -> ScenarioInfo {
+        ScenarioInfo::new("scripted", &[], "a scenario that ends with an error")
     }
 
-    fn fault(&self, stage: &mut Stage, _random: &mut StdRng) -> Result<()> {
-        self.0(stage)
+    fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        self.0(fixture)
     }
 }
 
 /// Runs the scenario and checks that its topic was verified.
-fn result(fault: fn(&mut Stage) -> Result<()>) -> RunResult {
+fn result(fault: fn(&mut Fixture) -> Result<()>) -> RunResult {
     let mut results = Vec::new();
     let settings = Settings { rate: 200, ..Settings::default() };
     run::run(&Scripted(fault), &settings, |result| results.push(result.clone()));
@@ -33,16 +33,16 @@ fn result(fault: fn(&mut Stage) -> Result<()>) -> RunResult {
     result
 }
 
-fn kill_standby(stage: &mut Stage) -> Result<()> {
-    let standby = stage.roles()?.standby;
-    stage.fault("kill the standby");
-    stage.cluster.kill(&standby)
+fn kill_standby(fixture: &mut Fixture) -> Result<()> {
+    let standby = fixture.roles()?.standby;
+    fixture.fault("kill the standby");
+    fixture.cluster.kill(&standby)
 }
 
 #[test]
 fn an_error_after_a_fault_fails() {
-    let result = result(|stage| {
-        kill_standby(stage)?;
+    let result = result(|fixture| {
+        kill_standby(fixture)?;
         bail!("no new standby")
     });
     assert_eq!(result.verdict, Verdict::Fail);
@@ -51,8 +51,8 @@ fn an_error_after_a_fault_fails() {
 
 #[test]
 fn an_unproven_fault_is_invalid() {
-    let result = result(|stage| {
-        stage.fault("partition the network");
+    let result = result(|fixture| {
+        fixture.fault("partition the network");
         proof(false, "no packet was dropped")
     });
     assert_eq!(result.verdict, Verdict::Invalid);
@@ -60,9 +60,9 @@ fn an_unproven_fault_is_invalid() {
 
 #[test]
 fn an_unproven_fault_after_a_proven_one_fails() {
-    let result = result(|stage| {
-        kill_standby(stage)?;
-        stage.fault("partition the network");
+    let result = result(|fixture| {
+        kill_standby(fixture)?;
+        fixture.fault("partition the network");
         proof(false, "no packet was dropped")
     });
     assert_eq!(result.verdict, Verdict::Fail);

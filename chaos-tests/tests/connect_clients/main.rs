@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use libtest_mimic::Arguments;
-use twinfeed_chaos::tier::{Missing, Tier};
+use twinfeed_chaos::tier::{MissingRequirement, Tier};
 use twinfeed_chaos::{
     broker::Broker,
     cache,
@@ -89,12 +89,12 @@ impl Kind {
     }
 }
 
-struct Stage {
+struct ClientFixture {
     cluster: Cluster,
     feed: Feed,
 }
 
-impl Stage {
+impl ClientFixture {
     fn set() -> Result<Self> {
         let cluster = Cluster::start(ClusterOptions::new(Broker::shared().bootstrap()))?;
         let options = FeedOptions { rate: Some(50), ..FeedOptions::default() };
@@ -112,7 +112,7 @@ impl Stage {
     }
 }
 
-fn ends_well(mut client: Process) -> Result<()> {
+fn expect_success(mut client: Process) -> Result<()> {
     let (code, said) = client.wait_with_stdout(CLIENT_MAX)?;
     ensure!(code == 0, "exit code {code}:\n{said}\n{}", client.log_tail());
     Ok(())
@@ -120,21 +120,22 @@ fn ends_well(mut client: Process) -> Result<()> {
 
 /// Restarts each node in turn while the clients use another one.
 fn clients_do_all_they_can(clients: &[(&str, Kind)]) -> Result<()> {
-    let mut stage = Stage::set()?;
-    for node in 0..stage.cluster.nodes.len() {
-        let name = stage.cluster.nodes[node].name.clone();
-        let other = (node + 1) % stage.cluster.nodes.len();
-        let at_work: Vec<Process> = clients.iter().map(|client| stage.begin(*client, other)).collect::<Result<_>>()?;
-        stage.cluster.terminate(&name)?;
-        stage.cluster.start_node(&name)?;
-        at_work.into_iter().try_for_each(ends_well).with_context(|| format!("while {name} restarts"))?;
-        stage.cluster.wait_settled()?;
+    let mut fixture = ClientFixture::set()?;
+    for node in 0..fixture.cluster.nodes.len() {
+        let name = fixture.cluster.nodes[node].name.clone();
+        let other = (node + 1) % fixture.cluster.nodes.len();
+        let at_work: Vec<Process> =
+            clients.iter().map(|client| fixture.begin(*client, other)).collect::<Result<_>>()?;
+        fixture.cluster.terminate(&name)?;
+        fixture.cluster.start_node(&name)?;
+        at_work.into_iter().try_for_each(expect_success).with_context(|| format!("while {name} restarts"))?;
+        fixture.cluster.wait_settled()?;
     }
     Ok(())
 }
 
 fn main() -> ExitCode {
-    let missing = || ALL.iter().find_map(|(_, kind)| Missing::program(kind.programs));
+    let missing = || ALL.iter().find_map(|(_, kind)| MissingRequirement::program(kind.programs));
     let trial = Tier::Full.trial("clients_do_all_they_can", missing, || clients_do_all_they_can(&ALL));
     libtest_mimic::run(&Arguments::from_args(), vec![trial]).exit_code()
 }

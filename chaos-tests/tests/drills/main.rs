@@ -26,14 +26,14 @@ struct Drills {
 impl Drills {
     /// Prints a drill's verdict line, and fails with the whole output unless it is PASS.
     fn verdict(&self, name: &str) -> Result<()> {
-        let output = self.output.get_or_init(|| self.play(&QUICK));
+        let output = self.output.get_or_init(|| self.run(&QUICK));
         let line = output.lines().find(|line| is_verdict_of(line, name)).with_context(|| output.clone())?;
         eprintln!("{line}");
         ensure!(line.starts_with("PASS"), "{output}");
         Ok(())
     }
 
-    fn play(&self, names: &[&str]) -> String {
+    fn run(&self, names: &[&str]) -> String {
         let mut command = self.engine.command(&deploy("drill.sh"));
         match command.arg("--lenient").args(names).output() {
             Ok(output) => String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),

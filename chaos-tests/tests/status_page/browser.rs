@@ -17,7 +17,7 @@ use twinfeed_chaos::harness::{Process, wait_for};
 /// The browser's command name on different systems.
 const COMMANDS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 /// Timeout of every wait. A browser and a cluster that start together are slow.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Script that clicks the usable control with this name, preferring an open dialog. It is one step, as the page may change at any time.
 const PRESS: &str = r#"(name) => {
@@ -79,13 +79,13 @@ impl Browser {
         // The sandbox does not work for root, and the browser only loads our own pages.
         command.arg("--no-sandbox").arg(format!("--user-data-dir={}", profile.display())).arg("about:blank");
         let process = Process::start("browser", dir, &mut command)?;
-        let address = wait_for("the browser", PATIENCE, || {
+        let address = wait_for("the browser", TIMEOUT, || {
             let text = std::fs::read_to_string(profile.join("DevToolsActivePort")).ok()?;
             text.split_once('\n').map(|(port, path)| (format!("127.0.0.1:{port}"), path.trim().to_owned()))
         });
         let (address, path) = address.with_context(|| process.log_tail())?;
         let stream = TcpStream::connect(&address)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         let (socket, _) =
             tungstenite::client(format!("ws://{address}{path}"), stream).map_err(|error| anyhow!("{error}"))?;
         let mut browser = Self { socket, session: String::new(), calls: 0, complaints: Vec::new(), process };
@@ -104,7 +104,7 @@ impl Browser {
         Ok(())
     }
 
-    pub(crate) fn look_at(&mut self, screen: Screen) -> Result<()> {
+    pub(crate) fn set_screen(&mut self, screen: Screen) -> Result<()> {
         let Screen { width, height, is_dark } = screen;
         let size = json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
         self.call("Emulation.setDeviceMetricsOverride", size)?;
@@ -122,7 +122,7 @@ impl Browser {
     pub(crate) fn wait(&mut self, expression: &str) -> Result<()> {
         // Evaluation fails while a page is loading, so errors are retried.
         let waited =
-            wait_for(expression, PATIENCE, || self.evaluate(expression).is_ok_and(|value| value == true).then_some(()));
+            wait_for(expression, TIMEOUT, || self.evaluate(expression).is_ok_and(|value| value == true).then_some(()));
         waited.map_err(|error| {
             let page = self.evaluate("document.body.innerText").unwrap_or_default();
             error.context(format!("the page shows: {}", page.as_str().unwrap_or("nothing")))
@@ -151,13 +151,13 @@ impl Browser {
     }
 
     /// Takes a screenshot, as PNG.
-    pub(crate) fn picture(&mut self) -> Result<Vec<u8>> {
+    pub(crate) fn screenshot(&mut self) -> Result<Vec<u8>> {
         let picture = self.call("Page.captureScreenshot", json!({"format": "png"}))?;
         Ok(BASE64_STANDARD.decode(text(&picture["data"])?)?)
     }
 
     /// Returns the errors and warnings since the previous call.
-    pub(crate) fn complaints(&mut self) -> Result<Vec<String>> {
+    pub(crate) fn take_errors(&mut self) -> Result<Vec<String>> {
         // A round trip ensures that all earlier events have been received.
         self.evaluate("1")?;
         Ok(std::mem::take(&mut self.complaints))
@@ -171,15 +171,15 @@ impl Browser {
         }
         self.socket.send(Message::text(message.to_string())).with_context(|| method.to_owned())?;
         loop {
-            let Message::Text(heard) = self.socket.read().with_context(|| format!("no answer to {method}"))? else {
+            let Message::Text(received) = self.socket.read().with_context(|| format!("no answer to {method}"))? else {
                 continue;
             };
-            let mut heard: Value = serde_json::from_str(&heard)?;
-            if heard["id"] == self.calls {
-                ensure!(heard["error"].is_null(), "{method}: {}", heard["error"]);
-                return Ok(heard["result"].take());
+            let mut received: Value = serde_json::from_str(&received)?;
+            if received["id"] == self.calls {
+                ensure!(received["error"].is_null(), "{method}: {}", received["error"]);
+                return Ok(received["result"].take());
             }
-            self.complaints.extend(complaint(&heard));
+            self.complaints.extend(error_of(&received));
         }
     }
 }
@@ -188,7 +188,7 @@ impl Drop for Browser {
     fn drop(&mut self) {
         // Close it gracefully: if killed, it would leave children writing to a directory that is being removed.
         self.session.clear();
-        let closed = self.call("Browser.close", json!({})).and_then(|_| self.process.wait(PATIENCE));
+        let closed = self.call("Browser.close", json!({})).and_then(|_| self.process.wait(TIMEOUT));
         if let Err(error) = closed {
             eprintln!("cannot close the browser: {error:#}");
         }
@@ -200,7 +200,7 @@ fn text(value: &Value) -> Result<String> {
 }
 
 /// Extracts an error or warning of a script, the network or the browser, including content security policy violations.
-fn complaint(event: &Value) -> Option<String> {
+fn error_of(event: &Value) -> Option<String> {
     let params = &event["params"];
     let is_bad = |level: &Value| matches!(level.as_str(), Some("error" | "warning" | "assert"));
     match event["method"].as_str()? {

@@ -18,7 +18,7 @@ use anyhow::{Context as _, Result, ensure};
 use browser::{Browser, Screen};
 use libtest_mimic::{Arguments, Trial};
 use serde_json::json;
-use twinfeed_chaos::tier::{Missing, Tier};
+use twinfeed_chaos::tier::{MissingRequirement, Tier};
 use twinfeed_chaos::{
     broker::Broker,
     harness::{Cluster, ClusterOptions, Feed, FeedOptions, binary},
@@ -52,14 +52,14 @@ const PICTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/status-page
 const PICTURE_BYTES_MAX: usize = 150_000;
 
 /// A cluster and a browser on its status page.
-struct Watch {
+struct PageFixture {
     browser: Browser,
     cluster: Cluster,
     feeds: Vec<Feed>,
     axe: String,
 }
 
-impl Watch {
+impl PageFixture {
     fn begin() -> Result<Self> {
         let cluster = Cluster::start(ClusterOptions::new(Broker::shared().bootstrap()))?;
         let feed = |rate| {
@@ -79,7 +79,7 @@ impl Watch {
         )?;
         let axe = fs::read_to_string(axe.join("axe.min.js")).context("axe.min.js")?;
         let mut browser = Browser::start(cluster.dir())?;
-        browser.look_at(DESK)?;
+        browser.set_screen(DESK)?;
         Ok(Self { browser, cluster, feeds, axe })
     }
 
@@ -89,9 +89,9 @@ impl Watch {
     }
 
     /// Checks the accessibility of the current view on each of these screens.
-    fn judge(&mut self, what: &str, screens: &[Screen]) -> Result<()> {
+    fn check_accessibility(&mut self, what: &str, screens: &[Screen]) -> Result<()> {
         for screen in screens {
-            self.browser.look_at(*screen)?;
+            self.browser.set_screen(*screen)?;
             self.browser.evaluate(&self.axe)?;
             let found = self.browser.evaluate(
                 "axe.run({ resultTypes: ['violations'], preload: false }).then(({ violations }) => \
@@ -100,7 +100,7 @@ impl Watch {
             )?;
             ensure!(found == json!([]), "{what} on {screen:?}: {found:#}");
         }
-        self.browser.look_at(DESK)
+        self.browser.set_screen(DESK)
     }
 
     /// Takes a screenshot for the documentation, if `TWINFEED_WRITE_DOCS` is set.
@@ -108,7 +108,7 @@ impl Watch {
         if std::env::var_os("TWINFEED_WRITE_DOCS").is_some() {
             // Wait for the latest notification to disappear.
             self.browser.wait("document.activeElement.blur(), document.querySelector('#news').innerText === ''")?;
-            let picture = self.browser.picture()?;
+            let picture = self.browser.screenshot()?;
             ensure!(picture.len() < PICTURE_BYTES_MAX, "{name}: {} bytes", picture.len());
             fs::write(Path::new(PICTURES).join(name), picture)?;
         }
@@ -116,8 +116,8 @@ impl Watch {
     }
 
     /// Checks that the browser has logged no errors or warnings except those containing `expected`.
-    fn complains_only_of(&mut self, expected: &str) -> Result<()> {
-        let mut complaints = self.browser.complaints()?;
+    fn expect_only_errors(&mut self, expected: &str) -> Result<()> {
+        let mut complaints = self.browser.take_errors()?;
         complaints.retain(|complaint| expected.is_empty() || !complaint.contains(expected));
         ensure!(complaints.is_empty(), "the browser reports errors: {complaints:#?}");
         Ok(())
@@ -139,12 +139,12 @@ impl Watch {
         self.browser.read(&format!("{NAME} is created."))?;
         self.browser.read("One node may fail without data loss.")?;
         self.browser.wait("parseFloat(document.querySelector('#stream-rate b').textContent) > 100")?;
-        self.all_is_well()
+        self.expect_healthy()
     }
 
-    fn all_is_well(&mut self) -> Result<()> {
+    fn expect_healthy(&mut self) -> Result<()> {
         self.cluster.wait_all_redundant(1 + OTHERS.len(), RECOVERY_MAX)?;
-        self.complains_only_of("")
+        self.expect_only_errors("")
     }
 
     fn searches(&mut self) -> Result<()> {
@@ -153,7 +153,7 @@ impl Watch {
         self.browser.fill("Search by name, topic or node", "EUR")?;
         self.browser.wait("document.querySelectorAll('.streams tbody tr').length === 1")?;
         self.browser.read("fx-eurusd")?;
-        self.complains_only_of("")
+        self.expect_only_errors("")
     }
 
     /// Kills the owner while it serves the page.
@@ -162,37 +162,37 @@ impl Watch {
         let owner = connector.status.context("a status")?.owner;
         self.visit(&owner)?;
         self.browser.read(NAME)?;
-        self.complains_only_of("")?;
+        self.expect_only_errors("")?;
         self.cluster.kill(&owner)?;
         self.browser.read(&format!("{owner} is not responding. The data shown is from"))?;
         let other = self.cluster.nodes.iter().map(|node| node.name.clone()).find(|name| *name != owner);
         self.browser.press(&other.context("another node")?)?;
         self.browser.read("2/3 nodes up")?;
         // Requests to the dead node fail, which the browser logs.
-        self.complains_only_of("\"network\"")?;
+        self.expect_only_errors("\"network\"")?;
         self.browser.wait(
             "/took over .* in [\\d.]+ m?s: the owner did not respond/.test(document.querySelector('#takeovers').innerText)",
         )?;
         self.browser.read("takeover.started")?;
-        self.judge("a degraded cluster", &[PHONE])?;
+        self.check_accessibility("a degraded cluster", &[PHONE])?;
         self.cluster.start_node(&owner)?;
         self.browser.read("3/3 nodes up")?;
-        self.all_is_well()?;
+        self.expect_healthy()?;
         self.browser.read("healthy")?;
-        self.judge("the cluster", &[DESK])
+        self.check_accessibility("the cluster", &[DESK])
     }
 
     fn drains_a_node(&mut self) -> Result<()> {
         self.browser.press("Drain n3")?;
         self.browser.read("Other nodes take them over before it releases them")?;
-        self.judge("a confirmation dialog", &[NIGHT])?;
+        self.check_accessibility("a confirmation dialog", &[NIGHT])?;
         self.browser.press("Drain")?;
         self.browser.read("n3 is drained")?;
         self.browser.read("draining")?;
         self.browser.press("Undrain n3")?;
         self.browser.press("Undrain")?;
         self.browser.read("n3 accepts work again.")?;
-        self.all_is_well()?;
+        self.expect_healthy()?;
         self.picture("overview.png")
     }
 
@@ -201,7 +201,7 @@ impl Watch {
         self.browser.press("Fail over")?;
         self.browser.press("Fail over")?;
         self.browser.read(&format!("{NAME} moved from "))?;
-        self.all_is_well()?;
+        self.expect_healthy()?;
         let epoch = |cluster: &Cluster| anyhow::Ok(cluster.wait_redundant(NAME)?.status.context("a status")?.epoch);
         let before = epoch(&self.cluster)?;
         self.browser.press("Drill")?;
@@ -216,12 +216,12 @@ impl Watch {
         self.browser.press("Resume")?;
         self.browser.read("One node may fail without data loss.")?;
         self.picture("stream.png")?;
-        self.judge("a stream", &[DESK, PHONE])?;
-        self.complains_only_of("")
+        self.check_accessibility("a stream", &[DESK, PHONE])?;
+        self.expect_only_errors("")
     }
 
     /// Restarts a stream that failed because its feed closed and reconnects are disabled.
-    fn restarts_what_has_failed(&mut self) -> Result<()> {
+    fn restarts_a_failed_stream(&mut self) -> Result<()> {
         let feed = FeedOptions { rate: Some(RATES[1]), ..FeedOptions::default() };
         let feed = Feed::start(self.cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed)?;
         let config = [feed.connector(QUITTER), vec![("websocket.reconnect.enabled", "false".to_owned())]].concat();
@@ -237,51 +237,51 @@ impl Watch {
         self.browser.read(&format!("{QUITTER} is restarting."))?;
         self.cluster.wait_redundant(QUITTER)?;
         self.browser.read("One node may fail without data loss.")?;
-        self.complains_only_of("")
+        self.expect_only_errors("")
     }
 
     /// Logs in: once its first token exists, the cluster requires authentication.
-    fn says_who_he_is(&mut self) -> Result<()> {
+    fn logs_in(&mut self) -> Result<()> {
         let (file, node) = (self.cluster.dir().join("ann.token"), self.cluster.node("n1")?);
         let mut create = Command::new(binary("wsctl")?);
         create.args(["token", "create", "ann", "--role", "admin", "--out"]).arg(&file);
         let output = create.env("WSCTL_ENDPOINTS", &node.admin).output()?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         self.browser.read("Authentication required")?;
-        self.judge("the login form", &[DESK])?;
+        self.check_accessibility("the login form", &[DESK])?;
         self.browser.fill("Token", fs::read_to_string(&file)?.trim())?;
         self.browser.press("Enter")?;
         self.browser.read("ann (admin)")?;
         self.browser.wait("sessionStorage.length === 1 && localStorage.length === 0 && document.cookie === ''")?;
-        self.complains_only_of("401 (Unauthorized)")
+        self.expect_only_errors("401 (Unauthorized)")
     }
 
     /// Checks that a content security policy violation would be detected; otherwise their absence would prove nothing.
-    fn would_have_noticed(&mut self) -> Result<()> {
+    fn detects_a_policy_violation(&mut self) -> Result<()> {
         self.browser.evaluate(
             "document.body.append(Object.assign(document.createElement('script'), { textContent: 'void 0' })); 1",
         )?;
-        let complaints = self.browser.complaints()?;
+        let complaints = self.browser.take_errors()?;
         ensure!(complaints.iter().any(|one| one.contains("Content Security Policy")), "{complaints:?}");
         Ok(())
     }
 }
 
 /// One user action.
-type Step = fn(&mut Watch) -> Result<()>;
+type Step = fn(&mut PageFixture) -> Result<()>;
 
 fn a_user_operates_a_cluster_with_only_the_page() -> Result<()> {
     let steps: [(&str, Step); 8] = [
-        ("create a connector", Watch::creates_a_connector),
-        ("search", Watch::searches),
-        ("watch a takeover", Watch::watches_a_takeover),
-        ("drain a node", Watch::drains_a_node),
-        ("move and pause the stream", Watch::moves_and_pauses_the_stream),
-        ("restart a failed stream", Watch::restarts_what_has_failed),
-        ("log in", Watch::says_who_he_is),
-        ("detect a policy violation", Watch::would_have_noticed),
+        ("create a connector", PageFixture::creates_a_connector),
+        ("search", PageFixture::searches),
+        ("watch a takeover", PageFixture::watches_a_takeover),
+        ("drain a node", PageFixture::drains_a_node),
+        ("move and pause the stream", PageFixture::moves_and_pauses_the_stream),
+        ("restart a failed stream", PageFixture::restarts_a_failed_stream),
+        ("log in", PageFixture::logs_in),
+        ("detect a policy violation", PageFixture::detects_a_policy_violation),
     ];
-    let mut watch = Watch::begin()?;
+    let mut watch = PageFixture::begin()?;
     steps.into_iter().try_for_each(|(name, step)| {
         eprintln!("{name}");
         step(&mut watch).context(name)
@@ -290,7 +290,7 @@ fn a_user_operates_a_cluster_with_only_the_page() -> Result<()> {
 
 /// A measurement, for a release build on an idle machine: from the request for the page to a full table of running streams.
 fn a_thousand_streams_are_shown_within_a_second() -> Result<()> {
-    let mut watch = Watch::begin()?;
+    let mut watch = PageFixture::begin()?;
     let feed = FeedOptions { rate: Some(1), ..FeedOptions::default() };
     let feed = Feed::start(watch.cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed)?;
     let many: Vec<_> = (OTHERS.len()..1_000).map(|n| (format!("many-{n}"), feed.connector("many"))).collect();
@@ -308,13 +308,13 @@ fn a_thousand_streams_are_shown_within_a_second() -> Result<()> {
     println!("a thousand streams are shown after {took:.0?}");
     watch.browser.fill("Search by name, topic or node", "many-999")?;
     watch.browser.wait("document.querySelectorAll('.streams tbody tr').length === 1")?;
-    watch.judge("a thousand streams", &[DESK])?;
+    watch.check_accessibility("a thousand streams", &[DESK])?;
     ensure!(took.iter().all(|took| *took <= Duration::from_secs(1)), "{took:?}");
     Ok(())
 }
 
 fn main() -> ExitCode {
-    let missing = || browser::installed().is_none().then(|| Missing::Tool("Chromium".to_owned()));
+    let missing = || browser::installed().is_none().then(|| MissingRequirement::Tool("Chromium".to_owned()));
     let name = "a_user_operates_a_cluster_with_only_the_page";
     let trial = Tier::Full.trial(name, missing, a_user_operates_a_cluster_with_only_the_page);
     let measurement = Trial::test("a_thousand_streams_are_shown_within_a_second", || {

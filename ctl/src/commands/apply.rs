@@ -61,13 +61,13 @@ pub(crate) async fn apply(invocation: &mut Invocation, arguments: &Apply) -> Res
             (_, false) => "configured",
         };
         if !arguments.dry_run && !plan.is_done() {
-            ended = carry_out(invocation, plan).await;
+            ended = apply_plan(invocation, plan).await;
         }
         if ended.is_err() {
             break;
         }
         let details = if arguments.dry_run { plan.details() } else { String::new() };
-        done.tell(plan.item(words), &format!("{}{details}", plan.line(words)))?;
+        done.push(plan.item(words), &format!("{}{details}", plan.line(words)))?;
     }
     done.end()?;
     ended?;
@@ -83,7 +83,7 @@ pub(crate) async fn apply(invocation: &mut Invocation, arguments: &Apply) -> Res
 }
 
 /// Creates or updates one connector. Changes made before a failure remain, and repeating the `apply` makes the rest.
-async fn carry_out(invocation: &mut Invocation, plan: &Plan) -> Result<(), Error> {
+async fn apply_plan(invocation: &mut Invocation, plan: &Plan) -> Result<(), Error> {
     let (name, config) = (plan.name.clone(), plan.config.clone().into_iter().collect());
     // Each change has its own request ID, so a retry at another endpoint applies it only once.
     let request_id = uuid::Uuid::new_v4().to_string();
@@ -109,7 +109,7 @@ pub(crate) async fn diff(invocation: &mut Invocation, files: &Files) -> Result<u
     let mut differing = Series::new(invocation.output);
     for plan in plans.iter().filter(|plan| !plan.is_done()) {
         let words = if plan.effect == Effect::Created { "is not there" } else { "differs" };
-        differing.tell(plan.item(words), &format!("{}{}", plan.line(words), plan.details()))?;
+        differing.push(plan.item(words), &format!("{}{}", plan.line(words), plan.details()))?;
     }
     differing.end()?;
     Ok(if plans.iter().all(Plan::is_done) { EXIT_OK } else { EXIT_FAILURE })
@@ -119,7 +119,7 @@ pub(crate) async fn validate(invocation: &mut Invocation, files: &Files) -> Resu
     let plans = plans(invocation, &files.files).await?;
     let mut valid = Series::new(invocation.output);
     for plan in &plans {
-        valid.tell(plan.item("valid"), &format!("connector/{} valid\n{}", plan.name, plan.warnings()))?;
+        valid.push(plan.item("valid"), &format!("connector/{} valid\n{}", plan.name, plan.warnings()))?;
     }
     Ok(valid.end()?)
 }

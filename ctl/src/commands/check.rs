@@ -34,20 +34,20 @@ pub(crate) struct Arguments {
     target: Option<String>,
     /// Warning and critical thresholds for the time since the last message
     #[arg(long, value_name = "WARN,CRIT", value_parser = silence, requires = "target")]
-    silence: Option<Limits>,
+    silence: Option<Thresholds>,
     /// Warning and critical thresholds for the number of messages waiting for Kafka
     #[arg(long, value_name = "WARN,CRIT", value_parser = number, requires = "target")]
-    waiting: Option<Limits>,
+    waiting: Option<Thresholds>,
 }
 
 /// Warning and critical thresholds, both inclusive. Durations are in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Limits {
+struct Thresholds {
     warning: u64,
     critical: u64,
 }
 
-impl Limits {
+impl Thresholds {
     fn level(self, value: u64) -> u8 {
         if value >= self.critical {
             CRITICAL
@@ -59,26 +59,26 @@ impl Limits {
     }
 }
 
-fn limits(text: &str, read: impl Fn(&str) -> Option<u64>) -> Result<Limits, String> {
+fn limits(text: &str, read: impl Fn(&str) -> Option<u64>) -> Result<Thresholds, String> {
     let read = text.split_once(',').and_then(|(warning, critical)| Some((read(warning)?, read(critical)?)));
     match read {
-        Some((warning, critical)) if warning <= critical => Ok(Limits { warning, critical }),
+        Some((warning, critical)) if warning <= critical => Ok(Thresholds { warning, critical }),
         Some(_) => Err("the warning threshold must not exceed the critical threshold".to_owned()),
         None => Err("expected two comma-separated values: WARN,CRIT".to_owned()),
     }
 }
 
-fn silence(text: &str) -> Result<Limits, String> {
+fn silence(text: &str) -> Result<Thresholds, String> {
     limits(text, |part| humantime::parse_duration(part.trim()).ok().map(|duration| duration.as_secs()))
 }
 
-fn number(text: &str) -> Result<Limits, String> {
+fn number(text: &str) -> Result<Thresholds, String> {
     limits(text, |part| part.trim().parse().ok())
 }
 
 /// The result of a check: its level, its text, and performance data as `name=value;warning;critical`.
 #[derive(Debug, PartialEq, Eq)]
-struct Verdict {
+struct CheckResult {
     level: u8,
     words: String,
     figures: String,
@@ -100,7 +100,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     Ok(verdict.level)
 }
 
-fn of_connector(connector: &Connector, arguments: &Arguments, now: SystemTime) -> Verdict {
+fn of_connector(connector: &Connector, arguments: &Arguments, now: SystemTime) -> CheckResult {
     let status = connector.status.clone().unwrap_or_default();
     let is_connected = status.subscriptions.iter().any(|feed| feed.connected);
     let silent_s = last_message(&status).map(|at| seconds_since(at, now));
@@ -129,8 +129,8 @@ fn of_connector(connector: &Connector, arguments: &Arguments, now: SystemTime) -
         );
     }
     words.extend(Some(status.message.clone()).filter(|message| !message.is_empty()));
-    let figure = |name: &str, value: u64, unit: &str, limits: Option<Limits>| match limits {
-        Some(Limits { warning, critical }) => format!("{name}={value}{unit};{warning};{critical}"),
+    let figure = |name: &str, value: u64, unit: &str, limits: Option<Thresholds>| match limits {
+        Some(Thresholds { warning, critical }) => format!("{name}={value}{unit};{warning};{critical}"),
         None => format!("{name}={value}{unit}"),
     };
     let mut figures = vec![
@@ -139,10 +139,10 @@ fn of_connector(connector: &Connector, arguments: &Arguments, now: SystemTime) -
         figure("written", status.records_committed, "c", None),
     ];
     figures.extend(silent_s.map(|silent_s| figure("silence", silent_s, "s", arguments.silence)));
-    Verdict { level: state.max(of_silence).max(of_waiting), words: words.join(", "), figures: figures.join(" ") }
+    CheckResult { level: state.max(of_silence).max(of_waiting), words: words.join(", "), figures: figures.join(" ") }
 }
 
-fn of_cluster(status: &GetStatusResponse) -> Verdict {
+fn of_cluster(status: &GetStatusResponse) -> CheckResult {
     let level = status::health(status);
     let up = status.members.iter().filter(|member| member.up).count();
     let leader = if status.leader.is_empty() { "no leader".to_owned() } else { format!("leader {}", status.leader) };
@@ -152,17 +152,17 @@ fn of_cluster(status: &GetStatusResponse) -> Verdict {
         words.push_str(&format!(", {problems} problems, the first: {first}"));
     }
     let figures = format!("nodes_up={up} connectors={connectors} problems={problems}");
-    Verdict { level, words, figures }
+    CheckResult { level, words, figures }
 }
 
 /// Maps an error to a result: an unresponsive cluster is CRITICAL, while a check that cannot be run is UNKNOWN.
-fn of_error(error: &Error) -> Verdict {
+fn of_error(error: &Error) -> CheckResult {
     let level = match error {
         Error::Unreachable { .. } | Error::TimedOut { .. } => CRITICAL,
-        _ if error.may_pass() => CRITICAL,
+        _ if error.is_transient() => CRITICAL,
         _ => UNKNOWN,
     };
-    Verdict { level, words: error.to_string(), figures: String::new() }
+    CheckResult { level, words: error.to_string(), figures: String::new() }
 }
 
 #[cfg(test)]
@@ -191,9 +191,9 @@ mod tests {
         Connector { name: "btc".into(), status: Some(status), ..Connector::default() }
     }
 
-    fn judged(change: impl Fn(&mut ConnectorStatus), silence: Option<(u64, u64)>) -> Verdict {
-        let silence = silence.map(|(warning, critical)| Limits { warning, critical });
-        let waiting = Some(Limits { warning: 10_000, critical: 50_000 });
+    fn judged(change: impl Fn(&mut ConnectorStatus), silence: Option<(u64, u64)>) -> CheckResult {
+        let silence = silence.map(|(warning, critical)| Thresholds { warning, critical });
+        let waiting = Some(Thresholds { warning: 10_000, critical: 50_000 });
         let arguments = Arguments { target: None, silence, waiting };
         of_connector(&connector(change), &arguments, SystemTime::UNIX_EPOCH + Duration::from_secs(NOW_S))
     }
@@ -203,7 +203,7 @@ mod tests {
         let fine = judged(|_| {}, None);
         let figures = "waiting=12;10000;50000 rate=0.0 written=0c silence=30s";
         let words = "btc RUNNING on n2, redundant, last message 30s ago";
-        assert_eq!(fine, Verdict { level: EXIT_OK, words: words.into(), figures: figures.into() });
+        assert_eq!(fine, CheckResult { level: EXIT_OK, words: words.into(), figures: figures.into() });
         assert_eq!(judged(|_| {}, Some((20, 60))).level, WARNING);
         assert_eq!(judged(|_| {}, Some((10, 30))).level, CRITICAL);
         assert_eq!(judged(|status| status.subscriptions[0].last_message = None, Some((20, 60))).level, WARNING);
@@ -222,8 +222,8 @@ mod tests {
 
     #[test]
     fn thresholds_are_two_values_in_ascending_order() {
-        assert_eq!(silence("60s,5m"), Ok(Limits { warning: 60, critical: 300 }));
-        assert_eq!(number("1, 2"), Ok(Limits { warning: 1, critical: 2 }));
+        assert_eq!(silence("60s,5m"), Ok(Thresholds { warning: 60, critical: 300 }));
+        assert_eq!(number("1, 2"), Ok(Thresholds { warning: 1, critical: 2 }));
         for bad in ["", "1", "2,1", "a,b", "1s,2s,3s"] {
             assert!(silence(bad).is_err() && number(bad).is_err(), "{bad}");
         }

@@ -79,7 +79,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
                     print(invocation.output, &event)?;
                 }
             }
-            Err(error) if !error.may_pass() => return Err(error),
+            Err(error) if !error.is_transient() => return Err(error),
             Err(error) if !printed.any => return Err(error),
             Err(_) => {}
         }

@@ -38,13 +38,13 @@ pub(crate) async fn run(cli: Cli) -> Result<u8, Error> {
         Command::Context(command) => context::run(&cli.global, output, command),
         Command::Completion { shell } => shell::completion(output, &shell),
         Command::Man { dir } => shell::man(output, dir.as_ref()),
-        command => return ask(&cli.global, command).await,
+        command => return run_remote(&cli.global, command).await,
     };
     asked_nobody.map(|()| EXIT_OK)
 }
 
 /// Runs a command that contacts the cluster.
-async fn ask(global: &Global, command: Command) -> Result<u8, Error> {
+async fn run_remote(global: &Global, command: Command) -> Result<u8, Error> {
     let mut invocation = Invocation::new(global)?;
     match dispatch(&mut invocation, command).await {
         Err(error) if error.code() == Some(Code::NotFound) => Err(suggest(&mut invocation, error).await),

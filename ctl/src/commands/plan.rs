@@ -36,7 +36,7 @@ pub(super) async fn plans(invocation: &mut Invocation, files: &[PathBuf]) -> Res
     let (mut plans, mut wrong): (Vec<Plan>, Option<Error>) = (Vec::new(), None);
     for (name, definition) in definitions::read_all(files)? {
         let initial_state = definition.initial_state.unwrap_or(TargetState::Running);
-        match ask(invocation, &name, &definition.config).await {
+        match request_plan(invocation, &name, &definition.config).await {
             Ok(answer) => {
                 let (config, effect) = (definition.config, answer.effect());
                 let UpdateConnectorResponse { warnings, changes, .. } = answer;
@@ -54,7 +54,11 @@ pub(super) async fn plans(invocation: &mut Invocation, files: &[PathBuf]) -> Res
     wrong.map_or(Ok(plans), |last| Err(last.hint("nothing was changed")))
 }
 
-async fn ask(invocation: &mut Invocation, name: &str, config: &Config) -> Result<UpdateConnectorResponse, Error> {
+async fn request_plan(
+    invocation: &mut Invocation,
+    name: &str,
+    config: &Config,
+) -> Result<UpdateConnectorResponse, Error> {
     let call = invocation.read();
     let request = UpdateConnectorRequest {
         name: name.to_owned(),

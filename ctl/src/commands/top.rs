@@ -21,7 +21,7 @@ use crossterm::{
 use tokio::sync::mpsc;
 use twinfeed_proto::admin::GetStatusResponse;
 
-use self::view::{Mood, View};
+use self::view::{RowSeverity, View};
 use super::status;
 use crate::{error::Error, invocation::Invocation};
 
@@ -65,11 +65,11 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
         tokio::select! {
             _ = looks.tick() => match status::fetch(invocation).await {
                 Ok(status) => {
-                    view.trouble = None;
+                    view.refresh_error = None;
                     last = Some(status);
                 }
                 // Nodes may be down briefly: keep showing the last status, marked as stale.
-                Err(error) if error.may_pass() || matches!(error, Error::TimedOut { .. }) => view.trouble = Some(error.to_string()),
+                Err(error) if error.is_transient() || matches!(error, Error::TimedOut { .. }) => view.refresh_error = Some(error.to_string()),
                 Err(error) => return Err(error),
             },
             key = keys.recv() => match key {
@@ -109,18 +109,18 @@ fn keys() -> mpsc::Receiver<Event> {
     pressed
 }
 
-fn draw(frame: &[(String, Mood)]) -> io::Result<()> {
+fn draw(frame: &[(String, RowSeverity)]) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
     stdout.queue(BeginSynchronizedUpdate)?;
     for (row, (line, mood)) in (0..).zip(frame) {
         stdout.queue(MoveTo(0, row))?;
         // crossterm omits colours if NO_COLOR is set.
         match mood {
-            Mood::Calm => {}
-            Mood::Warning => {
+            RowSeverity::Calm => {}
+            RowSeverity::Warning => {
                 stdout.queue(SetForegroundColor(Color::Yellow))?;
             }
-            Mood::Bad => {
+            RowSeverity::Bad => {
                 stdout.queue(SetForegroundColor(Color::Red))?;
             }
         }

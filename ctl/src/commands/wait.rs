@@ -88,18 +88,18 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
 /// # Errors
 /// [`Error::TimedOut`] with the last state seen; NOT_FOUND immediately, unless the condition is `deleted`.
 pub(crate) async fn until(invocation: &mut Invocation, name: &str, condition: Condition) -> Result<(), Error> {
-    let expires = Instant::now() + invocation.patience();
+    let expires = Instant::now() + invocation.wait_timeout();
     loop {
         let call = invocation.read_within(expires.saturating_duration_since(Instant::now()));
         let seen = match connector::fetch(invocation, call, name).await {
             Ok(connector) if holds(&connector, condition)? => return Ok(()),
             Ok(connector) => last_seen(&connector),
             Err(error) if error.code() == Some(Code::NotFound) && condition == Condition::Deleted => return Ok(()),
-            Err(error) if error.may_pass() || matches!(error, Error::TimedOut { .. }) => error.to_string(),
+            Err(error) if error.is_transient() || matches!(error, Error::TimedOut { .. }) => error.to_string(),
             Err(error) => return Err(error),
         };
         if Instant::now() + POLL_INTERVAL >= expires {
-            let waited = humantime::format_duration(invocation.patience());
+            let waited = humantime::format_duration(invocation.wait_timeout());
             let hints = vec![format!("last seen: {seen}"), format!("see: wsctl connector describe {name}")];
             return Err(Error::TimedOut {
                 what: format!("connector/{name} was not {} within {waited}", condition.word()),

@@ -2,7 +2,7 @@
 
 use twinfeed_proto::admin::{WhoAmIRequest, access_service_client::AccessServiceClient};
 
-use super::token::{role_word, whole_reach};
+use super::token::{role_word, scope_label};
 use crate::{error::Error, invocation::Invocation, json, output::Item, text::rfc3339};
 
 pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Error> {
@@ -18,7 +18,7 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Error> {
         known_by => format!("authenticated by {known_by}"),
     };
     let until = me.expire_time.as_ref().map(|moment| format!(" until {}", rfc3339(moment))).unwrap_or_default();
-    let text = format!("{}: {} for {}; {known}{until}\n", me.name, role_word(me.role()), whole_reach(&me.connectors));
+    let text = format!("{}: {} for {}; {known}{until}\n", me.name, role_word(me.role()), scope_label(&me.connectors));
     let item = Item { name: format!("identity/{}", me.name), json: json::identity(&me), cells: Vec::new() };
     Ok(invocation.output.one(&item, &text)?)
 }

@@ -23,7 +23,7 @@ use twinfeed_proto::admin::{
 
 /// The fake's state: recorded requests and canned responses.
 #[derive(Default)]
-pub(crate) struct Facts {
+pub(crate) struct FakeState {
     pub(crate) connectors: BTreeMap<String, Connector>,
     pub(crate) members: Vec<Member>,
     pub(crate) problems: Vec<String>,
@@ -41,19 +41,19 @@ pub(crate) struct Facts {
 /// A running fake cluster; stops when dropped.
 pub(crate) struct Cluster {
     pub(crate) address: SocketAddr,
-    facts: Arc<Mutex<Facts>>,
+    facts: Arc<Mutex<FakeState>>,
     stop: Option<oneshot::Sender<()>>,
     server: Option<JoinHandle<()>>,
 }
 
 #[derive(Clone)]
 struct Fake {
-    facts: Arc<Mutex<Facts>>,
+    facts: Arc<Mutex<FakeState>>,
 }
 
 impl Cluster {
     pub(crate) fn start() -> Self {
-        let facts = Arc::new(Mutex::new(Facts { members: members(), ..Facts::default() }));
+        let facts = Arc::new(Mutex::new(FakeState { members: members(), ..FakeState::default() }));
         let fake = Fake { facts: facts.clone() };
         let (stop, stopped) = oneshot::channel::<()>();
         let (bound, address) = std::sync::mpsc::channel();
@@ -76,7 +76,7 @@ impl Cluster {
         Self { address, facts, stop: Some(stop), server: Some(server) }
     }
 
-    pub(crate) fn facts(&self) -> MutexGuard<'_, Facts> {
+    pub(crate) fn facts(&self) -> MutexGuard<'_, FakeState> {
         self.facts.lock().expect("no test panics while holding it")
     }
 
@@ -211,7 +211,7 @@ pub(crate) fn not_found(kind: &str, name: &str) -> Status {
 }
 
 impl Fake {
-    fn enter(&self, method: &str, request_id: &str) -> Result<MutexGuard<'_, Facts>, Status> {
+    fn enter(&self, method: &str, request_id: &str) -> Result<MutexGuard<'_, FakeState>, Status> {
         let mut facts = self.facts.lock().expect("no test panics while holding it");
         facts.calls.push((method.to_owned(), request_id.to_owned()));
         match facts.refusals.pop_front() {

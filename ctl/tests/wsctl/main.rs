@@ -5,5 +5,5 @@ mod commands;
 mod contexts;
 mod failures;
 mod files;
-mod looking;
+mod inspection;
 mod verbs;

@@ -48,7 +48,7 @@ const CALLS: &[&str] = &[
 ];
 /// Verbs of the access service, which only a real node implements. Tested in `node/tests/api/access.rs`.
 const ABOUT_ACCESS: &[&str] = &["token create", "token ls", "token revoke", "whoami"];
-const ASK_NOBODY: &[&str] = &["context", "completion", "man", "help"];
+const LOCAL_COMMANDS: &[&str] = &["context", "completion", "man", "help"];
 
 /// Returns the verbs in `docs/wsctl.md`, which another test compares with the command tree.
 fn documented() -> BTreeSet<String> {
@@ -71,8 +71,9 @@ fn every_verb_has_help_and_fails_consistently() {
     let cluster = Cluster::start();
     cluster.add(running("btc"));
     let mut missing = documented();
-    missing
-        .retain(|verb| !ABOUT_ACCESS.contains(&verb.as_str()) && !ASK_NOBODY.iter().any(|noun| verb.starts_with(noun)));
+    missing.retain(|verb| {
+        !ABOUT_ACCESS.contains(&verb.as_str()) && !LOCAL_COMMANDS.iter().any(|noun| verb.starts_with(noun))
+    });
     for call in CALLS {
         missing.retain(|verb| !call.starts_with(verb.as_str()));
         let words: Vec<&str> = call.split(' ').map(|word| if word == "FILE" { file } else { word }).collect();

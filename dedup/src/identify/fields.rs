@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::digest::{digest, read};
 use super::pointer::{POINTERS_MAX, PointerError, pointer_names};
-use super::reading::{digest, read};
 use crate::{Fingerprint, FrameKind};
 
 /// Separates byte-for-byte fingerprints from field fingerprints. Persisted, as are the two seeds below.
@@ -20,28 +20,28 @@ const ONLY_SEED: u64 = 2;
 pub struct Fields {
     /// The named fields are excluded and all others are compared.
     pub(super) rest_counts: bool,
-    root: Names,
+    root: FieldTree,
     /// Derived from the selection, so that different selections yield different fingerprints.
     seed: u64,
 }
 
 /// The names of one level that lead to a named field.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct Names(Vec<Named>);
+pub(super) struct FieldTree(Vec<FieldNode>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Named {
+struct FieldNode {
     name: Box<[u8]>,
     /// The name as an array index, if it is a valid one.
-    place: Option<u64>,
-    leads: Leads,
+    array_index: Option<u64>,
+    leads: FieldTarget,
 }
 
 /// The target of a name in the tree.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Leads {
+enum FieldTarget {
     /// The next level of names.
-    To(Names),
+    To(FieldTree),
     /// The field itself.
     Field,
     /// The first or second sequence number to extract. It is not part of the digest.
@@ -50,18 +50,18 @@ enum Leads {
 
 /// The part of a JSON value that goes into the digest.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Part<'a> {
+pub(super) enum SelectedPart<'a> {
     All,
     Nothing,
     /// Decided per member, by these names.
-    By(&'a Names),
+    By(&'a FieldTree),
     /// Nothing; the value is extracted as a sequence number.
     Number(usize),
 }
 
 /// The digest and sequence numbers extracted from a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Caught {
+pub(super) struct ExtractedFields {
     /// Digest of the selected fields.
     pub(super) digest: u128,
     pub(super) numbers: [Option<u64>; 2],
@@ -94,9 +94,9 @@ impl Fields {
         }
         // Sorted, a field precedes the fields nested in it, which are redundant and are skipped.
         let mut seed = if rest_counts { ALL_BUT_SEED } else { ONLY_SEED };
-        let mut root = Names::default();
+        let mut root = FieldTree::default();
         for way in ways {
-            if root.add(&way, &Leads::Field) {
+            if root.add(&way, &FieldTarget::Field) {
                 seed = seed_with(seed, &way);
             }
         }
@@ -108,10 +108,10 @@ impl Fields {
         if by.len() > POINTERS_MAX {
             return Err(PointerError::TooMany);
         }
-        let (mut root, mut seed) = (Names::default(), ONLY_SEED);
+        let (mut root, mut seed) = (FieldTree::default(), ONLY_SEED);
         let numbers = [Some(number), other].into_iter().flatten().enumerate();
-        let numbers = numbers.map(|(place, pointer)| (pointer, Leads::Number(place)));
-        for (pointer, leads) in numbers.chain(by.iter().map(|pointer| (*pointer, Leads::Field))) {
+        let numbers = numbers.map(|(place, pointer)| (pointer, FieldTarget::Number(place)));
+        for (pointer, leads) in numbers.chain(by.iter().map(|pointer| (*pointer, FieldTarget::Field))) {
             let way = pointer_names(pointer)?;
             if !root.add(&way, &leads) {
                 return Err(PointerError::Overlap);
@@ -122,7 +122,7 @@ impl Fields {
     }
 
     /// Extracts the sequence numbers of a message; `None` if it is not JSON.
-    pub(super) fn catch(&self, payload: &[u8]) -> Option<Caught> {
+    pub(super) fn extract(&self, payload: &[u8]) -> Option<ExtractedFields> {
         read(self, payload)
     }
 
@@ -130,8 +130,8 @@ impl Fields {
         self.seed
     }
 
-    pub(super) fn root(&self) -> Part<'_> {
-        Part::By(&self.root)
+    pub(super) fn root(&self) -> SelectedPart<'_> {
+        SelectedPart::By(&self.root)
     }
 
     pub(super) fn fingerprint(&self, kind: FrameKind, payload: &[u8]) -> Fingerprint {
@@ -146,47 +146,47 @@ impl Fields {
         Fingerprint::seeded(kind, payload, self.seed ^ WHOLE_SEED)
     }
 
-    pub(super) fn regards(&self, pointer: &str) -> bool {
+    pub(super) fn compares_field(&self, pointer: &str) -> bool {
         let Ok(names) = pointer_names(pointer) else { return true };
         let part = names.iter().fold(self.root(), |part, name| self.of_member(part, name.as_bytes()));
-        !matches!(part, Part::Nothing)
+        !matches!(part, SelectedPart::Nothing)
     }
 
     /// Returns the selected part of an object member.
     #[inline]
-    pub(super) fn of_member<'a>(&self, part: Part<'a>, name: &[u8]) -> Part<'a> {
+    pub(super) fn of_member<'a>(&self, part: SelectedPart<'a>, name: &[u8]) -> SelectedPart<'a> {
         self.below(part, |named| *named.name == *name)
     }
 
     /// Returns the selected part of an array element.
     #[inline]
-    pub(super) fn of_element<'a>(&self, part: Part<'a>, place: u64) -> Part<'a> {
-        self.below(part, |named| named.place == Some(place))
+    pub(super) fn of_element<'a>(&self, part: SelectedPart<'a>, place: u64) -> SelectedPart<'a> {
+        self.below(part, |named| named.array_index == Some(place))
     }
 
     #[inline]
-    fn below<'a>(&self, part: Part<'a>, is_it: impl Fn(&Named) -> bool) -> Part<'a> {
+    fn below<'a>(&self, part: SelectedPart<'a>, is_it: impl Fn(&FieldNode) -> bool) -> SelectedPart<'a> {
         let names = match part {
-            Part::By(names) => names,
-            Part::Number(_) => return Part::Nothing,
-            Part::All | Part::Nothing => return part,
+            SelectedPart::By(names) => names,
+            SelectedPart::Number(_) => return SelectedPart::Nothing,
+            SelectedPart::All | SelectedPart::Nothing => return part,
         };
         match names.0.iter().find(|named| is_it(named)).map(|named| &named.leads) {
-            Some(Leads::To(below)) => Part::By(below),
-            Some(Leads::Number(place)) => Part::Number(*place),
-            Some(Leads::Field) if self.rest_counts => Part::Nothing,
-            None if !self.rest_counts => Part::Nothing,
-            Some(Leads::Field) | None => Part::All,
+            Some(FieldTarget::To(below)) => SelectedPart::By(below),
+            Some(FieldTarget::Number(place)) => SelectedPart::Number(*place),
+            Some(FieldTarget::Field) if self.rest_counts => SelectedPart::Nothing,
+            None if !self.rest_counts => SelectedPart::Nothing,
+            Some(FieldTarget::Field) | None => SelectedPart::All,
         }
     }
 }
 
-impl Names {
+impl FieldTree {
     /// Adds the path to a field; returns false if it is inside, or contains, a field that is already named.
-    fn add(&mut self, way: &[String], leads: &Leads) -> bool {
+    fn add(&mut self, way: &[String], leads: &FieldTarget) -> bool {
         let Some((name, below)) = way.split_first() else { return false };
         if let Some(known) = self.0.iter_mut().find(|named| *named.name == *name.as_bytes()) {
-            let Leads::To(names) = &mut known.leads else { return false };
+            let FieldTarget::To(names) = &mut known.leads else { return false };
             return names.add(below, leads);
         }
         // `01` is not an array index (RFC 6901).
@@ -196,9 +196,9 @@ impl Names {
         } else {
             let mut names = Self::default();
             names.add(below, leads);
-            Leads::To(names)
+            FieldTarget::To(names)
         };
-        self.0.push(Named { name: name.as_bytes().into(), place, leads });
+        self.0.push(FieldNode { name: name.as_bytes().into(), array_index: place, leads });
         true
     }
 }
@@ -227,7 +227,8 @@ mod tests {
     #[test]
     fn a_pointer_matters_if_it_or_a_nested_field_is_selected() {
         let but = Fields::all_but(&["/a", "/b/0/c"]).expect("pointers");
-        let regarded = |fields: &Fields| ["/a", "/a/x", "/b", "/b/0/c", "/b/1/c", "/d"].map(|at| fields.regards(at));
+        let regarded =
+            |fields: &Fields| ["/a", "/a/x", "/b", "/b/0/c", "/b/1/c", "/d"].map(|at| fields.compares_field(at));
         assert_eq!(regarded(&but), [false, false, true, false, true, true]);
         let only = Fields::only(&["/a", "/b/0/c"]).expect("pointers");
         assert_eq!(regarded(&only), [true, true, true, true, false, false]);

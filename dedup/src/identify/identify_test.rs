@@ -6,27 +6,27 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn all_but(pointers: &[&str]) -> Identity {
-    Identity::Fields(Arc::new(Fields::all_but(pointers).expect("pointers")))
+fn all_but(pointers: &[&str]) -> MessageIdentity {
+    MessageIdentity::Fields(Arc::new(Fields::all_but(pointers).expect("pointers")))
 }
 
-fn only(pointers: &[&str]) -> Identity {
-    Identity::Fields(Arc::new(Fields::only(pointers).expect("pointers")))
+fn only(pointers: &[&str]) -> MessageIdentity {
+    MessageIdentity::Fields(Arc::new(Fields::only(pointers).expect("pointers")))
 }
 
-fn of(identity: &Identity, text: &str) -> Fingerprint {
+fn of(identity: &MessageIdentity, text: &str) -> Fingerprint {
     identity.of(FrameKind::Text, text.as_bytes())
 }
 
 #[track_caller]
-fn assert_one(identity: &Identity, texts: &[&str]) {
+fn assert_one(identity: &MessageIdentity, texts: &[&str]) {
     for text in texts {
         assert_eq!(of(identity, text), of(identity, texts[0]), "{text}");
     }
 }
 
 #[track_caller]
-fn assert_all_differ(identity: &Identity, texts: &[&str]) {
+fn assert_all_differ(identity: &MessageIdentity, texts: &[&str]) {
     let found: HashSet<Fingerprint> = texts.iter().map(|text| of(identity, text)).collect();
     assert_eq!(found.len(), texts.len(), "{texts:?}");
 }
@@ -175,7 +175,7 @@ fn invalid_json_is_compared_byte_for_byte() {
 
 #[test]
 fn different_identities_give_different_fingerprints() {
-    let identities = [Identity::Content, all_but(&[]), all_but(&["/a"]), only(&["/a"]), only(&["/a", "/b"])];
+    let identities = [MessageIdentity::Content, all_but(&[]), all_but(&["/a"]), only(&["/a"]), only(&["/a", "/b"])];
     for text in ["ping", "{}", r#"{"a":1}"#, r#"{"b":1}"#] {
         let found: HashSet<Fingerprint> = identities.iter().map(|identity| of(identity, text)).collect();
         assert_eq!(found.len(), identities.len(), "{text}");
@@ -263,8 +263,8 @@ proptest! {
     fn any_document_has_the_same_digest_in_another_notation(value in value()) {
         let (one, other) = (written(&value, false), written(&value, true));
         let fields = Fields::all_but(&[]).expect("nothing is named");
-        prop_assert!(reading::digest(&fields, one.as_bytes()).is_some(), "{}", one);
-        prop_assert_eq!(reading::digest(&fields, one.as_bytes()), reading::digest(&fields, other.as_bytes()), "{}\n{}", one, other);
+        prop_assert!(digest::digest(&fields, one.as_bytes()).is_some(), "{}", one);
+        prop_assert_eq!(digest::digest(&fields, one.as_bytes()), digest::digest(&fields, other.as_bytes()), "{}\n{}", one, other);
     }
 
     #[test]

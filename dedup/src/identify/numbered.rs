@@ -2,7 +2,7 @@
 //!
 //! Messages with the same channel and number get the same fingerprint. `fields` holds the paths and `reading` parses.
 
-use super::fields::{Caught, Fields};
+use super::fields::{ExtractedFields, Fields};
 use super::pointer::PointerError;
 use crate::{Fingerprint, FrameKind};
 
@@ -11,7 +11,7 @@ const NUMBERED_SEED: u64 = 0x6e75_6d62_6572_6564;
 
 /// The way in which a message refers to its predecessor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Before<'a> {
+pub enum Predecessor<'a> {
     /// No reference: sequence numbers increase by one.
     Nothing,
     /// The previous message's number is at this JSON pointer.
@@ -22,7 +22,7 @@ pub enum Before<'a> {
 
 /// The location of the sequence number in a feed's messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Numbered {
+pub struct SequenceFields {
     fields: Fields,
     /// Pointers to the fields that identify the channel.
     by: Vec<String>,
@@ -32,7 +32,7 @@ pub struct Numbered {
 
 /// The inclusive range of sequence numbers that a message covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct SequenceRange {
     /// Identifies the counter that the numbers belong to, such as that of one symbol.
     pub channel: u128,
     /// The first number.
@@ -41,16 +41,16 @@ pub struct Place {
     pub to: u64,
 }
 
-impl Numbered {
+impl SequenceFields {
     /// Reads the number at the JSON pointer `number`. Each combination of values at `by` is a channel with its own counter.
     ///
     /// # Errors
     /// A pointer is invalid, there are too many, or one is nested in another.
-    pub fn new(number: &str, before: Before<'_>, by: &[&str]) -> Result<Self, PointerError> {
+    pub fn new(number: &str, before: Predecessor<'_>, by: &[&str]) -> Result<Self, PointerError> {
         let (other, names_previous) = match before {
-            Before::Nothing => (None, false),
-            Before::Number(pointer) => (Some(pointer), true),
-            Before::First(pointer) => (Some(pointer), false),
+            Predecessor::Nothing => (None, false),
+            Predecessor::Number(pointer) => (Some(pointer), true),
+            Predecessor::First(pointer) => (Some(pointer), false),
         };
         let fields = Fields::numbered((number, other), by)?;
         Ok(Self {
@@ -62,8 +62,8 @@ impl Numbered {
     }
 
     /// Returns the range that a message covers; `None` if it has no sequence number.
-    pub fn place(&self, payload: &[u8]) -> Option<Place> {
-        let Caught { digest: channel, numbers: [number, other] } = self.fields.catch(payload)?;
+    pub fn range(&self, payload: &[u8]) -> Option<SequenceRange> {
+        let ExtractedFields { digest: channel, numbers: [number, other] } = self.fields.extract(payload)?;
         let to = number?;
         let from = match other {
             // The first message names itself as its predecessor.
@@ -71,7 +71,7 @@ impl Numbered {
             Some(first) => first.min(to),
             None => to,
         };
-        Some(Place { channel, from, to })
+        Some(SequenceRange { channel, from, to })
     }
 
     /// Returns the pointers to the fields that identify the channel.
@@ -80,7 +80,7 @@ impl Numbered {
     }
 
     pub(super) fn fingerprint(&self, kind: FrameKind, payload: &[u8]) -> Fingerprint {
-        let Some(Place { channel, to, .. }) = self.place(payload) else {
+        let Some(SequenceRange { channel, to, .. }) = self.range(payload) else {
             return self.fields.fingerprint_of_whole(kind, payload).marked(false);
         };
         self.fingerprint_of(channel, to)
@@ -99,8 +99,8 @@ impl Numbered {
         Fingerprint::seeded(FrameKind::Text, &name, self.fields.seed() ^ NUMBERED_SEED).marked(true)
     }
 
-    pub(super) fn regards(&self, pointer: &str) -> bool {
-        self.fields.regards(pointer)
+    pub(super) fn compares_field(&self, pointer: &str) -> bool {
+        self.fields.compares_field(pointer)
     }
 }
 
@@ -108,25 +108,25 @@ impl Numbered {
 mod tests {
     use super::*;
 
-    fn place(numbered: &Numbered, text: &str) -> Option<(u64, u64)> {
-        numbered.place(text.as_bytes()).map(|place| (place.from, place.to))
+    fn range(numbered: &SequenceFields, text: &str) -> Option<(u64, u64)> {
+        numbered.range(text.as_bytes()).map(|place| (place.from, place.to))
     }
 
     #[test]
     fn a_message_covers_its_number_or_the_range_since_its_predecessor() {
-        let alone = Numbered::new("/data/u", Before::Nothing, &[]).expect("pointers");
-        assert_eq!(place(&alone, r#"{"data":{"x":[1,{}],"u":7,"pu":3}}"#), Some((7, 7)));
-        let linked = Numbered::new("/data/u", Before::Number("/data/pu"), &[]).expect("pointers");
-        assert_eq!(place(&linked, r#"{"data":{"pu":3,"u":7}}"#), Some((4, 7)));
-        assert_eq!(place(&linked, r#"{"data":{"u":7}}"#), Some((7, 7)), "the first message has no predecessor");
-        assert_eq!(place(&linked, r#"{"data":{"u":7,"pu":9}}"#), Some((7, 7)));
-        let ranged = Numbered::new("/u", Before::First("/U"), &[]).expect("pointers");
-        assert_eq!(place(&ranged, r#"{"U":"4","u":"7"}"#), Some((4, 7)), "numbers may be strings");
+        let alone = SequenceFields::new("/data/u", Predecessor::Nothing, &[]).expect("pointers");
+        assert_eq!(range(&alone, r#"{"data":{"x":[1,{}],"u":7,"pu":3}}"#), Some((7, 7)));
+        let linked = SequenceFields::new("/data/u", Predecessor::Number("/data/pu"), &[]).expect("pointers");
+        assert_eq!(range(&linked, r#"{"data":{"pu":3,"u":7}}"#), Some((4, 7)));
+        assert_eq!(range(&linked, r#"{"data":{"u":7}}"#), Some((7, 7)), "the first message has no predecessor");
+        assert_eq!(range(&linked, r#"{"data":{"u":7,"pu":9}}"#), Some((7, 7)));
+        let ranged = SequenceFields::new("/u", Predecessor::First("/U"), &[]).expect("pointers");
+        assert_eq!(range(&ranged, r#"{"U":"4","u":"7"}"#), Some((4, 7)), "numbers may be strings");
     }
 
     #[test]
     fn a_message_without_a_valid_number_has_no_range() {
-        let numbered = Numbered::new("/n", Before::Nothing, &[]).expect("pointers");
+        let numbered = SequenceFields::new("/n", Predecessor::Nothing, &[]).expect("pointers");
         let without = [
             "",
             "7",
@@ -139,16 +139,16 @@ mod tests {
             r#"{"n":1"#,
         ];
         for text in without.into_iter().chain([r#"{"n":null}"#, r#"{"n":18446744073709551616}"#]) {
-            assert_eq!(place(&numbered, text), None, "{text}");
+            assert_eq!(range(&numbered, text), None, "{text}");
         }
-        assert_eq!(place(&numbered, r#"{"n":18446744073709551615}"#), Some((u64::MAX, u64::MAX)));
-        assert_eq!(place(&numbered, r#"{"n":1e3}"#), Some((1_000, 1_000)));
+        assert_eq!(range(&numbered, r#"{"n":18446744073709551615}"#), Some((u64::MAX, u64::MAX)));
+        assert_eq!(range(&numbered, r#"{"n":1e3}"#), Some((1_000, 1_000)));
     }
 
     #[test]
     fn each_channel_has_its_own_counter() {
-        let numbered = Numbered::new("/n", Before::Nothing, &["/s", "/a/0"]).expect("pointers");
-        let channel = |text: &str| numbered.place(text.as_bytes()).map(|place| place.channel);
+        let numbered = SequenceFields::new("/n", Predecessor::Nothing, &["/s", "/a/0"]).expect("pointers");
+        let channel = |text: &str| numbered.range(text.as_bytes()).map(|place| place.channel);
         let one = channel(r#"{"s":"btc","a":["x",1],"n":1}"#);
         assert!(one.is_some());
         assert_eq!(one, channel(r#"{"n":2,"a":["x"],"s":"btc","more":true}"#));
@@ -158,25 +158,25 @@ mod tests {
 
     #[test]
     fn equal_numbers_give_equal_fingerprints_whatever_else_differs() {
-        let numbered = Numbered::new("/n", Before::Nothing, &["/s"]).expect("pointers");
+        let numbered = SequenceFields::new("/n", Predecessor::Nothing, &["/s"]).expect("pointers");
         let of = |text: &str| numbered.fingerprint(FrameKind::Text, text.as_bytes());
         let one = of(r#"{"s":1,"n":5,"sent":10}"#);
         assert_eq!(one, of(r#"{"sent":11,"n":5.0,"s":1}"#));
         assert_ne!(one, of(r#"{"s":1,"n":6,"sent":10}"#));
         assert_ne!(one, of(r#"{"s":2,"n":5,"sent":10}"#));
         assert_ne!(of(r#"{"s":1,"a":1}"#), of(r#"{"s":1,"a":2}"#), "without a number all bytes count");
-        let other = Numbered::new("/n", Before::Nothing, &["/t"]).expect("pointers");
+        let other = SequenceFields::new("/n", Predecessor::Nothing, &["/t"]).expect("pointers");
         let text = br#"{"n":5}"#;
         assert_ne!(numbered.fingerprint(FrameKind::Text, text), other.fingerprint(FrameKind::Text, text));
     }
 
     #[test]
     fn overlapping_pointers_are_rejected() {
-        let new = |before, by: &[&str]| Numbered::new("/a/n", before, by).err();
-        assert_eq!(new(Before::Nothing, &["/a"]), Some(PointerError::Overlap));
-        assert_eq!(new(Before::Nothing, &["/a/n/x"]), Some(PointerError::Overlap));
-        assert_eq!(new(Before::Number("/a/n"), &[]), Some(PointerError::Overlap));
-        assert_eq!(new(Before::Number("a"), &[]), Some(PointerError::NoSlash));
-        assert_eq!(new(Before::First("/a/m"), &["/a/s", "/b"]), None);
+        let new = |before, by: &[&str]| SequenceFields::new("/a/n", before, by).err();
+        assert_eq!(new(Predecessor::Nothing, &["/a"]), Some(PointerError::Overlap));
+        assert_eq!(new(Predecessor::Nothing, &["/a/n/x"]), Some(PointerError::Overlap));
+        assert_eq!(new(Predecessor::Number("/a/n"), &[]), Some(PointerError::Overlap));
+        assert_eq!(new(Predecessor::Number("a"), &[]), Some(PointerError::NoSlash));
+        assert_eq!(new(Predecessor::First("/a/m"), &["/a/s", "/b"]), None);
     }
 }

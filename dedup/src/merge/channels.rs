@@ -4,10 +4,10 @@
 use std::collections::{HashMap, HashSet};
 
 use super::Merge;
-use super::joins::{Alignment, Comparison, Source};
-use crate::alignment::{Cut, EQUAL_FRAMES_MIN, LackingCut, find_cut_of_lacking};
-use crate::evidence::{ASSUMED_SKEW_MS, RUN_MS_MIN, Sample};
-use crate::fingerprint::Folding;
+use super::joins::{Alignment, ReferenceComparison, ReferenceSource};
+use crate::alignment::{CleanCut, EQUAL_FRAMES_MIN, LackingCut, find_cut_of_lacking};
+use crate::evidence::{ASSUMED_SKEW_MS, FrameSample, RUN_MS_MIN};
+use crate::fingerprint::BuildFoldingHasher;
 use crate::probation::Trust;
 use crate::recurring::Recurring;
 use crate::{Fingerprint, Side};
@@ -15,21 +15,21 @@ use crate::{Fingerprint, Side};
 /// Number of bytes at the start of a payload that are searched for its channel name.
 const NAME_BYTES_MAX: usize = 256;
 
-type Fingerprints = HashSet<Fingerprint, Folding>;
+type Fingerprints = HashSet<Fingerprint, BuildFoldingHasher>;
 
 impl<P> Merge<P> {
     /// Aligns on the common messages. In a backlog, or behind a process that was frozen, the missing messages may only be late, so
     /// the difference has to last.
     pub(super) fn find_lacking_cut(&mut self, side: Side) -> Option<Alignment> {
-        let with = self.compare_with(side, Source::Other)?;
+        let with = self.compare_with(side, ReferenceSource::Other)?;
         let [joiner, ring]: [Vec<_>; 2] =
             [&with.joiner, &with.reference].map(|list| list.iter().map(|s| s.fingerprint).collect());
         let at_ms = |position: usize| with.joiner[position].at_ms;
-        let lag_ms = |at: Cut| at_ms(at.joiner) as i64 - with.reference[at.ring].at_ms as i64;
+        let lag_ms = |at: CleanCut| at_ms(at.joiner) as i64 - with.reference[at.ring].at_ms as i64;
         let lasts = |frames: usize, first: usize, last: usize| {
             frames >= EQUAL_FRAMES_MIN && at_ms(last) >= at_ms(first) + RUN_MS_MIN
         };
-        let is_steady = |anchor: Cut, last: Cut| {
+        let is_steady = |anchor: CleanCut, last: CleanCut| {
             lag_ms(anchor).abs_diff(lag_ms(last)) <= ASSUMED_SKEW_MS
                 && !with.joiner[anchor.joiner].may_share_preamble(&with.reference[anchor.ring])
         };
@@ -49,7 +49,7 @@ impl<P> Merge<P> {
 
     /// Builds the alignment at a cut; `None` if the joining subscription's extra messages do not recur, because they are
     /// then a preamble and not a channel that the reference lacks.
-    fn alignment_at(&self, side: Side, with: &Comparison<'_>, found: LackingCut) -> Option<Alignment> {
+    fn alignment_at(&self, side: Side, with: &ReferenceComparison<'_>, found: LackingCut) -> Option<Alignment> {
         let LackingCut { cut, first, leaves_out: [joiner_lacks, reference_lacks] } = found;
         let [in_joiner, in_reference]: [Fingerprints; 2] =
             [&with.joiner, &with.reference].map(|list| list.iter().map(|sample| sample.fingerprint).collect());
@@ -96,8 +96,8 @@ impl<P> Merge<P> {
 }
 
 /// Returns the frames of recurring kinds that the other subscription does not have.
-fn recurring_extras(samples: &[Sample], in_other: &Fingerprints) -> Vec<Sample> {
-    let mut extra: Vec<Sample> =
+fn recurring_extras(samples: &[FrameSample], in_other: &Fingerprints) -> Vec<FrameSample> {
+    let mut extra: Vec<FrameSample> =
         samples.iter().filter(|sample| !in_other.contains(&sample.fingerprint)).copied().collect();
     let mut kinds = Recurring::default();
     extra.iter().for_each(|sample| kinds.note(sample.shape, sample.at_ms));

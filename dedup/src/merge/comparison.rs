@@ -1,14 +1,14 @@
 //! Comparison of the two subscriptions: detects a side that is behind, and messages that only one side delivers.
 //!
-//! This module passes entries to the `Watch` when they are removed and when a side has caught up, and the `Watch`
+//! This module passes entries to the `LagMonitor` when they are removed and when a side has caught up, and the `LagMonitor`
 //! applies the rules. Its findings become notices for the operator and acks for the standby.
 
 use super::Merge;
-use crate::member::{Member, Side, Stage};
+use crate::lag::{Behind, ComparedEntry, LagChange, LagMonitor, SideProgress};
+use crate::member::{AlignmentState, MergeInput, Side};
 use crate::slots::Slot;
-use crate::watch::{Behind, Change, Delivered, Seen, Watch};
-use crate::window::Entry;
-use crate::{Alone, Distinct, MergeStatus, Notice, Shape};
+use crate::window::WindowEntry;
+use crate::{Distinct, MergeStatus, Notice, Shape, UnmatchedMessage};
 
 /// How long the status reports a shortened span.
 const SPAN_CUT_SHOWN_MS: u64 = 60_000;
@@ -29,11 +29,11 @@ impl<P> Merge<P> {
         {
             joining.lags = false;
         }
-        self.look_if_due();
+        self.check_if_due();
     }
 
     /// Returns the last five or fewer messages that only this side has delivered, oldest first.
-    pub fn alone(&self, side: Side) -> impl Iterator<Item = &Alone> {
+    pub fn unmatched(&self, side: Side) -> impl Iterator<Item = &UnmatchedMessage> {
         self.watch.samples(side)
     }
 
@@ -46,10 +46,10 @@ impl<P> Merge<P> {
     /// Returns a summary of the current state.
     pub fn status(&self) -> MergeStatus {
         let live = |side: Side| self.members[side.index()].as_ref().filter(|member| member.live);
-        let is_aligned = |side: Side| live(side).is_some_and(Member::is_live_and_aligned);
-        let joining_since = |side: Side| live(side).and_then(Member::joining).map(|joining| joining.since_ms);
+        let is_aligned = |side: Side| live(side).is_some_and(MergeInput::is_live_and_aligned);
+        let joining_since = |side: Side| live(side).and_then(MergeInput::joining).map(|joining| joining.since_ms);
         let (own_aligned, standby_aligned) = (is_aligned(Side::Own), is_aligned(Side::Standby));
-        let redundant = self.standing().is_some_and(|standing| standing.redundant);
+        let redundant = self.standby_state().is_some_and(|standing| standing.redundant);
         let [own_frames, standby_frames] =
             Side::BOTH.map(|side| self.frames_of(side).saturating_sub(self.met_at_frames[side.index()]));
         let (ready_records, in_flight_records) = (self.queue.waiting_records(), self.queue.in_flight_records());
@@ -62,8 +62,8 @@ impl<P> Merge<P> {
             at_risk: !own_aligned || !redundant || self.watch.is_behind(Side::Own),
             own_behind_since_ms: self.watch.behind_since_ms(Side::Own),
             standby_behind_since_ms: self.watch.behind_since_ms(Side::Standby),
-            own_alone: self.watch.alone(Side::Own, self.now_ms),
-            standby_alone: self.watch.alone(Side::Standby, self.now_ms),
+            own_alone: self.watch.unmatched_share(Side::Own, self.now_ms),
+            standby_alone: self.watch.unmatched_share(Side::Standby, self.now_ms),
             own_joining_since_ms: joining_since(Side::Own),
             standby_joining_since_ms: joining_since(Side::Standby),
             own_frames,
@@ -72,7 +72,7 @@ impl<P> Merge<P> {
             skew_ms: self.watch.skew_ms(),
             span_cut_to_ms: self.span_cut_to_ms(),
             entries: self.window.len(),
-            joining_frames: self.members.iter().flatten().filter_map(Member::joining).map(|j| j.len()).sum(),
+            joining_frames: self.members.iter().flatten().filter_map(MergeInput::joining).map(|j| j.len()).sum(),
             unacked_frames: self.ledger.unacked_frames(),
             ready_records,
             in_flight_records,
@@ -85,7 +85,7 @@ impl<P> Merge<P> {
     }
 
     /// Returns the slots of the two subscriptions, if both are live and aligned.
-    pub(super) fn lines(&self) -> Option<[Slot; 2]> {
+    pub(super) fn aligned_slots(&self) -> Option<[Slot; 2]> {
         let slot_of = |side: Side| {
             let member = self.members[side.index()].as_ref().filter(|member| member.live)?;
             member.aligned().map(|aligned| aligned.slot)
@@ -99,19 +99,19 @@ impl<P> Merge<P> {
         if ordinal < self.watch.next() {
             return;
         }
-        match self.lines() {
+        match self.aligned_slots() {
             Some(lines) => compare(&mut self.watch, ordinal, entry, lines),
             None => self.watch.pass(ordinal),
         }
     }
 
     /// Compares the entries that both sides have had time to deliver, and applies the rules.
-    pub(super) fn look_if_due(&mut self) {
+    pub(super) fn check_if_due(&mut self) {
         if !self.watch.is_due(self.now_ms) {
             return;
         }
-        if let Some(lines) = self.lines()
-            && let Some(ripe_ms) = self.watch.ripe_until_ms()
+        if let Some(lines) = self.aligned_slots()
+            && let Some(ripe_ms) = self.watch.comparable_until_ms()
         {
             let mut ordinal = self.watch.next();
             let is_on_probation = self.members.iter().flatten().any(|member| member.probation.is_some());
@@ -123,7 +123,7 @@ impl<P> Merge<P> {
                 {
                     self.unalign(side, false);
                     self.end_probation(side.other());
-                    self.count(entry.created_at_ms);
+                    self.update_active_sides(entry.created_at_ms);
                     break;
                 }
             }
@@ -131,90 +131,93 @@ impl<P> Merge<P> {
         self.review_differences();
         let delivered = Side::BOTH.map(|side| {
             let member = self.members[side.index()].as_ref().filter(|member| member.live)?;
-            Some(Delivered { is_aligned: member.aligned().is_some(), frames: member.next_index - 1 })
+            Some(SideProgress { is_aligned: member.aligned().is_some(), frames: member.next_index - 1 })
         });
-        for change in self.watch.look(delivered, self.now_ms) {
-            self.tell(change);
+        for change in self.watch.check(delivered, self.now_ms) {
+            self.report_change(change);
         }
         self.expire();
         // Do not wait for a slow commit: the standby must learn of state changes, and must release repeats of written
         // records, whose originals it would have forgotten after a long backlog.
         let has_repeats = self.options.distinct != Distinct::None && self.ledger.has_resolved();
-        if let Some(standing) = self.standing().filter(|standing| has_repeats || self.ledger.is_news(*standing)) {
+        if let Some(standing) =
+            self.standby_state().filter(|standing| has_repeats || self.ledger.has_changed(*standing))
+        {
             self.ledger.ack(standing, self.queue.committed(), None);
         }
     }
 
     /// Updates which sides are live and aligned. `at_ms` is when the changed side delivered its first or last frame.
-    pub(super) fn count(&mut self, at_ms: u64) {
+    pub(super) fn update_active_sides(&mut self, at_ms: u64) {
         let counts =
-            Side::BOTH.map(|side| self.members[side.index()].as_ref().is_some_and(Member::is_live_and_aligned));
-        if let Some(change) = self.watch.count(counts, at_ms) {
-            self.tell(change);
+            Side::BOTH.map(|side| self.members[side.index()].as_ref().is_some_and(MergeInput::is_live_and_aligned));
+        if let Some(change) = self.watch.set_active_sides(counts, at_ms) {
+            self.report_change(change);
         }
     }
 
     /// Marks a side as behind because alignment showed that it omits messages.
     pub(super) fn found_behind(&mut self, side: Side, behind: Behind) {
-        for change in self.watch.found(side, behind, self.now_ms) {
-            self.tell(change);
+        for change in self.watch.mark_behind(side, behind, self.now_ms) {
+            self.report_change(change);
         }
     }
 
-    fn tell(&mut self, change: Change) {
+    fn report_change(&mut self, change: LagChange) {
         let side = match change {
-            Change::Behind(side, _) | Change::CaughtUp(side, _) | Change::Differs(side, _) => side,
-            Change::Agrees { side, .. } | Change::Unproven(side, ..) => side,
+            LagChange::Behind(side, _) | LagChange::CaughtUp(side, _) | LagChange::Differs(side, _) => side,
+            LagChange::Agrees { side, .. } | LagChange::Unproven(side, ..) => side,
         };
         let found = self.queue.assigned();
         let Some(member) = &mut self.members[side.index()] else { return };
         let subscription = member.id;
         let lasted_ms = |since_ms: u64| self.now_ms.saturating_sub(since_ms);
         let notice = match change {
-            Change::Behind(_, behind) => {
+            LagChange::Behind(_, behind) => {
                 Notice::Behind { subscription, side, since_ms: behind.since_ms, lacks: behind.lacks }
             }
-            Change::CaughtUp(_, behind) => {
-                if let Stage::Aligned(aligned) = &mut member.stage {
+            LagChange::CaughtUp(_, behind) => {
+                if let AlignmentState::Aligned(aligned) = &mut member.stage {
                     // The messages that it missed may not be committed yet, so it is redundant only after a commit.
                     aligned.redundant_from = found;
                 }
                 Notice::CaughtUp { subscription, side, lasted_ms: lasted_ms(behind.since_ms) }
             }
-            Change::Unproven(_, from_ms, to_ms) => Notice::Unproven { subscription, side, from_ms, to_ms },
-            Change::Differs(_, lacks) => {
+            LagChange::Unproven(_, from_ms, to_ms) => Notice::Unproven { subscription, side, from_ms, to_ms },
+            LagChange::Differs(_, lacks) => {
                 Notice::FeedsDiffer { subscription, unmatched: lacks.messages, messages: lacks.of }
             }
-            Change::Agrees { since_ms, .. } => Notice::FeedsAgree { subscription, lasted_ms: lasted_ms(since_ms) },
+            LagChange::Agrees { since_ms, .. } => Notice::FeedsAgree { subscription, lasted_ms: lasted_ms(since_ms) },
         };
         self.notify(notice);
     }
 
     /// Records that the full window is dropping its front entry before the span has elapsed.
-    pub(super) fn note_span_cut(&mut self) {
+    pub(super) fn note_shortened_span(&mut self) {
         let Some((_, entry, _)) = self.window.front() else { return };
         let held_ms = self.now_ms.saturating_sub(entry.created_at_ms);
         if held_ms < self.options.span_ms {
-            self.span_cut = Some((self.now_ms, held_ms));
+            self.shortened_span = Some((self.now_ms, held_ms));
         }
     }
 
     fn span_cut_to_ms(&self) -> Option<u64> {
         let is_recent = |(at_ms, _): &(u64, u64)| self.now_ms.saturating_sub(*at_ms) < SPAN_CUT_SHOWN_MS;
-        self.span_cut.filter(is_recent).map(|(_, held_ms)| held_ms)
+        self.shortened_span.filter(is_recent).map(|(_, held_ms)| held_ms)
     }
 }
 
 /// Passes an entry to the watch. An entry that neither current subscription delivered is skipped.
 #[inline]
-fn compare(watch: &mut Watch, ordinal: u64, entry: &Entry, lines: [Slot; 2]) {
+fn compare(watch: &mut LagMonitor, ordinal: u64, entry: &WindowEntry, lines: [Slot; 2]) {
     let lacks = lines.map(|slot| !entry.seen.contains(slot));
     if lacks == [false; 2] && entry.shape == Shape::UNKNOWN {
         watch.agree(ordinal, entry.created_at_ms);
     } else if lacks == [true; 2] {
         watch.pass(ordinal);
     } else {
-        let message = Alone { record: entry.record, fingerprint: entry.fingerprint, at_ms: entry.created_at_ms };
-        watch.compare(ordinal, &Seen { message, shape: entry.shape, lacks });
+        let message =
+            UnmatchedMessage { record: entry.record, fingerprint: entry.fingerprint, at_ms: entry.created_at_ms };
+        watch.compare(ordinal, &ComparedEntry { message, shape: entry.shape, lacks });
     }
 }

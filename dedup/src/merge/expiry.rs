@@ -1,7 +1,7 @@
 //! Expiry of window entries (rule 1): by time for each subscription and for the standby's surplus, and when the window is full.
 
 use super::Merge;
-use crate::member::{Member, Side};
+use crate::member::{MergeInput, Side};
 use crate::slots::SlotSet;
 use crate::{Resolved, SubscriptionId};
 
@@ -10,12 +10,12 @@ impl<P> Merge<P> {
     pub(super) fn expire(&mut self) {
         let span_ms = self.options.span_ms;
         for side in Side::BOTH.into_iter().filter(|side| !self.watch.is_behind(*side)) {
-            let aligned = self.members[side.index()].as_ref().and_then(Member::aligned);
+            let aligned = self.members[side.index()].as_ref().and_then(MergeInput::aligned);
             if let Some((aligned, read_ms)) = aligned.zip(self.watch.read_ms(side, span_ms)) {
                 self.window.advance(aligned.slot, read_ms);
             }
         }
-        let standby = self.members[Side::Standby.index()].as_ref().and_then(Member::aligned);
+        let standby = self.members[Side::Standby.index()].as_ref().and_then(MergeInput::aligned);
         let Some(oldest_ms) = standby.map(|aligned| self.window.oldest_ms(aligned.slot)) else { return };
         self.expired = self.expired.max(self.window.front().map_or(0, |(ordinal, ..)| ordinal));
         while self
@@ -65,19 +65,19 @@ impl<P> Merge<P> {
         let oldest_ms = self.now_ms.saturating_sub(self.options.span_ms);
         let members = self.members.iter().flatten().filter(|member| member.live || member.last_frame_ms >= oldest_ms);
         let ended = self.ended.as_ref().filter(|ended| ended.last_frame_ms >= oldest_ms);
-        let aligned = members.filter_map(Member::aligned).chain(ended.map(|ended| &ended.aligned));
+        let aligned = members.filter_map(MergeInput::aligned).chain(ended.map(|ended| &ended.aligned));
         aligned.filter_map(|aligned| aligned.ring.floor()).min().unwrap_or(u64::MAX)
     }
 
     /// Called when the full window drops its front entry. If only one subscription still needs it, that one must realign.
     fn unalign_laggards(&mut self, missing: SlotSet) {
-        self.note_span_cut();
-        let Some(slots) = self.lines() else { return };
+        self.note_shortened_span();
+        let Some(slots) = self.aligned_slots() else { return };
         let lags =
             |side: &Side| missing.contains(slots[side.index()]) && !missing.contains(slots[side.other().index()]);
         if let Some(side) = Side::BOTH.into_iter().find(lags) {
             self.unalign(side, true);
-            self.count(self.window.front().map_or(self.now_ms, |(_, entry, _)| entry.created_at_ms));
+            self.update_active_sides(self.window.front().map_or(self.now_ms, |(_, entry, _)| entry.created_at_ms));
         }
     }
 }

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use super::Merge;
-use crate::bug::Bug;
-use crate::member::{Member, Side};
-use crate::probation::{Held, Trust};
-use crate::window::Entry;
+use crate::bug::MergeBug;
+use crate::member::{MergeInput, Side};
+use crate::probation::{HeldFrame, Trust};
+use crate::window::WindowEntry;
 use crate::{DiscardReason, Frame, Shape};
 
 /// How late the other subscription may deliver a message, and the maximum time between two copies whose bytes differ.
@@ -25,7 +25,7 @@ const SEARCHED_MAX: usize = 1_024;
 
 /// The decision on a held frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum HoldDecision {
     Wait,
     Write,
     Discard(DiscardReason),
@@ -35,13 +35,13 @@ impl<P> Merge<P> {
     /// Returns whether the other subscription can be relied on to deliver the same messages.
     fn other_carries(&self, side: Side) -> bool {
         let other = self.members[side.other().index()].as_ref();
-        other.is_some_and(Member::is_live_and_aligned) && !self.watch.is_behind(side.other())
+        other.is_some_and(MergeInput::is_live_and_aligned) && !self.watch.is_behind(side.other())
     }
 
     /// Returns whether the subscription lacks the other one's newest messages.
     #[inline]
     fn lags(&self, side: Side) -> bool {
-        let aligned = self.members[side.index()].as_ref().and_then(Member::aligned);
+        let aligned = self.members[side.index()].as_ref().and_then(MergeInput::aligned);
         let other = self.members[side.other().index()].as_ref();
         let is_other_ahead =
             other.and_then(|other| other.held.back()).is_some_and(|held| !held.is_passed && !held.is_known);
@@ -70,12 +70,12 @@ impl<P> Merge<P> {
         let is_passive = trust.is_some_and(|trust| !matches!(trust, Trust::Matched));
         let is_guarded = is_passive || trust.is_some() && is_young;
         let may_be_stuck = member.is_repeating() || member.is_waiting() || self.lags(side);
-        if !is_guarded && !may_be_stuck || !self.other_carries(side) || self.options.has(Bug::NoHolding) {
+        if !is_guarded && !may_be_stuck || !self.other_carries(side) || self.options.has(MergeBug::NoHolding) {
             return Some(frame);
         }
         let other = self.members[side.other().index()].as_ref()?;
         // A payload that recurs is ordinary data, unless the subscription delivers nothing else.
-        let is_equal = |last: &&Held<P>| {
+        let is_equal = |last: &&HeldFrame<P>| {
             last.frame.fingerprint == frame.fingerprint && self.content_of(&last.frame) == self.content_of(&frame)
         };
         let last = member.held.back().filter(|last| member.echoes > 0 && is_equal(last));
@@ -107,7 +107,7 @@ impl<P> Merge<P> {
         if is_live && !is_repeat && !is_passive && !member.is_waiting() {
             return Some(frame);
         }
-        member.held.push_back(Held { frame, at_ms, shape, is_known, is_repeat, is_passed: false, other_index });
+        member.held.push_back(HeldFrame { frame, at_ms, shape, is_known, is_repeat, is_passed: false, other_index });
         None
     }
 
@@ -168,7 +168,7 @@ impl<P> Merge<P> {
     }
 
     /// Takes the held frame that is a copy of the message just written for the other side.
-    pub(super) fn take_held_copy(&mut self, side: Side, entry: &Entry) -> Option<Held<P>> {
+    pub(super) fn take_held_copy(&mut self, side: Side, entry: &WindowEntry) -> Option<HeldFrame<P>> {
         let held = &self.members[side.index()].as_ref()?.held;
         let position = held.iter().take(SEARCHED_MAX).position(|held| held.frame.fingerprint == entry.fingerprint)?;
         if !held[position].is_known {
@@ -185,14 +185,14 @@ impl<P> Merge<P> {
             let is_full = member.held.len() > self.options.joining_frames_max || bytes > self.options.joining_bytes_max;
             let is_final = is_final || !member.live || is_full;
             let fate = match &member.probation {
-                Some(_) => self.fate_on_probation(side, member, is_final, &mut replay_until),
-                None => self.fate_of_repeat(side, member, is_final),
+                Some(_) => self.decide_on_probation(side, member, is_final, &mut replay_until),
+                None => self.decide_repeat(side, member, is_final),
             };
-            let member = self.members[side.index()].as_mut().filter(|_| fate != Fate::Wait);
-            let Some(Held { frame, at_ms, shape, .. }) = member.and_then(|member| member.held.pop_front()) else {
+            let member = self.members[side.index()].as_mut().filter(|_| fate != HoldDecision::Wait);
+            let Some(HeldFrame { frame, at_ms, shape, .. }) = member.and_then(|member| member.held.pop_front()) else {
                 return;
             };
-            let Fate::Discard(reason) = fate else {
+            let HoldDecision::Discard(reason) = fate else {
                 self.release(side, frame, at_ms);
                 continue;
             };
@@ -207,12 +207,12 @@ impl<P> Merge<P> {
     }
 
     /// Returns whether a repeating subscription is behind. On a fast feed its buffer fills before the watch detects that.
-    fn is_stuck(&self, side: Side, member: &Member<P>, is_final: bool) -> bool {
+    fn is_stuck(&self, side: Side, member: &MergeInput<P>, is_final: bool) -> bool {
         self.watch.is_behind(side) || is_final && member.echoes >= ECHOES_MIN && self.lags(side)
     }
 
     /// Decides on a held repeat. It is real unless its subscription lacks the other's newer messages and proves to be behind.
-    fn fate_of_repeat(&self, side: Side, member: &Member<P>, is_final: bool) -> Fate {
+    fn decide_repeat(&self, side: Side, member: &MergeInput<P>, is_final: bool) -> HoldDecision {
         let held = &member.held[0];
         let other = self.members[side.other().index()].as_ref();
         let lags = self.lags(side) || other.is_some_and(|other| other.next_index > held.other_index + 1);
@@ -220,25 +220,25 @@ impl<P> Merge<P> {
         let is_due = |wait_ms: u64| is_final || self.now_ms >= held.at_ms + wait_ms;
         let is_real = held.is_passed || goes_on || !held.is_repeat;
         if !self.other_carries(side) || is_real || member.probation.is_none() && self.is_confirmed(side, &held.frame) {
-            Fate::Write
+            HoldDecision::Write
         } else if self.is_stuck(side, member, is_final) {
-            if is_due(self.watch.late_ms()) { Fate::Discard(DiscardReason::Stuck) } else { Fate::Wait }
+            if is_due(self.watch.late_ms()) { HoldDecision::Discard(DiscardReason::Stuck) } else { HoldDecision::Wait }
         } else if is_due(if lags { 2 * self.options.span_ms } else { self.watch.late_ms() }) {
-            Fate::Write
+            HoldDecision::Write
         } else {
-            Fate::Wait
+            HoldDecision::Wait
         }
     }
 
-    fn fate_on_probation(
+    fn decide_on_probation(
         &self,
         side: Side,
-        member: &Member<P>,
+        member: &MergeInput<P>,
         is_final: bool,
         replay_until: &mut Option<u64>,
-    ) -> Fate {
-        let (held, Some(on)) = (&member.held[0], &member.probation) else { return Fate::Write };
-        let recurs = |held: &Held<P>| self.is_live(held.shape) || on.kinds.contains(held.shape);
+    ) -> HoldDecision {
+        let (held, Some(on)) = (&member.held[0], &member.probation) else { return HoldDecision::Write };
+        let recurs = |held: &HeldFrame<P>| self.is_live(held.shape) || on.kinds.contains(held.shape);
         let is_young = held.at_ms < member.opened_ms + self.options.span_ms;
         let reason = if is_young && !matches!(on.trust, Trust::Differs) {
             DiscardReason::Preamble
@@ -250,23 +250,31 @@ impl<P> Merge<P> {
         if held.is_passed {
             let other_ms = self.members[side.other().index()].as_ref().map_or(u64::MAX, |other| other.last_frame_ms);
             return match on.trust {
-                Trust::Matched if is_live || !is_young => Fate::Write,
+                Trust::Matched if is_live || !is_young => HoldDecision::Write,
                 // The other subscription ended before it could deliver the message out of order.
-                _ if !carries && other_ms < held.at_ms + OVERTAKEN_MS => Fate::Write,
-                _ if age_ms < REORDER_MS && !is_final => Fate::Wait,
-                _ => Fate::Discard(reason),
+                _ if !carries && other_ms < held.at_ms + OVERTAKEN_MS => HoldDecision::Write,
+                _ if age_ms < REORDER_MS && !is_final => HoldDecision::Wait,
+                _ => HoldDecision::Discard(reason),
             };
         }
         if !carries {
             // A subscription that lags may be about to pass the frame.
-            return if self.lags(side) && age_ms < REORDER_MS && !is_final { Fate::Wait } else { Fate::Write };
+            return if self.lags(side) && age_ms < REORDER_MS && !is_final {
+                HoldDecision::Wait
+            } else {
+                HoldDecision::Write
+            };
         }
         if held.is_repeat && self.is_stuck(side, member, is_final) {
-            return self.fate_of_repeat(side, member, is_final);
+            return self.decide_repeat(side, member, is_final);
         }
-        if self.watch.ripe_until_ms().is_none_or(|ripe_ms| ripe_ms < held.at_ms) {
+        if self.watch.comparable_until_ms().is_none_or(|ripe_ms| ripe_ms < held.at_ms) {
             // The other side has not caught up to this frame. Wait for that, but not indefinitely.
-            return if is_final || age_ms >= 2 * self.watch.late_ms() { Fate::Write } else { Fate::Wait };
+            return if is_final || age_ms >= 2 * self.watch.late_ms() {
+                HoldDecision::Write
+            } else {
+                HoldDecision::Wait
+            };
         }
         let waiting = || member.held.iter().filter(|held| !held.is_passed);
         let replay_until = *replay_until.get_or_insert_with(|| {
@@ -279,18 +287,18 @@ impl<P> Merge<P> {
         });
         let is_alone = || !recurs(held) && !waiting().any(|held| !held.is_known && recurs(held));
         if is_young && (held.frame.index <= replay_until || is_alone()) {
-            Fate::Discard(reason)
+            HoldDecision::Discard(reason)
         } else if !matches!(on.trust, Trust::Matched) && self.has_counterpart(member, held) {
-            Fate::Discard(DiscardReason::Passive)
+            HoldDecision::Discard(DiscardReason::Passive)
         } else if held.is_repeat {
-            self.fate_of_repeat(side, member, is_final)
+            self.decide_repeat(side, member, is_final)
         } else {
-            Fate::Write
+            HoldDecision::Write
         }
     }
 
     /// Returns whether the other subscription delivered an unmatched message of the same kind at about the same time.
-    fn has_counterpart(&self, member: &Member<P>, held: &Held<P>) -> bool {
+    fn has_counterpart(&self, member: &MergeInput<P>, held: &HeldFrame<P>) -> bool {
         let Some(slot) = member.aligned().map(|aligned| aligned.slot) else { return false };
         let recent = self.window.newest().take_while(|entry| entry.created_at_ms + REORDER_MS >= held.at_ms);
         let mut near = recent.filter(|entry| entry.created_at_ms <= held.at_ms + REORDER_MS);

@@ -8,16 +8,16 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use smallvec::SmallVec;
 
 use super::Merge;
-use crate::alignment::Cut;
-use crate::bug::Bug;
-use crate::evidence::{Pair, SILENCE_MS, SUBSCRIBE_MS, Sample, continuation, is_quiet, live_cut};
-use crate::fingerprint::Folding;
+use crate::alignment::CleanCut;
+use crate::bug::MergeBug;
+use crate::evidence::{FrameSample, SILENCE_MS, SUBSCRIBE_MS, SamplePair, continuation, is_quiet, live_cut};
+use crate::fingerprint::BuildFoldingHasher;
 use crate::joining::Joining;
-use crate::member::{Aligned, Member, Side, Stage};
+use crate::lag::Behind;
+use crate::member::{Aligned, AlignmentState, MergeInput, Side};
 use crate::probation::{Probation, Trust};
-use crate::ring::{Past, Ring};
+use crate::ring::{Ring, RingFrame};
 use crate::slots::Slot;
-use crate::watch::Behind;
 use crate::{DiscardReason, Fingerprint, Frame, Notice, RecordId, Resolved, Shape, SubscriptionId, snapshot};
 
 /// Number of most recent frames from which the skew is estimated. Earlier ones may have arrived as a backlog.
@@ -25,7 +25,7 @@ const SKEWS_MAX: usize = 16;
 
 /// The reference that a joining subscription is compared with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum ReferenceSource {
     /// The other side's subscription, live or not.
     Other,
     /// The last subscription that was superseded.
@@ -39,11 +39,11 @@ pub(super) struct Alignment {
     /// The reference's slot.
     pub(super) slot: Slot,
     /// Entries that the joining subscription has yet to deliver.
-    pub(super) open: HashSet<u64, Folding>,
+    pub(super) open: HashSet<u64, BuildFoldingHasher>,
     /// The reference's frames before the cut, by fingerprint: the joining subscription's frames before the cut may be copies of them.
-    pub(super) pool: HashMap<Fingerprint, SmallVec<[Past; 2]>, Folding>,
+    pub(super) pool: HashMap<Fingerprint, SmallVec<[RingFrame; 2]>, BuildFoldingHasher>,
     /// Messages before the cut that are written anyway, because they belong to a channel that the reference lacks.
-    pub(super) missing: HashSet<Fingerprint, Folding>,
+    pub(super) missing: HashSet<Fingerprint, BuildFoldingHasher>,
     /// The side that lacks a channel, and the number of messages that it lacks.
     pub(super) lacking: Option<(Side, u64)>,
     pub(super) trust: Trust,
@@ -51,7 +51,7 @@ pub(super) struct Alignment {
 
 impl Alignment {
     /// `from` is the first of the reference's frames that the joining subscription may have a copy of.
-    pub(super) fn new(reference: &Aligned, from: usize, cut: Cut) -> Self {
+    pub(super) fn new(reference: &Aligned, from: usize, cut: CleanCut) -> Self {
         let mut pool: HashMap<_, SmallVec<_>, _> = HashMap::default();
         for past in reference.ring.since(from).take(cut.ring.saturating_sub(from)) {
             pool.entry(past.fingerprint).or_default().push(*past);
@@ -63,22 +63,22 @@ impl Alignment {
 }
 
 /// The samples of a joining subscription and of the end of its reference, which starts `skipped` frames into the ring.
-pub(super) struct Comparison<'a> {
-    pub(super) joiner: Vec<Sample>,
-    pub(super) reference: Vec<Sample>,
-    pub(super) pair: Pair,
+pub(super) struct ReferenceComparison<'a> {
+    pub(super) joiner: Vec<FrameSample>,
+    pub(super) reference: Vec<FrameSample>,
+    pub(super) pair: SamplePair,
     aligned: &'a Aligned,
     skipped: usize,
 }
 
-impl Comparison<'_> {
+impl ReferenceComparison<'_> {
     /// Returns the reference's frames that are compared.
-    pub(super) fn frames(&self) -> impl Iterator<Item = &Past> {
+    pub(super) fn frames(&self) -> impl Iterator<Item = &RingFrame> {
         self.aligned.ring.since(self.skipped)
     }
 
-    pub(super) fn at(&self, cut: Cut) -> Alignment {
-        Alignment::new(self.aligned, self.skipped, Cut { ring: self.skipped + cut.ring, ..cut })
+    pub(super) fn at(&self, cut: CleanCut) -> Alignment {
+        Alignment::new(self.aligned, self.skipped, CleanCut { ring: self.skipped + cut.ring, ..cut })
     }
 }
 
@@ -112,7 +112,7 @@ impl<P> Merge<P> {
         if !self.has_reference(side) {
             return self.find_continuation(side);
         }
-        let other = self.compare_with(side, Source::Other)?;
+        let other = self.compare_with(side, ReferenceSource::Other)?;
         let by_content = match live_cut(&other.pair, |shape| shape != Shape::UNKNOWN && self.watch.is_shared(shape)) {
             Some(cut) => Some(other.at(cut)),
             // After a takeover in silence, the topic is all that there is to compare with.
@@ -123,53 +123,55 @@ impl<P> Merge<P> {
     }
 
     pub(super) fn find_continuation(&self, side: Side) -> Option<Alignment> {
-        let mut references = [Source::Other, Source::Ended].into_iter().filter_map(|of| self.compare_with(side, of));
+        let mut references =
+            [ReferenceSource::Other, ReferenceSource::Ended].into_iter().filter_map(|of| self.compare_with(side, of));
         references.find_map(|with| continuation(&with.pair).map(|cut| with.at(cut)))
     }
 
     /// Aligns on a silence that both subscribed connections have been read through: the next message will arrive on both.
-    fn find_quiet_cut(&self, side: Side, with: &Comparison<'_>) -> Option<Alignment> {
+    fn find_quiet_cut(&self, side: Side, with: &ReferenceComparison<'_>) -> Option<Alignment> {
         let [member, other] = [side, side.other()].map(|side| self.members[side.index()].as_ref());
         let (member, other) = (member.filter(|member| member.live)?, other?);
         let read_ms = self.watch.read_until_ms(SILENCE_MS)?;
         let is_subscribed = read_ms + SILENCE_MS >= member.opened_ms.max(other.opened_ms) + SUBSCRIBE_MS;
         let is_aligned = is_subscribed
-            && !self.options.has(Bug::NoQuietCut)
+            && !self.options.has(MergeBug::NoQuietCut)
             && is_quiet(&with.joiner, &with.reference, member.opened_ms, read_ms)
             && self.unanswered(side, with).iter().all(|sample| !self.watch.is_shared(sample.shape));
-        let end = Cut { ring: with.reference.len(), joiner: with.joiner.len() };
+        let end = CleanCut { ring: with.reference.len(), joiner: with.joiner.len() };
         is_aligned.then(|| Alignment { trust: Trust::assumed(), ..with.at(end) })
     }
 
-    pub(super) fn compare_with(&self, side: Side, source: Source) -> Option<Comparison<'_>> {
+    pub(super) fn compare_with(&self, side: Side, source: ReferenceSource) -> Option<ReferenceComparison<'_>> {
         let member = self.members[side.index()].as_ref()?;
         let (aligned, last_frame_ms) = match source {
-            Source::Other => {
+            ReferenceSource::Other => {
                 let other = self.members[side.other().index()].as_ref()?;
                 (other.aligned()?, if other.live { u64::MAX } else { other.last_frame_ms })
             }
-            Source::Ended => self.ended.as_ref().map(|ended| (&ended.aligned, ended.last_frame_ms))?,
+            ReferenceSource::Ended => self.ended.as_ref().map(|ended| (&ended.aligned, ended.last_frame_ms))?,
         };
-        let joiner: Vec<Sample> = member.joining()?.samples().collect();
+        let joiner: Vec<FrameSample> = member.joining()?.samples().collect();
         let skipped = aligned.ring.len().saturating_sub(member.joining()?.compared_frames());
-        let sample = |past: &Past| {
+        let sample = |past: &RingFrame| {
             let (content, shape) = self.window.get(past.ordinal).map_or((0, Shape::UNKNOWN), |e| (e.content, e.shape));
-            Sample { fingerprint: past.fingerprint, content, index: past.index, at_ms: past.at_ms, shape }
+            FrameSample { fingerprint: past.fingerprint, content, index: past.index, at_ms: past.at_ms, shape }
         };
-        let reference: Vec<Sample> = aligned.ring.since(skipped).map(sample).collect();
-        let span_ms = if self.options.has(Bug::NoTimeBound) { u64::MAX } else { self.options.span_ms };
-        let pair = Pair::new(&joiner, &reference, self.options.distinct, span_ms, member.opened_ms <= last_frame_ms);
-        Some(Comparison { joiner, reference, pair, aligned, skipped })
+        let reference: Vec<FrameSample> = aligned.ring.since(skipped).map(sample).collect();
+        let span_ms = if self.options.has(MergeBug::NoTimeBound) { u64::MAX } else { self.options.span_ms };
+        let pair =
+            SamplePair::new(&joiner, &reference, self.options.distinct, span_ms, member.opened_ms <= last_frame_ms);
+        Some(ReferenceComparison { joiner, reference, pair, aligned, skipped })
     }
 
     pub(super) fn joining(&self, side: Side) -> Option<&Joining<P>> {
-        self.members[side.index()].as_ref().and_then(Member::joining)
+        self.members[side.index()].as_ref().and_then(MergeInput::joining)
     }
 
     pub(super) fn joining_mut(&mut self, side: Side) -> Option<&mut Joining<P>> {
         match &mut self.members[side.index()].as_mut()?.stage {
-            Stage::Joining(joining) => Some(joining),
-            Stage::Aligned(_) => None,
+            AlignmentState::Joining(joining) => Some(joining),
+            AlignmentState::Aligned(_) => None,
         }
     }
 
@@ -180,27 +182,27 @@ impl<P> Merge<P> {
         let slot = self.window.open_slot(made_ms.min().unwrap_or(self.now_ms));
         self.window.close_for(slot, |ordinal, entry| entry.seen.contains(reference) && !open.contains(&ordinal));
         let compared_from = open.iter().copied().min().unwrap_or_else(|| self.window.next_ordinal());
-        let Some((subscription, opened_ms, joining)) = self.seat(side, slot, compared_from) else { return };
+        let Some((subscription, opened_ms, joining)) = self.assign_slot(side, slot, compared_from) else { return };
         self.notify(Notice::Aligned { subscription, after_frames: joining.received() });
-        self.count(self.now_ms);
+        self.update_active_sides(self.now_ms);
         let mut frames = joining.into_frames();
         let after_cut = frames.split_off(cut);
         let repeated = pool.iter().filter(|(_, equal)| equal.len() > 1).map(|(fingerprint, _)| *fingerprint);
-        let repeated: HashSet<Fingerprint, Folding> = repeated.collect();
+        let repeated: HashSet<Fingerprint, BuildFoldingHasher> = repeated.collect();
         // Match backwards from the cut: among equal frames, the earliest are those that the reference never had.
-        let copy_of = |(_, frame): &(Sample, Frame<P>)| {
+        let copy_of = |(_, frame): &(FrameSample, Frame<P>)| {
             pool.get_mut(&frame.fingerprint)?.pop().map(|past| (!repeated.contains(&frame.fingerprint), past))
         };
         let originals: Vec<_> = frames.iter().rev().map(copy_of).collect();
         let mut skews = VecDeque::with_capacity(SKEWS_MAX);
         for ((sample, frame), original) in frames.into_iter().zip(originals.into_iter().rev()) {
             match original {
-                None if missing.contains(&frame.fingerprint) || self.options.has(Bug::WriteBackwards) => {
+                None if missing.contains(&frame.fingerprint) || self.options.has(MergeBug::WriteBackwards) => {
                     self.write(side, frame, sample.at_ms);
                 }
                 None => self.discard(side, &frame, DiscardReason::Preamble),
                 Some((is_unique, past)) => {
-                    self.copy_before_cut(side, &frame, Past { index: frame.index, at_ms: sample.at_ms, ..past });
+                    self.copy_before_cut(side, &frame, RingFrame { index: frame.index, at_ms: sample.at_ms, ..past });
                     // Replayed and repeated messages cannot be used to measure the skew.
                     if is_unique && past.at_ms + SILENCE_MS >= opened_ms {
                         self.watch.note_shared(sample.shape);
@@ -214,9 +216,11 @@ impl<P> Merge<P> {
         // Use the two-thirds quantile, because some samples are repeats of messages that the other subscription never got.
         let mut skews = Vec::from(skews);
         skews.sort_unstable();
-        let is_beside =
-            self.members[side.other().index()].as_ref().and_then(Member::aligned).is_some_and(|a| a.slot == reference);
-        self.watch.usual_skew(skews.get(skews.len() * 2 / 3).copied().or(is_beside.then_some(0)), self.now_ms);
+        let is_beside = self.members[side.other().index()]
+            .as_ref()
+            .and_then(MergeInput::aligned)
+            .is_some_and(|a| a.slot == reference);
+        self.watch.reset_skew(skews.get(skews.len() * 2 / 3).copied().or(is_beside.then_some(0)), self.now_ms);
         if let Some((lacking, lacks)) = lacking {
             self.found_behind(lacking, Behind { since_ms: self.now_ms, lacks });
         }
@@ -227,7 +231,7 @@ impl<P> Merge<P> {
     }
 
     /// Counts a frame from before the cut as a duplicate, and adds it to the ring for the next joining subscription.
-    pub(super) fn copy_before_cut(&mut self, side: Side, frame: &Frame<P>, past: Past) {
+    pub(super) fn copy_before_cut(&mut self, side: Side, frame: &Frame<P>, past: RingFrame) {
         self.counts.duplicate[side.index()] += 1;
         if let Some(aligned) = self.aligned_mut(side) {
             aligned.ring.push(past);
@@ -243,7 +247,7 @@ impl<P> Merge<P> {
 
     /// Gives a joining subscription its slot, and sends the standby its surplus before any frame is replayed. The other subscription leads
     /// from here on. Returns the joining subscription's id, when it connected, and its buffer.
-    pub(super) fn seat(
+    pub(super) fn assign_slot(
         &mut self,
         side: Side,
         slot: Slot,
@@ -252,13 +256,14 @@ impl<P> Merge<P> {
         self.end_probation(side.other());
         let aligned = Aligned { slot, ring: Ring::new(&self.options), redundant_from: u64::MAX };
         let member = self.members[side.index()].as_mut()?;
-        let Stage::Joining(joining) = std::mem::replace(&mut member.stage, Stage::Aligned(aligned)) else {
+        let AlignmentState::Joining(joining) = std::mem::replace(&mut member.stage, AlignmentState::Aligned(aligned))
+        else {
             return None;
         };
         let (id, opened_ms) = (member.id, member.opened_ms);
         self.window.set_live(slot, member.live);
         self.watch.start(side, compared_from, self.now_ms);
-        self.kinds.forget_the_rest();
+        self.kinds.retain_recurring();
         if side == Side::Standby && self.standby_present {
             let unseen = self.window.unknown_to(slot).filter(|entry| self.queue.is_committed(entry.record));
             let mut surplus: Vec<(RecordId, Fingerprint)> =
@@ -269,9 +274,9 @@ impl<P> Merge<P> {
         Some((id, opened_ms, joining))
     }
 
-    pub(super) fn replay(&mut self, side: Side, frames: impl IntoIterator<Item = (Sample, Frame<P>)>) {
+    pub(super) fn replay(&mut self, side: Side, frames: impl IntoIterator<Item = (FrameSample, Frame<P>)>) {
         for (sample, frame) in frames {
-            self.take_in(side, frame, sample.at_ms);
+            self.process(side, frame, sample.at_ms);
         }
         let found = self.queue.assigned();
         if let Some(aligned) = self.aligned_mut(side) {

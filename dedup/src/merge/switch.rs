@@ -6,20 +6,20 @@
 use std::collections::HashMap;
 
 use super::Merge;
-use super::joins::{Comparison, Source};
-use crate::bug::Bug;
+use super::joins::{ReferenceComparison, ReferenceSource};
+use crate::bug::MergeBug;
 use crate::evidence::{
-    ASSUMED_SKEW_MS, BURST_MS, PREAMBLE_FRAMES_MAX, Resume, SILENCE_MS, SUBSCRIBE_MS, Sample, resume,
+    ASSUMED_SKEW_MS, BURST_MS, FrameSample, PREAMBLE_FRAMES_MAX, Resume, SILENCE_MS, SUBSCRIBE_MS, resume,
 };
-use crate::fingerprint::Folding;
+use crate::fingerprint::BuildFoldingHasher;
 use crate::joining::Joining;
-use crate::member::{Member, Side, Stage};
+use crate::member::{AlignmentState, MergeInput, Side};
 use crate::recurring::Recurring;
-use crate::ring::Past;
+use crate::ring::RingFrame;
 use crate::{DiscardReason, Fingerprint, Notice, Shape};
 
 /// Upper bound on the silence timeout of a reference, which is otherwise 1.5 times its longest recent pause.
-const PATIENCE_MS_MAX: u64 = 60_000;
+const SILENCE_TIMEOUT_MS_MAX: u64 = 60_000;
 /// A joining subscription with this many frames is past its welcome.
 const BUSY_FRAMES: usize = 64;
 
@@ -28,16 +28,16 @@ impl<P> Merge<P> {
     pub(super) fn has_reference(&self, side: Side) -> bool {
         let Some(other) = self.members[side.other().index()].as_ref() else { return false };
         let is_silent = self.joining(side).is_some_and(|joining| joining.silent_reference == Some(other.next_index));
-        other.is_live_and_aligned() && !is_silent && !self.options.has(Bug::NoAlignment)
+        other.is_live_and_aligned() && !is_silent && !self.options.has(MergeBug::NoAlignment)
     }
 
     /// Returns the joining subscription's frames since the reference's last one, except late copies and preamble frames.
-    pub(super) fn unanswered(&self, side: Side, with: &Comparison<'_>) -> Vec<Sample> {
+    pub(super) fn unanswered(&self, side: Side, with: &ReferenceComparison<'_>) -> Vec<FrameSample> {
         let [Some(member), Some(other)] = [side, side.other()].map(|side| self.members[side.index()].as_ref()) else {
             return Vec::new();
         };
         let later = &with.joiner[with.joiner.partition_point(|sample| sample.at_ms <= other.last_frame_ms)..];
-        let known: HashMap<Fingerprint, u64, Folding> =
+        let known: HashMap<Fingerprint, u64, BuildFoldingHasher> =
             with.reference.iter().map(|sample| (sample.fingerprint, sample.at_ms)).collect();
         let mut own = Recurring::default();
         later.iter().for_each(|sample| own.note(sample.shape, sample.at_ms));
@@ -48,13 +48,13 @@ impl<P> Merge<P> {
                 && self.kinds.contains(sample.shape)
                 && newest(sample.shape).is_some_and(|newest| newest.fingerprint == sample.fingerprint)
         });
-        let is_replayed = |position: usize, sample: &Sample| {
+        let is_replayed = |position: usize, sample: &FrameSample| {
             replay_end.is_some_and(|end| {
                 position < end && sample.shape == later[end].shape && sample.at_ms + BURST_MS >= later[end].at_ms
             })
         };
-        let is_young = |sample: &Sample| sample.at_ms < member.opened_ms + self.options.span_ms;
-        let is_live = |(position, sample): &(usize, &Sample)| {
+        let is_young = |sample: &FrameSample| sample.at_ms < member.opened_ms + self.options.span_ms;
+        let is_live = |(position, sample): &(usize, &FrameSample)| {
             let recurs = self.kinds.contains(sample.shape) || own.contains(sample.shape);
             match known.get(&sample.fingerprint) {
                 Some(at_ms) => !is_young(sample) && sample.at_ms > at_ms + SILENCE_MS,
@@ -71,12 +71,12 @@ impl<P> Merge<P> {
         if self.now_ms < other.last_frame_ms + silence_ms {
             return;
         }
-        let Some(with) = self.compare_with(side, Source::Other) else { return };
+        let Some(with) = self.compare_with(side, ReferenceSource::Other) else { return };
         let unanswered = self.unanswered(side, &with);
         let (Some(first), Some(last)) = (unanswered.first(), unanswered.last()) else { return };
         let pause_ms = with.reference.windows(2).map(|two| two[1].at_ms.saturating_sub(two[0].at_ms)).max();
-        let patience_ms = (pause_ms.unwrap_or(0) * 3 / 2).min(PATIENCE_MS_MAX).max(silence_ms);
-        let is_overdue = self.watch.read_until_ms(patience_ms).is_some_and(|read_ms| read_ms >= first.at_ms);
+        let timeout_ms = (pause_ms.unwrap_or(0) * 3 / 2).min(SILENCE_TIMEOUT_MS_MAX).max(silence_ms);
+        let is_overdue = self.watch.read_until_ms(timeout_ms).is_some_and(|read_ms| read_ms >= first.at_ms);
         if (last.at_ms >= first.at_ms + silence_ms || is_overdue)
             && let Some(joining) = self.joining_mut(side)
         {
@@ -89,16 +89,17 @@ impl<P> Merge<P> {
     pub(super) fn is_switch_due(&mut self, side: Side) -> bool {
         let (now_ms, has_reference) = (self.now_ms, self.has_reference(side));
         let has_past = self.ended.is_some() || self.aligned_mut(side.other()).is_some();
-        let Some(Member { stage: Stage::Joining(joining), live, opened_ms, .. }) = &mut self.members[side.index()]
+        let Some(MergeInput { stage: AlignmentState::Joining(joining), live, opened_ms, .. }) =
+            &mut self.members[side.index()]
         else {
             return false;
         };
         let is_subscribed = *live && now_ms >= *opened_ms + SUBSCRIBE_MS;
         if has_reference || joining.len() == 0 && !is_subscribed {
-            joining.alone_since_ms = None;
+            joining.no_reference_since_ms = None;
             return false;
         }
-        if !has_past || self.options.has(Bug::NoAlignment) {
+        if !has_past || self.options.has(MergeBug::NoAlignment) {
             return true;
         }
         let is_started =
@@ -111,33 +112,33 @@ impl<P> Merge<P> {
             };
         // A subscription that fell behind starts with frames that are already written, so wait for the end of its backlog.
         let wait_ms = if joining.lags { self.options.span_ms } else { self.options.fiat_wait_ms };
-        is_started && now_ms >= joining.alone_since_ms.get_or_insert(now_ms).saturating_add(wait_ms)
+        is_started && now_ms >= joining.no_reference_since_ms.get_or_insert(now_ms).saturating_add(wait_ms)
     }
 
     /// Makes the joining subscription the one that is written.
     pub(super) fn switch_to(&mut self, side: Side) {
-        if let Some(alignment) = self.find_continuation(side).filter(|_| !self.options.has(Bug::NoAlignment)) {
+        if let Some(alignment) = self.find_continuation(side).filter(|_| !self.options.has(MergeBug::NoAlignment)) {
             return self.align(side, alignment);
         }
         let (found, known) = self.find_resume(side);
         let notices = self.switch_notices(side, found);
-        let is_silent = self.members[side.other().index()].as_ref().is_some_and(Member::is_live_and_aligned);
+        let is_silent = self.members[side.other().index()].as_ref().is_some_and(MergeInput::is_live_and_aligned);
         let first_ms = self.joining(side).and_then(Joining::first_ms).unwrap_or(self.now_ms);
-        if is_silent && !self.options.has(Bug::NoAlignment) {
+        if is_silent && !self.options.has(MergeBug::NoAlignment) {
             self.unalign(side.other(), false);
         }
         let slot = self.window.open_slot(first_ms);
         self.window.close_for(slot, |_, _| true);
-        let Some((_, _, joining)) = self.seat(side, slot, self.window.next_ordinal()) else { return };
+        let Some((_, _, joining)) = self.assign_slot(side, slot, self.window.next_ordinal()) else { return };
         notices.into_iter().for_each(|notice| self.notify(notice));
-        self.watch.usual_skew(None, self.now_ms);
-        self.count(first_ms);
+        self.watch.reset_skew(None, self.now_ms);
+        self.update_active_sides(first_ms);
         let mut frames = Vec::new();
         for (position, (sample, frame)) in joining.into_frames().into_iter().enumerate() {
             match known.get(&(frame.fingerprint, sample.content)).or_else(|| known.get(&(frame.fingerprint, 0))) {
                 _ if position < found.from => self.discard(side, &frame, DiscardReason::Passive),
                 Some(past) if position < found.replay_until => {
-                    self.copy_before_cut(side, &frame, Past { index: frame.index, at_ms: sample.at_ms, ..*past });
+                    self.copy_before_cut(side, &frame, RingFrame { index: frame.index, at_ms: sample.at_ms, ..*past });
                 }
                 _ => frames.push((sample, frame)),
             }
@@ -147,12 +148,14 @@ impl<P> Merge<P> {
 
     /// Compares the joining subscription with the subscription that delivered last. Also returns that one's frames by fingerprint and
     /// content, for a replay. Content 0 gives the newest frame with a fingerprint.
-    fn find_resume(&self, side: Side) -> (Resume, HashMap<(Fingerprint, u64), Past>) {
-        let references = [Source::Other, Source::Ended].into_iter().filter_map(|of| self.compare_with(side, of));
+    fn find_resume(&self, side: Side) -> (Resume, HashMap<(Fingerprint, u64), RingFrame>) {
+        let references =
+            [ReferenceSource::Other, ReferenceSource::Ended].into_iter().filter_map(|of| self.compare_with(side, of));
         let latest = references.filter_map(|with| Some((with.reference.last()?.at_ms, with))).max_by_key(|(ms, _)| *ms);
-        let is_off = self.options.has(Bug::NoAlignment) || self.options.has(Bug::WholeBuffer);
+        let is_off = self.options.has(MergeBug::NoAlignment) || self.options.has(MergeBug::WholeBuffer);
         let Some((last_ms, with)) = latest.filter(|_| !is_off) else { return Default::default() };
-        let keyed = |(past, sample): (&Past, &Sample)| [0, sample.content].map(|of| ((past.fingerprint, of), *past));
+        let keyed =
+            |(past, sample): (&RingFrame, &FrameSample)| [0, sample.content].map(|of| ((past.fingerprint, of), *past));
         let known = with.frames().zip(&with.reference).flat_map(keyed).collect();
         (resume(&with.pair, last_ms, ASSUMED_SKEW_MS), known)
     }
@@ -168,8 +171,8 @@ impl<P> Merge<P> {
         let subscribed_ms = member.opened_ms + SUBSCRIBE_MS;
         let is_proven = covered_ms.is_some_and(|ms| subscribed_ms <= ms) && subscribed_ms <= member.last_frame_ms;
         if is_proven && !found.is_ambiguous && !joining.lags
-            || self.options.has(Bug::NoAlignment)
-            || self.options.has(Bug::NoGaps)
+            || self.options.has(MergeBug::NoAlignment)
+            || self.options.has(MergeBug::NoGaps)
         {
             return vec![Notice::Aligned { subscription, after_frames: joining.received() }];
         }
@@ -188,7 +191,7 @@ impl<P> Merge<P> {
     fn is_starting(&self, side: Side) -> bool {
         let first =
             self.members[side.other().index()].as_ref().filter(|other| Some(other.id) == self.first && other.live);
-        let with = first.and_then(|_| self.compare_with(side, Source::Other));
+        let with = first.and_then(|_| self.compare_with(side, ReferenceSource::Other));
         with.zip(first).is_some_and(|(with, first)| {
             let live = self.unanswered(side, &with);
             let is_early = live.first().is_some_and(|sample| sample.at_ms < first.opened_ms + self.options.span_ms);
@@ -197,9 +200,9 @@ impl<P> Merge<P> {
     }
 
     /// Returns whether the subscription that was switched to may still be in its preamble, so the gap's end is unknown.
-    pub(super) fn is_resuming(&self, member: &Member<P>) -> bool {
+    pub(super) fn is_resuming(&self, member: &MergeInput<P>) -> bool {
         let is_early = self.now_ms < member.opened_ms + SUBSCRIBE_MS && member.next_index <= BUSY_FRAMES as u64;
-        is_early && self.lines().is_none()
+        is_early && self.aligned_slots().is_none()
     }
 
     /// Returns an aligned subscription to the joining state. With `lags`, its next frames are treated as a backlog.
@@ -207,14 +210,17 @@ impl<P> Merge<P> {
         let mut joining = Joining::new(&self.options, self.now_ms);
         joining.lags = lags;
         let Some(member) = &mut self.members[side.index()] else { return };
-        let Stage::Aligned(aligned) = std::mem::replace(&mut member.stage, Stage::Joining(joining)) else { return };
+        let AlignmentState::Aligned(aligned) = std::mem::replace(&mut member.stage, AlignmentState::Joining(joining))
+        else {
+            return;
+        };
         let (subscription, held) = (member.id, std::mem::take(&mut member.held));
         member.probation = None;
         self.window.close_slot(aligned.slot);
         self.watch.lost(side);
         self.notify(Notice::AlignmentLost { subscription });
         for held in held {
-            self.take_in(side, held.frame, held.at_ms);
+            self.process(side, held.frame, held.at_ms);
         }
     }
 }

@@ -8,21 +8,23 @@ use std::ops::Range;
 
 use super::Merge;
 use crate::alignment::skipped;
-use crate::bug::Bug;
+use crate::bug::MergeBug;
 use crate::evidence::{ASSUMED_SKEW_MS, SUBSCRIBE_MS};
-use crate::fingerprint::Folding;
+use crate::fingerprint::BuildFoldingHasher;
 use crate::joining::Joining;
-use crate::member::{Aligned, Ended, Member, Side, Stage};
+use crate::member::{Aligned, AlignmentState, EndedSubscription, MergeInput, Side};
 use crate::overlap::{NEAR_RECORDS, Overlap, overlap};
-use crate::retention::{Held, RemainingSubscription, Remains};
-use crate::ring::{Past, Ring};
+use crate::retention::{RemainingSubscription, RetainedFrames, RetentionParts};
+use crate::ring::{Ring, RingFrame};
 use crate::slots::{Slot, SlotSet};
-use crate::window::Entry;
-use crate::{DiscardReason, Distinct, Fingerprint, Frame, Options, RecordId, Retention, SubscriptionId, TailRecord};
+use crate::window::WindowEntry;
+use crate::{
+    DiscardReason, Distinct, Fingerprint, Frame, MergeOptions, RecordId, Retention, SubscriptionId, TailRecord,
+};
 
 /// The timestamps that a takeover needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Takeover {
+pub struct TakeoverTimes {
     /// The current time on the merge's clock.
     pub now_ms: u64,
     /// The same moment on the clock of [`Inspector::received_ms`](crate::Inspector).
@@ -31,7 +33,7 @@ pub struct Takeover {
     pub written_ms: u64,
 }
 
-impl Takeover {
+impl TakeoverTimes {
     /// Converts a receive time to the merge's clock.
     fn local_ms(self, received_ms: u64) -> u64 {
         self.now_ms.saturating_sub(self.wall_ms.saturating_sub(received_ms))
@@ -42,7 +44,7 @@ impl Takeover {
 /// [`Inspector::received_ms`](crate::Inspector).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
-pub struct Handover {
+pub struct TakeoverContinuity {
     /// The receive times between which frames were skipped or written without proof.
     pub doubt_ms: Option<(u64, u64)>,
     /// Upper bound on the frames that are written twice, provided that the skew is within half a second.
@@ -56,32 +58,32 @@ impl<P> Merge<P> {
     /// acknowledged offsets to the end, and may include records that the retention already knows. Frames that are missing
     /// from the topic are queued for the first batch. `epoch` must be above the epoch of every record.
     pub fn take_over(
-        options: Options,
+        options: MergeOptions,
         epoch: u64,
         retention: Retention<P>,
         tail: impl IntoIterator<Item = TailRecord>,
         now_ms: u64,
     ) -> Self {
-        Self::take_over_at(options, epoch, retention, tail, Takeover { now_ms, wall_ms: 0, written_ms: 0 }).0
+        Self::take_over_at(options, epoch, retention, tail, TakeoverTimes { now_ms, wall_ms: 0, written_ms: 0 }).0
     }
 
     /// Like [`Merge::take_over`], with receive times. They expire entries and position the frames that no owner had aligned.
     pub fn take_over_at(
-        options: Options,
+        options: MergeOptions,
         epoch: u64,
         retention: Retention<P>,
         tail: impl IntoIterator<Item = TailRecord>,
-        times: Takeover,
-    ) -> (Self, Handover) {
+        times: TakeoverTimes,
+    ) -> (Self, TakeoverContinuity) {
         let mut merge = Self::new(options, epoch);
         merge.advance(times.now_ms);
         // The topic may hold records, so even the first subscription has to be aligned.
         merge.is_first = false;
-        let Remains { has_place, current, mut held, earlier, mut surplus, sifted, inspector } =
-            retention.into_remains();
+        let RetentionParts { has_place, current, mut held, earlier, mut surplus, reconciled: sifted, inspector } =
+            retention.into_parts();
         merge.inspector = inspector;
         merge.queue.begin_with_spilled(sifted);
-        let frames = |held: &VecDeque<Held<P>>| held.iter().map(|held| held.frames.len() as u64).sum::<u64>();
+        let frames = |held: &VecDeque<RetainedFrames<P>>| held.iter().map(|held| held.frames.len() as u64).sum::<u64>();
         merge.counts.received[0] = frames(&held);
         let mut mine: BTreeSet<SubscriptionId> = held.iter().map(|held| held.id).chain(earlier).collect();
         mine.extend(current.as_ref().map(|current| current.id));
@@ -91,9 +93,9 @@ impl<P> Merge<P> {
             tail.into_iter().partition(|record| record.subscription == SubscriptionId::NONE);
         if has_place {
             let line = held.iter().flat_map(|held| held.frames.values()).map(|frame| frame.fingerprint).collect();
-            leave_out_skipped(line, &mut surplus, &mut tail, merge.options.interleave_frames_max);
+            remove_skipped(line, &mut surplus, &mut tail, merge.options.interleave_frames_max);
         }
-        let (mut places, handover) = merge.place_unaligned(&mut held, current.as_ref(), &tail, times.written_ms);
+        let (mut places, handover) = merge.position_unaligned(&mut held, current.as_ref(), &tail, times.written_ms);
         let placed = frames(&held);
         merge.counts.discarded[DiscardReason::Passive as usize] = merge.counts.received[0] - placed;
         let is_news =
@@ -132,16 +134,16 @@ impl<P> Merge<P> {
     }
 
     /// Removes the frames that precede the end of the topic from the subscriptions that no owner had aligned.
-    fn place_unaligned(
+    fn position_unaligned(
         &self,
-        held: &mut VecDeque<Held<P>>,
+        held: &mut VecDeque<RetainedFrames<P>>,
         current: Option<&RemainingSubscription>,
         tail: &[TailRecord],
         written_ms: u64,
-    ) -> (Places, Handover) {
+    ) -> (MatchableRecords, TakeoverContinuity) {
         let (mut places, mut handover, received_ms) =
-            (Places::default(), Handover::default(), self.inspector.received_ms);
-        let written_ms = if self.options.has(Bug::WholeBuffer) { 0 } else { written_ms };
+            (MatchableRecords::default(), TakeoverContinuity::default(), self.inspector.received_ms);
+        let written_ms = if self.options.has(MergeBug::WholeBuffer) { 0 } else { written_ms };
         let is_only = held.len() == 1;
         for held in held.iter_mut().filter(|held| !held.was_aligned) {
             let times: Vec<u64> = held.frames.values().map(|frame| received_ms(&frame.payload)).collect();
@@ -176,29 +178,29 @@ impl<P> Merge<P> {
         written.drain(..written.len().saturating_sub(records_max));
         let slot = self.window.open_slot(self.now_ms);
         self.window.set_live(slot, false);
-        let own = self.members[Side::Own.index()].as_ref().and_then(Member::aligned).map(|own| own.slot);
+        let own = self.members[Side::Own.index()].as_ref().and_then(MergeInput::aligned).map(|own| own.slot);
         let settled = own.map_or(SlotSet::EMPTY, SlotSet::of);
         let mut ring = Ring::new(&self.options);
         for (TailRecord { fingerprint, index, .. }, ordinal) in written {
             let ordinal = ordinal.unwrap_or_else(|| self.insert_known(RecordId::UNKNOWN, fingerprint, settled));
-            ring.push(Past { fingerprint, ordinal, index, at_ms });
+            ring.push(RingFrame { fingerprint, ordinal, index, at_ms });
         }
-        let known: HashSet<u64, Folding> = ring.since(0).map(|past| past.ordinal).collect();
+        let known: HashSet<u64, BuildFoldingHasher> = ring.since(0).map(|past| past.ordinal).collect();
         self.window.close_for(slot, |ordinal, _| in_topic.contains(&ordinal) || known.contains(&ordinal));
         let aligned = Aligned { slot, ring, redundant_from: u64::MAX };
-        self.ended = Some(Ended { aligned, last_frame_ms: self.now_ms });
+        self.ended = Some(EndedSubscription { aligned, last_frame_ms: self.now_ms });
     }
 
     fn replay_held(
         &mut self,
         current: Option<RemainingSubscription>,
-        held: VecDeque<Held<P>>,
-        places: &Places,
-        times: Takeover,
+        held: VecDeque<RetainedFrames<P>>,
+        places: &MatchableRecords,
+        times: TakeoverTimes,
     ) {
         let current_id = current.as_ref().map(|current| current.id);
         let mut own = BTreeMap::new();
-        for Held { id, frames, .. } in held {
+        for RetainedFrames { id, frames, .. } in held {
             if Some(id) == current_id {
                 own = frames;
                 continue;
@@ -215,7 +217,7 @@ impl<P> Merge<P> {
     }
 
     /// Opens a slot for a subscription of this node, and closes it to the entries that its frames cannot be copies of.
-    fn open_slot(&mut self, subscription: SubscriptionId, places: &Places) -> Slot {
+    fn open_slot(&mut self, subscription: SubscriptionId, places: &MatchableRecords) -> Slot {
         let slot = self.window.open_slot(0);
         self.window.close_for(slot, |_, entry| !places.are_open_to(subscription, entry.record));
         slot
@@ -225,15 +227,19 @@ impl<P> Merge<P> {
         &mut self,
         current: RemainingSubscription,
         mut frames: BTreeMap<u64, Frame<P>>,
-        places: &Places,
-        times: Takeover,
+        places: &MatchableRecords,
+        times: TakeoverTimes,
     ) {
         // If the connection is down now, a gap begins here at the latest.
         self.covered_until_ms = Some(self.now_ms);
         if current.history.is_empty() && !current.was_aligned {
             // There is no evidence of its position, or that it is subscribed.
-            let member = Member::new(current.id, Stage::Joining(Joining::new(&self.options, self.now_ms)), self.now_ms);
-            self.members[Side::Own.index()] = Some(Member { live: current.connected, ..member });
+            let member = MergeInput::new(
+                current.id,
+                AlignmentState::Joining(Joining::new(&self.options, self.now_ms)),
+                self.now_ms,
+            );
+            self.members[Side::Own.index()] = Some(MergeInput { live: current.connected, ..member });
             return;
         }
         let slot = self.open_slot(current.id, places);
@@ -248,43 +254,48 @@ impl<P> Merge<P> {
                 Some(frame) => self.replay_one(slot, frame, times),
                 // Already resolved. Keep an entry, to align the next joining subscription and to match resent messages.
                 None => {
-                    let entry = Entry::new(fingerprint, self.name_unknown(RecordId::UNKNOWN), at_ms, SlotSet::of(slot));
-                    self.window.insert(Entry { content: received.content, ..entry })
+                    let entry =
+                        WindowEntry::new(fingerprint, self.name_unknown(RecordId::UNKNOWN), at_ms, SlotSet::of(slot));
+                    self.window.insert(WindowEntry { content: received.content, ..entry })
                 }
             };
-            ring.push(Past { fingerprint, ordinal, index, at_ms });
+            ring.push(RingFrame { fingerprint, ordinal, index, at_ms });
         }
         self.window.advance(slot, self.now_ms);
         self.window.set_live(slot, current.connected);
-        let member = Member::new(current.id, Stage::Aligned(Aligned { slot, ring, redundant_from: 0 }), self.now_ms);
+        let member = MergeInput::new(
+            current.id,
+            AlignmentState::Aligned(Aligned { slot, ring, redundant_from: 0 }),
+            self.now_ms,
+        );
         let opened_ms = current.first_ms.map_or(self.now_ms, |first_ms| times.local_ms(first_ms));
         self.members[Side::Own.index()] =
-            Some(Member { next_index: current.next_index, live: current.connected, opened_ms, ..member });
-        self.count(self.now_ms);
+            Some(MergeInput { next_index: current.next_index, live: current.connected, opened_ms, ..member });
+        self.update_active_sides(self.now_ms);
     }
 
     /// Backdates the start of a possible gap; call it right after a takeover. `own_ms` is when this node's subscription last
     /// delivered, and `twins_ms` is the time up to which the former owner's frames are in the topic. `None` means unknown.
-    pub fn delivered_until(&mut self, own_ms: Option<u64>, twins_ms: Option<u64>) {
-        if let Some(last_ms) = own_ms.max(twins_ms).filter(|last_ms| *last_ms < self.now_ms) {
+    pub fn delivered_until(&mut self, own_ms: Option<u64>, others_ms: Option<u64>) {
+        if let Some(last_ms) = own_ms.max(others_ms).filter(|last_ms| *last_ms < self.now_ms) {
             self.covered_until_ms = self.covered_until_ms.map(|_| last_ms);
         }
-        if let Some(twins_ms) = twins_ms {
-            self.watch.alone_since(Side::Own, twins_ms);
+        if let Some(others_ms) = others_ms {
+            self.watch.backdate_solo(Side::Own, others_ms);
         }
     }
 
-    fn replay_one(&mut self, slot: Slot, frame: Frame<P>, times: Takeover) -> u64 {
+    fn replay_one(&mut self, slot: Slot, frame: Frame<P>, times: TakeoverTimes) -> u64 {
         let (content, at_ms) = (self.content_of(&frame), times.local_ms((self.inspector.received_ms)(&frame.payload)));
         self.window.advance(slot, at_ms);
-        if !self.options.has(Bug::DedupOff)
+        if !self.options.has(MergeBug::DedupOff)
             && let Some(sighting) = self.window.claim(slot, frame.fingerprint, content, self.now_ms)
         {
             self.counts.duplicate[0] += 1;
             return sighting.ordinal;
         }
-        let entry = Entry::new(frame.fingerprint, self.queue.next_record(), at_ms, SlotSet::of(slot));
-        let ordinal = self.window.insert(Entry { content, ..entry });
+        let entry = WindowEntry::new(frame.fingerprint, self.queue.next_record(), at_ms, SlotSet::of(slot));
+        let ordinal = self.window.insert(WindowEntry { content, ..entry });
         self.counts.accepted += 1;
         self.queue.push(frame, ordinal);
         ordinal
@@ -292,7 +303,7 @@ impl<P> Merge<P> {
 
     /// Adds an entry that is in the topic.
     fn insert_known(&mut self, record: RecordId, fingerprint: Fingerprint, seen: SlotSet) -> u64 {
-        self.window.insert(Entry::new(fingerprint, self.name_unknown(record), self.now_ms, seen))
+        self.window.insert(WindowEntry::new(fingerprint, self.name_unknown(record), self.now_ms, seen))
     }
 
     /// Returns a unique placeholder id for the next entry if its record is unknown.
@@ -303,14 +314,14 @@ impl<P> Merge<P> {
 
 /// The records of the topic that this node's frames may be copies of.
 #[derive(Default)]
-struct Places {
+struct MatchableRecords {
     /// Records that the former owner acknowledged to this standby, resolving the aligned subscriptions' frames with them.
     acknowledged: BTreeSet<RecordId>,
     /// Per unaligned subscription, the records of the tail that it overlaps.
     overlaps: BTreeMap<SubscriptionId, BTreeSet<RecordId>>,
 }
 
-impl Places {
+impl MatchableRecords {
     fn overlaps(&self, record: RecordId) -> bool {
         self.overlaps.values().any(|overlap| overlap.contains(&record))
     }
@@ -326,7 +337,7 @@ impl Places {
 }
 
 /// Removes the records that were written after the subscription's position was found but precede it; see [`skipped`].
-fn leave_out_skipped(
+fn remove_skipped(
     line: Vec<Fingerprint>,
     surplus: &mut BTreeMap<RecordId, Fingerprint>,
     tail: &mut Vec<TailRecord>,

@@ -2,15 +2,15 @@
 
 use super::Merge;
 use crate::Side;
-use crate::probation::{Failed, Trust};
-use crate::window::Entry;
+use crate::probation::{FailedRole, Trust};
+use crate::window::WindowEntry;
 
 /// Subscriptions that differed are trusted again after this long without a difference.
 const AGREED_MS: u64 = 5_000;
 
 impl<P> Merge<P> {
     /// Tests an assumed alignment against an entry that both subscriptions have had time to deliver. Returns the side that has failed.
-    pub(super) fn test_assumption(&mut self, entry: &Entry, lacks: [bool; 2]) -> Option<Side> {
+    pub(super) fn test_assumption(&mut self, entry: &WindowEntry, lacks: [bool; 2]) -> Option<Side> {
         let is_unique = self.window.is_unique(entry.fingerprint);
         Side::BOTH.into_iter().find_map(|side| {
             let member = self.members[side.index()].as_mut()?;
@@ -28,20 +28,20 @@ impl<P> Merge<P> {
                 _ => return None,
             };
             let failed = balance.count(entry.shape, step, entry.created_at_ms)?;
-            Some(if failed == Failed::Follower { side } else { side.other() })
+            Some(if failed == FailedRole::Follower { side } else { side.other() })
         })
     }
 
     /// Returns whether the subscriptions were aligned by equal messages rather than by silence; `None` unless both are aligned.
     pub fn is_aligned_by_messages(&self) -> Option<bool> {
         let mut on_probation = self.members.iter().flatten().filter_map(|member| member.probation.as_ref());
-        self.lines().map(|_| !on_probation.any(|on| matches!(on.trust, Trust::Assumed(_))))
+        self.aligned_slots().map(|_| !on_probation.any(|on| matches!(on.trust, Trust::Assumed(_))))
     }
 
     /// Returns whether each subscription delivers messages that the other lacks, so that neither can replace the other.
     pub(super) fn subscriptions_differ(&self) -> bool {
         let on_probation = self.members.iter().flatten().filter_map(|member| member.probation.as_ref());
-        self.lines().is_some() && on_probation.into_iter().any(|on| matches!(on.trust, Trust::Differs))
+        self.aligned_slots().is_some() && on_probation.into_iter().any(|on| matches!(on.trust, Trust::Differs))
     }
 
     /// Ends the passive state of a subscription that has stopped differing.

@@ -75,7 +75,7 @@ mod tests {
 
     use super::*;
 
-    fn room(blocks: &Blocks<usize>) -> usize {
+    fn space(blocks: &Blocks<usize>) -> usize {
         blocks.earlier.iter().chain([&blocks.last]).map(VecDeque::capacity).sum()
     }
 
@@ -102,7 +102,7 @@ mod tests {
                 prop_assert!(blocks.len() == plain.len() && blocks.iter().eq(&plain));
                 let is_before = |item: &usize| *item + times <= next;
                 prop_assert!(blocks.after(is_before).eq(plain.iter().filter(|item| !is_before(item))));
-                prop_assert!(room(&blocks) < blocks.len() + 2 * BLOCK_ITEMS_MAX);
+                prop_assert!(space(&blocks) < blocks.len() + 2 * BLOCK_ITEMS_MAX);
             }
         }
     }

@@ -1,11 +1,11 @@
 //! The oldest part of a queue, whose frames the caller has spilled to disk. Only their numbers stay in memory, as runs.
 
-use super::{NO_ENTRY, Queue, Waiting};
+use super::{NO_ENTRY, Queue, QueuedRecord};
 use crate::Frame;
 
 /// A run of records with consecutive sequences and consecutive window ordinals.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct SpilledRun {
     sequence: u64,
     ordinal: u64,
     records: u64,
@@ -15,7 +15,7 @@ impl<P> Queue<P> {
     /// Starts the epoch with `records` records that are already in the spill.
     pub(crate) fn begin_with_spilled(&mut self, records: u64) {
         self.assigned = records;
-        self.spilled.extend((records > 0).then_some(Run { sequence: 1, ordinal: NO_ENTRY, records }));
+        self.spilled.extend((records > 0).then_some(SpilledRun { sequence: 1, ordinal: NO_ENTRY, records }));
     }
 
     pub(super) fn has_spilled(&self) -> bool {
@@ -33,13 +33,13 @@ impl<P> Queue<P> {
 
     pub(crate) fn evict(&mut self, through: u64) -> bool {
         let oldest = self.ready.pop_front_if(|waiting| waiting.sequence <= through);
-        let Some(Waiting { ordinal, sequence, frame }) = oldest else { return false };
+        let Some(QueuedRecord { ordinal, sequence, frame }) = oldest else { return false };
         self.ready_bytes -= frame.bytes;
         match self.spilled.back_mut() {
             Some(run) if (run.sequence + run.records, run.ordinal + run.records) == (sequence, ordinal) => {
                 run.records += 1;
             }
-            _ => self.spilled.push_back(Run { sequence, ordinal, records: 1 }),
+            _ => self.spilled.push_back(SpilledRun { sequence, ordinal, records: 1 }),
         }
         true
     }
@@ -51,12 +51,12 @@ impl<P> Queue<P> {
     pub(crate) fn restore(&mut self, through: u64, frames: impl Iterator<Item = (u64, Frame<P>)>) -> u64 {
         let (mut frames, mut missing) = (frames.peekable(), 0);
         while let Some(run) = self.spilled.front_mut().filter(|run| run.sequence <= through) {
-            let Run { sequence, ordinal, records } = *run;
-            *run = Run { sequence: sequence + 1, ordinal: ordinal + 1, records: records - 1 };
+            let SpilledRun { sequence, ordinal, records } = *run;
+            *run = SpilledRun { sequence: sequence + 1, ordinal: ordinal + 1, records: records - 1 };
             self.spilled.pop_front_if(|run| run.records == 0);
             while frames.next_if(|(found, _)| *found < sequence).is_some() {}
             match frames.next_if(|(found, _)| *found == sequence) {
-                Some((_, frame)) => self.restored.push_back(Waiting { ordinal, sequence, frame }),
+                Some((_, frame)) => self.restored.push_back(QueuedRecord { ordinal, sequence, frame }),
                 None => missing += 1,
             }
         }

@@ -1,5 +1,5 @@
 //! The retention's interface for a caller that spills a backlog to disk (docs/adr/0031). An evicted frame stays retained
-//! until the owner resolves it, but it can no longer be relayed, and a takeover needs a [`Sieve`](super::Sieve) for it.
+//! until the owner resolves it, but it can no longer be relayed, and a takeover needs a [`SpillReconciler`](super::Sieve) for it.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ impl<P> Retention<P> {
     /// Returns the frames that the caller has not copied, oldest first. Empty while the subscription has its own position,
     /// because tracking that needs the oldest frames.
     pub fn uncopied(&self) -> impl Iterator<Item = &Frame<P>> {
-        let held = self.held.iter().filter(|_| !self.has_place());
+        let held = self.held.iter().filter(|_| !self.has_position());
         held.flat_map(|held| held.frames.range(held.copied_through + 1..).map(|(_, frame)| frame))
     }
 
@@ -22,7 +22,7 @@ impl<P> Retention<P> {
     /// Evicts the oldest frame in memory if the caller has a copy; returns whether it did.
     pub fn evict(&mut self) -> bool {
         let oldest = self.held.iter_mut().find(|held| !held.frames.is_empty());
-        let Some(held) = oldest.filter(|_| self.place.is_none()) else { return false };
+        let Some(held) = oldest.filter(|_| self.position.is_none()) else { return false };
         let Some(first) = held.frames.first_entry().filter(|first| *first.key() <= held.copied_through) else {
             return false;
         };

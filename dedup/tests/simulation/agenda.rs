@@ -4,19 +4,19 @@
 use std::collections::BTreeMap;
 
 #[derive(Debug)]
-pub(crate) struct Agenda<E> {
+pub(crate) struct EventQueue<E> {
     entered: u64,
     /// Keyed by time in microseconds and insertion number.
     events: BTreeMap<(u64, u64), E>,
 }
 
-impl<E> Default for Agenda<E> {
+impl<E> Default for EventQueue<E> {
     fn default() -> Self {
         Self { entered: 0, events: BTreeMap::new() }
     }
 }
 
-impl<E> Agenda<E> {
+impl<E> EventQueue<E> {
     pub(crate) fn enter(&mut self, at_us: u64, event: E) {
         self.entered += 1;
         self.events.insert((at_us, self.entered), event);

@@ -6,7 +6,7 @@ use super::prng::Prng;
 
 /// The parameters of a feed.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Shape {
+pub(crate) struct FeedParams {
     pub(crate) messages: usize,
     /// Mean time between two messages.
     pub(crate) gap_ms: f64,
@@ -16,13 +16,13 @@ pub(crate) struct Shape {
 
 /// One message of the feed.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Message {
+pub(crate) struct SimulatedMessage {
     pub(crate) sent_us: u64,
     pub(crate) fingerprint: Fingerprint,
 }
 
 /// Generates a feed of unique payloads, with a share drawn from a few frequent ones.
-pub(crate) fn make_feed(shape: Shape, prng: &mut Prng) -> Vec<Message> {
+pub(crate) fn make_feed(shape: FeedParams, prng: &mut Prng) -> Vec<SimulatedMessage> {
     let hot = [1, 3, 20][prng.below(3)];
     let mut sent_us = 0;
     (0..shape.messages)
@@ -30,7 +30,7 @@ pub(crate) fn make_feed(shape: Shape, prng: &mut Prng) -> Vec<Message> {
             sent_us += prng.exponential_ms(shape.gap_ms);
             let is_hot = prng.chance(shape.repeats);
             let payload = if is_hot { format!("hot {}", prng.below(hot)) } else { format!("message {number}") };
-            Message { sent_us, fingerprint: Fingerprint::of(FrameKind::Text, payload.as_bytes()) }
+            SimulatedMessage { sent_us, fingerprint: Fingerprint::of(FrameKind::Text, payload.as_bytes()) }
         })
         .collect()
 }

@@ -9,5 +9,5 @@ pub(crate) mod prng;
 pub(crate) mod scenario;
 mod world;
 
-pub(crate) use scenario::{Bug, Scenario};
+pub(crate) use scenario::{ProtocolBug, Scenario};
 pub(crate) use world::{Outcome, run};

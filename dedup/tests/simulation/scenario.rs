@@ -1,12 +1,12 @@
 //! The parameters of a simulation run: the feed, the faults, and the injected bug.
 
-use twinfeed_dedup::{Distinct, Options};
+use twinfeed_dedup::{Distinct, MergeOptions};
 
-use super::feed::Shape;
+use super::feed::FeedParams;
 
 /// A protocol rule that a run breaks, to check that the simulation detects it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Bug {
+pub(crate) enum ProtocolBug {
     None,
     /// A joining subscription is accepted immediately, whatever its position.
     NoAlignment,
@@ -43,14 +43,14 @@ pub(crate) struct Scenario {
     pub(crate) kills_chase_flaps: bool,
     /// The server starts each connection with a replay, and sends some messages twice. None may be written twice.
     pub(crate) sends_again: bool,
-    pub(crate) bug: Bug,
-    pub(crate) options: Options,
+    pub(crate) bug: ProtocolBug,
+    pub(crate) options: MergeOptions,
 }
 
 impl Scenario {
     /// Returns the baseline scenario: one message per millisecond, three kills, four reconnects.
-    pub(crate) fn of_the_model(repeats: f64, reorder_ms: f64) -> Self {
-        let options = Options { span_ms: 2_000, ..Options::default() };
+    pub(crate) fn baseline(repeats: f64, reorder_ms: f64) -> Self {
+        let options = MergeOptions { span_ms: 2_000, ..MergeOptions::default() };
         Self {
             repeats,
             reorder_ms,
@@ -63,18 +63,18 @@ impl Scenario {
             silences: 0,
             kills_chase_flaps: false,
             sends_again: false,
-            bug: Bug::None,
+            bug: ProtocolBug::None,
             options,
         }
     }
 
     /// Returns a scenario in which messages have unique ids and servers resend them.
     pub(crate) fn of_distinct_messages() -> Self {
-        let model = Self::of_the_model(0.0, 0.0);
-        Self { sends_again: true, options: Options { distinct: Distinct::All, ..model.options.clone() }, ..model }
+        let model = Self::baseline(0.0, 0.0);
+        Self { sends_again: true, options: MergeOptions { distinct: Distinct::All, ..model.options.clone() }, ..model }
     }
 
-    pub(crate) fn feed(&self) -> Shape {
-        Shape { messages: self.messages, gap_ms: self.gap_ms, repeats: self.repeats }
+    pub(crate) fn feed(&self) -> FeedParams {
+        FeedParams { messages: self.messages, gap_ms: self.gap_ms, repeats: self.repeats }
     }
 }

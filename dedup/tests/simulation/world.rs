@@ -7,10 +7,10 @@ use twinfeed_dedup::{
     TailRecord, ToStandby,
 };
 
-use super::agenda::Agenda;
-use super::feed::{Message, make_feed};
+use super::agenda::EventQueue;
+use super::feed::{SimulatedMessage, make_feed};
 use super::prng::Prng;
-use super::scenario::{Bug, Scenario};
+use super::scenario::{ProtocolBug, Scenario};
 
 const SKEW_MS_MAX: f64 = 50.0;
 const CHANNEL_MS_MAX: f64 = 5.0;
@@ -66,7 +66,7 @@ enum Role {
 
 /// A message from the standby to the owner.
 #[derive(Debug, Clone)]
-enum Upward {
+enum ToOwner {
     Subscription(Option<SubscriptionId>),
     Frame(Frame<()>),
     /// The answer to a probe that the owner sent at this time.
@@ -84,9 +84,9 @@ enum Event {
     },
     Relayed {
         link: u64,
-        said: Upward,
+        said: ToOwner,
     },
-    Told {
+    ToStandby {
         link: u64,
         number: u64,
         offset: usize,
@@ -105,7 +105,7 @@ enum Event {
         node: NodeId,
     },
     BreakRelay,
-    MendRelay {
+    ReconnectRelay {
         epoch: u64,
     },
     TakeOver {
@@ -115,7 +115,7 @@ enum Event {
         epoch: u64,
     },
     /// Both nodes report how far they have caught up.
-    Look {
+    CaughtUpTick {
         epoch: u64,
     },
     Silence,
@@ -139,9 +139,9 @@ struct Link {
 struct World<'a> {
     scenario: &'a Scenario,
     prng: Prng,
-    feed: Vec<Message>,
+    feed: Vec<SimulatedMessage>,
     now_us: u64,
-    agenda: Agenda<Event>,
+    agenda: EventQueue<Event>,
     nodes: Vec<Node>,
     owner: NodeId,
     standby: Option<NodeId>,
@@ -169,17 +169,17 @@ pub(crate) fn run(scenario: &Scenario, seed: u64) -> Outcome {
         world.now_us = at_us;
         world.handle(event);
     }
-    world.settle_accounts()
+    world.verify_topic()
 }
 
 impl<'a> World<'a> {
-    fn new(scenario: &'a Scenario, prng: Prng, feed: Vec<Message>) -> Self {
+    fn new(scenario: &'a Scenario, prng: Prng, feed: Vec<SimulatedMessage>) -> Self {
         Self {
             scenario,
             prng,
             feed,
             now_us: 0,
-            agenda: Agenda::default(),
+            agenda: EventQueue::default(),
             nodes: Vec::new(),
             owner: 0,
             standby: None,
@@ -200,7 +200,7 @@ impl<'a> World<'a> {
         self.owner = self.add_node(Role::Owner(Box::new(merge)));
         self.subscribe(self.owner);
         self.after(COMMIT_EVERY_US, Event::CommitTick { epoch: 1 });
-        self.after(CAUGHT_UP_EVERY_US, Event::Look { epoch: 1 });
+        self.after(CAUGHT_UP_EVERY_US, Event::CaughtUpTick { epoch: 1 });
         if self.scenario.silences > 0 {
             let silence_us = self.prng.between_ms(1_000.0, 4_000.0);
             self.after(silence_us, Event::Silence);
@@ -222,9 +222,9 @@ impl<'a> World<'a> {
     fn handle(&mut self, event: Event) {
         match event {
             Event::Receive { node, subscription, fingerprint } => self.receive(node, subscription, fingerprint),
-            Event::Relayed { link, said } if link == self.link.generation => self.hear(said),
-            Event::Told { link, number, offset, message } if link == self.link.generation => {
-                self.tell(number, offset, message);
+            Event::Relayed { link, said } if link == self.link.generation => self.deliver_to_owner(said),
+            Event::ToStandby { link, number, offset, message } if link == self.link.generation => {
+                self.deliver_to_standby(number, offset, message);
             }
             Event::CommitTick { epoch } if epoch == self.epoch => self.commit_tick(),
             Event::Committed { epoch, batch } if epoch == self.epoch => self.commit(batch),
@@ -232,10 +232,10 @@ impl<'a> World<'a> {
             Event::Flap => self.flap(),
             Event::Reconnect { node } => self.subscribe(node),
             Event::BreakRelay => self.break_relay(),
-            Event::MendRelay { epoch } if epoch == self.epoch => self.mend_relay(),
+            Event::ReconnectRelay { epoch } if epoch == self.epoch => self.reconnect_relay(),
             Event::TakeOver { epoch } if epoch == self.epoch => self.take_over(),
             Event::Join { epoch } if epoch == self.epoch => self.join(),
-            Event::Look { epoch } if epoch == self.epoch => self.look(),
+            Event::CaughtUpTick { epoch } if epoch == self.epoch => self.report_caught_up(),
             Event::Silence => self.fall_silent(),
             Event::SilenceMustBeFound { subscription } => {
                 // Silence cannot be detected after the feed has ended.
@@ -244,12 +244,12 @@ impl<'a> World<'a> {
             }
             // These belong to an earlier epoch, or were lost with a broken link.
             Event::Relayed { .. }
-            | Event::Told { .. }
+            | Event::ToStandby { .. }
             | Event::CommitTick { .. }
             | Event::Committed { .. }
-            | Event::MendRelay { .. }
+            | Event::ReconnectRelay { .. }
             | Event::TakeOver { .. }
-            | Event::Look { .. }
+            | Event::CaughtUpTick { .. }
             | Event::Join { .. } => {}
         }
     }
@@ -305,7 +305,7 @@ impl<'a> World<'a> {
             }
             Role::Standby(retention) => {
                 retention.subscribed(subscription);
-                self.relay(node, Upward::Subscription(Some(subscription)));
+                self.relay(node, ToOwner::Subscription(Some(subscription)));
             }
         }
     }
@@ -330,7 +330,7 @@ impl<'a> World<'a> {
             self.at(last_us, Event::Receive { node, subscription, fingerprint });
         }
         for position in from..self.feed.len() {
-            let Message { sent_us, fingerprint } = self.feed[position];
+            let SimulatedMessage { sent_us, fingerprint } = self.feed[position];
             last_us = last_us.max(sent_us + delay_us + self.prng.exponential_ms(3.0));
             let is_late = self.scenario.reorder_ms > 0.0 && self.prng.chance(0.2);
             let late_us = if is_late { self.prng.between_ms(0.0, self.scenario.reorder_ms) } else { 0 };
@@ -358,14 +358,14 @@ impl<'a> World<'a> {
             }
             Role::Standby(retention) => {
                 retention.frame(frame.clone());
-                self.relay(node, Upward::Frame(frame));
+                self.relay(node, ToOwner::Frame(frame));
             }
         }
     }
 
     // --- between owner and standby ----------------------------------------------------------------------------------------
 
-    fn relay(&mut self, node: NodeId, said: Upward) {
+    fn relay(&mut self, node: NodeId, said: ToOwner) {
         if self.standby != Some(node) || !self.link.is_up {
             return;
         }
@@ -374,13 +374,13 @@ impl<'a> World<'a> {
         self.at(self.link.upward_free_us, Event::Relayed { link: self.link.generation, said });
     }
 
-    fn hear(&mut self, said: Upward) {
+    fn deliver_to_owner(&mut self, said: ToOwner) {
         let now_ms = self.now_ms();
         match said {
-            Upward::Subscription(subscription) => self.merge().standby_subscription(subscription, now_ms),
-            Upward::AllSent { asked_ms } => self.merge().caught_up(Side::Standby, asked_ms),
-            Upward::Frame(frame) => {
-                if self.scenario.bug == Bug::ReleasedBeforeCommit {
+            ToOwner::Subscription(subscription) => self.merge().standby_subscription(subscription, now_ms),
+            ToOwner::AllSent { asked_ms } => self.merge().caught_up(Side::Standby, asked_ms),
+            ToOwner::Frame(frame) => {
+                if self.scenario.bug == ProtocolBug::ReleasedBeforeCommit {
                     self.release(frame.subscription, frame.index);
                 }
                 let observed = self.merge().frame(frame, now_ms);
@@ -416,10 +416,10 @@ impl<'a> World<'a> {
         }
         let at_us = self.now_us + self.prng.between_ms(0.5, CHANNEL_MS_MAX);
         self.link.downward_free_us = self.link.downward_free_us.max(at_us);
-        self.at(self.link.downward_free_us, Event::Told { link: self.link.generation, number, offset, message });
+        self.at(self.link.downward_free_us, Event::ToStandby { link: self.link.generation, number, offset, message });
     }
 
-    fn tell(&mut self, number: u64, offset: usize, message: ToStandby) {
+    fn deliver_to_standby(&mut self, number: u64, offset: usize, message: ToStandby) {
         let Some(standby) = self.standby else { return };
         let message = self.distort(standby, message);
         let node = &mut self.nodes[standby];
@@ -434,8 +434,8 @@ impl<'a> World<'a> {
         let ToStandby::Ack(mut ack) = message else { return message };
         let subscription = self.nodes[standby].subscription;
         match self.scenario.bug {
-            Bug::AckWithoutSubscription => ack.subscription = subscription.unwrap_or(ack.subscription),
-            Bug::PrefixAcks => {
+            ProtocolBug::AckWithoutSubscription => ack.subscription = subscription.unwrap_or(ack.subscription),
+            ProtocolBug::PrefixAcks => {
                 let highest: Vec<Resolved> = ack.resolved.clone();
                 for resolved in highest {
                     let before = self.retention(standby).retained_from(resolved.subscription, 0);
@@ -467,7 +467,7 @@ impl<'a> World<'a> {
         let span_ms = self.scenario.options.span_ms as f64;
         let long_ms = if self.prng.chance(0.5) { 100.0 } else { 2.5 * span_ms };
         let broken_us = self.prng.between_ms(5.0, long_ms);
-        self.after(broken_us, Event::MendRelay { epoch: self.epoch });
+        self.after(broken_us, Event::ReconnectRelay { epoch: self.epoch });
         if self.outcome.relay_breaks < self.scenario.relay_breaks {
             let next_us = self.prng.between_ms(300.0, 2_000.0);
             self.after(broken_us + next_us, Event::BreakRelay);
@@ -475,7 +475,7 @@ impl<'a> World<'a> {
     }
 
     /// Reconnects the relay. The standby resumes each subscription at the expected index; the owner resends unconfirmed messages.
-    fn mend_relay(&mut self) {
+    fn reconnect_relay(&mut self) {
         let Some(standby) = self.standby else { return };
         self.link.is_up = true;
         let known: HashMap<SubscriptionId, u64> = self.merge().standby_next_indices().collect();
@@ -484,13 +484,13 @@ impl<'a> World<'a> {
         let (held, current): (Vec<SubscriptionId>, _) = (retention.subscriptions().collect(), retention.subscription());
         let mut says = Vec::new();
         for subscription in held {
-            says.push(Upward::Subscription(Some(subscription)));
+            says.push(ToOwner::Subscription(Some(subscription)));
             let next = known.get(&subscription).copied().unwrap_or(1);
-            says.extend(retention.retained_from(subscription, next).cloned().map(Upward::Frame));
+            says.extend(retention.retained_from(subscription, next).cloned().map(ToOwner::Frame));
         }
-        says.push(Upward::Subscription(current));
+        says.push(ToOwner::Subscription(current));
         if connected.is_none() {
-            says.push(Upward::Subscription(None));
+            says.push(ToOwner::Subscription(None));
         }
         for said in says {
             self.relay(standby, said);
@@ -503,23 +503,23 @@ impl<'a> World<'a> {
     // --- silence -----------------------------------------------------------------------------------------------------------
 
     /// Reports both sides as caught up. The owner's inbox is empty between two events, and the standby answers immediately.
-    fn look(&mut self) {
+    fn report_caught_up(&mut self) {
         let now_ms = self.now_ms();
         self.merge().caught_up(Side::Own, now_ms);
         if let Some(standby) = self.standby.filter(|_| self.link.is_up) {
-            self.relay(standby, Upward::AllSent { asked_ms: now_ms });
+            self.relay(standby, ToOwner::AllSent { asked_ms: now_ms });
         }
         for notice in self.merge().take_notices() {
             if let Notice::Behind { subscription, side, .. } = notice {
-                self.found(subscription, side);
+                self.reconnect_behind(subscription, side);
             }
         }
         self.send_messages();
-        self.after(CAUGHT_UP_EVERY_US, Event::Look { epoch: self.epoch });
+        self.after(CAUGHT_UP_EVERY_US, Event::CaughtUpTick { epoch: self.epoch });
     }
 
     /// Reconnects a side that was reported as behind.
-    fn found(&mut self, subscription: SubscriptionId, side: Side) {
+    fn reconnect_behind(&mut self, subscription: SubscriptionId, side: Side) {
         if self.silent != Some(subscription) {
             self.outcome.falsely_behind += 1;
             return;
@@ -558,12 +558,12 @@ impl<'a> World<'a> {
     fn commit_tick(&mut self) {
         let now_ms = self.now_ms();
         if self.in_flight.is_none() {
-            if let Some(batch) = self.merge().cut(now_ms, 10_000, usize::MAX) {
+            if let Some(batch) = self.merge().next_batch(now_ms, 10_000, usize::MAX) {
                 self.in_flight = Some(batch.clone());
                 let lands_us = self.prng.between_ms(1.0, 6.0);
                 self.after(lands_us, Event::Committed { epoch: self.epoch, batch });
             } else {
-                self.merge().idle_cut(now_ms);
+                self.merge().idle_flush(now_ms);
             }
             self.send_messages();
         }
@@ -590,7 +590,7 @@ impl<'a> World<'a> {
     // --- faults --------------------------------------------------------------------------------------------------------------
 
     fn standby_is_redundant(&mut self) -> bool {
-        let waits = self.scenario.bug != Bug::NoWaitForRedundant;
+        let waits = self.scenario.bug != ProtocolBug::NoWaitForRedundant;
         self.standby.is_some_and(|standby| !waits || self.retention(standby).is_redundant())
     }
 
@@ -627,7 +627,7 @@ impl<'a> World<'a> {
     fn take_over(&mut self) {
         let now_ms = self.now_ms();
         let node = &mut self.nodes[self.owner];
-        let offset = if self.scenario.bug == Bug::NoTailRead { self.topic.len() } else { node.acked_offset };
+        let offset = if self.scenario.bug == ProtocolBug::NoTailRead { self.topic.len() } else { node.acked_offset };
         let placeholder = Role::Standby(Box::new(Retention::new(self.scenario.options.clone())));
         let Role::Standby(retention) = std::mem::replace(&mut node.role, placeholder) else {
             panic!("an owner cannot take over");
@@ -637,7 +637,7 @@ impl<'a> World<'a> {
         node.role = Role::Owner(Box::new(merge));
         self.vacant = false;
         self.after(1_000, Event::CommitTick { epoch: self.epoch });
-        self.after(CAUGHT_UP_EVERY_US, Event::Look { epoch: self.epoch });
+        self.after(CAUGHT_UP_EVERY_US, Event::CaughtUpTick { epoch: self.epoch });
         let join_us = self.prng.between_ms(1.0, 100.0);
         self.after(join_us, Event::Join { epoch: self.epoch });
     }
@@ -681,7 +681,7 @@ impl<'a> World<'a> {
             }
             Role::Standby(retention) => {
                 retention.disconnected();
-                self.relay(node, Upward::Subscription(None));
+                self.relay(node, ToOwner::Subscription(None));
             }
         }
     }
@@ -704,13 +704,14 @@ impl<'a> World<'a> {
 
     // --- the verdict -------------------------------------------------------------------------------------------------------------
 
-    fn settle_accounts(mut self) -> Outcome {
+    fn verify_topic(mut self) -> Outcome {
         let mut balance: HashMap<Fingerprint, i64> = HashMap::new();
         // A message sent before the first connection may be replayed on a later one, and is then written once.
         let again: HashSet<Fingerprint> =
             self.topic.iter().filter(|_| self.scenario.sends_again).map(|record| record.fingerprint).collect();
-        let is_owed =
-            |message: &&Message| message.sent_us >= self.covered_from_us || again.contains(&message.fingerprint);
+        let is_owed = |message: &&SimulatedMessage| {
+            message.sent_us >= self.covered_from_us || again.contains(&message.fingerprint)
+        };
         for message in self.feed.iter().filter(is_owed) {
             *balance.entry(message.fingerprint).or_default() += 1;
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::model::access::{Pattern, Role};
+use crate::model::access::{AccessRole, Pattern};
 
 /// Reason code for a secret that matches no token.
 pub(super) const TOKEN_UNKNOWN: &str = "TOKEN_UNKNOWN";
@@ -15,7 +15,7 @@ pub enum Denial {
     #[error(
         "{action} requires the role {needed}, but {name} has the role {has}: ask an admin for a token with that role"
     )]
-    Role { name: String, has: Role, needed: Role, action: &'static str },
+    Role { name: String, has: AccessRole, needed: AccessRole, action: &'static str },
     #[error(
         "{action} affects all connectors, but {name} may access only {}: ask an admin for a token for all connectors", connectors.as_str()
     )]
@@ -44,12 +44,12 @@ impl Denial {
     }
 
     /// Whether the caller presented a secret that matches no token currently known to this node.
-    pub fn is_of_a_stranger(&self) -> bool {
+    pub fn is_unknown_token(&self) -> bool {
         self.reason() == TOKEN_UNKNOWN
     }
 
     /// An authentication failure.
-    pub(super) fn unknown(reason: &'static str, why: impl Into<String>) -> Self {
+    pub(super) fn unauthenticated(reason: &'static str, why: impl Into<String>) -> Self {
         Self::Unknown { reason, why: why.into() }
     }
 }

@@ -15,9 +15,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
+    authenticator::CertificateRule,
     denial::Denial,
-    gate::CertificateRule,
-    principal::{KnownBy, Principal},
+    principal::{AuthMethod, Principal},
 };
 
 /// Claims that name the caller, in order of preference. `sub` is always present but rarely readable.
@@ -71,7 +71,7 @@ impl IssuerKeys {
     /// # Errors
     /// When the set is malformed or has no usable key. The previous keys are kept.
     pub fn replace(&self, set: &[u8]) -> Result<usize, String> {
-        let set: Published =
+        let set: RawKeySet =
             serde_json::from_slice(set).map_err(|error| format!("is not a JSON Web Key Set: {error}"))?;
         let keys = set.keys.into_iter().filter_map(|key| serde_json::from_value(key).ok());
         let keys: Vec<jwk::Jwk> = keys.filter(is_for_signatures).collect();
@@ -110,7 +110,7 @@ impl fmt::Debug for IssuerKeys {
 
 /// A key set. Keys of unknown types are ignored rather than treated as errors (RFC 7517, section 5).
 #[derive(Deserialize)]
-struct Published {
+struct RawKeySet {
     keys: Vec<Value>,
 }
 
@@ -127,12 +127,12 @@ pub(super) fn is_signed(secret: &str) -> bool {
 }
 
 fn untrusted(why: &str) -> Denial {
-    Denial::unknown("TOKEN_UNTRUSTED", format!("the signed token was rejected: {why}"))
+    Denial::unauthenticated("TOKEN_UNTRUSTED", format!("the signed token was rejected: {why}"))
 }
 
 impl Issuer {
     /// Verifies a token and returns its principal.
-    pub(super) fn identify(&self, token: &str) -> Result<Principal, Denial> {
+    pub(super) fn authenticate(&self, token: &str) -> Result<Principal, Denial> {
         let header = decode_header(token).map_err(|error| untrusted(&error.to_string()))?;
         // Any party that can verify an HMAC can also forge it.
         if header.alg.family() == AlgorithmFamily::Hmac {
@@ -146,24 +146,25 @@ impl Issuer {
         validation.set_required_spec_claims(&["exp", "iss", "aud"]);
         let claims = decode::<Value>(token, &key, &validation).map_err(|error| match error.kind() {
             ErrorKind::ExpiredSignature => {
-                Denial::unknown("TOKEN_EXPIRED", "the signed token has expired: log in again")
+                Denial::unauthenticated("TOKEN_EXPIRED", "the signed token has expired: log in again")
             }
             ErrorKind::InvalidAudience => untrusted(&format!("its audience is not `{}`", self.audience)),
             ErrorKind::InvalidIssuer => untrusted(&format!("its issuer is not `{}`", self.url)),
             _ => untrusted(&error.to_string()),
         })?;
-        self.judge(&claims.claims)
+        self.principal_of(&claims.claims)
     }
 
     /// The first matching rule applies.
-    fn judge(&self, claims: &Value) -> Result<Principal, Denial> {
+    fn principal_of(&self, claims: &Value) -> Result<Principal, Denial> {
         let name = NAMES.into_iter().find_map(|claim| claims.get(claim)?.as_str()).unwrap_or("nobody").to_owned();
-        let found = self.rules.iter().find(|rule| values(claims, &rule.claim).any(|value| rule.rule.name.fits(value)));
+        let found =
+            self.rules.iter().find(|rule| values(claims, &rule.claim).any(|value| rule.rule.name.matches(value)));
         let Some(ClaimRule { rule, .. }) = found else {
             let why = format!("{name} has no role: add a rule to access.claims, or use a cluster token");
-            return Err(Denial::unknown("CLAIMS_WITHOUT_ROLE", why));
+            return Err(Denial::unauthenticated("CLAIMS_WITHOUT_ROLE", why));
         };
-        Ok(Principal { name, role: rule.role, connectors: rule.connectors.clone(), known_by: KnownBy::Issuer })
+        Ok(Principal { name, role: rule.role, connectors: rule.connectors.clone(), known_by: AuthMethod::Issuer })
     }
 }
 
@@ -218,7 +219,7 @@ mod tests {
     }
 
     fn said(issuer: &Issuer, token: &str) -> Result<String, &'static str> {
-        let known = issuer.identify(token).map_err(|denial| denial.reason())?;
+        let known = issuer.authenticate(token).map_err(|denial| denial.reason())?;
         Ok(format!("{} {} {}", known.name, known.role, known.connectors.as_str()))
     }
 

@@ -1,95 +1,103 @@
 //! The permission that each method of the admin listener requires. Methods missing from the table are denied. A test
 //! checks the table against the descriptors of all served methods.
 
-use crate::model::access::Role::{self, Admin, Operate, Read};
+use crate::model::access::AccessRole::{self, Admin, Operate, Read};
 
 /// The permission that a caller needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Needs {
+pub enum RequiredPermission {
     /// None: health probes send no credentials.
     Nothing,
     /// This role. The handler checks the caller's connector pattern, or filters the response by it.
-    Role(Role),
+    Role(AccessRole),
     /// This role for all connectors, because the method also affects other callers' connectors.
-    RoleForAll(Role),
+    RoleForAll(AccessRole),
 }
 
 /// A method and its access requirements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Method {
+pub struct AdminMethod {
     /// The gRPC path: `/package.Service/Method`.
     pub path: &'static str,
-    pub needs: Needs,
+    pub needs: RequiredPermission,
     /// Whether the method makes a change, which is recorded in the audit log.
     pub changes: bool,
 }
 
-impl Method {
+impl AdminMethod {
     /// The last part of the path.
     pub fn name(&self) -> &'static str {
         self.path.rsplit('/').next().unwrap_or(self.path)
     }
 }
 
-const fn open(path: &'static str) -> Method {
-    Method { path, needs: Needs::Nothing, changes: false }
+const fn open(path: &'static str) -> AdminMethod {
+    AdminMethod { path, needs: RequiredPermission::Nothing, changes: false }
 }
 
-const fn look(path: &'static str) -> Method {
-    Method { path, needs: Needs::Role(Read), changes: false }
+const fn read_only(path: &'static str) -> AdminMethod {
+    AdminMethod { path, needs: RequiredPermission::Role(Read), changes: false }
 }
 
 /// A method that changes one connector.
-const fn work(path: &'static str) -> Method {
-    Method { path, needs: Needs::Role(Operate), changes: true }
+const fn connector_change(path: &'static str) -> AdminMethod {
+    AdminMethod { path, needs: RequiredPermission::Role(Operate), changes: true }
 }
 
-const fn change(path: &'static str, role: Role) -> Method {
-    Method { path, needs: Needs::RoleForAll(role), changes: true }
+const fn cluster_change(path: &'static str, role: AccessRole) -> AdminMethod {
+    AdminMethod { path, needs: RequiredPermission::RoleForAll(role), changes: true }
 }
 
-const METHODS: [Method; 35] = [
-    look("/twinfeed.admin.v1.ConnectorService/GetConnector"),
-    look("/twinfeed.admin.v1.ConnectorService/ListConnectors"),
-    look("/twinfeed.admin.v1.ConnectorService/CompareConnector"),
-    look("/twinfeed.admin.v1.ConnectorService/WatchConnectors"),
+const METHODS: [AdminMethod; 35] = [
+    read_only("/twinfeed.admin.v1.ConnectorService/GetConnector"),
+    read_only("/twinfeed.admin.v1.ConnectorService/ListConnectors"),
+    read_only("/twinfeed.admin.v1.ConnectorService/CompareConnector"),
+    read_only("/twinfeed.admin.v1.ConnectorService/WatchConnectors"),
     // Returns whole messages. A caller who may view the cluster is not necessarily allowed to read them in Kafka.
-    Method { path: "/twinfeed.admin.v1.ConnectorService/TapConnector", needs: Needs::Role(Operate), changes: false },
-    work("/twinfeed.admin.v1.ConnectorService/CreateConnector"),
-    work("/twinfeed.admin.v1.ConnectorService/UpdateConnector"),
-    work("/twinfeed.admin.v1.ConnectorService/DeleteConnector"),
-    work("/twinfeed.admin.v1.ConnectorService/PauseConnector"),
-    work("/twinfeed.admin.v1.ConnectorService/ResumeConnector"),
-    work("/twinfeed.admin.v1.ConnectorService/StopConnector"),
-    work("/twinfeed.admin.v1.ConnectorService/RestartConnector"),
-    work("/twinfeed.admin.v1.ConnectorService/FailoverConnector"),
-    look("/twinfeed.admin.v1.ClusterService/GetStatus"),
-    look("/twinfeed.admin.v1.ClusterService/ListMembers"),
-    look("/twinfeed.admin.v1.ClusterService/StreamEvents"),
-    look("/twinfeed.admin.v1.ClusterService/GetServerInfo"),
-    look("/twinfeed.admin.v1.ClusterService/ListPlugins"),
-    look("/twinfeed.admin.v1.ClusterService/ListLoggers"),
-    change("/twinfeed.admin.v1.ClusterService/SetLogLevel", Admin),
-    change("/twinfeed.admin.v1.ClusterService/DrainNode", Operate),
-    change("/twinfeed.admin.v1.ClusterService/UndrainNode", Operate),
-    change("/twinfeed.admin.v1.ClusterService/RemoveNode", Admin),
-    change("/twinfeed.admin.v1.ClusterService/LeadCluster", Operate),
-    change("/twinfeed.admin.v1.ClusterService/UpgradeCluster", Admin),
-    look("/twinfeed.admin.v1.AccessService/WhoAmI"),
-    Method { path: "/twinfeed.admin.v1.AccessService/ListTokens", needs: Needs::RoleForAll(Admin), changes: false },
-    change("/twinfeed.admin.v1.AccessService/CreateToken", Admin),
-    change("/twinfeed.admin.v1.AccessService/RevokeToken", Admin),
+    AdminMethod {
+        path: "/twinfeed.admin.v1.ConnectorService/TapConnector",
+        needs: RequiredPermission::Role(Operate),
+        changes: false,
+    },
+    connector_change("/twinfeed.admin.v1.ConnectorService/CreateConnector"),
+    connector_change("/twinfeed.admin.v1.ConnectorService/UpdateConnector"),
+    connector_change("/twinfeed.admin.v1.ConnectorService/DeleteConnector"),
+    connector_change("/twinfeed.admin.v1.ConnectorService/PauseConnector"),
+    connector_change("/twinfeed.admin.v1.ConnectorService/ResumeConnector"),
+    connector_change("/twinfeed.admin.v1.ConnectorService/StopConnector"),
+    connector_change("/twinfeed.admin.v1.ConnectorService/RestartConnector"),
+    connector_change("/twinfeed.admin.v1.ConnectorService/FailoverConnector"),
+    read_only("/twinfeed.admin.v1.ClusterService/GetStatus"),
+    read_only("/twinfeed.admin.v1.ClusterService/ListMembers"),
+    read_only("/twinfeed.admin.v1.ClusterService/StreamEvents"),
+    read_only("/twinfeed.admin.v1.ClusterService/GetServerInfo"),
+    read_only("/twinfeed.admin.v1.ClusterService/ListPlugins"),
+    read_only("/twinfeed.admin.v1.ClusterService/ListLoggers"),
+    cluster_change("/twinfeed.admin.v1.ClusterService/SetLogLevel", Admin),
+    cluster_change("/twinfeed.admin.v1.ClusterService/DrainNode", Operate),
+    cluster_change("/twinfeed.admin.v1.ClusterService/UndrainNode", Operate),
+    cluster_change("/twinfeed.admin.v1.ClusterService/RemoveNode", Admin),
+    cluster_change("/twinfeed.admin.v1.ClusterService/LeadCluster", Operate),
+    cluster_change("/twinfeed.admin.v1.ClusterService/UpgradeCluster", Admin),
+    read_only("/twinfeed.admin.v1.AccessService/WhoAmI"),
+    AdminMethod {
+        path: "/twinfeed.admin.v1.AccessService/ListTokens",
+        needs: RequiredPermission::RoleForAll(Admin),
+        changes: false,
+    },
+    cluster_change("/twinfeed.admin.v1.AccessService/CreateToken", Admin),
+    cluster_change("/twinfeed.admin.v1.AccessService/RevokeToken", Admin),
     open("/grpc.health.v1.Health/Check"),
     open("/grpc.health.v1.Health/Watch"),
-    look("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"),
-    look("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"),
-    look("/metrics"),
+    read_only("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"),
+    read_only("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"),
+    read_only("/metrics"),
     // From the Kafka Connect REST API. Its other endpoints map to the methods above.
-    change("/admin/loggers", Admin),
+    cluster_change("/admin/loggers", Admin),
 ];
 
 /// Looks up a method by path. `None` means that it is not listed and must be denied.
-pub fn method(path: &str) -> Option<&'static Method> {
+pub fn method(path: &str) -> Option<&'static AdminMethod> {
     METHODS.iter().find(|method| method.path == path)
 }
 
@@ -138,8 +146,8 @@ mod tests {
     fn nothing_but_probes_is_open_and_nothing_changes_for_a_reader() {
         for method in &METHODS {
             match method.needs {
-                Needs::Nothing => assert!(method.path.starts_with("/grpc.health."), "{method:?}"),
-                Needs::Role(role) | Needs::RoleForAll(role) => {
+                RequiredPermission::Nothing => assert!(method.path.starts_with("/grpc.health."), "{method:?}"),
+                RequiredPermission::Role(role) | RequiredPermission::RoleForAll(role) => {
                     assert!(!method.changes || role >= Operate, "{method:?}");
                 }
             }

@@ -2,16 +2,17 @@
 //! and enforces the result. Admin API methods are identified by path only, with no other dependency on gRPC, so that
 //! other APIs for the same actions can use the same checks.
 
-mod allowance;
+mod authenticator;
 mod denial;
-mod gate;
 mod issuer;
 mod methods;
 mod principal;
+mod rate_limit;
 
-pub use allowance::Allowances;
+pub use crate::deprecated::access::*;
+pub use authenticator::{Authenticator, CertificateRule, PresentedCredentials, hash_of};
 pub use denial::Denial;
-pub use gate::{CertificateRule, Gate, Shown, hash_of};
 pub use issuer::{ClaimRule, Issuer, IssuerKeys};
-pub use methods::{Method, Needs, method};
-pub use principal::{KnownBy, Principal};
+pub use methods::{AdminMethod, RequiredPermission, method};
+pub use principal::{AuthMethod, Principal};
+pub use rate_limit::RateLimiter;

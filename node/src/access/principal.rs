@@ -2,13 +2,13 @@
 
 use super::{
     denial::Denial,
-    methods::{Method, Needs},
+    methods::{AdminMethod, RequiredPermission},
 };
-use crate::model::access::{Pattern, Role};
+use crate::model::access::{AccessRole, Pattern};
 
 /// How a caller was authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KnownBy {
+pub enum AuthMethod {
     /// Not at all: authentication is off.
     Nothing,
     /// The token in the node's own configuration.
@@ -19,7 +19,7 @@ pub enum KnownBy {
     Issuer,
 }
 
-impl KnownBy {
+impl AuthMethod {
     /// The name used in output and logs.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -36,20 +36,20 @@ impl KnownBy {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
     pub name: String,
-    pub role: Role,
+    pub role: AccessRole,
     /// The connectors to which the role applies.
     pub connectors: Pattern,
-    pub known_by: KnownBy,
+    pub known_by: AuthMethod,
 }
 
 impl Principal {
     /// The principal of every caller when authentication is off.
-    pub fn anybody() -> Self {
+    pub fn anonymous() -> Self {
         Self {
             name: "anybody".to_owned(),
-            role: Role::Admin,
+            role: AccessRole::Admin,
             connectors: Pattern::default(),
-            known_by: KnownBy::Nothing,
+            known_by: AuthMethod::Nothing,
         }
     }
 
@@ -57,11 +57,11 @@ impl Principal {
     ///
     /// # Errors
     /// The permission that the caller lacks.
-    pub fn may_call(&self, method: &Method) -> Result<(), Denial> {
+    pub fn check_call(&self, method: &AdminMethod) -> Result<(), Denial> {
         let (needed, for_all) = match method.needs {
-            Needs::Nothing => return Ok(()),
-            Needs::Role(role) => (role, false),
-            Needs::RoleForAll(role) => (role, true),
+            RequiredPermission::Nothing => return Ok(()),
+            RequiredPermission::Role(role) => (role, false),
+            RequiredPermission::RoleForAll(role) => (role, true),
         };
         if self.role < needed {
             return Err(Denial::Role { name: self.name.clone(), has: self.role, needed, action: method.name() });
@@ -74,16 +74,16 @@ impl Principal {
     }
 
     /// Whether the caller may access this connector. This is the only place that decides it.
-    pub fn reaches(&self, connector: &str) -> bool {
-        self.connectors.fits(connector)
+    pub fn can_access(&self, connector: &str) -> bool {
+        self.connectors.matches(connector)
     }
 
     /// Checks that the caller may access a connector named in a request.
     ///
     /// # Errors
     /// When the name does not match the caller's pattern, whether or not the connector exists.
-    pub fn may_reach(&self, connector: &str) -> Result<(), Denial> {
-        if self.reaches(connector) {
+    pub fn check_access(&self, connector: &str) -> Result<(), Denial> {
+        if self.can_access(connector) {
             return Ok(());
         }
         let (name, connectors) = (self.name.clone(), self.connectors.clone());

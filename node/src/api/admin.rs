@@ -21,17 +21,17 @@ use super::{
     audit::{self, Audit},
     caller::Caller,
     changes::check_request_id,
-    condition::Scene,
+    condition::ClusterSnapshot,
     guard::Guard,
     status::{self, Subject},
 };
 use crate::{
-    access::{Gate, KnownBy},
+    access::{AuthMethod, Authenticator},
     clock::wall_ms,
     control::State,
     events::EventLog,
     model::{
-        command::{Command, Proposal, asked},
+        command::{Command, Proposal, request_digest},
         report::ClusterView,
     },
     raft::RaftHandle,
@@ -74,7 +74,7 @@ pub struct Admin {
     pub(super) levels: Levels,
     pub(super) limits: Limits,
     /// This node's authentication settings.
-    pub(super) gate: Arc<Gate>,
+    pub(super) gate: Arc<Authenticator>,
     /// Ends every streaming response.
     pub(super) stop: CancellationToken,
     /// Taps on the messages that this node reads.
@@ -95,14 +95,14 @@ impl Admin {
     }
 
     /// Sets the authentication methods that apply in addition to the cluster's tokens.
-    pub fn behind(self, gate: Gate) -> Self {
+    pub fn with_authenticator(self, gate: Authenticator) -> Self {
         Self { gate: gate.into(), ..self }
     }
 
     /// Creates the guard. The node's listeners share it, so that they share its rate limits.
     pub fn guard(&self) -> Guard {
         let audit = Audit::new(self.events.clone(), self.raft.node_name());
-        Guard::new(Gate::clone(&self.gate), self.raft.clone(), audit)
+        Guard::new(Authenticator::clone(&self.gate), self.raft.clone(), audit)
     }
 
     /// Serves the API until `stop`. Calls in flight get a short grace period.
@@ -142,13 +142,13 @@ impl Admin {
         };
         tokio::select! {
             served = server => Ok(served?),
-            ended = self.keep_health(health) => ended,
+            ended = self.report_health(health) => ended,
             () = overdue => Ok(()),
         }
     }
 
     /// Reports the process as always serving, and the services as serving while there is a leader.
-    async fn keep_health(&self, health: HealthReporter) -> Result<(), TaskError> {
+    async fn report_health(&self, health: HealthReporter) -> Result<(), TaskError> {
         let mut raft = self.raft.status();
         health.set_service_status("", ServingStatus::Serving).await;
         loop {
@@ -165,35 +165,35 @@ impl Admin {
     }
 
     /// Combines the given state with the current reports and Raft status.
-    pub(super) fn scene(&self, state: Arc<State>) -> Scene {
-        Scene { state, view: self.view.borrow().clone(), raft: self.raft.status().borrow().clone() }
+    pub(super) fn snapshot(&self, state: Arc<State>) -> ClusterSnapshot {
+        ClusterSnapshot { state, view: self.view.borrow().clone(), raft: self.raft.status().borrow().clone() }
     }
 
     /// Returns this node's local snapshot, which may be stale.
-    pub(super) fn local_scene(&self) -> Scene {
+    pub(super) fn local_snapshot(&self) -> ClusterSnapshot {
         let state = self.raft.state().borrow().clone();
-        self.scene(state)
+        self.snapshot(state)
     }
 
     /// Returns a snapshot from a linearizable read.
-    pub(super) async fn confirmed_scene(&self) -> Result<Scene, Status> {
+    pub(super) async fn linearizable_snapshot(&self) -> Result<ClusterSnapshot, Status> {
         let state = self.raft.read().await.map_err(|error| status::of_error(&error))?;
-        Ok(self.scene(state))
+        Ok(self.snapshot(state))
     }
 
     /// Returns a linearizable snapshot and `true`, or the local one and `false`: status matters most when there is no leader.
-    pub(super) async fn present_scene(&self) -> (Scene, bool) {
-        match self.confirmed_scene().await {
+    pub(super) async fn best_snapshot(&self) -> (ClusterSnapshot, bool) {
+        match self.linearizable_snapshot().await {
             Ok(scene) => (scene, true),
-            Err(_) => (self.local_scene(), false),
+            Err(_) => (self.local_snapshot(), false),
         }
     }
 
     /// Returns a snapshot after a change. The change is already committed, so a stale snapshot is better than an error.
-    pub(super) async fn scene_after_change(&self) -> Scene {
-        match self.confirmed_scene().await {
+    pub(super) async fn snapshot_after_change(&self) -> ClusterSnapshot {
+        match self.linearizable_snapshot().await {
             Ok(scene) => scene,
-            Err(_) => self.local_scene(),
+            Err(_) => self.local_snapshot(),
         }
     }
 
@@ -205,11 +205,11 @@ impl Admin {
         request_id: &str,
         on: Subject<'_>,
     ) -> Result<u64, Status> {
-        let request = (request_id, asked(&command));
+        let request = (request_id, request_digest(&command));
         self.change_as(caller, request, command, on).await
     }
 
-    /// Proposes a command derived from the request and the current state. A retry may derive another, so `asked` identifies it.
+    /// Proposes a command derived from the request and the current state. A retry may derive another, so `request_digest` identifies it.
     pub(super) async fn change_as(
         &self,
         caller: &Caller,
@@ -226,10 +226,10 @@ impl Admin {
     }
 
     /// Completes when a streaming response must end: at shutdown, or when the caller's token is no longer valid.
-    pub(super) fn end_for(&self, caller: &Caller) -> impl Future<Output = ()> + Send + 'static {
+    pub(super) fn stream_end(&self, caller: &Caller) -> impl Future<Output = ()> + Send + 'static {
         let (stop, principal, mut state) = (self.stop.clone(), caller.principal.clone(), self.raft.state());
         let token = move |state: &State| {
-            let token = state.tokens().get(&principal.name).filter(|_| principal.known_by == KnownBy::Token)?;
+            let token = state.tokens().get(&principal.name).filter(|_| principal.known_by == AuthMethod::Token)?;
             Some((token.created_at_ms, token.expires_at_ms, token.is_valid(wall_ms())))
         };
         async move {
@@ -250,12 +250,16 @@ impl Admin {
     }
 
     /// Waits until this node's snapshot satisfies `check`. Returns `None` at the deadline.
-    pub(super) async fn settled<T>(&self, deadline: Instant, check: impl Fn(&Scene) -> Option<T>) -> Option<T> {
+    pub(super) async fn wait_for<T>(
+        &self,
+        deadline: Instant,
+        check: impl Fn(&ClusterSnapshot) -> Option<T>,
+    ) -> Option<T> {
         let (mut state, mut view) = (self.raft.state(), self.view.clone());
         loop {
             let now = state.borrow_and_update().clone();
             view.mark_unchanged();
-            if let Some(found) = check(&self.scene(now)) {
+            if let Some(found) = check(&self.snapshot(now)) {
                 return Some(found);
             }
             let changed = async {

@@ -6,16 +6,16 @@ use twinfeed_proto::admin::{self, access_service_server::AccessService};
 
 use super::{
     admin::Admin,
-    caller::{Caller, called},
+    caller::{Caller, split_request},
     convert::timestamp,
     status::{Subject, invalid_field, precondition},
 };
 use crate::{
-    access::KnownBy,
+    access::AuthMethod,
     clock::wall_ms,
     model::{
-        access::{Pattern, Role, SecretHash, Token},
-        command::{Command, asked},
+        access::{AccessRole, Pattern, SecretHash, Token},
+        command::{Command, request_digest},
     },
 };
 
@@ -26,9 +26,9 @@ type Answer<T> = Result<Response<T>, Status>;
 #[tonic::async_trait]
 impl AccessService for Admin {
     async fn who_am_i(&self, request: Request<admin::WhoAmIRequest>) -> Answer<admin::WhoAmIResponse> {
-        let (Caller { principal, .. }, _) = called(request)?;
+        let (Caller { principal, .. }, _) = split_request(request)?;
         let state = self.raft.state().borrow().clone();
-        let token = state.tokens().get(&principal.name).filter(|_| principal.known_by == KnownBy::Token);
+        let token = state.tokens().get(&principal.name).filter(|_| principal.known_by == AuthMethod::Token);
         Ok(Response::new(admin::WhoAmIResponse {
             name: principal.name.clone(),
             role: role(principal.role).into(),
@@ -39,39 +39,39 @@ impl AccessService for Admin {
     }
 
     async fn create_token(&self, request: Request<admin::CreateTokenRequest>) -> Answer<admin::CreateTokenResponse> {
-        let (caller, request) = called(request)?;
+        let (caller, request) = split_request(request)?;
         let name = request.name.clone();
         caller.note_subject(subject(&name));
-        let token = read(&request, &caller.principal.name)?;
-        let state = self.confirmed_scene().await?.state;
-        let closes_the_door = state.tokens().is_empty() && !self.gate.has_keys();
-        if closes_the_door && !opens_everything(&token) {
+        let token = parse_token(&request, &caller.principal.name)?;
+        let state = self.linearizable_snapshot().await?.state;
+        let closes_the_door = state.tokens().is_empty() && !self.gate.is_configured();
+        if closes_the_door && !is_permanent_admin(&token) {
             let text = "the first token turns authentication on, so it must have the role admin, cover all connectors and \
                         never expire; create that token first, then use it to create the others";
             return Err(precondition("FIRST_TOKEN", text));
         }
-        let asked = asked(&("token", &name, request.role, &request.connectors, &request.secret_sha256));
+        let asked = request_digest(&("token", &name, request.role, &request.connectors, &request.secret_sha256));
         let command = Command::CreateToken { name: name.clone(), token };
         self.change_as(&caller, (&request.request_id, asked), command, subject(&name)).await?;
-        let scene = self.scene_after_change().await;
-        let token = scene.state.tokens().get(&name).map(|token| shown(&name, token));
+        let scene = self.snapshot_after_change().await;
+        let token = scene.state.tokens().get(&name).map(|token| token_message(&name, token));
         Ok(Response::new(admin::CreateTokenResponse { token }))
     }
 
     async fn list_tokens(&self, _request: Request<admin::ListTokensRequest>) -> Answer<admin::ListTokensResponse> {
-        let state = self.confirmed_scene().await?.state;
-        let tokens = state.tokens().iter().map(|(name, token)| shown(name, token)).collect();
+        let state = self.linearizable_snapshot().await?.state;
+        let tokens = state.tokens().iter().map(|(name, token)| token_message(name, token)).collect();
         Ok(Response::new(admin::ListTokensResponse { tokens }))
     }
 
     async fn revoke_token(&self, request: Request<admin::RevokeTokenRequest>) -> Answer<admin::RevokeTokenResponse> {
-        let (caller, request) = called(request)?;
+        let (caller, request) = split_request(request)?;
         let name = &request.name;
         caller.note_subject(subject(name));
-        let state = self.confirmed_scene().await?.state;
-        let mut others = state.tokens().iter().filter(|(other, token)| *other != name && opens_everything(token));
-        let is_last = state.tokens().get(name).is_some_and(opens_everything) && others.next().is_none();
-        if is_last && !self.gate.has_keys() {
+        let state = self.linearizable_snapshot().await?.state;
+        let mut others = state.tokens().iter().filter(|(other, token)| *other != name && is_permanent_admin(token));
+        let is_last = state.tokens().get(name).is_some_and(is_permanent_admin) && others.next().is_none();
+        if is_last && !self.gate.is_configured() {
             let text = format!(
                 "{name} is the last non-expiring admin token for all connectors, so revoking it could lock you out: create \
                  another one first, or set access.root_token on this node"
@@ -89,24 +89,24 @@ fn subject(name: &str) -> Subject<'_> {
 }
 
 /// Whether the token is a permanent admin token for all connectors, which can always create other tokens.
-fn opens_everything(token: &Token) -> bool {
-    token.role == Role::Admin
+fn is_permanent_admin(token: &Token) -> bool {
+    token.role == AccessRole::Admin
         && token.connectors.is_everything()
         && token.expires_at_ms == 0
         && token.revoked_at_ms == 0
 }
 
 /// Validates the request and builds the token.
-fn read(request: &admin::CreateTokenRequest, created_by: &str) -> Result<Token, Status> {
+fn parse_token(request: &admin::CreateTokenRequest, created_by: &str) -> Result<Token, Status> {
     let name = &request.name;
     let fits = |letter: char| letter.is_ascii_alphanumeric() || "._-@+".contains(letter);
     if !(1..=NAME_LETTERS_MAX).contains(&name.len()) || !name.chars().all(fits) {
         return Err(invalid_field("name", "must be 1 to 63 letters, digits, or one of . _ - @ +"));
     }
     let role = match request.role() {
-        admin::Role::Read => Role::Read,
-        admin::Role::Operate => Role::Operate,
-        admin::Role::Admin => Role::Admin,
+        admin::Role::Read => AccessRole::Read,
+        admin::Role::Operate => AccessRole::Operate,
+        admin::Role::Admin => AccessRole::Admin,
         admin::Role::Unspecified => return Err(invalid_field("role", "must be read, operate or admin")),
     };
     let hash: [u8; 32] = request.secret_sha256.as_slice().try_into().map_err(|_| {
@@ -135,7 +135,7 @@ fn millis(moment: &Timestamp) -> Option<u64> {
     u64::try_from(millis).ok()
 }
 
-fn shown(name: &str, token: &Token) -> admin::Token {
+fn token_message(name: &str, token: &Token) -> admin::Token {
     admin::Token {
         name: name.to_owned(),
         role: role(token.role).into(),
@@ -148,10 +148,10 @@ fn shown(name: &str, token: &Token) -> admin::Token {
     }
 }
 
-fn role(role: Role) -> admin::Role {
+fn role(role: AccessRole) -> admin::Role {
     match role {
-        Role::Read => admin::Role::Read,
-        Role::Operate => admin::Role::Operate,
-        Role::Admin => admin::Role::Admin,
+        AccessRole::Read => admin::Role::Read,
+        AccessRole::Operate => admin::Role::Operate,
+        AccessRole::Admin => admin::Role::Admin,
     }
 }

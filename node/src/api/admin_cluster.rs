@@ -11,9 +11,9 @@ use twinfeed_proto::admin::{self, cluster_service_server::ClusterService};
 use super::{
     admin::Admin,
     audit::{self, AUDIT},
-    caller::{Change, called},
+    caller::{AuditedChange, split_request},
     changes::check_request_id,
-    condition::{Scene, problems},
+    condition::{ClusterSnapshot, problems},
     convert,
     deadline::wait_until,
     plugins,
@@ -23,7 +23,7 @@ use crate::{
     access::Principal,
     clock::wall_ms,
     control::{Upgrade, upgrade},
-    events::{EventLog, Forgotten},
+    events::{EventLog, EvictedEvents},
     model::{command::Command, connector::NodeRecord, event::Event},
     telemetry::levels::Logger,
 };
@@ -40,9 +40,9 @@ type EventStream = Pin<Box<dyn Stream<Item = Result<admin::StreamEventsResponse,
 impl ClusterService for Admin {
     /// Also responds without a leader, when status is needed most.
     async fn get_status(&self, request: Request<admin::GetStatusRequest>) -> Answer<admin::GetStatusResponse> {
-        let (caller, _) = called(request)?;
-        let reaches = |name: &str| caller.principal.reaches(name);
-        let (scene, linearizable) = self.present_scene().await;
+        let (caller, _) = split_request(request)?;
+        let reaches = |name: &str| caller.principal.can_access(name);
+        let (scene, linearizable) = self.best_snapshot().await;
         let connectors = scene.state.connectors().values().filter(|connector| reaches(&connector.name));
         let connectors = connectors.map(|connector| convert::without_config(&scene, connector));
         Ok(Response::new(admin::GetStatusResponse {
@@ -60,30 +60,30 @@ impl ClusterService for Admin {
     }
 
     async fn list_members(&self, _request: Request<admin::ListMembersRequest>) -> Answer<admin::ListMembersResponse> {
-        let scene = self.confirmed_scene().await?;
+        let scene = self.linearizable_snapshot().await?;
         Ok(Response::new(admin::ListMembersResponse { members: convert::members(&scene) }))
     }
 
     async fn drain_node(&self, request: Request<admin::DrainNodeRequest>) -> Answer<admin::DrainNodeResponse> {
         let deadline = wait_until(request.metadata());
-        let (caller, request) = called(request)?;
+        let (caller, request) = split_request(request)?;
         self.drain(&caller, request, deadline).await.map(Response::new)
     }
 
     async fn undrain_node(&self, request: Request<admin::UndrainNodeRequest>) -> Answer<admin::UndrainNodeResponse> {
-        let (caller, request) = called(request)?;
+        let (caller, request) = split_request(request)?;
         caller.note_subject(Subject::node(&request.node));
-        let id = node_named(&self.confirmed_scene().await?, &request.node)?.id;
+        let id = node_named(&self.linearizable_snapshot().await?, &request.node)?.id;
         let command = Command::SetDraining { id, draining: false };
         self.change(&caller, command, &request.request_id, Subject::node(&request.node)).await?;
         Ok(Response::new(admin::UndrainNodeResponse {}))
     }
 
     async fn remove_node(&self, request: Request<admin::RemoveNodeRequest>) -> Answer<admin::RemoveNodeResponse> {
-        let (caller, request) = called(request)?;
+        let (caller, request) = split_request(request)?;
         caller.note_subject(Subject::node(&request.node));
         check_request_id(&request.request_id)?;
-        let scene = self.confirmed_scene().await?;
+        let scene = self.linearizable_snapshot().await?;
         let id = node_named(&scene, &request.node)?.id;
         if scene.node(id).is_some_and(|node| node.up) {
             let text = format!(
@@ -100,10 +100,10 @@ impl ClusterService for Admin {
     }
 
     async fn lead_cluster(&self, request: Request<admin::LeadClusterRequest>) -> Answer<admin::LeadClusterResponse> {
-        let (caller, _) = called(request)?;
+        let (caller, _) = split_request(request)?;
         let me = self.raft.node_name();
         caller.note_subject(Subject::node(&me));
-        let scene = self.confirmed_scene().await?;
+        let scene = self.linearizable_snapshot().await?;
         let former_leader = scene.raft.leader.map(|leader| scene.node_name(leader)).unwrap_or_default();
         if !self.raft.lead().await.map_err(|error| status::of_error(&error))? {
             let text = format!(
@@ -112,7 +112,7 @@ impl ClusterService for Admin {
             );
             return Err(status::precondition("NOT_ELECTED", text));
         }
-        caller.note_change(Change { before: former_leader.clone(), after: me.clone() });
+        caller.note_change(AuditedChange { before: former_leader.clone(), after: me.clone() });
         let term = self.raft.status().borrow().term;
         Ok(Response::new(admin::LeadClusterResponse { leader: me, former_leader, term }))
     }
@@ -121,10 +121,10 @@ impl ClusterService for Admin {
         &self,
         request: Request<admin::UpgradeClusterRequest>,
     ) -> Answer<admin::UpgradeClusterResponse> {
-        let (caller, request) = called(request)?;
+        let (caller, request) = split_request(request)?;
         let admin::UpgradeClusterRequest { request_id, validate_only } = request;
         check_request_id(&request_id)?;
-        let scene = self.confirmed_scene().await?;
+        let scene = self.linearizable_snapshot().await?;
         let from_version = scene.state.cluster_version();
         let to_version = match upgrade(from_version, scene.state.nodes()) {
             Upgrade::Newest => from_version,
@@ -148,14 +148,14 @@ impl ClusterService for Admin {
     type StreamEventsStream = EventStream;
 
     async fn stream_events(&self, request: Request<admin::StreamEventsRequest>) -> Answer<EventStream> {
-        let (caller, request) = called(request)?;
+        let (caller, request) = split_request(request)?;
         let last = usize::try_from(request.last)
             .ok()
             .filter(|last| *last <= EVENTS_LAST_MAX)
             .ok_or_else(|| status::invalid_field("last", "must be in 0..=1000"))?;
         let node = self.raft.state().borrow().nodes().get(&self.raft.node_id()).map(|node| node.name.clone());
-        let end = self.end_for(&caller);
-        let told = Told {
+        let end = self.stream_end(&caller);
+        let reported = EventFilter {
             last,
             follow: !request.no_follow,
             connector: request.connector,
@@ -163,7 +163,7 @@ impl ClusterService for Admin {
             listener: caller.principal,
             node,
         };
-        let events = events(self.events.clone(), told).take_until(end);
+        let events = events(self.events.clone(), reported).take_until(end);
         Ok(Response::new(Box::pin(events)))
     }
 
@@ -179,7 +179,7 @@ impl ClusterService for Admin {
     }
 
     async fn set_log_level(&self, request: Request<admin::SetLogLevelRequest>) -> Answer<admin::SetLogLevelResponse> {
-        let (caller, admin::SetLogLevelRequest { logger, level }) = called(request)?;
+        let (caller, admin::SetLogLevelRequest { logger, level }) = split_request(request)?;
         let subject = Subject { kind: "logger", name: &logger };
         caller.note_subject(subject);
         let parsed = level
@@ -189,7 +189,7 @@ impl ClusterService for Admin {
         if loggers.is_empty() {
             return Err(status::not_found(subject));
         }
-        caller.note_change(Change { before: String::new(), after: level });
+        caller.note_change(AuditedChange { before: String::new(), after: level });
         Ok(Response::new(admin::SetLogLevelResponse { node: self.raft.node_name(), loggers }))
     }
 
@@ -201,7 +201,7 @@ impl ClusterService for Admin {
         &self,
         _request: Request<admin::GetServerInfoRequest>,
     ) -> Answer<admin::GetServerInfoResponse> {
-        let scene = self.local_scene();
+        let scene = self.local_snapshot();
         Ok(Response::new(admin::GetServerInfoResponse {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             node: scene.node_name(scene.raft.node_id),
@@ -212,12 +212,12 @@ impl ClusterService for Admin {
 }
 
 /// Looks up a member by name.
-pub(super) fn node_named<'a>(scene: &'a Scene, name: &str) -> Result<&'a NodeRecord, Status> {
+pub(super) fn node_named<'a>(scene: &'a ClusterSnapshot, name: &str) -> Result<&'a NodeRecord, Status> {
     scene.state.node_named(name).ok_or_else(|| status::not_found(Subject::node(name)))
 }
 
 /// The event filter of one `StreamEvents` call.
-struct Told {
+struct EventFilter {
     last: usize,
     follow: bool,
     /// Empty selects the events of all connectors and of the cluster.
@@ -228,38 +228,38 @@ struct Told {
     node: Option<String>,
 }
 
-impl Told {
+impl EventFilter {
     fn wants(&self, event: &Event) -> bool {
         let is_audit = event.kind.starts_with(AUDIT);
         // Every caller sees events without a connector, except audit events, which need access to all connectors.
         let may = match event.connector.as_str() {
             "" => !is_audit || self.listener.connectors.is_everything(),
-            connector => self.listener.reaches(connector),
+            connector => self.listener.can_access(connector),
         };
         may && (is_audit || !self.audit) && (self.connector.is_empty() || event.connector == self.connector)
     }
 }
 
-fn events(log: EventLog, told: Told) -> impl Stream<Item = Result<admin::StreamEventsResponse, Status>> {
+fn events(log: EventLog, reported: EventFilter) -> impl Stream<Item = Result<admin::StreamEventsResponse, Status>> {
     async_stream::stream! {
         let answer = |event: &Event| Ok(admin::StreamEventsResponse { event: Some(convert::event(event)) });
         let (past, mut later) = log.follow();
-        let wanted: Vec<_> = past.into_iter().filter(|event| told.wants(&event.event)).collect();
-        let forgotten = log.forgotten();
-        if wanted.len() < told.last && forgotten.losses > 0 {
-            yield answer(&forgotten_events(forgotten, told.node.as_deref()));
+        let wanted: Vec<_> = past.into_iter().filter(|event| reported.wants(&event.event)).collect();
+        let forgotten = log.evicted();
+        if wanted.len() < reported.last && forgotten.losses > 0 {
+            yield answer(&evicted_events(forgotten, reported.node.as_deref()));
         }
-        for event in wanted.iter().skip(wanted.len().saturating_sub(told.last)) {
+        for event in wanted.iter().skip(wanted.len().saturating_sub(reported.last)) {
             yield answer(&event.event);
         }
-        if !told.follow {
+        if !reported.follow {
             return;
         }
         loop {
             match later.recv().await {
-                Ok(event) if told.wants(&event.event) => yield answer(&event.event),
+                Ok(event) if reported.wants(&event.event) => yield answer(&event.event),
                 Ok(_) => {}
-                Err(RecvError::Lagged(missed)) => yield answer(&missed_events(missed, told.node.as_deref())),
+                Err(RecvError::Lagged(missed)) => yield answer(&missed_events(missed, reported.node.as_deref())),
                 Err(RecvError::Closed) => return,
             }
         }
@@ -267,8 +267,8 @@ fn events(log: EventLog, told: Told) -> impl Stream<Item = Result<admin::StreamE
 }
 
 /// Builds the event that warns of evicted loss events, for a client that asks for more history than is retained.
-fn forgotten_events(forgotten: Forgotten, node: Option<&str>) -> Event {
-    let Forgotten { passing, losses, until_ms } = forgotten;
+fn evicted_events(forgotten: EvictedEvents, node: Option<&str>) -> Event {
+    let EvictedEvents { passing, losses, until_ms } = forgotten;
     Event {
         at_ms: until_ms,
         kind: "events.forgotten".to_owned(),

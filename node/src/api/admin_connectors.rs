@@ -10,14 +10,14 @@ use twinfeed_proto::admin::{self, connector_service_server::ConnectorService};
 
 use super::{
     admin::Admin,
-    caller::{Caller, called, called_on},
+    caller::{Caller, split_connector_request, split_request},
     changes::{self, check_request_id, revision_of},
     comparison,
-    condition::{Condition, Scene},
+    condition::{ClusterSnapshot, Condition},
     convert,
     deadline::wait_until,
-    effect::{self, Change},
-    paging::{Page, token_after},
+    effect::{self, UpdatePlan},
+    paging::{PageRequest, token_after},
     restart::{self, Restart},
     status::{self, Subject},
     tap,
@@ -25,7 +25,7 @@ use super::{
 use crate::{
     kafka,
     model::{
-        command::{Command, asked},
+        command::{Command, request_digest},
         connector::{Config, Redundancy, TargetState},
         spec::{ConnectorSpec, FieldError, Warning},
         spec_keys::MESSAGE_BYTES_MAX,
@@ -43,15 +43,15 @@ impl ConnectorService for Admin {
         &self,
         request: Request<admin::CreateConnectorRequest>,
     ) -> Answer<admin::CreateConnectorResponse> {
-        let (caller, request) = called_on(request, |request| &request.name)?;
-        let asked = changes::asked_to_create(&request);
+        let (caller, request) = split_connector_request(request, |request| &request.name)?;
+        let asked = changes::create_request_hash(&request);
         let (connector, warnings) = self.create(&caller, request, asked).await?;
         Ok(Response::new(admin::CreateConnectorResponse { connector: Some(connector), warnings }))
     }
 
     async fn get_connector(&self, request: Request<admin::GetConnectorRequest>) -> Answer<admin::GetConnectorResponse> {
-        let (_, request) = called_on(request, |request| &request.name)?;
-        let connector = show(&self.confirmed_scene().await?, &request.name)?;
+        let (_, request) = split_connector_request(request, |request| &request.name)?;
+        let connector = show(&self.linearizable_snapshot().await?, &request.name)?;
         Ok(Response::new(admin::GetConnectorResponse { connector: Some(connector) }))
     }
 
@@ -59,11 +59,11 @@ impl ConnectorService for Admin {
         &self,
         request: Request<admin::ListConnectorsRequest>,
     ) -> Answer<admin::ListConnectorsResponse> {
-        let (Caller { principal, .. }, request) = called(request)?;
-        let page = Page::read(request.page_size, &request.page_token)?;
-        let scene = self.confirmed_scene().await?;
+        let (Caller { principal, .. }, request) = split_request(request)?;
+        let page = PageRequest::read(request.page_size, &request.page_token)?;
+        let scene = self.linearizable_snapshot().await?;
         let rest = scene.state.connectors().range::<str, _>((page.start(), std::ops::Bound::Unbounded));
-        let mut rest = rest.filter(|(name, _)| principal.reaches(name)).peekable();
+        let mut rest = rest.filter(|(name, _)| principal.can_access(name)).peekable();
         let mut connectors = Vec::new();
         let mut bytes = 0;
         while connectors.len() < page.size
@@ -83,19 +83,19 @@ impl ConnectorService for Admin {
         &self,
         request: Request<admin::UpdateConnectorRequest>,
     ) -> Answer<admin::UpdateConnectorResponse> {
-        self.update(called_on(request, |request| &request.name)?).await.map(Response::new)
+        self.update(split_connector_request(request, |request| &request.name)?).await.map(Response::new)
     }
 
     async fn delete_connector(
         &self,
         request: Request<admin::DeleteConnectorRequest>,
     ) -> Answer<admin::DeleteConnectorResponse> {
-        let (caller, request) = called_on(request, |request| &request.name)?;
+        let (caller, request) = split_connector_request(request, |request| &request.name)?;
         let expected_revision = revision_of(&request.etag)?;
         let subject = Subject::connector(&request.name);
         if request.validate_only {
             check_request_id(&request.request_id)?;
-            let scene = self.confirmed_scene().await?;
+            let scene = self.linearizable_snapshot().await?;
             let connector = scene.state.connectors().get(&request.name).ok_or_else(|| status::not_found(subject))?;
             check_etag(expected_revision, connector.revision, subject)?;
         } else {
@@ -109,8 +109,8 @@ impl ConnectorService for Admin {
         &self,
         request: Request<admin::PauseConnectorRequest>,
     ) -> Answer<admin::PauseConnectorResponse> {
-        let (caller, request) = called_on(request, |request| &request.name)?;
-        let connector = Some(self.aim(&caller, &request.name, &request.request_id, TargetState::Paused).await?);
+        let (caller, request) = split_connector_request(request, |request| &request.name)?;
+        let connector = Some(self.set_target(&caller, &request.name, &request.request_id, TargetState::Paused).await?);
         Ok(Response::new(admin::PauseConnectorResponse { connector }))
     }
 
@@ -118,8 +118,8 @@ impl ConnectorService for Admin {
         &self,
         request: Request<admin::ResumeConnectorRequest>,
     ) -> Answer<admin::ResumeConnectorResponse> {
-        let (caller, request) = called_on(request, |request| &request.name)?;
-        let scene = self.confirmed_scene().await?;
+        let (caller, request) = split_connector_request(request, |request| &request.name)?;
+        let scene = self.linearizable_snapshot().await?;
         let stored = scene.state.connectors().get(&request.name);
         let failed = stored.is_some_and(|connector| {
             connector.target == TargetState::Running
@@ -129,13 +129,13 @@ impl ConnectorService for Admin {
             // Resuming a failed connector restarts it.
             check_request_id(&request.request_id)?;
             let command = Command::Restart { name: request.name.clone(), rolls: false };
-            let asked = asked(&("resume", &request.name));
+            let asked = request_digest(&("resume", &request.name));
             let subject = Subject::connector(&request.name);
             self.change_as(&caller, (&request.request_id, asked), command, subject).await?;
-            let connector = Some(show(&self.scene_after_change().await, &request.name)?);
+            let connector = Some(show(&self.snapshot_after_change().await, &request.name)?);
             return Ok(Response::new(admin::ResumeConnectorResponse { connector }));
         }
-        let connector = Some(self.aim(&caller, &request.name, &request.request_id, TargetState::Running).await?);
+        let connector = Some(self.set_target(&caller, &request.name, &request.request_id, TargetState::Running).await?);
         Ok(Response::new(admin::ResumeConnectorResponse { connector }))
     }
 
@@ -143,8 +143,8 @@ impl ConnectorService for Admin {
         &self,
         request: Request<admin::StopConnectorRequest>,
     ) -> Answer<admin::StopConnectorResponse> {
-        let (caller, request) = called_on(request, |request| &request.name)?;
-        let connector = Some(self.aim(&caller, &request.name, &request.request_id, TargetState::Stopped).await?);
+        let (caller, request) = split_connector_request(request, |request| &request.name)?;
+        let connector = Some(self.set_target(&caller, &request.name, &request.request_id, TargetState::Stopped).await?);
         Ok(Response::new(admin::StopConnectorResponse { connector }))
     }
 
@@ -152,12 +152,12 @@ impl ConnectorService for Admin {
         &self,
         request: Request<admin::RestartConnectorRequest>,
     ) -> Answer<admin::RestartConnectorResponse> {
-        let (caller, request) = called_on(request, |request| &request.name)?;
+        let (caller, request) = split_connector_request(request, |request| &request.name)?;
         check_request_id(&request.request_id)?;
         let subject = Subject::connector(&request.name);
-        let scene = self.confirmed_scene().await?;
+        let scene = self.linearizable_snapshot().await?;
         let connector = scene.state.connectors().get(&request.name).ok_or_else(|| status::not_found(subject))?;
-        let restart = if request.force { Ok(Restart::AtOnce) } else { restart::judge(&scene, connector) };
+        let restart = if request.force { Ok(Restart::AtOnce) } else { restart::choose(&scene, connector) };
         let restart = restart.map_err(|why| {
             let text = format!(
                 "{why}: a restart could lose messages; wait until that is resolved, or accept the loss with: wsctl \
@@ -167,9 +167,9 @@ impl ConnectorService for Admin {
             status::precondition("WOULD_LOSE", text)
         })?;
         let command = Command::Restart { name: request.name.clone(), rolls: restart == Restart::Rolling };
-        let asked = asked(&("restart", &request.name, request.force));
+        let asked = request_digest(&("restart", &request.name, request.force));
         self.change_as(&caller, (&request.request_id, asked), command, subject).await?;
-        let connector = Some(show(&self.scene_after_change().await, &request.name)?);
+        let connector = Some(show(&self.snapshot_after_change().await, &request.name)?);
         Ok(Response::new(admin::RestartConnectorResponse { connector }))
     }
 
@@ -178,7 +178,7 @@ impl ConnectorService for Admin {
         request: Request<admin::FailoverConnectorRequest>,
     ) -> Answer<admin::FailoverConnectorResponse> {
         let deadline = wait_until(request.metadata());
-        let (caller, request) = called_on(request, |request| &request.name)?;
+        let (caller, request) = split_connector_request(request, |request| &request.name)?;
         self.failover(&caller, request, deadline).await.map(Response::new)
     }
 
@@ -186,17 +186,19 @@ impl ConnectorService for Admin {
         &self,
         request: Request<admin::CompareConnectorRequest>,
     ) -> Answer<admin::CompareConnectorResponse> {
-        let (_, request) = called_on(request, |request| &request.name)?;
-        comparison::compared(&self.confirmed_scene().await?, &request.name).map(Response::new)
+        let (_, request) = split_connector_request(request, |request| &request.name)?;
+        comparison::compare(&self.linearizable_snapshot().await?, &request.name).map(Response::new)
     }
 
     type TapConnectorStream = Pin<Box<dyn Stream<Item = Result<admin::TapConnectorResponse, Status>> + Send>>;
 
     async fn tap_connector(&self, request: Request<admin::TapConnectorRequest>) -> Answer<Self::TapConnectorStream> {
-        let (caller, request) = called_on(request, |request| &request.name)?;
-        let reads = tap::reads_here(&self.confirmed_scene().await?, &request.name)?;
-        let end =
-            future::select(Box::pin(self.end_for(&caller)), Box::pin(tap::reads_no_more(self.raft.state(), reads)));
+        let (caller, request) = split_connector_request(request, |request| &request.name)?;
+        let reads = tap::reads_here(&self.linearizable_snapshot().await?, &request.name)?;
+        let end = future::select(
+            Box::pin(self.stream_end(&caller)),
+            Box::pin(tap::until_unassigned(self.raft.state(), reads)),
+        );
         let shown = tap::messages(self.taps.open(&request.name)).take_until(end);
         Ok(Response::new(Box::pin(shown)))
     }
@@ -207,16 +209,16 @@ impl ConnectorService for Admin {
         &self,
         request: Request<admin::WatchConnectorsRequest>,
     ) -> Answer<Self::WatchConnectorsStream> {
-        let (caller, _) = called(request)?;
-        self.confirmed_scene().await?;
-        let end = self.end_for(&caller);
+        let (caller, _) = split_request(request)?;
+        self.linearizable_snapshot().await?;
+        let end = self.stream_end(&caller);
         let changes = super::watch::connectors(self.clone(), caller.principal).take_until(end);
         Ok(Response::new(Box::pin(changes)))
     }
 }
 
 impl Admin {
-    /// `asked` is the hash of the original request, which may be an update that has to create the connector.
+    /// `request_digest` is the hash of the original request, which may be an update that has to create the connector.
     async fn create(
         &self,
         caller: &Caller,
@@ -228,10 +230,10 @@ impl Admin {
         let name = request.name;
         let config: Config = request.config.into_iter().collect();
         changes::refuse_hidden(&name, &config, &Config::new())?;
-        let (_, warnings) = self.checked(&name, &config)?;
+        let (_, warnings) = self.validated_spec(&name, &config)?;
         let subject = Subject::connector(&name);
         if request.validate_only {
-            let scene = self.confirmed_scene().await?;
+            let scene = self.linearizable_snapshot().await?;
             if scene.state.connectors().contains_key(&name) {
                 return Err(status::already_exists(subject));
             }
@@ -239,7 +241,7 @@ impl Admin {
         }
         let command = Command::CreateConnector { name: name.clone(), config, target };
         self.change_as(caller, (&request.request_id, asked), command, subject).await?;
-        Ok((show(&self.scene_after_change().await, &name)?, warnings))
+        Ok((show(&self.snapshot_after_change().await, &name)?, warnings))
     }
 
     async fn update(
@@ -250,8 +252,8 @@ impl Admin {
         let expected = revision_of(&request.etag)?;
         let name = request.name.clone();
         let subject = Subject::connector(&name);
-        let asked = changes::asked_to_update(&request);
-        let scene = self.scene_for_update(&name).await?;
+        let asked = changes::update_request_hash(&request);
+        let scene = self.snapshot_for_update(&name).await?;
         let Some(stored) = scene.state.connectors().get(&name) else {
             if !request.allow_missing || expected > 0 {
                 return Err(status::not_found(subject));
@@ -271,8 +273,8 @@ impl Admin {
         };
         let merged = changes::merge(&stored.config, &request)?;
         changes::refuse_hidden(&name, &merged.config, &stored.config)?;
-        let (next, mut warnings) = self.checked(&name, &merged.config)?;
-        let Change { rolls, keeps_lines, effect, warning } = Change::of(&scene, stored, &next);
+        let (next, mut warnings) = self.validated_spec(&name, &merged.config)?;
+        let UpdatePlan { rolls, keeps_lines, effect, warning } = UpdatePlan::of(&scene, stored, &next);
         let changes = changes::differences(&stored.config, &merged.config);
         let effect = match stored.target {
             _ if changes.is_empty() => admin::Effect::None,
@@ -299,21 +301,21 @@ impl Admin {
         let command =
             Command::UpdateConnector { name: name.clone(), config, expected_revision, rolls_from, keeps_lines };
         self.change_as(&caller, (&request.request_id, asked), command, subject).await?;
-        Ok(response(show(&self.scene_after_change().await, &name)?))
+        Ok(response(show(&self.snapshot_after_change().await, &name)?))
     }
 
     /// Waits briefly if an election has just cleared the reports: the update would otherwise reopen the stream needlessly.
-    async fn scene_for_update(&self, name: &str) -> Result<Scene, Status> {
-        let scene = self.confirmed_scene().await?;
+    async fn snapshot_for_update(&self, name: &str) -> Result<ClusterSnapshot, Status> {
+        let scene = self.linearizable_snapshot().await?;
         if effect::are_reported(&scene, name) {
             return Ok(scene);
         }
         let deadline = tokio::time::Instant::now() + effect::REPORTS_WITHIN;
-        self.settled(deadline, |scene| effect::are_reported(scene, name).then_some(())).await;
-        self.confirmed_scene().await
+        self.wait_for(deadline, |scene| effect::are_reported(scene, name).then_some(())).await;
+        self.linearizable_snapshot().await
     }
 
-    async fn aim(
+    async fn set_target(
         &self,
         caller: &Caller,
         name: &str,
@@ -322,18 +324,22 @@ impl Admin {
     ) -> Result<admin::Connector, Status> {
         let command = Command::SetTarget { name: name.to_owned(), target };
         self.change(caller, command, request_id, Subject::connector(name)).await?;
-        show(&self.scene_after_change().await, name)
+        show(&self.snapshot_after_change().await, name)
     }
 
     /// Parses and validates a configuration, and returns the specification and its warnings.
-    fn checked(&self, name: &str, config: &Config) -> Result<(ConnectorSpec, Vec<String>), Status> {
-        let (spec, warnings) = self.judge(name, config).map_err(|errors| status::invalid_config(name, errors))?;
+    fn validated_spec(&self, name: &str, config: &Config) -> Result<(ConnectorSpec, Vec<String>), Status> {
+        let (spec, warnings) = self.validate(name, config).map_err(|errors| status::invalid_config(name, errors))?;
         let line = |warning: Warning| format!("{}: {}", warning.key, warning.message);
         Ok((spec, warnings.into_iter().map(line).collect()))
     }
 
-    /// Like [`Self::checked`], but returns structured warnings, or all errors.
-    pub(super) fn judge(&self, name: &str, config: &Config) -> Result<(ConnectorSpec, Vec<Warning>), Vec<FieldError>> {
+    /// Like [`Self::validated_spec`], but returns structured warnings, or all errors.
+    pub(super) fn validate(
+        &self,
+        name: &str,
+        config: &Config,
+    ) -> Result<(ConnectorSpec, Vec<Warning>), Vec<FieldError>> {
         let (spec, mut warnings) = ConnectorSpec::parse(name, config)?;
         let mut errors = Vec::new();
         match kafka::overrides(&spec.producer_overrides, spec.feed.message_bytes_max) {
@@ -353,7 +359,7 @@ impl Admin {
 }
 
 /// Returns the API representation of a connector.
-pub(super) fn show(scene: &Scene, name: &str) -> Result<admin::Connector, Status> {
+pub(super) fn show(scene: &ClusterSnapshot, name: &str) -> Result<admin::Connector, Status> {
     let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
     Ok(convert::connector(scene, connector))
 }

@@ -11,13 +11,13 @@ use std::{
 use twinfeed_proto::admin::KeyChange;
 
 use super::{
-    caller::{Caller, Change},
+    caller::{AuditedChange, Caller},
     changes,
-    guard::Origin,
+    guard::CallOrigin,
     status::Subject,
 };
 use crate::{
-    access::{Allowances, Principal},
+    access::{Principal, RateLimiter},
     clock::wall_ms,
     control::State,
     events::EventLog,
@@ -32,7 +32,7 @@ use crate::{
 /// Prefix of the kinds of all audit events.
 pub(super) const AUDIT: &str = "audit.";
 /// Burst of denied calls per address that are logged individually. Further ones are counted and reported with the next entry.
-const DENIED_AT_ONCE: u32 = 5;
+const DENIED_BURST: u32 = 5;
 const DENIED_PER_SECOND: f64 = 1.0 / 30.0;
 /// Maximum number of addresses tracked separately. With the rate above, it bounds the log volume from many clients.
 const ADDRESSES_MAX: usize = 64;
@@ -46,54 +46,54 @@ pub(super) struct Audit {
     events: EventLog,
     node: String,
     began: Instant,
-    denied: Arc<Mutex<Allowances>>,
+    denied: Arc<Mutex<RateLimiter>>,
 }
 
 impl Audit {
     pub(super) fn new(events: EventLog, node: String) -> Self {
-        let denied = Allowances::new(DENIED_AT_ONCE, DENIED_PER_SECOND, ADDRESSES_MAX);
+        let denied = RateLimiter::new(DENIED_BURST, DENIED_PER_SECOND, ADDRESSES_MAX);
         Self { events, node, began: Instant::now(), denied: Arc::new(Mutex::new(denied)) }
     }
 
     /// Records a requested change. Successful dry runs are not recorded.
-    pub(super) fn changed(&self, caller: &Caller, origin: &Origin, method: &str, refusal: Option<&str>) {
+    pub(super) fn changed(&self, caller: &Caller, origin: &CallOrigin, method: &str, refusal: Option<&str>) {
         let change = match (caller.change(), refusal) {
             (None, None) => return,
             (change, _) => change.cloned().unwrap_or_default(),
         };
         let outcome = refusal.unwrap_or("done").to_owned();
-        let Change { before, after } = change;
-        let told = [("before", before), ("after", after), ("outcome", outcome)];
-        self.tell(event("audit.change"), (Some(&caller.principal), origin), (method, caller.subject()), told);
+        let AuditedChange { before, after } = change;
+        let reported = [("before", before), ("after", after), ("outcome", outcome)];
+        self.record(event("audit.change"), (Some(&caller.principal), origin), (method, caller.subject()), reported);
     }
 
     /// Records a denied call.
     pub(super) fn denied(
         &self,
         who: Option<&Principal>,
-        origin: &Origin,
+        origin: &CallOrigin,
         call: (&str, Option<Subject<'_>>),
         why: &str,
     ) {
         let now_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         let address = origin.address.map(|address| address.ip().to_string()).unwrap_or_default();
         let taken = self.denied.lock().unwrap_or_else(PoisonError::into_inner).take(&address, now_ms);
-        let Ok(untold) = taken else { return };
-        let untold = if untold == 0 { String::new() } else { untold.to_string() };
-        let told = [("outcome", why.to_owned()), ("untold", untold)];
-        self.tell(event("audit.denied"), (who, origin), call, told);
+        let Ok(unreported) = taken else { return };
+        let unreported = if unreported == 0 { String::new() } else { unreported.to_string() };
+        let reported = [("outcome", why.to_owned()), ("untold", unreported)];
+        self.record(event("audit.denied"), (who, origin), call, reported);
     }
 
-    fn tell<const N: usize>(
+    fn record<const N: usize>(
         &self,
         event: Event,
-        (who, origin): (Option<&Principal>, &Origin),
+        (who, origin): (Option<&Principal>, &CallOrigin),
         (method, subject): (&str, Option<Subject<'_>>),
-        told: [(&str, String); N],
+        reported: [(&str, String); N],
     ) {
         let name = who.map_or("somebody", |who| &who.name);
         let from = origin.address.map(|address| address.to_string()).unwrap_or_default();
-        let on = subject.map(|subject| format!("{} {}", subject.kind, cut(subject.name, VALUE_MAX)));
+        let on = subject.map(|subject| format!("{} {}", subject.kind, truncate(subject.name, VALUE_MAX)));
         let mut attributes = BTreeMap::from([
             ("who".to_owned(), name.to_owned()),
             ("known_by".to_owned(), who.map_or("", |who| who.known_by.as_str()).to_owned()),
@@ -101,7 +101,7 @@ impl Audit {
             ("method".to_owned(), method.to_owned()),
             ("on".to_owned(), on.clone().unwrap_or_default()),
         ]);
-        attributes.extend(told.map(|(key, value)| (key.to_owned(), value)));
+        attributes.extend(reported.map(|(key, value)| (key.to_owned(), value)));
         attributes.retain(|_, value| !value.is_empty());
         let outcome = attributes.get("outcome").map_or("", String::as_str);
         let on = on.map(|on| format!(" of {on}")).unwrap_or_default();
@@ -127,7 +127,7 @@ fn event(kind: &str) -> Event {
 }
 
 /// Describes what a command will change, in readable form and without secrets. Pure.
-pub(super) fn change(state: &State, command: &Command) -> Change {
+pub(super) fn change(state: &State, command: &Command) -> AuditedChange {
     let config = |name: &String| state.connectors().get(name).map(|connector| connector.config.clone());
     let owner = |writer| state.writers().get(writer).and_then(|writer| writer.assignment.as_ref()).map(|now| now.owner);
     let node = |id| state.nodes().get(&id).map_or_else(|| format!("node {id}"), |node| node.name.clone());
@@ -137,8 +137,8 @@ pub(super) fn change(state: &State, command: &Command) -> Change {
         Command::UpdateConnector { name, config: next, .. } => differences(&config(name).unwrap_or_default(), next),
         Command::DeleteConnector { name, .. } => differences(&config(name).unwrap_or_default(), &nothing),
         Command::SetTarget { name, target } => {
-            let now = state.connectors().get(name).map(|connector| word(connector.target));
-            (now.unwrap_or_default().to_owned(), word(*target).to_owned())
+            let now = state.connectors().get(name).map(|connector| target_name(connector.target));
+            (now.unwrap_or_default().to_owned(), target_name(*target).to_owned())
         }
         Command::Restart { rolls, .. } => {
             (String::new(), if *rolls { "restarted in turn" } else { "restarted at once" }.into())
@@ -152,8 +152,8 @@ pub(super) fn change(state: &State, command: &Command) -> Change {
         }
         Command::RemoveNode { id } => (node(*id), String::new()),
         Command::RaiseVersion { to } => (format!("version {}", state.cluster_version()), format!("version {to}")),
-        Command::CreateToken { token, .. } => (String::new(), rights(token)),
-        Command::RevokeToken { name } => (state.tokens().get(name).map(rights).unwrap_or_default(), String::new()),
+        Command::CreateToken { token, .. } => (String::new(), permissions(token)),
+        Command::RevokeToken { name } => (state.tokens().get(name).map(permissions).unwrap_or_default(), String::new()),
         // Proposed by the nodes themselves.
         Command::InitCluster { .. }
         | Command::PutNode { .. }
@@ -162,10 +162,10 @@ pub(super) fn change(state: &State, command: &Command) -> Change {
         | Command::Assign { .. }
         | Command::Reserve { .. } => (String::new(), String::new()),
     };
-    Change { before, after }
+    AuditedChange { before, after }
 }
 
-fn word(target: TargetState) -> &'static str {
+fn target_name(target: TargetState) -> &'static str {
     match target {
         TargetState::Running => "running",
         TargetState::Paused => "paused",
@@ -173,7 +173,7 @@ fn word(target: TargetState) -> &'static str {
     }
 }
 
-fn rights(token: &Token) -> String {
+fn permissions(token: &Token) -> String {
     let connectors = if token.connectors.is_everything() { "all connectors" } else { token.connectors.as_str() };
     format!("{} for {connectors}", token.role)
 }
@@ -198,11 +198,11 @@ fn list(text: &mut String, key: &str, value: &str, remark: &str) {
         return;
     }
     let comma = if text.is_empty() { "" } else { ", " };
-    write!(text, "{comma}{}={}{remark}", cut(key, VALUE_MAX), cut(value, VALUE_MAX))
+    write!(text, "{comma}{}={}{remark}", truncate(key, VALUE_MAX), truncate(value, VALUE_MAX))
         .expect("writing to a String cannot fail");
 }
 
-fn cut(text: &str, letters_max: usize) -> String {
+fn truncate(text: &str, letters_max: usize) -> String {
     match text.char_indices().nth(letters_max) {
         Some((at, _)) => format!("{}…", &text[..at]),
         None => text.to_owned(),

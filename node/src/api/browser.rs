@@ -5,37 +5,43 @@ use std::net::{IpAddr, SocketAddr};
 
 use axum::http::{HeaderMap, header};
 use tonic::Status;
-use twinfeed_wire::Peer;
+use twinfeed_wire::ConnectionPeer;
 
 use super::{
-    guard::{Ending, Guard, Visit},
+    guard::{AdmittedCall, CallOutcome, Guard},
     status,
 };
-use crate::access::KnownBy;
+use crate::access::AuthMethod;
 
 const SITE: &str = "sec-fetch-site";
 
 /// Authorises an HTTP request as the admin API method `does`, and denies it if it is cross-site.
-pub(super) async fn enter(guard: &Guard, does: &str, headers: &HeaderMap, peer: &Peer) -> Result<Visit, Status> {
+pub(super) async fn admit(
+    guard: &Guard,
+    does: &str,
+    headers: &HeaderMap,
+    peer: &ConnectionPeer,
+) -> Result<AdmittedCall, Status> {
     let visit = guard.enter(does, headers, Some(peer)).await.map_err(|denial| status::of_denial(&denial))?;
-    let nobody_is_asked = visit.caller.as_ref().is_some_and(|caller| caller.principal.known_by == KnownBy::Nothing);
-    if is_foreign_page(headers, nobody_is_asked) {
+    let is_unauthenticated =
+        visit.caller.as_ref().is_some_and(|caller| caller.principal.known_by == AuthMethod::Nothing);
+    if is_cross_site(headers, is_unauthenticated) {
         let why = "cross-site request denied: it comes from a web page that this node did not serve";
-        visit.end(Ending::Denied(why));
+        visit.end(CallOutcome::Denied(why));
         return Err(Status::permission_denied(why));
     }
     Ok(visit)
 }
 
 /// With authentication off (`nobody_is_asked`), a matching host name is not trusted either, because of DNS rebinding.
-fn is_foreign_page(headers: &HeaderMap, nobody_is_asked: bool) -> bool {
+fn is_cross_site(headers: &HeaderMap, is_unauthenticated: bool) -> bool {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let host = text(header::HOST.as_str()).unwrap_or_default();
     let (origin, site) = (text(header::ORIGIN.as_str()), text(SITE));
     let is_from_elsewhere = site.is_some_and(|site| !matches!(site, "same-origin" | "none"))
         || origin.is_some_and(|origin| origin.split_once("://").is_none_or(|(_, from)| from != host));
     let is_page = origin.is_some() || site.is_some();
-    is_from_elsewhere || (is_page && nobody_is_asked && !is_address(host))
+    is_from_elsewhere || (is_page && is_unauthenticated && !is_address(host))
 }
 
 /// Whether a `Host` header is an IP address or `localhost`.
@@ -51,7 +57,7 @@ mod tests {
 
     #[test]
     fn cross_site_requests_are_distinguished_from_tools_and_typed_urls() {
-        for (headers, nobody_is_asked, expected) in [
+        for (headers, is_unauthenticated, expected) in [
             (&[("host", "n1.internal:8083")][..], true, false),
             (&[("host", "localhost:8083"), ("sec-fetch-site", "none")], true, false),
             (&[("host", "127.0.0.1:8083"), ("origin", "http://127.0.0.1:8083")], true, false),
@@ -72,7 +78,7 @@ mod tests {
             for (name, value) in headers {
                 map.insert(*name, value.parse().expect("a value"));
             }
-            assert_eq!(is_foreign_page(&map, nobody_is_asked), expected, "{headers:?} {nobody_is_asked}");
+            assert_eq!(is_cross_site(&map, is_unauthenticated), expected, "{headers:?} {is_unauthenticated}");
         }
     }
 }

@@ -11,20 +11,20 @@ use crate::access::Principal;
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
     pub(super) principal: Arc<Principal>,
-    account: Arc<Account>,
+    account: Arc<AuditDetails>,
 }
 
 /// Audit details of a call. The first value set for each field is kept.
 #[derive(Debug, Default)]
-struct Account {
+struct AuditDetails {
     /// Kind and name.
     subject: OnceLock<(&'static str, String)>,
-    change: OnceLock<Change>,
+    change: OnceLock<AuditedChange>,
 }
 
 /// The values before and after a change, without secrets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Change {
+pub(super) struct AuditedChange {
     pub(super) before: String,
     pub(super) after: String,
 }
@@ -41,7 +41,7 @@ impl Caller {
     }
 
     /// Records the change that is about to be made.
-    pub(super) fn note_change(&self, change: Change) {
+    pub(super) fn note_change(&self, change: AuditedChange) {
         let _ = self.account.change.set(change);
     }
 
@@ -49,7 +49,7 @@ impl Caller {
         self.account.subject.get().map(|(kind, name)| Subject { kind, name })
     }
 
-    pub(super) fn change(&self) -> Option<&Change> {
+    pub(super) fn change(&self) -> Option<&AuditedChange> {
         self.account.change.get()
     }
 }
@@ -58,20 +58,23 @@ impl Caller {
 ///
 /// # Errors
 /// When the guard has not admitted the request: a service without its guard rejects every call.
-pub(super) fn called<T>(mut request: Request<T>) -> Result<(Caller, T), Status> {
+pub(super) fn split_request<T>(mut request: Request<T>) -> Result<(Caller, T), Status> {
     let caller = request.extensions_mut().remove::<Caller>();
     let caller = caller.ok_or_else(|| Status::internal("internal error: the call bypassed authentication"))?;
     Ok((caller, request.into_inner()))
 }
 
-/// Like [`called`], for a request that names a connector.
+/// Like [`split_request`], for a request that names a connector.
 ///
 /// # Errors
 /// When the caller may not access the connector, whether or not it exists.
-pub(super) fn called_on<T>(request: Request<T>, name: impl Fn(&T) -> &str) -> Result<(Caller, T), Status> {
-    let (caller, request) = called(request)?;
+pub(super) fn split_connector_request<T>(
+    request: Request<T>,
+    name: impl Fn(&T) -> &str,
+) -> Result<(Caller, T), Status> {
+    let (caller, request) = split_request(request)?;
     let connector = name(&request);
     caller.note_subject(Subject::connector(connector));
-    caller.principal.may_reach(connector).map_err(|denial| status::of_denial(&denial))?;
+    caller.principal.check_access(connector).map_err(|denial| status::of_denial(&denial))?;
     Ok((caller, request))
 }

@@ -6,7 +6,9 @@ use tonic::Status;
 use twinfeed_proto::admin::{CreateConnectorRequest, KeyChange, UpdateConnectorRequest};
 
 use super::status::{invalid_config, invalid_field, invalid_fields};
-use crate::model::{command::asked, connector::Config, redaction::redacted_config, secret::HIDDEN, spec::FieldError};
+use crate::model::{
+    command::request_digest, connector::Config, redaction::redacted_config, secret::HIDDEN, spec::FieldError,
+};
 
 /// Returns the keys that differ, sorted by name, with secrets redacted.
 pub(super) fn differences(before: &Config, after: &Config) -> Vec<KeyChange> {
@@ -25,7 +27,7 @@ const MASK_PREFIX: &str = "config.";
 
 /// The configuration after an update.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Merged {
+pub(super) struct MergedConfig {
     pub(super) config: Config,
     /// Whether it contains parts of the stored configuration, and so may replace only that revision.
     pub(super) rests_on_stored: bool,
@@ -33,14 +35,14 @@ pub(super) struct Merged {
 
 /// Merges the request with the stored configuration. A value equal to the redacted form of a stored secret keeps that
 /// secret: a client that reads, edits and sends back a connector must not overwrite a token with `[hidden]`.
-pub(super) fn merge(stored: &Config, request: &UpdateConnectorRequest) -> Result<Merged, Status> {
+pub(super) fn merge(stored: &Config, request: &UpdateConnectorRequest) -> Result<MergedConfig, Status> {
     let shown = redacted_config(stored);
     // Returns the stored value if the sent value is its redacted form.
     let kept = |key: &String, sent: &String| {
         stored.get(key).filter(|secret| shown.get(key) == Some(sent) && *secret != sent).cloned()
     };
     let paths = request.update_mask.as_ref().map(|mask| mask.paths.as_slice()).unwrap_or_default();
-    let mut merged = Merged { config: Config::new(), rests_on_stored: !paths.is_empty() };
+    let mut merged = MergedConfig { config: Config::new(), rests_on_stored: !paths.is_empty() };
     if paths.is_empty() {
         for (key, sent) in &request.config {
             let kept = kept(key, sent);
@@ -98,16 +100,16 @@ pub(super) fn revision_of(etag: &str) -> Result<u64, Status> {
 }
 
 /// Hashes a create request, to recognise retries.
-pub(super) fn asked_to_create(request: &CreateConnectorRequest) -> u64 {
+pub(super) fn create_request_hash(request: &CreateConnectorRequest) -> u64 {
     let config: Config = request.config.clone().into_iter().collect();
-    asked(&("create", &request.name, config, request.initial_state))
+    request_digest(&("create", &request.name, config, request.initial_state))
 }
 
 /// Hashes an update request, independently of the stored configuration.
-pub(super) fn asked_to_update(request: &UpdateConnectorRequest) -> u64 {
+pub(super) fn update_request_hash(request: &UpdateConnectorRequest) -> u64 {
     let config: Config = request.config.clone().into_iter().collect();
     let paths = request.update_mask.as_ref().map(|mask| mask.paths.as_slice()).unwrap_or_default();
-    asked(&("update", &request.name, config, paths, &request.etag, request.allow_missing))
+    request_digest(&("update", &request.name, config, paths, &request.etag, request.allow_missing))
 }
 
 /// Rejects a request id that is not a UUID: short ids would collide between clients.
@@ -143,14 +145,14 @@ mod tests {
     fn without_a_mask_the_map_is_replaced_as_a_whole() {
         let stored = config(&[("a", "1"), ("b", "2")]);
         let merged = merge(&stored, &request(&[("b", "3")], &[])).expect("valid");
-        assert_eq!(merged, Merged { config: config(&[("b", "3")]), rests_on_stored: false });
+        assert_eq!(merged, MergedConfig { config: config(&[("b", "3")]), rests_on_stored: false });
     }
 
     #[test]
     fn a_mask_changes_and_removes_only_its_keys() {
         let stored = config(&[("a.x", "1"), ("b", "2"), ("c", "3")]);
         let merged = merge(&stored, &request(&[("a.x", "9"), ("c", "ignored")], &["config.a.x", "config.b"]));
-        let expected = Merged { config: config(&[("a.x", "9"), ("c", "3")]), rests_on_stored: true };
+        let expected = MergedConfig { config: config(&[("a.x", "9"), ("c", "3")]), rests_on_stored: true };
         assert_eq!(merged.expect("valid"), expected);
         assert!(merge(&stored, &request(&[], &["config.", "name"])).is_err());
     }

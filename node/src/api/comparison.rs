@@ -6,20 +6,20 @@ use twinfeed_proto::admin::{
 };
 
 use super::{
-    condition::{Condition, Scene},
+    condition::{ClusterSnapshot, Condition},
     convert,
     status::{self, Subject},
 };
 use crate::model::{
     connector::{Redundancy, TargetState},
-    report::{Lines, WriterReport},
+    report::{SubscriptionStats, WriterReport},
 };
 
 /// Time after which unaligned subscriptions count as unmatched. Most feeds align within a second or two.
 const MATCHING_MS_MAX: u64 = 30_000;
 
 /// Builds the comparison of a connector's subscriptions.
-pub(super) fn compared(scene: &Scene, name: &str) -> Result<CompareConnectorResponse, Status> {
+pub(super) fn compare(scene: &ClusterSnapshot, name: &str) -> Result<CompareConnectorResponse, Status> {
     let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
     let condition = Condition::of(scene, connector);
     if connector.target != TargetState::Running {
@@ -41,7 +41,7 @@ pub(super) fn compared(scene: &Scene, name: &str) -> Result<CompareConnectorResp
 fn response(owner: &WriterReport, subscriptions: Vec<Subscription>) -> CompareConnectorResponse {
     let lines = owner.lines;
     let of_each = [(lines.own_behind_ms, lines.own_alone), (lines.standby_behind_ms, lines.standby_alone)];
-    let (state, summary) = judged(owner, &subscriptions);
+    let (state, summary) = classify(owner, &subscriptions);
     let comparison = owner.comparison.as_deref().filter(|_| matches!(state, State::Unmatched | State::Differ));
     CompareConnectorResponse {
         state: state.into(),
@@ -74,7 +74,7 @@ fn pair((primary, secondary): (String, String)) -> SamplePair {
     SamplePair { primary, secondary }
 }
 
-fn judged(owner: &WriterReport, subscriptions: &[Subscription]) -> (State, String) {
+fn classify(owner: &WriterReport, subscriptions: &[Subscription]) -> (State, String) {
     let lines = owner.lines;
     let down = subscriptions.iter().find(|line| !line.connected);
     let (of, seconds) = (lines.of, |ms: u64| ms.div_ceil(1_000));
@@ -92,30 +92,32 @@ fn judged(owner: &WriterReport, subscriptions: &[Subscription]) -> (State, Strin
         (State::Behind, text)
     };
     match lines {
-        Lines { idle: true, .. } => {
+        SubscriptionStats { idle: true, .. } => {
             (State::Idle, "both subscriptions are connected, but there are no messages to compare yet".to_owned())
         }
-        Lines { unmatched_ms, .. } if unmatched_ms >= MATCHING_MS_MAX => (
+        SubscriptionStats { unmatched_ms, .. } if unmatched_ms >= MATCHING_MS_MAX => (
             State::Unmatched,
             format!(
                 "the two subscriptions could not be aligned for {} s: the stream is at risk",
                 seconds(unmatched_ms)
             ),
         ),
-        Lines { unmatched_ms, .. } if unmatched_ms > 0 || !is_aligned => {
+        SubscriptionStats { unmatched_ms, .. } if unmatched_ms > 0 || !is_aligned => {
             let since = if unmatched_ms > 0 { format!(" for {} s", seconds(unmatched_ms)) } else { String::new() };
             (State::Matching, format!("the two subscriptions are being aligned{since}"))
         }
-        Lines { own_behind_ms, .. } if own_behind_ms > 0 => behind("primary", "secondary", own_behind_ms),
-        Lines { standby_behind_ms, .. } if standby_behind_ms > 0 => behind("secondary", "primary", standby_behind_ms),
-        Lines { own_alone, standby_alone, .. } if own_alone + standby_alone > 0 => (
+        SubscriptionStats { own_behind_ms, .. } if own_behind_ms > 0 => behind("primary", "secondary", own_behind_ms),
+        SubscriptionStats { standby_behind_ms, .. } if standby_behind_ms > 0 => {
+            behind("secondary", "primary", standby_behind_ms)
+        }
+        SubscriptionStats { own_alone, standby_alone, .. } if own_alone + standby_alone > 0 => (
             State::Differ,
             format!(
                 "of {of} messages in the last minute, {own_alone} arrived only on the primary and {standby_alone} \
                  only on the secondary"
             ),
         ),
-        Lines { of: 0, .. } => {
+        SubscriptionStats { of: 0, .. } => {
             (State::Agree, "the two subscriptions are aligned; no messages arrived in the last minute".to_owned())
         }
         _ => (State::Agree, format!("both subscriptions delivered all {of} messages of the last minute")),
@@ -127,13 +129,13 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::model::report::{Comparison, StandIn};
+    use crate::model::report::{Comparison, LocalSecondaryReport};
 
     fn line(role: &str, connected: bool) -> Subscription {
         Subscription { role: role.into(), node: format!("n-{role}"), connected, ..Subscription::default() }
     }
 
-    fn shown(lines: Lines, change: impl Fn(&mut WriterReport)) -> CompareConnectorResponse {
+    fn shown(lines: SubscriptionStats, change: impl Fn(&mut WriterReport)) -> CompareConnectorResponse {
         let comparison = Comparison {
             differs: true,
             pointers: vec!["/connection".into()],
@@ -153,16 +155,16 @@ mod tests {
 
     #[test]
     fn the_state_reflects_the_comparison_and_only_differences_have_samples() {
-        let nothing = Lines::default;
+        let nothing = SubscriptionStats::default;
         for (lines, state, has_samples) in [
             (nothing(), State::Agree, false),
-            (Lines { idle: true, ..nothing() }, State::Idle, false),
-            (Lines { unmatched_ms: 29_000, ..nothing() }, State::Matching, false),
-            (Lines { unmatched_ms: 30_000, ..nothing() }, State::Unmatched, true),
-            (Lines { own_alone: 1, of: 100, ..nothing() }, State::Differ, true),
-            (Lines { standby_alone: 1, of: 100, ..nothing() }, State::Differ, true),
-            (Lines { standby_alone: 9, standby_behind_ms: 1, of: 100, ..nothing() }, State::Behind, false),
-            (Lines { own_behind_ms: 1, ..nothing() }, State::Behind, false),
+            (SubscriptionStats { idle: true, ..nothing() }, State::Idle, false),
+            (SubscriptionStats { unmatched_ms: 29_000, ..nothing() }, State::Matching, false),
+            (SubscriptionStats { unmatched_ms: 30_000, ..nothing() }, State::Unmatched, true),
+            (SubscriptionStats { own_alone: 1, of: 100, ..nothing() }, State::Differ, true),
+            (SubscriptionStats { standby_alone: 1, of: 100, ..nothing() }, State::Differ, true),
+            (SubscriptionStats { standby_alone: 9, standby_behind_ms: 1, of: 100, ..nothing() }, State::Behind, false),
+            (SubscriptionStats { own_behind_ms: 1, ..nothing() }, State::Behind, false),
         ] {
             let shown = shown(lines, |_| {});
             assert_eq!(shown.state(), state, "{lines:?}");
@@ -175,10 +177,10 @@ mod tests {
         assert_eq!(shown(nothing(), |owner| owner.standby = None).state(), State::Down);
         let alone = shown(nothing(), |owner| {
             (owner.standby, owner.aligned) = (None, false);
-            owner.stand_in = Some(StandIn { aligned: true, ..StandIn::default() });
+            owner.stand_in = Some(LocalSecondaryReport { aligned: true, ..LocalSecondaryReport::default() });
         });
         assert_eq!(alone.state(), State::Agree, "the owner runs both subscriptions");
-        let unsampled = shown(Lines { unmatched_ms: 40_000, ..nothing() }, |owner| owner.comparison = None);
+        let unsampled = shown(SubscriptionStats { unmatched_ms: 40_000, ..nothing() }, |owner| owner.comparison = None);
         assert!(unsampled.advice.contains("try again"), "{unsampled:?}");
     }
 

@@ -11,7 +11,7 @@ use crate::{
     model::{
         connector::{Assignment, Connector, Redundancy, TargetState},
         ids::NodeId,
-        report::{ClusterView, NodeView, Role, StandIn, WriterReport},
+        report::{ClusterView, LocalSecondaryReport, NodeView, Role, WriterReport},
     },
     raft::{RaftHandle, RaftStatus},
     telemetry::StateLabel,
@@ -24,7 +24,7 @@ const GREETING_MS_MAX: u64 = 500;
 pub(super) const STALL_SHOWN_MS_MIN: u64 = 2_000;
 
 /// A snapshot of everything that one response is built from.
-pub(super) struct Scene {
+pub(super) struct ClusterSnapshot {
     pub(super) state: Arc<State>,
     pub(super) view: ClusterView,
     pub(super) raft: RaftStatus,
@@ -54,7 +54,7 @@ pub(super) struct Condition<'a> {
     revision: u64,
 }
 
-impl Scene {
+impl ClusterSnapshot {
     /// Returns the node's name, or its id if it is no longer a member.
     pub(super) fn node_name(&self, id: NodeId) -> String {
         self.state.nodes().get(&id).map_or_else(|| format!("node {id}"), |node| node.name.clone())
@@ -78,7 +78,7 @@ impl Scene {
 
 impl<'a> Condition<'a> {
     /// Evaluates one connector.
-    pub(super) fn of(scene: &'a Scene, connector: &Connector) -> Self {
+    pub(super) fn of(scene: &'a ClusterSnapshot, connector: &Connector) -> Self {
         let assignment = scene.state.writers().get(&connector.writer).and_then(|writer| writer.assignment.as_ref());
         let mut condition = Self {
             state: ConnectorState::Unspecified,
@@ -102,17 +102,18 @@ impl<'a> Condition<'a> {
         };
         if connector.target == TargetState::Running && condition.redundancy != Redundancy::Single {
             condition.idle = condition.is_idle();
-            condition.faults_covered = u32::from(condition.redundant()) + u32::from(condition.is_reserved());
+            condition.faults_covered =
+                u32::from(condition.redundant()) + u32::from(condition.has_ready_second_standby());
             condition.at_risk = condition.faults_covered == 0 && !condition.idle;
         }
         if condition.state == ConnectorState::Running {
-            condition.note = condition.remark(scene, connector);
+            condition.note = condition.notice(scene, connector);
         }
         condition
     }
 
     /// Whether the connector is starting or being taken over, with no error reported so far.
-    pub(super) fn is_on_its_way(&self) -> bool {
+    pub(super) fn is_starting_cleanly(&self) -> bool {
         let has_met = |owner: &WriterReport| owner.trouble.is_some() || !owner.subscription.last_error.is_empty();
         self.state == ConnectorState::Starting && !self.owner.is_some_and(has_met)
     }
@@ -120,18 +121,18 @@ impl<'a> Condition<'a> {
     /// Whether both subscriptions are connected under the stored configuration, are aligned, and a commit has followed.
     /// Only the standby knows whether its buffer overflowed.
     fn redundant(&self) -> bool {
-        self.owner.is_some_and(|owner| owner.delivering && owner.covered && self.is_sound(owner))
-            && self.standby.is_some_and(|standby| standby.redundant && self.is_sound(standby))
+        self.owner.is_some_and(|owner| owner.delivering && owner.covered && self.is_connected_and_current(owner))
+            && self.standby.is_some_and(|standby| standby.redundant && self.is_connected_and_current(standby))
     }
 
     /// Whether the second standby could take over without loss.
-    fn is_reserved(&self) -> bool {
-        self.reserve.is_some_and(|reserve| reserve.redundant && self.is_sound(reserve))
+    fn has_ready_second_standby(&self) -> bool {
+        self.reserve.is_some_and(|reserve| reserve.redundant && self.is_connected_and_current(reserve))
     }
 
     /// Explains why a connector with triple redundancy lacks it while its first two subscriptions are healthy.
-    fn lacks_reserve(&self, scene: &Scene, now: &Assignment) -> String {
-        if self.redundancy != Redundancy::Triple || self.is_reserved() || self.is_idle() {
+    fn second_standby_problem(&self, scene: &ClusterSnapshot, now: &Assignment) -> String {
+        if self.redundancy != Redundancy::Triple || self.has_ready_second_standby() || self.is_idle() {
             return String::new();
         }
         let survives = "one fault loses nothing, two would lose data";
@@ -149,13 +150,13 @@ impl<'a> Condition<'a> {
         }
     }
 
-    fn is_sound(&self, report: &WriterReport) -> bool {
+    fn is_connected_and_current(&self, report: &WriterReport) -> bool {
         report.subscription.connected && !report.is_older_than(self.revision)
     }
 
     fn is_idle(&self) -> bool {
-        self.owner.is_some_and(|owner| owner.delivering && owner.lines.idle && self.is_sound(owner))
-            && self.standby.is_some_and(|standby| self.is_sound(standby))
+        self.owner.is_some_and(|owner| owner.delivering && owner.lines.idle && self.is_connected_and_current(owner))
+            && self.standby.is_some_and(|standby| self.is_connected_and_current(standby))
     }
 
     /// Whether more than the server's greeting has arrived: three messages, or one that is too late to be a greeting.
@@ -169,7 +170,7 @@ impl<'a> Condition<'a> {
     }
 
     /// Builds the note for a running stream.
-    fn remark(&self, scene: &Scene, connector: &Connector) -> String {
+    fn notice(&self, scene: &ClusterSnapshot, connector: &Connector) -> String {
         let Some((owner, now)) = self.owner.zip(self.assignment) else { return String::new() };
         let subscription = &owner.subscription;
         if self.idle {
@@ -194,7 +195,7 @@ impl<'a> Condition<'a> {
         String::new()
     }
 
-    fn assigned(&self, scene: &Scene, connector: &Connector, now: &Assignment) -> (ConnectorState, String) {
+    fn assigned(&self, scene: &ClusterSnapshot, connector: &Connector, now: &Assignment) -> (ConnectorState, String) {
         let owner_name = scene.node_name(now.owner);
         if !scene.may_be_up(now.owner) {
             return match now.standby.filter(|standby| scene.may_be_up(*standby)) {
@@ -245,7 +246,7 @@ impl<'a> Condition<'a> {
             let why = reason(&owner.subscription.last_error);
             return (ConnectorState::Starting, format!("no subscription is connected{why}; retrying"));
         }
-        (ConnectorState::Running, self.shortfall(scene, connector, now, owner))
+        (ConnectorState::Running, self.running_problem(scene, connector, now, owner))
     }
 
     /// Names the alternative when the owner must write its pending messages before it can apply a new configuration.
@@ -259,7 +260,7 @@ impl<'a> Condition<'a> {
     }
 
     /// Describes a rolling update: the owner continues unchanged until its restarted standby can carry the stream.
-    fn changing_over(&self, scene: &Scene, now: &Assignment, new_configuration: bool) -> String {
+    fn rolling_update_message(&self, scene: &ClusterSnapshot, now: &Assignment, new_configuration: bool) -> String {
         let primary = scene.node_name(now.owner);
         let secondary = now.standby.map_or_else(|| "a standby".to_owned(), |id| scene.node_name(id));
         let (what, how, correct) = if new_configuration {
@@ -290,7 +291,13 @@ impl<'a> Condition<'a> {
     }
 
     /// Describes what is wrong with a running connector; empty if nothing is.
-    fn shortfall(&self, scene: &Scene, connector: &Connector, now: &Assignment, owner: &WriterReport) -> String {
+    fn running_problem(
+        &self,
+        scene: &ClusterSnapshot,
+        connector: &Connector,
+        now: &Assignment,
+        owner: &WriterReport,
+    ) -> String {
         let held_back = self.held_back(connector, owner);
         if let Some(trouble) = &owner.trouble {
             return format!("{trouble}; retrying{held_back}");
@@ -308,10 +315,10 @@ impl<'a> Condition<'a> {
             return warning;
         }
         if self.redundancy == Redundancy::Single || self.redundant() || self.is_idle() {
-            return self.lacks_reserve(scene, now);
+            return self.second_standby_problem(scene, now);
         }
         if owner.is_older_than(self.revision) {
-            return self.changing_over(scene, now, owner.is_older_than(connector.configured));
+            return self.rolling_update_message(scene, now, owner.is_older_than(connector.configured));
         }
         let primary = scene.node_name(now.owner);
         if let Some(stand_in) = &owner.stand_in {
@@ -320,7 +327,7 @@ impl<'a> Condition<'a> {
                 Some((false, standby)) => format!("restart {standby}"),
                 Some((true, standby)) => format!("standby {standby} is not delivering yet"),
             };
-            return format!("{}; {remedy}", read_by_one(&primary, owner, stand_in));
+            return format!("{}; {remedy}", local_secondary_message(&primary, owner, stand_in));
         }
         if !owner.subscription.connected {
             let why = reason(&owner.subscription.last_error);
@@ -351,13 +358,13 @@ impl<'a> Condition<'a> {
                 "standby {secondary} does not hold all messages yet; nothing lost (primary active); if this persists, \
                  its buffer is full: raise twinfeed.buffer.bytes.max"
             ),
-            Some(_) => lines_shortfall(owner, (&primary, &secondary)),
+            Some(_) => subscriptions_problem(owner, (&primary, &secondary)),
         }
     }
 }
 
 /// Describes which faults are covered while the owner's local secondary replaces the standby's subscription.
-fn read_by_one(primary: &str, owner: &WriterReport, stand_in: &StandIn) -> String {
+fn local_secondary_message(primary: &str, owner: &WriterReport, stand_in: &LocalSecondaryReport) -> String {
     let [own, second] = [&owner.subscription, &stand_in.subscription];
     if !own.connected {
         let why = reason(&own.last_error);
@@ -388,7 +395,7 @@ fn carried_by(other: &str, is_aligned: bool) -> String {
 }
 
 /// Explains why two connected subscriptions are not redundant. Until they align, the primary may be missing messages.
-fn lines_shortfall(owner: &WriterReport, (primary, secondary): (&str, &str)) -> String {
+fn subscriptions_problem(owner: &WriterReport, (primary, secondary): (&str, &str)) -> String {
     let lines = &owner.lines;
     let reconnected = "it will be reconnected after twinfeed.websocket.behind.timeout.ms";
     if !owner.aligned {
@@ -415,7 +422,7 @@ fn lines_shortfall(owner: &WriterReport, (primary, secondary): (&str, &str)) -> 
 }
 
 /// The state of a connector without an owner: the coordinator has not assigned it yet, or no node is eligible.
-fn unassigned(scene: &Scene) -> (ConnectorState, String) {
+fn unassigned(scene: &ClusterSnapshot) -> (ConnectorState, String) {
     let nodes = scene.state.nodes();
     let up = nodes.values().filter(|node| scene.may_be_up(node.id));
     let (up, free) = up.fold((0, 0), |(up, free), node| (up + 1, free + usize::from(!node.draining)));
@@ -433,7 +440,7 @@ fn reason(last_error: &str) -> String {
 
 /// Returns every connector's state, for the leader's metrics.
 pub fn states(raft: &RaftHandle, view: ClusterView) -> Vec<(String, StateLabel)> {
-    let scene = Scene { state: raft.state().borrow().clone(), view, raft: raft.status().borrow().clone() };
+    let scene = ClusterSnapshot { state: raft.state().borrow().clone(), view, raft: raft.status().borrow().clone() };
     let label = |connector| match Condition::of(&scene, connector).state {
         ConnectorState::Running => StateLabel::Running,
         ConnectorState::Paused => StateLabel::Paused,
@@ -446,7 +453,7 @@ pub fn states(raft: &RaftHandle, view: ClusterView) -> Vec<(String, StateLabel)>
 }
 
 /// Returns one line per problem; empty when healthy.
-pub(super) fn problems(scene: &Scene, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
+pub(super) fn problems(scene: &ClusterSnapshot, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
     let mut problems = cluster_problems(scene);
     for connector in scene.state.connectors().values().filter(|connector| is_shown(&connector.name)) {
         let condition = Condition::of(scene, connector);
@@ -458,7 +465,7 @@ pub(super) fn problems(scene: &Scene, is_shown: impl Fn(&str) -> bool) -> Vec<St
 }
 
 /// Returns the problems of the cluster itself, without those of its connectors.
-pub(super) fn cluster_problems(scene: &Scene) -> Vec<String> {
+pub(super) fn cluster_problems(scene: &ClusterSnapshot) -> Vec<String> {
     let mut problems = Vec::new();
     if scene.raft.leader.is_none() {
         problems.push(

@@ -21,19 +21,19 @@ const SPARE: NodeId = 3;
 
 /// Connector `trades` owned by n1 with n2 as standby, n3 idle: delivering and redundant.
 struct Case {
-    scene: Scene,
+    scene: ClusterSnapshot,
     index: u64,
 }
 
 impl Case {
     fn new() -> Self {
-        let scene = Scene {
+        let scene = ClusterSnapshot {
             state: Arc::default(),
             view: ClusterView::default(),
             raft: RaftStatus { leader: Some(SPARE), ..RaftStatus::default() },
         };
         let mut case = Self { scene, index: 0 };
-        case.apply(Command::found(ClusterId("c".to_owned()), "c".to_owned(), Epoch::default()));
+        case.apply(Command::bootstrap(ClusterId("c".to_owned()), "c".to_owned(), Epoch::default()));
         for id in [OWNER, STANDBY, SPARE] {
             let name = format!("n{id}");
             case.apply(Command::PutNode { node: NodeRecord { id, name: name.clone(), ..NodeRecord::default() } });
@@ -271,7 +271,7 @@ fn an_owner_with_a_local_secondary_reports_which_faults_are_covered() {
             let owner = case.report(OWNER);
             (owner.covered, owner.redundant, owner.aligned) = (false, false, false);
             let subscription = SubscriptionReport { connected: true, ..SubscriptionReport::default() };
-            owner.stand_in = Some(StandIn { subscription, aligned: true, covers: true });
+            owner.stand_in = Some(LocalSecondaryReport { subscription, aligned: true, covers: true });
             change(owner);
         })
     };
@@ -429,7 +429,7 @@ fn a_restart_is_refused_where_the_standby_may_hold_the_only_copy() {
     let judge = |change: Change| {
         let mut case = Case::new();
         change(&mut case);
-        restart::judge(&case.scene, case.connector())
+        restart::choose(&case.scene, case.connector())
     };
     for (change, way) in [
         ((|_| {}) as Change, Restart::Rolling),
@@ -489,7 +489,7 @@ fn a_first_start_is_distinguished_from_a_retry() {
     let is_on_its_way = |change: fn(&mut Case)| {
         let mut case = Case::new();
         change(&mut case);
-        Condition::of(&case.scene, case.connector()).is_on_its_way()
+        Condition::of(&case.scene, case.connector()).is_starting_cleanly()
     };
     assert!(!is_on_its_way(|_| {}), "it runs");
     assert!(is_on_its_way(|case| case.node(OWNER).up = false), "the standby takes over");

@@ -9,7 +9,7 @@ use std::{
 use prost_types::Timestamp;
 use twinfeed_proto::admin;
 
-use super::condition::{Condition, Scene};
+use super::condition::{ClusterSnapshot, Condition};
 use crate::model::{
     connector::{Config, Connector, NodeRecord, Redundancy, TargetState},
     event::Event,
@@ -19,12 +19,12 @@ use crate::model::{
 };
 
 /// A connector with its status.
-pub(super) fn connector(scene: &Scene, connector: &Connector) -> admin::Connector {
+pub(super) fn connector(scene: &ClusterSnapshot, connector: &Connector) -> admin::Connector {
     admin::Connector { config: shown(&connector.config), ..without_config(scene, connector) }
 }
 
 /// For lists of all connectors: configurations could exceed any message limit, and redacting them is the main cost.
-pub(super) fn without_config(scene: &Scene, connector: &Connector) -> admin::Connector {
+pub(super) fn without_config(scene: &ClusterSnapshot, connector: &Connector) -> admin::Connector {
     admin::Connector {
         name: connector.name.clone(),
         config: HashMap::new(),
@@ -59,7 +59,7 @@ fn target(target: TargetState) -> admin::TargetState {
     }
 }
 
-fn status(scene: &Scene, connector: &Connector) -> admin::ConnectorStatus {
+fn status(scene: &ClusterSnapshot, connector: &Connector) -> admin::ConnectorStatus {
     let condition = Condition::of(scene, connector);
     let name = |id: Option<NodeId>| id.map(|id| scene.node_name(id)).unwrap_or_default();
     let owner_id = condition.assignment.map(|now| now.owner);
@@ -107,7 +107,7 @@ fn status(scene: &Scene, connector: &Connector) -> admin::ConnectorStatus {
 }
 
 /// Lists the primary, the secondary (the standby's or the owner's local one) and the second standby's subscription.
-pub(super) fn subscriptions(scene: &Scene, condition: &Condition<'_>) -> Vec<admin::Subscription> {
+pub(super) fn subscriptions(scene: &ClusterSnapshot, condition: &Condition<'_>) -> Vec<admin::Subscription> {
     let owner_id = condition.assignment.map(|now| now.owner);
     let standby_id = condition.assignment.and_then(|now| now.standby);
     let feed = |report: Option<&WriterReport>| report.map(|report| report.subscription.clone()).unwrap_or_default();
@@ -138,7 +138,7 @@ fn subscription(role: &str, node: String, feed: SubscriptionReport) -> admin::Su
 }
 
 /// Lists the members, sorted by name.
-pub(super) fn members(scene: &Scene) -> Vec<admin::Member> {
+pub(super) fn members(scene: &ClusterSnapshot) -> Vec<admin::Member> {
     let mut owned: BTreeMap<NodeId, u32> = BTreeMap::new();
     let mut standing_by: BTreeMap<NodeId, u32> = BTreeMap::new();
     for writer in scene.state.writers().values() {
@@ -164,7 +164,7 @@ pub(super) fn members(scene: &Scene) -> Vec<admin::Member> {
     members
 }
 
-fn member(scene: &Scene, node: &NodeRecord) -> admin::Member {
+fn member(scene: &ClusterSnapshot, node: &NodeRecord) -> admin::Member {
     let view = scene.node(node.id);
     let up = view.is_some_and(|view| view.up);
     let voter = scene.raft.voters.contains(&node.id);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use twinfeed_proto::admin::Effect;
 
-use super::condition::{Condition, Scene};
+use super::condition::{ClusterSnapshot, Condition};
 use crate::model::{
     connector::{Connector, Redundancy},
     ids::NodeId,
@@ -22,7 +22,7 @@ const RESUBSCRIBED: &str = "the subscription changes: channels in both the old a
 
 /// How a configuration is applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Change {
+pub(super) struct UpdatePlan {
     /// The standby applies it first, then the owner; otherwise both reopen the stream at once.
     pub(super) rolls: bool,
     /// No connection is reopened.
@@ -32,10 +32,11 @@ pub(super) struct Change {
     pub(super) warning: Option<String>,
 }
 
-impl Change {
-    pub(super) fn of(scene: &Scene, stored: &Connector, next: &ConnectorSpec) -> Self {
+impl UpdatePlan {
+    pub(super) fn of(scene: &ClusterSnapshot, stored: &Connector, next: &ConnectorSpec) -> Self {
         let present = ConnectorSpec::parse(&stored.name, &stored.config).ok().map(|(present, _)| present);
-        let Some(present) = present.filter(|present| present.keeps_lines_for(next) || present.rolls_to(next)) else {
+        let Some(present) = present.filter(|present| present.keeps_connections_for(next) || present.rolls_to(next))
+        else {
             return Self::reopened(
                 "the filter, the compression or message identity (twinfeed.dedup.mode and its fields) changes, or there is only one \
                  subscription",
@@ -52,7 +53,7 @@ impl Change {
                  release or has not reported yet",
             );
         }
-        if present.keeps_lines_for(next) {
+        if present.keeps_connections_for(next) {
             return Self { rolls: true, keeps_lines: true, effect: Effect::InPlace, warning: None };
         }
         if assignment.is_some_and(|now| now.standby.is_none()) {
@@ -77,12 +78,12 @@ impl Change {
 }
 
 /// Whether every node of the connector has reported to the current leader. Until then their capabilities are unknown.
-pub(super) fn are_reported(scene: &Scene, connector: &str) -> bool {
+pub(super) fn are_reported(scene: &ClusterSnapshot, connector: &str) -> bool {
     let has_reported = |id| scene.node(id).is_some_and(|node| !node.report.version.is_empty());
     scene.state.connectors().get(connector).is_none_or(|connector| nodes(scene, connector).all(has_reported))
 }
 
-fn nodes(scene: &Scene, connector: &Connector) -> impl Iterator<Item = NodeId> {
+fn nodes(scene: &ClusterSnapshot, connector: &Connector) -> impl Iterator<Item = NodeId> {
     let assignment = scene.state.writers().get(&connector.writer).and_then(|writer| writer.assignment.as_ref());
     assignment.into_iter().flat_map(|now| [Some(now.owner), now.standby, now.reserve]).flatten()
 }

@@ -1,5 +1,5 @@
 //! Middleware in front of the admin listener and the metrics: authenticates, authorises, rate-limits and audits each call.
-//! An admitted request carries its [`Caller`]. The decisions themselves are made in `access`.
+//! An admitted request carries its [`PageCaller`]. The decisions themselves are made in `access`.
 
 use std::{
     convert::Infallible,
@@ -15,11 +15,14 @@ use http::{HeaderMap, Request, Response, header::AUTHORIZATION};
 use tokio::sync::watch;
 use tonic::{Code, Status, body::Body};
 use tower::{Layer, Service};
-use twinfeed_wire::Peer;
+use twinfeed_wire::ConnectionPeer;
 
 use super::{audit::Audit, caller::Caller, http::METRICS, status};
 use crate::{
-    access::{Allowances, Denial, Gate, KnownBy, Method, Needs, Principal, Shown, method},
+    access::{
+        AdminMethod, AuthMethod, Authenticator, Denial, PresentedCredentials, Principal, RateLimiter,
+        RequiredPermission, method,
+    },
     clock::wall_ms,
     control::State,
     raft::RaftHandle,
@@ -27,11 +30,11 @@ use crate::{
 };
 
 /// Rate limit per identity: far above normal use, and far below what would load a node.
-const CALLS_AT_ONCE: u32 = 2_000;
+const CALLS_BURST: u32 = 2_000;
 const CALLS_PER_SECOND: f64 = 1_000.0;
 /// Rate limit per address for calls with an unknown secret. A valid secret is exempt, so guessing locks no caller out.
-const STRANGERS_AT_ONCE: u32 = 10;
-const STRANGERS_PER_SECOND: f64 = 1.0;
+const UNKNOWN_TOKEN_BURST: u32 = 10;
+const UNKNOWN_TOKENS_PER_SECOND: f64 = 1.0;
 /// Maximum number of identities or addresses that are tracked separately.
 const COUNTED_MAX: usize = 4_096;
 
@@ -42,25 +45,25 @@ pub struct Guard {
 }
 
 struct Shared {
-    gate: Gate,
+    gate: Authenticator,
     raft: RaftHandle,
     state: watch::Receiver<Arc<State>>,
     audit: Audit,
     began: Instant,
-    calls: Mutex<Allowances>,
-    strangers: Mutex<Allowances>,
+    calls: Mutex<RateLimiter>,
+    strangers: Mutex<RateLimiter>,
 }
 
 /// The source of a call.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Origin {
+pub(super) struct CallOrigin {
     pub(super) address: Option<SocketAddr>,
     /// The names in the verified client certificate.
     names: Vec<String>,
 }
 
-impl Origin {
-    fn of(peer: Option<&Peer>) -> Self {
+impl CallOrigin {
+    fn of(peer: Option<&ConnectionPeer>) -> Self {
         let certificate = peer.and_then(|peer| peer.certificate.as_ref());
         let names = certificate.map(|shown| match &shown.identity {
             Some(identity) => vec![identity.to_string()],
@@ -75,9 +78,9 @@ impl Origin {
 }
 
 impl Guard {
-    pub(super) fn new(gate: Gate, raft: RaftHandle, audit: Audit) -> Self {
-        let calls = Allowances::new(CALLS_AT_ONCE, CALLS_PER_SECOND, COUNTED_MAX);
-        let strangers = Allowances::new(STRANGERS_AT_ONCE, STRANGERS_PER_SECOND, COUNTED_MAX);
+    pub(super) fn new(gate: Authenticator, raft: RaftHandle, audit: Audit) -> Self {
+        let calls = RateLimiter::new(CALLS_BURST, CALLS_PER_SECOND, COUNTED_MAX);
+        let strangers = RateLimiter::new(UNKNOWN_TOKEN_BURST, UNKNOWN_TOKENS_PER_SECOND, COUNTED_MAX);
         let shared = Shared {
             gate,
             state: raft.state(),
@@ -94,17 +97,22 @@ impl Guard {
     ///
     /// # Errors
     /// Why the call is denied. The denial is already in the audit log.
-    pub(super) async fn enter(&self, path: &str, headers: &HeaderMap, peer: Option<&Peer>) -> Result<Visit, Denial> {
-        let origin = Origin::of(peer);
+    pub(super) async fn enter(
+        &self,
+        path: &str,
+        headers: &HeaderMap,
+        peer: Option<&ConnectionPeer>,
+    ) -> Result<AdmittedCall, Denial> {
+        let origin = CallOrigin::of(peer);
         let audit = self.shared.audit.clone();
         match self.admit(path, headers, &origin).await {
             Ok((method, caller)) => {
                 // Probes and scrapes are not traced.
                 let is_traced = caller.is_some() && path != METRICS;
                 let span = if is_traced { Span::call(method.path, method.changes, headers) } else { Span::none() };
-                Ok(Visit { audit, origin, method, span, caller })
+                Ok(AdmittedCall { audit, origin, method, span, caller })
             }
-            Err(Refused { who, denial, name }) => {
+            Err(DeniedCall { who, denial, name }) => {
                 audit.denied(who.as_ref(), &origin, (name, None), &denial.to_string());
                 Err(denial)
             }
@@ -115,31 +123,36 @@ impl Guard {
         &self,
         path: &str,
         headers: &HeaderMap,
-        origin: &Origin,
-    ) -> Result<(&'static Method, Option<Caller>), Refused> {
+        origin: &CallOrigin,
+    ) -> Result<(&'static AdminMethod, Option<Caller>), DeniedCall> {
         let Some(method) = method(path) else {
-            return Err(Refused { who: None, denial: Denial::Unlisted, name: "another method" });
+            return Err(DeniedCall { who: None, denial: Denial::Unlisted, name: "another method" });
         };
-        if method.needs == Needs::Nothing {
+        if method.needs == RequiredPermission::Nothing {
             return Ok((method, None));
         }
-        let refused = |who: Option<Principal>| move |denial| Refused { who, denial, name: method.name() };
+        let refused = |who: Option<Principal>| move |denial| DeniedCall { who, denial, name: method.name() };
         let who = self.identify(method, headers, origin).await.map_err(refused(None))?;
-        let key = if who.known_by == KnownBy::Nothing { origin.ip() } else { who.name.clone() };
+        let key = if who.known_by == AuthMethod::Nothing { origin.ip() } else { who.name.clone() };
         self.take(&self.shared.calls, &key, &who.name).map_err(refused(Some(who.clone())))?;
-        who.may_call(method).map_err(refused(Some(who.clone())))?;
+        who.check_call(method).map_err(refused(Some(who.clone())))?;
         Ok((method, Some(Caller::new(who))))
     }
 
-    async fn identify(&self, method: &Method, headers: &HeaderMap, origin: &Origin) -> Result<Principal, Denial> {
+    async fn identify(
+        &self,
+        method: &AdminMethod,
+        headers: &HeaderMap,
+        origin: &CallOrigin,
+    ) -> Result<Principal, Denial> {
         let authorization = headers.get(AUTHORIZATION).map(|value| value.to_str().unwrap_or("?"));
-        let shown = Shown { authorization, certificate: &origin.names };
-        let judge = |state: &State| self.shared.gate.identify(state.tokens(), shown, wall_ms());
+        let shown = PresentedCredentials { authorization, certificate: &origin.names };
+        let judge = |state: &State| self.shared.gate.authenticate(state.tokens(), shown, wall_ms());
         let judged = judge(&self.shared.state.borrow());
         // This node's state may be stale: the token may be new, or authentication may just have been turned on.
         let may_be_old = match &judged {
-            Ok(who) => who.known_by == KnownBy::Nothing && method.changes,
-            Err(denial) => denial.is_of_a_stranger(),
+            Ok(who) => who.known_by == AuthMethod::Nothing && method.changes,
+            Err(denial) => denial.is_unknown_token(),
         };
         if !may_be_old {
             return judged;
@@ -155,7 +168,7 @@ impl Guard {
         }
     }
 
-    fn take(&self, from: &Mutex<Allowances>, key: &str, who: &str) -> Result<(), Denial> {
+    fn take(&self, from: &Mutex<RateLimiter>, key: &str, who: &str) -> Result<(), Denial> {
         let now_ms = u64::try_from(self.shared.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         let taken = from.lock().unwrap_or_else(PoisonError::into_inner).take(key, now_ms);
         taken.map(drop).map_err(|retry_after| Denial::TooOften { who: who.to_owned(), retry_after })
@@ -169,10 +182,10 @@ impl fmt::Debug for Guard {
 }
 
 /// An admitted call.
-pub(super) struct Visit {
+pub(super) struct AdmittedCall {
     audit: Audit,
-    origin: Origin,
-    method: &'static Method,
+    origin: CallOrigin,
+    method: &'static AdminMethod,
     span: Span,
     /// `None` for a method that needs no authentication.
     pub(super) caller: Option<Caller>,
@@ -180,39 +193,41 @@ pub(super) struct Visit {
 
 /// The outcome of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ending<'a> {
+pub(super) enum CallOutcome<'a> {
     Done,
     Refused(&'a str),
     /// The caller lacks permission.
     Denied(&'a str),
 }
 
-impl Visit {
+impl AdmittedCall {
     /// Ends the call's span, and writes changes and denials to the audit log.
-    pub(super) fn end(&self, ending: Ending<'_>) {
+    pub(super) fn end(&self, ending: CallOutcome<'_>) {
         let Some(caller) = &self.caller else { return };
         // Only success proves that the subject is a name, and not a secret typed in its place.
-        if let Some(subject) = caller.subject().filter(|_| ending == Ending::Done) {
+        if let Some(subject) = caller.subject().filter(|_| ending == CallOutcome::Done) {
             self.span.about(subject.kind, subject.name);
         }
         self.span.end(match ending {
-            Ending::Done => None,
-            Ending::Refused(_) => Some("refused"),
-            Ending::Denied(_) => Some("denied"),
+            CallOutcome::Done => None,
+            CallOutcome::Refused(_) => Some("refused"),
+            CallOutcome::Denied(_) => Some("denied"),
         });
         let name = self.method.name();
         match ending {
-            Ending::Denied(why) => {
+            CallOutcome::Denied(why) => {
                 self.audit.denied(Some(&caller.principal), &self.origin, (name, caller.subject()), why);
             }
-            Ending::Refused(why) if self.method.changes => self.audit.changed(caller, &self.origin, name, Some(why)),
-            Ending::Done if self.method.changes => self.audit.changed(caller, &self.origin, name, None),
-            Ending::Done | Ending::Refused(_) => {}
+            CallOutcome::Refused(why) if self.method.changes => {
+                self.audit.changed(caller, &self.origin, name, Some(why))
+            }
+            CallOutcome::Done if self.method.changes => self.audit.changed(caller, &self.origin, name, None),
+            CallOutcome::Done | CallOutcome::Refused(_) => {}
         }
     }
 }
 
-struct Refused {
+struct DeniedCall {
     /// `None` if the caller is not authenticated.
     who: Option<Principal>,
     denial: Denial,
@@ -266,9 +281,9 @@ where
             // A failed call has its status in the headers. The final status of a stream never concerns a change.
             let status = Status::from_header_map(response.headers());
             visit.end(match &status {
-                Some(status) if status.code() == Code::PermissionDenied => Ending::Denied(status.message()),
-                Some(status) => Ending::Refused(status.message()),
-                None => Ending::Done,
+                Some(status) if status.code() == Code::PermissionDenied => CallOutcome::Denied(status.message()),
+                Some(status) => CallOutcome::Refused(status.message()),
+                None => CallOutcome::Done,
             });
             Ok(response)
         })

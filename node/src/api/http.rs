@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use twinfeed_wire::Listener;
 
 use super::{
-    accepting::{Accepting, From},
+    axum_listener::{AxumListener, RequestPeer},
     guard::Guard,
 };
 use crate::{
@@ -90,13 +90,13 @@ pub struct Options {
 /// When the listener fails permanently.
 pub async fn serve(listener: Listener, options: Options, stop: CancellationToken) -> io::Result<()> {
     let router = Router::new().fallback(answer).with_state(options);
-    let service = router.into_make_service_with_connect_info::<From>();
-    axum::serve(Accepting(listener), service).with_graceful_shutdown(stop.cancelled_owned()).await
+    let service = router.into_make_service_with_connect_info::<RequestPeer>();
+    axum::serve(AxumListener(listener), service).with_graceful_shutdown(stop.cancelled_owned()).await
 }
 
 async fn answer(
     State(options): State<Options>,
-    ConnectInfo(From(peer)): ConnectInfo<From>,
+    ConnectInfo(RequestPeer(peer)): ConnectInfo<RequestPeer>,
     Query(query): Query<Vec<(String, String)>>,
     request: Request<Body>,
 ) -> Response {

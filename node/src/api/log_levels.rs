@@ -15,7 +15,7 @@ use twinfeed_proto::internal::{
 use crate::{clock::wall_ms, control::State, model::ids::NodeId, raft::RaftHandle, telemetry::levels::Levels};
 
 /// Timeout per node. A node that does not respond keeps its level.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// This node's log levels, and access to its peers.
 #[derive(Clone)]
@@ -34,20 +34,20 @@ impl LogLevels {
     pub(super) async fn set_everywhere(&self, logger: &str, level: LevelFilter) {
         self.levels.set(logger, level, wall_ms());
         let state = self.raft.state().borrow().clone();
-        let told = others(&state, self.raft.node_id()).map(|(id, name, address)| async move {
-            if let Err(error) = self.tell((id, address), logger, level).await {
+        let reported = others(&state, self.raft.node_id()).map(|(id, name, address)| async move {
+            if let Err(error) = self.send_level((id, address), logger, level).await {
                 tracing::warn!(node = name, logger, error = error.message(), "loglevel.unheard");
             }
         });
-        join_all(told).await;
+        join_all(reported).await;
     }
 
-    async fn tell(&self, (id, address): (NodeId, &str), logger: &str, level: LevelFilter) -> Result<(), Status> {
+    async fn send_level(&self, (id, address): (NodeId, &str), logger: &str, level: LevelFilter) -> Result<(), Status> {
         let peers = self.raft.peers();
         let envelope = Some(peers.envelope(id));
         let request = SetLogLevelRequest { envelope, logger: logger.to_owned(), level: level.to_string() };
         let mut client = LogLevelServiceClient::new(peers.channel(address)?);
-        let answer = tokio::time::timeout(ANSWER_MAX, client.set_log_level(request)).await;
+        let answer = tokio::time::timeout(RESPONSE_TIMEOUT, client.set_log_level(request)).await;
         answer.map_err(|_| Status::deadline_exceeded("no response"))?.map(drop)
     }
 }

@@ -2,13 +2,13 @@
 //! the same messages in different bytes, or the server sends each message to one connection only and messages are being
 //! lost. The payloads do not always show which, so the text names both remedies. Called by `condition`. Pure.
 
-use crate::model::report::{Lines, WriterReport};
+use crate::model::report::{SubscriptionStats, WriterReport};
 
 /// Time allowed for alignment unless a comparison shows a difference. A slow feed needs this long.
 const UNMATCHED_MS_MIN: u64 = 30_000;
 /// Aligned subscriptions count as disjoint when this percentage of the last minute's messages is unmatched, and each
 /// subscription contributes at least `SHARE_PERCENT_MIN`.
-const ALONE_PERCENT_MIN: u64 = 90;
+const UNMATCHED_PERCENT_MIN: u64 = 90;
 const SHARE_PERCENT_MIN: u64 = 10;
 /// Minimum sample size: fewer messages may all be heartbeats, which differ per connection.
 const MESSAGES_MIN: u64 = 200;
@@ -33,8 +33,8 @@ pub(super) fn warning(owner: &WriterReport, connector: &str) -> Option<String> {
     ))
 }
 
-fn are_disjoint(&Lines { own_alone, standby_alone, of, .. }: &Lines) -> bool {
+fn are_disjoint(&SubscriptionStats { own_alone, standby_alone, of, .. }: &SubscriptionStats) -> bool {
     of >= MESSAGES_MIN
-        && (own_alone + standby_alone) * 100 >= of * ALONE_PERCENT_MIN
+        && (own_alone + standby_alone) * 100 >= of * UNMATCHED_PERCENT_MIN
         && own_alone.min(standby_alone) * 100 >= of * SHARE_PERCENT_MIN
 }

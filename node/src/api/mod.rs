@@ -1,12 +1,12 @@
 //! External interfaces: the gRPC admin API, the Kafka Connect REST API, the status page, metrics and probes. `node.rs`
 //! serves them. They validate, propose and report; the components that watch the cluster state carry out the changes.
 
-mod accepting;
 mod admin;
 mod admin_access;
 mod admin_cluster;
 mod admin_connectors;
 mod audit;
+mod axum_listener;
 mod browser;
 mod caller;
 mod changes;

@@ -10,18 +10,18 @@ use super::{
     admin_cluster::node_named,
     admin_connectors::show,
     caller::Caller,
-    condition::{Condition, Scene},
+    condition::{ClusterSnapshot, Condition},
     status::{self, Subject, precondition},
 };
 use crate::model::{
-    command::{Command, asked},
+    command::{Command, request_digest},
     connector::{Assignment, Redundancy, TargetState},
     ids::{Epoch, NodeId, WriterId},
     report::Role,
 };
 
 /// A validated failover.
-struct Move {
+struct FailoverPlan {
     connector: String,
     writer: WriterId,
     from: Assignment,
@@ -37,18 +37,18 @@ impl Admin {
         request: admin::FailoverConnectorRequest,
         deadline: Instant,
     ) -> Result<admin::FailoverConnectorResponse, Status> {
-        let scene = self.confirmed_scene().await?;
+        let scene = self.linearizable_snapshot().await?;
         let plan = plan(&scene, &request)?;
         let began = Instant::now();
         let subject = Subject::connector(&request.name);
         let wish = Command::WantOwner { writer: plan.writer.clone(), node: Some(plan.to) };
-        let asked = asked(&("failover", &request.name, &request.to_node));
+        let asked = request_digest(&("failover", &request.name, &request.to_node));
         self.change_as(caller, (&request.request_id, asked), wish, subject).await?;
-        let Some(to_epoch) = self.settled(deadline, |scene| delivering(scene, &plan)).await else {
-            return Err(self.give_up(caller, &request.name, &plan).await);
+        let Some(to_epoch) = self.wait_for(deadline, |scene| delivering(scene, &plan)).await else {
+            return Err(self.withdraw(caller, &request.name, &plan).await);
         };
         let duration_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let scene = self.scene_after_change().await;
+        let scene = self.snapshot_after_change().await;
         Ok(admin::FailoverConnectorResponse {
             connector: Some(show(&scene, &request.name)?),
             from_node: scene.node_name(plan.from.owner),
@@ -56,15 +56,15 @@ impl Admin {
             from_epoch: plan.from_epoch.0,
             to_epoch,
             duration_ms,
-            also_moved: neighbours(&scene, &plan).filter(|name| caller.principal.reaches(name)).cloned().collect(),
+            also_moved: neighbours(&scene, &plan).filter(|name| caller.principal.can_access(name)).cloned().collect(),
         })
     }
 
     /// Withdraws the failover request, so that the move cannot happen unexpectedly much later.
-    async fn give_up(&self, caller: &Caller, name: &str, plan: &Move) -> Status {
+    async fn withdraw(&self, caller: &Caller, name: &str, plan: &FailoverPlan) -> Status {
         let wish = Command::WantOwner { writer: plan.writer.clone(), node: None };
         let withdrawn = self.change(caller, wish, "", Subject::connector(name)).await.is_ok();
-        let scene = self.scene_after_change().await;
+        let scene = self.snapshot_after_change().await;
         let target = scene.node_name(plan.to);
         let moved = assignment(&scene, &plan.writer).is_some_and(|now| now.owner == plan.to);
         let why = scene.state.connectors().get(name).map(|connector| Condition::of(&scene, connector).message);
@@ -87,7 +87,7 @@ impl Admin {
         request: admin::DrainNodeRequest,
         deadline: Instant,
     ) -> Result<admin::DrainNodeResponse, Status> {
-        let scene = self.confirmed_scene().await?;
+        let scene = self.linearizable_snapshot().await?;
         let id = node_named(&scene, &request.node)?.id;
         let had = roles(&scene, id);
         let others = scene.state.nodes().values().filter(|node| node.id != id);
@@ -97,11 +97,11 @@ impl Admin {
         }
         let command = Command::SetDraining { id, draining: true };
         self.change(caller, command, &request.request_id, Subject::node(&request.node)).await?;
-        let empty = |scene: &Scene| (roles(scene, id).is_empty() && stopped(scene, id)).then_some(());
-        if self.settled(deadline, empty).await.is_some() {
+        let empty = |scene: &ClusterSnapshot| (roles(scene, id).is_empty() && stopped(scene, id)).then_some(());
+        if self.wait_for(deadline, empty).await.is_some() {
             return Ok(admin::DrainNodeResponse { moved: had });
         }
-        let left = roles(&self.local_scene(), id).join(", ");
+        let left = roles(&self.local_snapshot(), id).join(", ");
         Err(status::unfinished(format!(
             "node {name} is still draining and holds: {left}; follow it with: wsctl cluster members; or cancel with: \
              wsctl node undrain {name}",
@@ -110,7 +110,7 @@ impl Admin {
     }
 }
 
-fn plan(scene: &Scene, request: &admin::FailoverConnectorRequest) -> Result<Move, Status> {
+fn plan(scene: &ClusterSnapshot, request: &admin::FailoverConnectorRequest) -> Result<FailoverPlan, Status> {
     let name = &request.name;
     let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
     if connector.target != TargetState::Running {
@@ -146,7 +146,7 @@ fn plan(scene: &Scene, request: &admin::FailoverConnectorRequest) -> Result<Move
         let text = format!("node {target} is draining; undrain it first with: wsctl node undrain {target}");
         return Err(precondition("NODE_DRAINING", text));
     }
-    Ok(Move {
+    Ok(FailoverPlan {
         connector: name.clone(),
         writer: connector.writer.clone(),
         from: from.clone(),
@@ -155,12 +155,12 @@ fn plan(scene: &Scene, request: &admin::FailoverConnectorRequest) -> Result<Move
     })
 }
 
-fn assignment<'a>(scene: &'a Scene, writer: &WriterId) -> Option<&'a Assignment> {
+fn assignment<'a>(scene: &'a ClusterSnapshot, writer: &WriterId) -> Option<&'a Assignment> {
     scene.state.writers().get(writer)?.assignment.as_ref()
 }
 
 /// Returns the new epoch once the target itself reports that it delivers under it.
-fn delivering(scene: &Scene, plan: &Move) -> Option<u64> {
+fn delivering(scene: &ClusterSnapshot, plan: &FailoverPlan) -> Option<u64> {
     let now = assignment(scene, &plan.writer).filter(|now| now.owner == plan.to && now.epoch > plan.from.epoch)?;
     let epoch = scene.state.connectors().get(&plan.connector)?.epoch(now);
     let report = scene.node(plan.to)?.report.streams.get(&plan.connector)?;
@@ -168,7 +168,7 @@ fn delivering(scene: &Scene, plan: &Move) -> Option<u64> {
 }
 
 /// Returns the other running connectors that share the writer.
-fn neighbours<'a>(scene: &'a Scene, plan: &'a Move) -> impl Iterator<Item = &'a String> {
+fn neighbours<'a>(scene: &'a ClusterSnapshot, plan: &'a FailoverPlan) -> impl Iterator<Item = &'a String> {
     let connectors =
         scene.state.writers().get(&plan.writer).map(|writer| writer.connectors.as_slice()).unwrap_or_default();
     let runs =
@@ -177,13 +177,13 @@ fn neighbours<'a>(scene: &'a Scene, plan: &'a Move) -> impl Iterator<Item = &'a 
 }
 
 /// Returns the names of the connectors for which the node is owner or standby.
-fn roles(scene: &Scene, id: NodeId) -> Vec<String> {
+fn roles(scene: &ClusterSnapshot, id: NodeId) -> Vec<String> {
     let has_role = |now: &Assignment| now.owner == id || now.standby == Some(id);
     let writers = scene.state.writers().values().filter(|writer| writer.assignment.as_ref().is_some_and(has_role));
     writers.flat_map(|writer| writer.connectors.iter().cloned()).collect()
 }
 
 /// Whether no stream runs on the node. A node that is down counts as stopped.
-fn stopped(scene: &Scene, id: NodeId) -> bool {
+fn stopped(scene: &ClusterSnapshot, id: NodeId) -> bool {
     scene.node(id).is_none_or(|node| !node.up || node.report.streams.is_empty())
 }

@@ -13,13 +13,13 @@ const TOKEN_PREFIX: &str = "a";
 
 /// A requested page.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Page {
+pub(super) struct PageRequest {
     /// Maximum number of items.
     pub(super) size: usize,
     after: Option<String>,
 }
 
-impl Page {
+impl PageRequest {
     /// Reads the request's fields; size 0 means 50, more than 1000 means 1000.
     pub(super) fn read(page_size: i32, page_token: &str) -> Result<Self, Status> {
         let size = match usize::try_from(page_size) {
@@ -63,19 +63,19 @@ mod tests {
     #[test]
     fn tokens_encode_any_name_and_malformed_ones_are_rejected() {
         for name in ["btc", "ü", "a b", "x".repeat(255).as_str()] {
-            let page = Page::read(7, &token_after(name)).expect("own token");
+            let page = PageRequest::read(7, &token_after(name)).expect("own token");
             assert_eq!((page.size, page.start()), (7, Bound::Excluded(name)));
         }
         for bad in ["btc", "a6", "azz", "affff", "b6162", "aü1", "a+1"] {
-            assert!(Page::read(1, bad).is_err(), "{bad}");
+            assert!(PageRequest::read(1, bad).is_err(), "{bad}");
         }
     }
 
     #[test]
     fn sizes_have_a_default_and_a_bound() {
         for (asked, given) in [(0, 50), (1, 1), (1_000, 1_000), (i32::MAX, 1_000)] {
-            assert_eq!(Page::read(asked, "").expect("valid").size, given);
+            assert_eq!(PageRequest::read(asked, "").expect("valid").size, given);
         }
-        assert!(Page::read(-1, "").is_err());
+        assert!(PageRequest::read(-1, "").is_err());
     }
 }

@@ -2,7 +2,7 @@
 
 use twinfeed_proto::admin::ConnectorState;
 
-use super::condition::{Condition, STALL_SHOWN_MS_MIN, Scene};
+use super::condition::{ClusterSnapshot, Condition, STALL_SHOWN_MS_MIN};
 use crate::model::connector::{Connector, TargetState};
 
 /// How a connector restarts.
@@ -18,7 +18,7 @@ pub(super) enum Restart {
 ///
 /// # Errors
 /// Why it would lose messages: a restarting standby discards its retained messages, which may be the only copy.
-pub(super) fn judge(scene: &Scene, connector: &Connector) -> Result<Restart, String> {
+pub(super) fn choose(scene: &ClusterSnapshot, connector: &Connector) -> Result<Restart, String> {
     let condition = Condition::of(scene, connector);
     let running = connector.target == TargetState::Running && condition.state != ConnectorState::Failed;
     let Some(now) = condition.assignment.filter(|_| running) else { return Ok(Restart::AtOnce) };

@@ -10,7 +10,7 @@ use tonic::Status;
 use twinfeed_proto::admin::{TapConnectorResponse, TappedMessage};
 
 use super::{
-    condition::Scene,
+    condition::ClusterSnapshot,
     status::{self, Subject},
 };
 use crate::{
@@ -29,7 +29,7 @@ const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
 const ANSWER_BYTES_MAX: usize = 512 * 1024;
 
 /// A connector that this node reads.
-pub(super) struct Reads {
+pub(super) struct TappedConnector {
     name: String,
     node: NodeId,
 }
@@ -38,7 +38,7 @@ pub(super) struct Reads {
 ///
 /// # Errors
 /// NOT_FOUND, or FAILED_PRECONDITION naming the nodes that read it or the command that starts it.
-pub(super) fn reads_here(scene: &Scene, name: &str) -> Result<Reads, Status> {
+pub(super) fn reads_here(scene: &ClusterSnapshot, name: &str) -> Result<TappedConnector, Status> {
     let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
     if connector.target != TargetState::Running {
         let text =
@@ -47,7 +47,7 @@ pub(super) fn reads_here(scene: &Scene, name: &str) -> Result<Reads, Status> {
     }
     let (node, readers) = (scene.raft.node_id, readers(&scene.state, name));
     if readers.contains(&node) {
-        return Ok(Reads { name: name.to_owned(), node });
+        return Ok(TappedConnector { name: name.to_owned(), node });
     }
     let names: Vec<String> = readers.into_iter().map(|id| scene.node_name(id)).collect();
     let text = match names.as_slice() {
@@ -58,7 +58,7 @@ pub(super) fn reads_here(scene: &Scene, name: &str) -> Result<Reads, Status> {
 }
 
 /// Completes when this node no longer reads the feed.
-pub(super) async fn reads_no_more(mut state: watch::Receiver<Arc<State>>, reads: Reads) {
+pub(super) async fn until_unassigned(mut state: watch::Receiver<Arc<State>>, reads: TappedConnector) {
     let is_over = |state: &Arc<State>| {
         let runs = state.connectors().get(&reads.name).is_some_and(|now| now.target == TargetState::Running);
         !runs || !readers(state, &reads.name).contains(&reads.node)

@@ -8,7 +8,7 @@ use tokio_stream::Stream;
 use tonic::Status;
 use twinfeed_proto::admin::{Connector, ConnectorStatus, WatchConnectorsResponse, watch_connectors_response::Kind};
 
-use super::{admin::Admin, condition::Scene, convert, status::unavailable};
+use super::{admin::Admin, condition::ClusterSnapshot, convert, status::unavailable};
 use crate::access::Principal;
 
 /// Interval of the bookmarks that show an idle watcher that the stream is alive.
@@ -23,15 +23,15 @@ pub(super) fn connectors(
 ) -> impl Stream<Item = Result<WatchConnectorsResponse, Status>> {
     async_stream::stream! {
         let (mut state, mut view, mut raft) = (admin.raft.state(), admin.view.clone(), admin.raft.status());
-        let mut told = BTreeMap::new();
+        let mut reported = BTreeMap::new();
         let mut bookmark_at = Instant::now();
         let mut leader_seen_at = Instant::now();
         loop {
             let now = state.borrow_and_update().clone();
             view.mark_unchanged();
             raft.mark_unchanged();
-            let scene = admin.scene(now);
-            let changes = differences(&mut told, &scene, &watcher);
+            let scene = admin.snapshot(now);
+            let changes = differences(&mut reported, &scene, &watcher);
             let fresh = !changes.is_empty();
             for change in changes {
                 yield Ok(change);
@@ -62,23 +62,23 @@ pub(super) fn connectors(
 
 /// Returns the changes since `told`, the connectors as last sent to the watcher, and updates it.
 fn differences(
-    told: &mut BTreeMap<String, Connector>,
-    scene: &Scene,
+    reported: &mut BTreeMap<String, Connector>,
+    scene: &ClusterSnapshot,
     watcher: &Principal,
 ) -> Vec<WatchConnectorsResponse> {
     let revision = scene.raft.applied_index;
     let mut changes = Vec::new();
-    told.retain(|name, known| {
+    reported.retain(|name, known| {
         let stays = scene.state.connectors().contains_key(name);
         if !stays {
             changes.push(response(Kind::Deleted, Some(known.clone()), revision));
         }
         stays
     });
-    for connector in scene.state.connectors().values().filter(|connector| watcher.reaches(&connector.name)) {
+    for connector in scene.state.connectors().values().filter(|connector| watcher.can_access(&connector.name)) {
         let shown = convert::connector(scene, connector);
         let steady = without_counters(shown.clone());
-        match told.insert(connector.name.clone(), steady.clone()) {
+        match reported.insert(connector.name.clone(), steady.clone()) {
             None => changes.push(response(Kind::Added, Some(shown), revision)),
             Some(known) if known != steady => changes.push(response(Kind::Modified, Some(shown), revision)),
             Some(_) => {}

@@ -8,7 +8,7 @@ use twinfeed_wire::is_name;
 use super::{
     Member,
     keys::{self, Shape},
-    source::{Origin, Problem, Raw, Values},
+    source::{Problem, RawValue, ValueOrigin, Values},
 };
 use crate::telemetry::logging;
 
@@ -21,7 +21,7 @@ pub(super) struct Checker<'a> {
 impl Checker<'_> {
     /// Records a problem with a key.
     pub(super) fn problem(&mut self, path: &str, what: impl Into<String>) {
-        let origin = self.values.get(path).map_or(Origin::Default, |(_, origin)| origin.clone());
+        let origin = self.values.get(path).map_or(ValueOrigin::Default, |(_, origin)| origin.clone());
         self.problems.push(Problem { origin, key: path.to_owned(), what: what.into() });
     }
 
@@ -92,7 +92,7 @@ impl Checker<'_> {
 
     /// Returns the initial members.
     pub(super) fn members(&mut self, path: &str) -> Vec<Member> {
-        let Some((Raw::List(items), _)) = self.values.get(path) else { return Vec::new() };
+        let Some((RawValue::List(items), _)) = self.values.get(path) else { return Vec::new() };
         let mut members: Vec<Member> = Vec::new();
         for item in items {
             let Some((name, address)) = item.split_once('=') else {
@@ -112,7 +112,7 @@ impl Checker<'_> {
 
     /// Returns a list, with each element parsed by `read`.
     pub(super) fn list<T>(&mut self, path: &str, read: impl Fn(&str) -> Result<Vec<T>, String>) -> Vec<T> {
-        let Some((Raw::List(items), _)) = self.values.get(path) else { return Vec::new() };
+        let Some((RawValue::List(items), _)) = self.values.get(path) else { return Vec::new() };
         let mut all = Vec::new();
         for item in items {
             match read(item) {
@@ -126,14 +126,14 @@ impl Checker<'_> {
     /// Returns a table of strings.
     pub(super) fn properties(&self, path: &str) -> BTreeMap<String, String> {
         match self.values.get(path) {
-            Some((Raw::Table(table), _)) => table.clone(),
+            Some((RawValue::Table(table), _)) => table.clone(),
             _ => BTreeMap::new(),
         }
     }
 
     fn raw_text(&self, path: &str) -> String {
         match self.values.get(path) {
-            Some((Raw::Text(text), _)) => text.clone(),
+            Some((RawValue::Text(text), _)) => text.clone(),
             _ => String::new(),
         }
     }

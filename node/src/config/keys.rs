@@ -112,7 +112,7 @@ pub(super) const KEYS: [Key; 50] = [
         path: "cluster.epoch_floor",
         shape: Shape::Count { min: 0, max: 1 << 62 },
         default: "0",
-        doc: "Lower bound for the epochs of the cluster's records. If the cluster continues the topics of another cluster, or was restored from a backup, set it to at least the highest epoch in any of those topics. Read at every start: a value above the cluster's floor raises it, and a lower one has no effect. See \"Backups\" in docs/operations.md.",
+        doc: "Lower bound for the epochs of the cluster's records. If the cluster continues the topics of another cluster, or was restored from a backup, set it to at least the highest epoch in any of those topics. Read at every start: a value above the cluster's floor raises it, and a lower one has no effect. See docs/upgrade.md.",
     },
     Key {
         path: "cluster.heartbeat",

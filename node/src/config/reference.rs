@@ -5,14 +5,14 @@ use std::fmt::Write;
 
 use super::{
     keys::{KEYS, Key, Shape},
-    source::{Raw, Values},
+    source::{RawValue, Values},
 };
 use crate::model::{
     connector::Config,
     feed_keys::FEED_KEYS,
     redaction::redacted_config,
     secret::{HIDDEN, Secret},
-    spec_keys::{CONNECTOR_KEYS, FRAMEWORK_KEYS, KeyDefinition, Kind, TWINFEED_KEYS},
+    spec_keys::{CONNECTOR_KEYS, FRAMEWORK_KEYS, KeyDefinition, KeyType, TWINFEED_KEYS},
 };
 
 /// Renders the documentation of all keys as Markdown.
@@ -63,9 +63,9 @@ pub fn paths() -> impl Iterator<Item = &'static str> {
 
 fn row(key: &KeyDefinition) -> String {
     let bounds = match key.kind {
-        Kind::Int { min, max } | Kind::Long { min, max } => format!(", {min} to {max}"),
-        Kind::Choice(words) => format!(", one of {}", words.join(", ")),
-        Kind::Text | Kind::Password | Kind::Flag => String::new(),
+        KeyType::Int { min, max } | KeyType::Long { min, max } => format!(", {min} to {max}"),
+        KeyType::Choice(words) => format!(", one of {}", words.join(", ")),
+        KeyType::Text | KeyType::Password | KeyType::Flag => String::new(),
     };
     let default = match (key.required, key.default) {
         (true, _) => "required".to_owned(),
@@ -88,14 +88,16 @@ pub(super) fn effective(values: &Values) -> String {
         }
         let (raw, origin) = &values[key.path];
         let value = match raw {
-            Raw::Text(text)
+            RawValue::Text(text)
                 if key.shape == Shape::Secret && !text.is_empty() && !Secret::new(text.as_str()).is_reference() =>
             {
                 quote(HIDDEN)
             }
-            Raw::Text(text) => quote(text),
-            Raw::List(items) => format!("[{}]", items.iter().map(|item| quote(item)).collect::<Vec<_>>().join(", ")),
-            Raw::Table(table) => {
+            RawValue::Text(text) => quote(text),
+            RawValue::List(items) => {
+                format!("[{}]", items.iter().map(|item| quote(item)).collect::<Vec<_>>().join(", "))
+            }
+            RawValue::Table(table) => {
                 let shown = redacted_config(&Config::from(table.clone()));
                 let pairs: Vec<String> =
                     shown.iter().map(|(name, value)| format!("{} = {}", quote(name), quote(value))).collect();

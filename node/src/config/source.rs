@@ -8,11 +8,11 @@ use toml::de::{DeTable, DeValue};
 use super::keys::{self, KEYS, Key, Shape};
 
 /// Minimum similarity, from 0 to 1, for a known name to be suggested.
-const ALIKE_MIN: f64 = 0.8;
+const SIMILARITY_MIN: f64 = 0.8;
 
 /// Where a value was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Origin {
+pub(super) enum ValueOrigin {
     Default,
     /// A one-based line of the file.
     File {
@@ -23,7 +23,7 @@ pub(super) enum Origin {
     },
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for ValueOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Default => f.write_str("default"),
@@ -35,7 +35,7 @@ impl fmt::Display for Origin {
 
 /// A value before its shape is checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Raw {
+pub(super) enum RawValue {
     Text(String),
     List(Vec<String>),
     Table(BTreeMap<String, String>),
@@ -44,7 +44,7 @@ pub(super) enum Raw {
 /// A problem with a key or its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    pub(super) origin: Origin,
+    pub(super) origin: ValueOrigin,
     pub(super) key: String,
     pub(super) what: String,
 }
@@ -59,7 +59,7 @@ impl fmt::Display for Problem {
 }
 
 /// Values by key path, with where they were set.
-pub(super) type Values = BTreeMap<&'static str, (Raw, Origin)>;
+pub(super) type Values = BTreeMap<&'static str, (RawValue, ValueOrigin)>;
 
 /// Merges the values of all sources, and reports syntax errors and unknown keys.
 pub(super) fn collect(file: &str, environment: &[(String, String)]) -> (Values, Vec<Problem>) {
@@ -67,11 +67,13 @@ pub(super) fn collect(file: &str, environment: &[(String, String)]) -> (Values, 
     let mut problems = Vec::new();
     for key in &KEYS {
         let default = match key.shape {
-            Shape::Members | Shape::List | Shape::Rules => Raw::List(elements(key.default.trim_matches(['[', ']']))),
-            Shape::Properties => Raw::Table(BTreeMap::new()),
-            _ => Raw::Text(key.default.to_owned()),
+            Shape::Members | Shape::List | Shape::Rules => {
+                RawValue::List(elements(key.default.trim_matches(['[', ']'])))
+            }
+            Shape::Properties => RawValue::Table(BTreeMap::new()),
+            _ => RawValue::Text(key.default.to_owned()),
         };
-        values.insert(key.path, (default, Origin::Default));
+        values.insert(key.path, (default, ValueOrigin::Default));
     }
     read_file(file, &mut values, &mut problems);
     read_environment(environment, &mut values, &mut problems);
@@ -95,9 +97,9 @@ struct File<'a> {
 }
 
 impl File<'_> {
-    fn origin(&self, span: &Range<usize>) -> Origin {
+    fn origin(&self, span: &Range<usize>) -> ValueOrigin {
         let before = &self.text.as_bytes()[..span.start.min(self.text.len())];
-        Origin::File { line: 1 + before.iter().filter(|byte| **byte == b'\n').count() }
+        ValueOrigin::File { line: 1 + before.iter().filter(|byte| **byte == b'\n').count() }
     }
 
     fn table(&self, above: &str, table: &DeTable<'_>, values: &mut Values, problems: &mut Vec<Problem>) {
@@ -124,22 +126,22 @@ fn join(above: &str, name: &str) -> String {
     if above.is_empty() { name.to_owned() } else { format!("{above}.{name}") }
 }
 
-fn raw(key: &Key, value: &DeValue<'_>) -> Result<Raw, String> {
+fn raw(key: &Key, value: &DeValue<'_>) -> Result<RawValue, String> {
     match (key.shape, value) {
         (Shape::Members | Shape::List | Shape::Rules, DeValue::Array(items)) => {
             let items = items.iter().map(|item| scalar(item.get_ref()).ok_or("expects a list of strings"));
-            Ok(Raw::List(items.collect::<Result<_, _>>()?))
+            Ok(RawValue::List(items.collect::<Result<_, _>>()?))
         }
         (Shape::Properties, DeValue::Table(table)) => {
             let mut properties = BTreeMap::new();
             flatten("", table, &mut properties)?;
-            Ok(Raw::Table(properties))
+            Ok(RawValue::Table(properties))
         }
         (Shape::Members, _) => Err("expects a list such as [\"n1=host:7400\"]".to_owned()),
         (Shape::Rules, _) => Err("expects a list such as [\"alice=admin\"]".to_owned()),
         (Shape::List, _) => Err("expects a list of strings".to_owned()),
         (Shape::Properties, _) => Err("expects a table".to_owned()),
-        (_, value) => scalar(value).map(Raw::Text).ok_or_else(|| "expects one value".to_owned()),
+        (_, value) => scalar(value).map(RawValue::Text).ok_or_else(|| "expects one value".to_owned()),
     }
 }
 
@@ -178,13 +180,13 @@ fn unknown(path: &str) -> String {
 fn closest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let scored = known.map(|known| (strsim::jaro_winkler(name, known), known));
     let (score, best) = scored.max_by(|a, b| a.0.total_cmp(&b.0))?;
-    (score >= ALIKE_MIN).then_some(best)
+    (score >= SIMILARITY_MIN).then_some(best)
 }
 
 fn read_environment(environment: &[(String, String)], values: &mut Values, problems: &mut Vec<Problem>) {
     let secrets = secrets_prefix(environment, values);
     for (variable, value) in environment {
-        let origin = Origin::Environment { variable: variable.clone() };
+        let origin = ValueOrigin::Environment { variable: variable.clone() };
         if let Some(key) = KEYS.iter().find(|key| key.variable() == *variable) {
             match from_variable(key, value) {
                 Ok(raw) => drop(values.insert(key.path, (raw, origin))),
@@ -206,8 +208,8 @@ fn read_environment(environment: &[(String, String)], values: &mut Values, probl
         if let Some((variable, value)) =
             environment.iter().find(|(variable, value)| variable == name && !value.is_empty())
         {
-            let origin = Origin::Environment { variable: variable.clone() };
-            values.insert("log.filter", (Raw::Text(value.clone()), origin));
+            let origin = ValueOrigin::Environment { variable: variable.clone() };
+            values.insert("log.filter", (RawValue::Text(value.clone()), origin));
         }
     }
 }
@@ -218,7 +220,7 @@ fn secrets_prefix(environment: &[(String, String)], values: &Values) -> String {
     let variable = keys::find("secrets.env_prefix").map(Key::variable);
     match (environment.iter().find(|(name, _)| Some(name) == variable.as_ref()), raw) {
         (Some((_, prefix)), _) => prefix.clone(),
-        (None, Raw::Text(prefix)) => prefix.clone(),
+        (None, RawValue::Text(prefix)) => prefix.clone(),
         (None, _) => String::new(),
     }
 }
@@ -231,19 +233,19 @@ fn split(list: &str, separator: char) -> Vec<String> {
     list.split(separator).map(str::trim).filter(|element| !element.is_empty()).map(str::to_owned).collect()
 }
 
-fn from_variable(key: &Key, value: &str) -> Result<Raw, String> {
+fn from_variable(key: &Key, value: &str) -> Result<RawValue, String> {
     match key.shape {
-        Shape::Members | Shape::List => Ok(Raw::List(elements(value))),
+        Shape::Members | Shape::List => Ok(RawValue::List(elements(value))),
         // Rules are separated by semicolons, because their patterns may contain commas.
-        Shape::Rules => Ok(Raw::List(split(value, ';'))),
+        Shape::Rules => Ok(RawValue::List(split(value, ';'))),
         Shape::Properties => {
             let pair = |part: &str| match part.split_once('=') {
                 Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
                 None => Err("expects name=value pairs separated by semicolons".to_owned()),
             };
             let parts = value.split(';').map(str::trim).filter(|part| !part.is_empty());
-            Ok(Raw::Table(parts.map(pair).collect::<Result<_, _>>()?))
+            Ok(RawValue::Table(parts.map(pair).collect::<Result<_, _>>()?))
         }
-        _ => Ok(Raw::Text(value.trim().to_owned())),
+        _ => Ok(RawValue::Text(value.trim().to_owned())),
     }
 }

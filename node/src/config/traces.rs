@@ -5,9 +5,9 @@ use std::{path::PathBuf, time::Duration};
 
 use http::{HeaderName, HeaderValue, Uri};
 use percent_encoding::percent_decode_str;
-use twinfeed_wire::Files;
+use twinfeed_wire::TlsFiles;
 
-use super::source::{Origin, Problem};
+use super::source::{Problem, ValueOrigin};
 use crate::telemetry::otlp::Options;
 
 /// OpenTelemetry's default.
@@ -49,7 +49,7 @@ impl<'a> Variables<'a> {
         let (variable, value) = self.find(name)?;
         let parsed = parse(value);
         if parsed.is_none() {
-            let origin = Origin::Environment { variable: variable.clone() };
+            let origin = ValueOrigin::Environment { variable: variable.clone() };
             self.problems.push(Problem { origin, key: String::new(), what: wanted.to_owned() });
         }
         parsed
@@ -64,13 +64,13 @@ impl<'a> Variables<'a> {
         self.parsed(name, &wanted, |value| value.parse().ok().filter(|number| (1..=NUMBER_MAX).contains(number)))
     }
 
-    fn files(&mut self) -> Files {
+    fn files(&mut self) -> TlsFiles {
         let names = ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"].map(|end| format!("OTEL_EXPORTER_OTLP_{end}"));
         let [authority, certificate, key] =
             names.each_ref().map(|name| self.find(name).map(|(_, path)| PathBuf::from(path)));
         self.check(&names[1], &format!("also requires {}", names[2]), |_| key.is_some());
         self.check(&names[2], &format!("also requires {}", names[1]), |_| certificate.is_some());
-        Files { own: certificate.zip(key), authority }
+        TlsFiles { own: certificate.zip(key), authority }
     }
 
     fn check_those_of_the_sdk(&mut self) {

@@ -3,7 +3,7 @@
 //! when it has nothing else to do.
 
 use super::{
-    load::Load,
+    load::NodeLoads,
     placement::roles,
     placement_model::{NodeFacts, Placement, WriterFacts},
 };
@@ -12,7 +12,7 @@ use crate::model::ids::NodeId;
 /// Returns the step that improves the balance most, if any. Standbys move first, to nodes with few roles: no stream
 /// notices that, and afterwards as few writers as possible have to swap owner and standby.
 pub fn even_out(nodes: &[NodeFacts], writers: &[WriterFacts]) -> Option<Placement> {
-    let load = Load::new(nodes, writers.iter().filter_map(roles));
+    let load = NodeLoads::new(nodes, writers.iter().filter_map(roles));
     let free = || writers.iter().filter_map(movable);
     let replaced = free().filter_map(|(writer, owner, standby)| {
         let (gain, next) = load.better_standby(owner, standby)?;

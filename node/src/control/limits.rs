@@ -19,11 +19,11 @@ pub(super) const SHARED_WRITERS_PER_NODE: usize = 8;
 /// A topic in a smaller cluster gets as many writers as in a cluster of this many nodes, since the cluster may grow.
 pub(super) const WRITERS_FOR_TOPIC_MIN: usize = 3;
 /// A topic gets another writer, if the pool is not full, once each of its writers has this many connectors.
-pub(super) const FILLED_FOR_TOPIC: usize = 64;
+pub(super) const TOPIC_WRITER_CONNECTORS_MAX: usize = 64;
 /// A writer that already writes to a topic is preferred until it exceeds twice the mean connector count by this many.
-pub(super) const CROWD_FOR_TOPIC: usize = 8;
+pub(super) const TOPIC_AFFINITY_SLACK: usize = 8;
 /// Number of a writer's newest connectors whose topics are checked, so that creation stays fast with thousands.
-pub(super) const LATEST_LOOKED_AT: usize = 64;
+pub(super) const RECENT_CONNECTORS_CHECKED: usize = 64;
 /// Maximum size of one connector configuration: the bytes of its keys and values. Typical ones have about 2 KiB; the
 /// rest is for inline certificates. An entry must also fit into one append between nodes, see `raft::network`.
 pub(super) const CONFIG_BYTES_MAX: usize = 256 * 1024;

@@ -13,13 +13,13 @@ use crate::model::ids::NodeId;
 pub(super) type Roles = (NodeId, Option<NodeId>);
 
 /// A node that can take work, with the number of writers it owns and its total number of roles.
-struct Free<'a> {
+struct AvailableNode<'a> {
     node: &'a NodeFacts,
     owned: i64,
     total: i64,
 }
 
-impl Free<'_> {
+impl AvailableNode<'_> {
     fn rank_as_owner(&self) -> OwnerRank {
         (self.owned, self.node.leads, self.total, self.node.id)
     }
@@ -36,8 +36,8 @@ type Candidate = (bool, i64, i64, Reverse<i64>, NodeId);
 
 /// Role counts of all nodes, updated as writers are placed one by one.
 #[derive(Default)]
-pub(super) struct Load<'a> {
-    free: BTreeMap<NodeId, Free<'a>>,
+pub(super) struct NodeLoads<'a> {
+    free: BTreeMap<NodeId, AvailableNode<'a>>,
     /// Per owner, how many of its writers each standby has. A standby with all of them would get twice the work when
     /// the owner dies.
     pairs: BTreeMap<NodeId, BTreeMap<NodeId, i64>>,
@@ -46,10 +46,10 @@ pub(super) struct Load<'a> {
     standbys: BTreeMap<&'a str, BTreeSet<StandbyRank>>,
 }
 
-impl<'a> Load<'a> {
+impl<'a> NodeLoads<'a> {
     pub(super) fn new(nodes: &'a [NodeFacts], roles: impl Iterator<Item = Roles>) -> Self {
         let free = nodes.iter().filter(|node| node.takes_work());
-        let free: BTreeMap<_, _> = free.map(|node| (node.id, Free { node, owned: 0, total: 0 })).collect();
+        let free: BTreeMap<_, _> = free.map(|node| (node.id, AvailableNode { node, owned: 0, total: 0 })).collect();
         let ids: Vec<NodeId> = free.keys().copied().collect();
         let mut load = Self { free, ..Self::default() };
         roles.for_each(|roles| load.count(roles, 1));
@@ -162,7 +162,7 @@ mod tests {
                 leads: false,
             };
             let nodes: Vec<NodeFacts> = (1..=nodes).map(node).collect();
-            let load = Load::new(&nodes, [(1, Some(2)), (1, Some(3)), (1, Some(2))].into_iter());
+            let load = NodeLoads::new(&nodes, [(1, Some(2)), (1, Some(3)), (1, Some(2))].into_iter());
             load.candidates(1, "1", None).count()
         };
         assert_eq!((looks(30), looks(1_000)), (9, 9), "in each of three zones one more than the owner has standbys");

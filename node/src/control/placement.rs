@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    load::{Load, Roles},
+    load::{NodeLoads, Roles},
     placement_model::{Liveness, NodeFacts, Placement, WriterFacts},
 };
 use crate::model::{
@@ -24,8 +24,8 @@ use crate::model::{
 /// - Once a placement is in effect, it stays the same as long as the facts do.
 /// - A draining node is given nothing new. A healthy owner is moved for an operator only once its target is redundant.
 pub fn solve(nodes: &[NodeFacts], writers: &[WriterFacts]) -> Vec<Placement> {
-    let load = Load::new(nodes, writers.iter().filter_map(roles));
-    let mut cluster = Cluster { nodes: nodes.iter().map(|node| (node.id, node)).collect(), load };
+    let load = NodeLoads::new(nodes, writers.iter().filter_map(roles));
+    let mut cluster = PlacementSolver { nodes: nodes.iter().map(|node| (node.id, node)).collect(), load };
     let mut place = |writer: &WriterFacts| {
         let (owner, standby) = cluster.place(writer);
         let (before, now) = (roles(writer), owner.map(|owner| (owner, standby)));
@@ -42,37 +42,37 @@ pub(super) fn roles(writer: &WriterFacts) -> Option<Roles> {
 }
 
 /// Owner and standby, where a node is available.
-type Choice = (Option<NodeId>, Option<NodeId>);
+type RoleChoice = (Option<NodeId>, Option<NodeId>);
 
-struct Cluster<'a> {
+struct PlacementSolver<'a> {
     nodes: BTreeMap<NodeId, &'a NodeFacts>,
     /// Includes the roles of the writer being placed: a node that has one keeps it, loses it, or is the last choice.
-    load: Load<'a>,
+    load: NodeLoads<'a>,
 }
 
-impl Cluster<'_> {
-    fn place(&self, writer: &WriterFacts) -> Choice {
+impl PlacementSolver<'_> {
+    fn place(&self, writer: &WriterFacts) -> RoleChoice {
         if !writer.running {
             return (None, None);
         }
         match &writer.assignment {
             None => self.first_time(writer),
             Some(now) if self.up(now.owner) => self.owner_is_up(writer, now),
-            Some(now) => self.owner_is_away(writer, now),
+            Some(now) => self.owner_is_down(writer, now),
         }
     }
 
-    fn first_time(&self, writer: &WriterFacts) -> Choice {
+    fn first_time(&self, writer: &WriterFacts) -> RoleChoice {
         let owner = writer.wanted_owner.filter(|id| self.takes_work(*id)).or_else(|| self.load.next_owner(None));
         (owner, owner.and_then(|owner| self.next_standby(writer, owner, None)))
     }
 
-    fn owner_is_away(&self, writer: &WriterFacts, now: &Assignment) -> Choice {
+    fn owner_is_down(&self, writer: &WriterFacts, now: &Assignment) -> RoleChoice {
         let owner_is_dead = self.liveness(now.owner) == Liveness::Dead && !writer.owner_has_backlog;
         let standby = now.standby.filter(|standby| self.liveness(*standby) != Liveness::Dead);
         let next = match standby {
-            _ if self.awaits_word(writer, now) => return (Some(now.owner), now.standby),
-            _ if self.better_reserve(writer, now).is_some() => self.better_reserve(writer, now),
+            _ if self.awaits_standby_report(writer, now) => return (Some(now.owner), now.standby),
+            _ if self.better_second_standby(writer, now).is_some() => self.better_second_standby(writer, now),
             // Even a draining standby: only it holds the frames that the owner had not committed.
             Some(standby) if self.up(standby) && (owner_is_dead || writer.standby_holds == Some(true)) => Some(standby),
             // Either node may return with messages that no other holds. Meanwhile a live standby keeps reading.
@@ -89,7 +89,7 @@ impl Cluster<'_> {
     }
 
     /// Returns the second standby if it holds everything and the standby, being gone or restarted, does not.
-    fn better_reserve(&self, writer: &WriterFacts, now: &Assignment) -> Option<NodeId> {
+    fn better_second_standby(&self, writer: &WriterFacts, now: &Assignment) -> Option<NodeId> {
         let is_standby_whole = now.standby.is_some_and(|id| self.up(id)) && writer.standby_holds == Some(true);
         let is_better = writer.reserve_holds == Some(true) && !is_standby_whole;
         now.reserve.filter(|reserve| is_better && self.up(*reserve))
@@ -98,14 +98,14 @@ impl Cluster<'_> {
     /// Returns whether to wait because one of the two standbys has not yet reported what it holds, as after a leader
     /// change. The first standby is the better owner if it holds everything: the second can become standby of any new
     /// owner at once, and the first cannot.
-    fn awaits_word(&self, writer: &WriterFacts, now: &Assignment) -> bool {
+    fn awaits_standby_report(&self, writer: &WriterFacts, now: &Assignment) -> bool {
         let Some(reserve) = now.reserve else { return false };
         let may_speak = self.liveness(reserve) != Liveness::Dead && writer.reserve_holds.is_none();
         let is_asked = now.standby.is_some_and(|id| self.up(id)) && writer.standby_holds.is_none();
         !writer.waited_enough && writer.standby_holds != Some(true) && (may_speak || is_asked)
     }
 
-    fn owner_is_up(&self, writer: &WriterFacts, now: &Assignment) -> Choice {
+    fn owner_is_up(&self, writer: &WriterFacts, now: &Assignment) -> RoleChoice {
         if let Some(target) = self.move_target(writer, now.owner, now.standby) {
             return if now.standby == Some(target) && writer.redundant {
                 let keeps_feed = (!self.draining(now.owner)).then_some(now.owner);
@@ -116,11 +116,11 @@ impl Cluster<'_> {
             };
         }
         if writer.owner_forgot
-            && let Some(owner) = self.better_reserve(writer, now)
+            && let Some(owner) = self.better_second_standby(writer, now)
         {
             return (Some(owner), self.next_standby(writer, owner, Some(now.owner)));
         }
-        let is_early = writer.owner_forgot && self.awaits_word(writer, now);
+        let is_early = writer.owner_forgot && self.awaits_standby_report(writer, now);
         let rescuer = now.standby.filter(|standby| self.takes_work(*standby) && !is_early);
         if let Some(owner) = rescuer
             && writer.owner_delivers == Some(false)

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::state::State;
 use crate::model::{
-    connector::{Line, Redundancy, TargetState},
+    connector::{Redundancy, TargetState, UrlSide},
     ids::{Epoch, NodeId, WriterId},
     report::Role,
 };
@@ -20,7 +20,7 @@ pub struct RoleSpec {
     /// The second standby; set on the owner and on that node itself. It is sent what the topic holds and relays nothing.
     pub reserve: Option<NodeId>,
     /// The URL to read. It never changes under a running writer: a promoted standby keeps its own.
-    pub line: Line,
+    pub line: UrlSide,
     /// By connector.
     pub streams: BTreeMap<String, StreamSpec>,
 }
@@ -96,7 +96,7 @@ pub fn role(state: &State, me: NodeId, id: &WriterId) -> Option<RoleSpec> {
     let assignment = writer.assignment.as_ref()?;
     let is_reserve = assignment.reserve == Some(me);
     // Without triple redundancy, a second standby is about to replace the standby, so it reads the same streams.
-    let is_next_standby = is_reserve && state.reads(writer) != Redundancy::Triple;
+    let is_next_standby = is_reserve && state.writer_redundancy(writer) != Redundancy::Triple;
     let (role, peer, line) = if assignment.owner == me {
         (Role::Owner, assignment.standby, assignment.owner_line)
     } else if assignment.standby == Some(me) || is_next_standby {

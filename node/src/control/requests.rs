@@ -10,7 +10,7 @@ use crate::model::command::{Outcome, Proposal};
 
 /// One remembered outcome. Persisted in snapshots: never rename a field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Remembered {
+struct RequestOutcome {
     request_id: String,
     proposed_at_ms: u64,
     #[serde(default)]
@@ -21,7 +21,7 @@ struct Remembered {
 /// Remembered outcomes in log order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(super) struct Requests(VecDeque<Arc<Remembered>>);
+pub(super) struct Requests(VecDeque<Arc<RequestOutcome>>);
 
 impl Requests {
     /// Returns the first outcome for this request id, or `RequestReused` if the id belongs to a different request.
@@ -50,7 +50,7 @@ impl Requests {
         if !request_id.is_empty() {
             let request_id = request_id.clone();
             let outcome = outcome.clone();
-            self.0.push_back(Arc::new(Remembered { request_id, proposed_at_ms, asked, outcome }));
+            self.0.push_back(Arc::new(RequestOutcome { request_id, proposed_at_ms, asked, outcome }));
         }
     }
 }

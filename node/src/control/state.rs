@@ -26,7 +26,7 @@ use crate::model::{
     command::{Command, Outcome, Proposal},
     connector::{Config, Connector, NodeRecord, Redundancy, TargetState, Writer},
     ids::{ClusterId, Epoch, NodeId, WriterId},
-    version::{SPEAKS, Speaks, Unspoken},
+    version::{SUPPORTED_VERSIONS, SupportedVersions, UnsupportedVersion},
 };
 
 /// The replicated cluster state. Persisted in snapshots as JSON: never rename a field. A new field must either have a
@@ -58,14 +58,14 @@ pub enum StateError {
     #[error("cluster state cannot be decoded: it is damaged or was written by an incompatible version")]
     Malformed(#[source] serde_json::Error),
     #[error("this binary {0}")]
-    Unspoken(Unspoken),
+    Unspoken(UnsupportedVersion),
 }
 
 impl Default for State {
     fn default() -> Self {
         Self {
             // Nothing has been agreed yet, and the nodes that bootstrap a cluster run the same release.
-            cluster_version: SPEAKS.min,
+            cluster_version: SUPPORTED_VERSIONS.min,
             is_format_0: false,
             cluster_id: ClusterId::default(),
             cluster_name: String::new(),
@@ -84,7 +84,7 @@ impl State {
     /// Decodes a state from snapshot bytes.
     ///
     /// # Errors
-    /// [`StateError::Unspoken`] for an unsupported version, which is checked first; [`StateError::Malformed`] otherwise.
+    /// [`StateError::UnsupportedVersion`] for an unsupported version, which is checked first; [`StateError::Malformed`] otherwise.
     pub fn from_json(bytes: &[u8]) -> Result<Self, StateError> {
         #[derive(Deserialize)]
         struct Versioned {
@@ -94,7 +94,7 @@ impl State {
         let Some(version) = found.cluster_version else {
             return serde_json::from_slice::<format_0::Snapshot>(bytes).map(Self::from).map_err(StateError::Malformed);
         };
-        SPEAKS.check_stored(version).map_err(StateError::Unspoken)?;
+        SUPPORTED_VERSIONS.check_stored(version).map_err(StateError::Unspoken)?;
         serde_json::from_slice(bytes).map_err(StateError::Malformed)
     }
 
@@ -159,7 +159,7 @@ impl State {
         self.tokens.all()
     }
 
-    /// Checks that a command of this version may be proposed: see [`Command::needs`].
+    /// Checks that a command of this version may be proposed: see [`WriterCommand::needs`].
     ///
     /// # Errors
     /// The refusal to return to the caller.
@@ -245,7 +245,7 @@ impl State {
                 Some(_) | None => self.reopen_connector(name, Stamp { log_index, at_ms }, |c| c.target = *target),
             },
             Command::Restart { name, rolls } => self.roll_connector(*rolls, name, Stamp { log_index, at_ms }, |_| {}),
-            Command::TakeUp { name, revision, anew } => self.take_up(log_index, name, *revision, *anew),
+            Command::TakeUp { name, revision, anew } => self.apply_revision(log_index, name, *revision, *anew),
             Command::NewEpoch { writer, expected_epoch } => self.new_epoch(log_index, writer, *expected_epoch),
             Command::WantOwner { writer, node } => self.want_owner(log_index, writer, *node),
             Command::CreateToken { name, token } => self.tokens.create(log_index, at_ms, name, token),
@@ -255,7 +255,7 @@ impl State {
                 self.assign(log_index, writer, seen, (*owner, *standby))
             }
             Command::Reserve { writer, expected_epoch, node } => {
-                self.reserve(log_index, writer, *expected_epoch, *node)
+                self.set_second_standby(log_index, writer, *expected_epoch, *node)
             }
         }
     }
@@ -311,7 +311,7 @@ impl State {
         if self.nodes.values().any(|other| other.name == node.name && other.id != node.id) {
             return Outcome::AlreadyExists { what: format!("node `{}`", node.name) };
         }
-        let is_format_0 = self.is_format_0 && node.speaks == Speaks::format_0();
+        let is_format_0 = self.is_format_0 && node.speaks == SupportedVersions::format_0();
         if !is_format_0 && let Err(why) = upgrade::check_member(self.cluster_version, node) {
             return refused(why);
         }
@@ -397,7 +397,7 @@ impl State {
     }
 
     /// Returns the highest redundancy among the connectors of a writer.
-    pub fn reads(&self, writer: &Writer) -> Redundancy {
+    pub fn writer_redundancy(&self, writer: &Writer) -> Redundancy {
         let most = self
             .members(writer)
             .map(|connector| connector.config.redundancy())
@@ -489,14 +489,15 @@ impl State {
     pub fn is_read_at_standby(&self, writer: &Writer, connector: &Connector) -> bool {
         let is_moving = || {
             let standby = writer.assignment.as_ref().and_then(|now| now.standby);
-            self.reads(writer) == Redundancy::Single || (standby.is_some() && writer.wanted_owner == standby)
+            self.writer_redundancy(writer) == Redundancy::Single
+                || (standby.is_some() && writer.wanted_owner == standby)
         };
         connector.config.redundancy() != Redundancy::Single || is_moving()
     }
 
     /// Records the coordinator's decision that the owner may apply a revision that its standby already runs or, with
     /// `anew`, that both restart because their subscriptions cannot be aligned.
-    fn take_up(&mut self, log_index: u64, name: &str, revision: u64, anew: bool) -> Outcome {
+    fn apply_revision(&mut self, log_index: u64, name: &str, revision: u64, anew: bool) -> Outcome {
         let epoch = self.epoch_at(log_index);
         let Some(connector) = self.connectors.get_mut(name).map(Arc::make_mut) else { return no_connector(name) };
         if connector.revision != revision {

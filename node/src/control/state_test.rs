@@ -3,21 +3,21 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use super::*;
-use crate::model::{connector::Assignment, version::Speaks};
+use crate::model::{connector::Assignment, version::SupportedVersions};
 
 fn apply(state: &mut State, log_index: u64, command: Command) -> Outcome {
     let proposal = Proposal { request_id: format!("r{log_index}"), asked: 5, proposed_at_ms: 9, command };
     state.apply(log_index, &proposal)
 }
 
-fn node(id: NodeId, speaks: Speaks) -> Command {
+fn node(id: NodeId, speaks: SupportedVersions) -> Command {
     Command::PutNode { node: NodeRecord { id, name: format!("n{id}"), speaks, ..NodeRecord::default() } }
 }
 
 /// Two nodes that support versions 1 and 2, and a connector owned by the first. The epoch floor is 100.
 fn founded() -> State {
     let mut state = State::default();
-    let both = Speaks { min: 1, max: 2 };
+    let both = SupportedVersions { min: 1, max: 2 };
     let config = Config::from([("k".to_owned(), "v".to_owned())]);
     let (writer, expected_epoch, expected_standby) = (WriterId("c".to_owned()), Epoch(0), None);
     let commands = [
@@ -67,7 +67,7 @@ fn version_1_is_golden() {
 #[test]
 fn initialising_without_an_id_is_refused_and_sets_no_epoch_floor() {
     let mut state = State::default();
-    let outcome = apply(&mut state, 1, Command::found(ClusterId::default(), "x".to_owned(), Epoch(100)));
+    let outcome = apply(&mut state, 1, Command::bootstrap(ClusterId::default(), "x".to_owned(), Epoch(100)));
     assert_eq!((outcome, state.epoch_floor()), (refused("cluster id is empty".to_owned()), Epoch(0)));
 }
 
@@ -99,18 +99,18 @@ fn a_raised_version_refuses_nodes_that_do_not_support_it_and_admits_its_commands
     assert!(matches!(&refusal, Outcome::Refused { why } if why.contains("wsctl cluster upgrade")), "{refusal:?}");
 
     // An older node that joined first blocks the upgrade.
-    assert!(!is_refused(apply(&mut state, 9, node(4, Speaks { min: 1, max: 1 }))));
+    assert!(!is_refused(apply(&mut state, 9, node(4, SupportedVersions { min: 1, max: 1 }))));
     assert!(is_refused(apply(&mut state, 10, Command::RaiseVersion { to: 2 })));
     apply(&mut state, 11, Command::RemoveNode { id: 4 });
     assert_eq!(apply(&mut state, 12, Command::RaiseVersion { to: 2 }), Outcome::Done { revision: 12 });
     assert_eq!((state.cluster_version(), state.admits(2)), (2, Ok(())));
-    assert!(is_refused(apply(&mut state, 13, node(5, Speaks { min: 1, max: 1 }))));
+    assert!(is_refused(apply(&mut state, 13, node(5, SupportedVersions { min: 1, max: 1 }))));
 }
 
 #[test]
 fn a_state_of_a_later_version_is_refused_with_advice_to_upgrade() {
     let mut state = founded();
-    state.cluster_version = SPEAKS.max + 1;
+    state.cluster_version = SUPPORTED_VERSIONS.max + 1;
     let error = State::from_json(&state.to_json()).unwrap_err();
     assert!(matches!(error, StateError::Unspoken(_)) && error.to_string().ends_with("upgrade it"), "{error}");
 }

@@ -65,14 +65,14 @@ impl Tokens {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::access::{Pattern, Role, SecretHash};
+    use crate::model::access::{AccessRole, Pattern, SecretHash};
 
     fn token(secret: u16, expires_at_ms: u64) -> Token {
         let mut hash = [0; 32];
         hash[..2].copy_from_slice(&secret.to_be_bytes());
         Token {
             hash: SecretHash(hash),
-            role: Role::Read,
+            role: AccessRole::Read,
             connectors: Pattern::default(),
             created_by: String::new(),
             created_at_ms: u64::from(secret),

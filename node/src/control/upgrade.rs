@@ -57,11 +57,19 @@ pub fn check_member(version: u32, node: &NodeRecord) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::version::Speaks;
+    use crate::model::version::SupportedVersions;
 
     fn nodes(speak: [(u32, u32); 2]) -> BTreeMap<NodeId, NodeRecord> {
         let node = |(id, (min, max)): (NodeId, (u32, u32))| {
-            (id, NodeRecord { id, name: format!("n{id}"), speaks: Speaks { min, max }, ..NodeRecord::default() })
+            (
+                id,
+                NodeRecord {
+                    id,
+                    name: format!("n{id}"),
+                    speaks: SupportedVersions { min, max },
+                    ..NodeRecord::default()
+                },
+            )
         };
         (1..).zip(speak).map(node).collect()
     }

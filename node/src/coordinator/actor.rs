@@ -14,20 +14,20 @@ use super::{
     Emit,
     backlog::{self, Backlogs},
     balance::{self, Balance},
-    changeover::{Changeovers, Due},
-    changes::{ToldView, ViewChange},
+    changes::{ViewChange, ViewDeltaEncoder},
     damping::Damping,
     facts::{self, Reports},
-    handover::{Cluster, Handovers, Need, Step},
-    health::Health,
+    handover::{HandoverInputs, HandoverStep, Handovers, MoveNecessity},
+    health::FailureDetector,
     idle::IdleStreams,
-    patience::Patience,
+    report_timeout::StandbyReportTimeout,
+    rolling_update::{DueUpdate, RollingUpdates},
     rounds::Rounds,
     stagger::Stagger,
 };
 use crate::{
     clock::wall_ms,
-    control::{self, Liveness, NodeFacts, Placement, Reserve, State, WriterFacts},
+    control::{self, Liveness, NodeFacts, Placement, SecondStandbyChange, State, WriterFacts},
     model::{
         command::{Command, Outcome, Proposal},
         connector::{Assignment, Writer},
@@ -35,7 +35,7 @@ use crate::{
         ids::{Epoch, NodeId, WriterId},
         report::{ClusterView, NodeReport},
     },
-    raft::{Probed, RaftHandle},
+    raft::{ProbeResult, RaftHandle},
     supervise::{Spawner, TaskKind},
 };
 
@@ -49,32 +49,32 @@ const INBOX_MAX: usize = 1_024;
 
 /// An input of the coordinator, other than ticks and Raft changes.
 #[derive(Debug)]
-pub(super) enum Heard {
+pub(super) enum CoordinatorInput {
     Report { stream: u64, report: Arc<NodeReport>, suspects: Vec<NodeId> },
     StreamEnded { stream: u64, node: NodeId },
-    Probed { node: NodeId, probed: Probed },
+    Probed { node: NodeId, probed: ProbeResult },
 }
 
 /// A handle to the coordinator, cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Handle {
-    inbox: mpsc::Sender<Heard>,
+pub struct CoordinatorHandle {
+    inbox: mpsc::Sender<CoordinatorInput>,
     view: watch::Receiver<ClusterView>,
     leads: watch::Receiver<bool>,
 }
 
-impl Handle {
-    pub(super) async fn tell(&self, heard: Heard) {
+impl CoordinatorHandle {
+    pub(super) async fn send(&self, received: CoordinatorInput) {
         // The actor lives as long as the node, and at shutdown the message is not needed.
-        let _ = self.inbox.send(heard).await;
+        let _ = self.inbox.send(received).await;
     }
 
     pub(super) fn leads(&self) -> bool {
         *self.leads.borrow()
     }
 
-    pub(super) fn change_of_view(&self, told: &mut ToldView) -> ViewChange {
-        told.tell(&self.view.borrow())
+    pub(super) fn view_delta(&self, reported: &mut ViewDeltaEncoder) -> ViewChange {
+        reported.next_delta(&self.view.borrow())
     }
 }
 
@@ -83,20 +83,20 @@ pub struct Coordinator {
     raft: RaftHandle,
     spawner: Spawner,
     name: String,
-    myself: mpsc::Sender<Heard>,
-    inbox: mpsc::Receiver<Heard>,
+    myself: mpsc::Sender<CoordinatorInput>,
+    inbox: mpsc::Receiver<CoordinatorInput>,
     view: watch::Sender<ClusterView>,
     leads: watch::Sender<bool>,
     announced_term: Option<u64>,
     emit: Emit,
-    health: Health,
+    health: FailureDetector,
     rounds: Rounds,
     damping: Damping,
-    changeovers: Changeovers,
+    changeovers: RollingUpdates,
     balance: Balance,
     handovers: Handovers,
     idle: IdleStreams,
-    patience: Patience,
+    timeout: StandbyReportTimeout,
     stagger: Stagger,
     backlogs: Backlogs,
     /// The cluster view that this node receives from the current leader.
@@ -113,11 +113,11 @@ pub fn coordinator(
     dead_after: Duration,
     spawner: Spawner,
     emit: Emit,
-) -> (Handle, Coordinator) {
+) -> (CoordinatorHandle, Coordinator) {
     let (myself, inbox) = mpsc::channel(INBOX_MAX);
     let view = watch::Sender::new(ClusterView::default());
     let leads = watch::Sender::new(false);
-    let handle = Handle { inbox: myself.clone(), view: view.subscribe(), leads: leads.subscribe() };
+    let handle = CoordinatorHandle { inbox: myself.clone(), view: view.subscribe(), leads: leads.subscribe() };
     let coordinator = Coordinator {
         raft,
         spawner,
@@ -128,14 +128,14 @@ pub fn coordinator(
         leads,
         announced_term: None,
         emit,
-        health: Health::new(dead_after.as_millis() as u64),
+        health: FailureDetector::new(dead_after.as_millis() as u64),
         rounds: Rounds::default(),
         damping: Damping::default(),
-        changeovers: Changeovers::default(),
+        changeovers: RollingUpdates::default(),
         balance: Balance::default(),
         handovers: Handovers::default(),
         idle: IdleStreams::default(),
-        patience: Patience::default(),
+        timeout: StandbyReportTimeout::default(),
         stagger: Stagger::default(),
         backlogs: Backlogs::default(),
         followed,
@@ -161,19 +161,19 @@ impl Coordinator {
         let mut state = self.raft.state();
         loop {
             tokio::select! {
-                Some(heard) = self.inbox.recv() => self.heard(heard),
+                Some(received) = self.inbox.recv() => self.handle_input(received),
                 _ = tick.tick() => {}
                 _ = status.changed() => {}
                 _ = state.changed() => self.rounds.want(),
             }
-            while let Ok(heard) = self.inbox.try_recv() {
-                self.heard(heard);
+            while let Ok(received) = self.inbox.try_recv() {
+                self.handle_input(received);
             }
             self.follow_leadership();
             if !*self.leads.borrow() {
                 continue;
             }
-            let (verdicts, began_ms) = (self.judge(), self.now_ms());
+            let (verdicts, began_ms) = (self.member_liveness(), self.now_ms());
             if self.rounds.begins(verdicts, began_ms) {
                 self.decide().await;
                 self.rounds.ended(began_ms, self.now_ms());
@@ -182,11 +182,11 @@ impl Coordinator {
     }
 
     /// Returns the current liveness of every member.
-    fn judge(&mut self) -> Vec<(NodeId, Liveness)> {
+    fn member_liveness(&mut self) -> Vec<(NodeId, Liveness)> {
         let now_ms = self.now_ms();
         let members: Vec<NodeId> = self.raft.state().borrow().nodes().keys().copied().collect();
         self.health.members(&members, now_ms);
-        self.health.look(now_ms);
+        self.health.tick(now_ms);
         self.reports.retain(|id, _| members.contains(id));
         members.into_iter().map(|id| (id, self.health.liveness(id, now_ms))).collect()
     }
@@ -216,7 +216,7 @@ impl Coordinator {
             self.changeovers.clear();
             self.balance.clear();
             (self.handovers, self.idle) = Default::default();
-            self.patience.clear();
+            self.timeout.clear();
             self.backlogs = Backlogs::inherit(self.followed.borrow().clone());
             for node in self.health.lead(members, self.now_ms()) {
                 self.probe(node);
@@ -225,28 +225,28 @@ impl Coordinator {
         self.leads.send_replace(leads);
     }
 
-    fn heard(&mut self, heard: Heard) {
+    fn handle_input(&mut self, received: CoordinatorInput) {
         let now_ms = self.now_ms();
-        match heard {
-            Heard::Report { stream, report, suspects } => {
+        match received {
+            CoordinatorInput::Report { stream, report, suspects } => {
                 for suspect in suspects {
                     if self.health.suspected(suspect) {
                         self.probe(suspect);
                     }
                 }
-                self.health.heard(report.id, stream, now_ms);
+                self.health.record_report(report.id, stream, now_ms);
                 // An unchanged report is the same `Arc`: see `ReportChange::apply_shared`.
                 let before = self.reports.insert(report.id, Arc::clone(&report));
                 if !before.is_some_and(|before| Arc::ptr_eq(&before, &report)) {
                     self.rounds.want();
                 }
             }
-            Heard::StreamEnded { stream, node } => {
+            CoordinatorInput::StreamEnded { stream, node } => {
                 if self.health.stream_ended(node, stream) {
                     self.probe(node);
                 }
             }
-            Heard::Probed { node, probed } => self.health.probed(node, probed),
+            CoordinatorInput::Probed { node, probed } => self.health.probed(node, probed),
         }
     }
 
@@ -256,7 +256,7 @@ impl Coordinator {
         let (peers, myself) = (self.raft.peers(), self.myself.clone());
         self.spawner.spawn(TaskKind::Probe, format!("probe of node {node}"), |_| async move {
             let probed = peers.probe(node, &address, PROBE_MS_MAX).await;
-            myself.send(Heard::Probed { node, probed }).await?;
+            myself.send(CoordinatorInput::Probed { node, probed }).await?;
             Ok(())
         });
     }
@@ -268,8 +268,8 @@ impl Coordinator {
         self.publish(&state, now_ms);
         let nodes = facts::nodes(&state, &self.reports, self.raft.node_id(), |id| self.health.liveness(id, now_ms));
         let mut writers = facts::writers(&state, &self.reports, |writer| self.damping.holds(writer, now_ms));
-        self.patience.judge(&mut writers, now_ms);
-        self.idle.judge((&state, &self.reports), &mut writers, now_ms);
+        self.timeout.mark_timed_out(&mut writers, now_ms);
+        self.idle.hold_back_moves((&state, &self.reports), &mut writers, now_ms);
         self.await_backlogs(&state, &mut writers, now_ms);
         let is_calm = self.balance.is_calm(&nodes, &writers, now_ms) && self.damping.is_calm(now_ms);
         self.handovers.begin_round();
@@ -280,7 +280,7 @@ impl Coordinator {
             is_settled = false;
             self.renew(&writer, epoch, now_ms).await;
         }
-        for Due { connector, revision, anew } in self.changeovers.due(&state, &self.reports, now_ms) {
+        for DueUpdate { connector, revision, anew } in self.changeovers.due(&state, &self.reports, now_ms) {
             is_settled = false;
             let (kind, text) = if anew {
                 (
@@ -302,7 +302,7 @@ impl Coordinator {
         }
         self.even_out(&state, (&nodes, &writers), is_settled && is_calm && self.handovers.is_empty()).await;
         if is_placed {
-            let reserves = control::reserves(&nodes, &writers).into_iter();
+            let reserves = control::second_standby_changes(&nodes, &writers).into_iter();
             for reserve in reserves.filter(|reserve| !self.handovers.involves(&reserve.writer)) {
                 self.propose(reserve_command(reserve)).await;
             }
@@ -311,16 +311,16 @@ impl Coordinator {
 
     /// Proposes the next step for each writer whose placement differs. Returns whether there is any.
     async fn place(&mut self, state: &State, nodes: &[NodeFacts], writers: &[WriterFacts], now_ms: u64) -> bool {
-        let cluster = Cluster { state, reports: &self.reports, nodes };
+        let cluster = HandoverInputs { state, reports: &self.reports, nodes };
         let (mut changes, mut reserves) = (Vec::new(), Vec::new());
         for (to, facts) in owners_first(control::solve(nodes, writers), writers) {
             let Some(writer) = state.writers().get(&to.writer).filter(|w| differs(w, to.owner, to.standby)) else {
                 continue;
             };
-            match self.handovers.step(&cluster, (facts, to), Need::Required, now_ms) {
-                Step::Assign(to) => changes.push((facts, to.owner, assign(writer, to))),
-                Step::Reserve(reserve) => reserves.push(reserve_command(reserve)),
-                Step::Wait | Step::Abandon => {}
+            match self.handovers.step(&cluster, (facts, to), MoveNecessity::Required, now_ms) {
+                HandoverStep::Assign(to) => changes.push((facts, to.owner, assign(writer, to))),
+                HandoverStep::Reserve(reserve) => reserves.push(reserve_command(reserve)),
+                HandoverStep::Wait | HandoverStep::Abandon => {}
             }
         }
         self.stagger.plan(nodes, changes.iter().map(|(facts, ..)| *facts), now_ms);
@@ -328,7 +328,7 @@ impl Coordinator {
         for together in due.chunks(PROPOSALS_MAX) {
             let done = join_all(together.iter().map(|(.., command)| self.propose(command.clone()))).await;
             for ((facts, owner, _), _) in together.iter().zip(done).filter(|(_, is_done)| *is_done) {
-                self.tell_move(facts, *owner, now_ms);
+                self.report_move(facts, *owner, now_ms);
             }
         }
         for together in reserves.chunks(PROPOSALS_MAX) {
@@ -338,7 +338,8 @@ impl Coordinator {
     }
 
     fn await_backlogs(&mut self, state: &State, writers: &mut [WriterFacts], now_ms: u64) {
-        let begun = self.backlogs.judge((state, &self.reports), writers, |id| self.health.is_up(id, now_ms), now_ms);
+        let begun =
+            self.backlogs.mark_waiting((state, &self.reports), writers, |id| self.health.is_up(id, now_ms), now_ms);
         for connector in begun.iter().filter_map(|writer| state.writers().get(writer)?.connectors.first()) {
             let text = format!(
                 "the owner is down and may have messages on disk that no other node has; waiting up to {} s for it: restart that node",
@@ -356,20 +357,20 @@ impl Coordinator {
         let Some((writer, facts)) = state.writers().get(&to.writer).zip(facts) else { return };
         let name = |id| state.nodes().get(&id).map_or_else(|| format!("node {id}"), |node| node.name.clone());
         let reason = balance::reason(&to, writers, self.raft.node_id(), name);
-        let cluster = Cluster { state, reports: &self.reports, nodes };
-        match self.handovers.step(&cluster, (facts, to), Need::Optional, now_ms) {
-            Step::Assign(to) => {
+        let cluster = HandoverInputs { state, reports: &self.reports, nodes };
+        match self.handovers.step(&cluster, (facts, to), MoveNecessity::Optional, now_ms) {
+            HandoverStep::Assign(to) => {
                 let is_done = self.propose(assign(writer, to)).await;
                 self.balance.assigned(self.now_ms());
                 if let Some((connector, reason)) = writer.connectors.first().zip(reason).filter(|_| is_done) {
                     self.event_of(connector, "writer.moved", reason);
                 }
             }
-            Step::Reserve(reserve) => {
+            HandoverStep::Reserve(reserve) => {
                 self.propose(reserve_command(reserve)).await;
             }
-            Step::Wait => {}
-            Step::Abandon => {
+            HandoverStep::Wait => {}
+            HandoverStep::Abandon => {
                 tracing::info!(writer = %facts.id, "coordinator.move_postponed");
                 self.balance.postpone(&facts.id, now_ms);
             }
@@ -385,7 +386,7 @@ impl Coordinator {
     }
 
     /// Emits an event when a writer is moved off a live but stalled owner, and counts the move for damping.
-    fn tell_move(&mut self, facts: &WriterFacts, to: Option<NodeId>, now_ms: u64) {
+    fn report_move(&mut self, facts: &WriterFacts, to: Option<NodeId>, now_ms: u64) {
         let Some(from) = facts.assignment.as_ref().map(|a| a.owner).filter(|from| Some(*from) != to) else { return };
         let Some(report) = self.reports.get(&from).filter(|_| self.health.is_up(from, now_ms)) else { return };
         let state = self.raft.state().borrow().clone();
@@ -471,7 +472,7 @@ fn assign(writer: &Writer, Placement { writer: id, owner, standby }: Placement) 
     Command::Assign { writer: id, expected_epoch, expected_standby, owner, standby }
 }
 
-fn reserve_command(Reserve { writer, epoch, node }: Reserve) -> Command {
+fn reserve_command(SecondStandbyChange { writer, epoch, node }: SecondStandbyChange) -> Command {
     Command::Reserve { writer, expected_epoch: epoch, node }
 }
 
@@ -482,11 +483,11 @@ fn differs(writer: &Writer, owner: Option<NodeId>, standby: Option<NodeId>) -> b
 
 #[cfg(test)]
 mod tests {
-    use super::{super::facts::tests::scene, *};
+    use super::{super::facts::tests::fixture, *};
 
     #[test]
     fn a_new_owner_is_assigned_before_a_standby_is_replaced() {
-        let (state, reports) = scene(|_, _| {});
+        let (state, reports) = fixture(|_, _| {});
         let one = facts::writers(&state, &reports, |_| false).remove(0);
         let named = |name: &str| WriterFacts { id: WriterId(name.to_owned()), ..one.clone() };
         let writers = [named("a"), named("b"), named("c")];

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::facts::{self, Pair, Reports};
+use super::facts::{self, Reports, StreamPair};
 use crate::{
     control::{State, WriterFacts},
     model::{
@@ -30,7 +30,7 @@ impl Backlogs {
     }
 
     /// Marks the writers that wait for their owner, and returns those that have just started waiting.
-    pub(super) fn judge(
+    pub(super) fn mark_waiting(
         &mut self,
         (state, reports): (&State, &Reports),
         writers: &mut [WriterFacts],
@@ -43,8 +43,10 @@ impl Backlogs {
             let owner = facts.assignment.as_ref().map(|now| now.owner).filter(|id| state.nodes().contains_key(id));
             let is_away = owner.is_some_and(|owner| !is_up(owner));
             let writer = state.writers().get(&facts.id).filter(|_| is_away || facts.owner_forgot);
-            let pairs: Vec<Pair<'_>> = writer.into_iter().flat_map(|of| facts::pairs_of(state, reports, of)).collect();
-            if !pairs.iter().any(|pair| self.may_have_backlog(pair)) || pairs.iter().any(|pair| self.would_suffer(pair))
+            let pairs: Vec<StreamPair<'_>> =
+                writer.into_iter().flat_map(|of| facts::pairs_of(state, reports, of)).collect();
+            if !pairs.iter().any(|pair| self.may_have_backlog(pair))
+                || pairs.iter().any(|pair| self.needs_takeover(pair))
             {
                 continue;
             }
@@ -57,13 +59,13 @@ impl Backlogs {
     }
 
     /// After a restart of the whole cluster there is no report from the owner, so the configuration decides.
-    fn may_have_backlog(&self, pair: &Pair<'_>) -> bool {
+    fn may_have_backlog(&self, pair: &StreamPair<'_>) -> bool {
         self.owner(pair).map_or_else(|| spec::spills(&pair.connector.config), |owner| owner.spilled_bytes > 0)
     }
 
     /// Returns whether the stream needs a takeover despite the backlogs of the writer's other streams: another node
     /// holds all of its messages, or it was delivering.
-    fn would_suffer(&self, pair: &Pair<'_>) -> bool {
+    fn needs_takeover(&self, pair: &StreamPair<'_>) -> bool {
         let flows = |owner: &WriterReport| {
             owner.spilled_bytes == 0 && owner.delivering && owner.records_per_second > 0.0 && !facts::stalls(owner)
         };
@@ -71,7 +73,7 @@ impl Backlogs {
             || self.owner(pair).is_some_and(flows)
     }
 
-    fn owner<'a>(&'a self, pair: &Pair<'a>) -> Option<&'a WriterReport> {
+    fn owner<'a>(&'a self, pair: &StreamPair<'a>) -> Option<&'a WriterReport> {
         pair.owner.or_else(|| {
             let report = self.inherited.nodes.get(&pair.assignment.owner)?.report.streams.get(&pair.connector.name)?;
             report.is_of(Role::Owner, pair.connector.epoch(pair.assignment)).then_some(report)
@@ -82,16 +84,16 @@ impl Backlogs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{coordinator::facts::tests::scene, model::report::NodeView};
+    use crate::{coordinator::facts::tests::fixture, model::report::NodeView};
 
     fn waits(backlogs: &mut Backlogs, (state, reports): &(State, Reports), now_ms: u64) -> bool {
         let mut writers = facts::writers(state, reports, |_| false);
-        backlogs.judge((state, reports), &mut writers, |_| false, now_ms);
+        backlogs.mark_waiting((state, reports), &mut writers, |_| false, now_ms);
         writers[0].owner_has_backlog
     }
 
     fn with(spilled_bytes: u64, redundant: bool) -> (State, Reports) {
-        scene(|owner, standby| (owner.spilled_bytes, standby.redundant) = (spilled_bytes, redundant))
+        fixture(|owner, standby| (owner.spilled_bytes, standby.redundant) = (spilled_bytes, redundant))
     }
 
     #[test]

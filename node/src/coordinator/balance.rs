@@ -19,7 +19,7 @@ const CALM_MS: u64 = 60_000;
 /// cluster none may be.
 const AT_RISK_ONE_OF: usize = 32;
 /// Minimum interval between searches, so that reports reflect the last move. A search costs as much as a placement.
-const APART_MS: u64 = 1_000;
+const SEARCH_INTERVAL_MS: u64 = 1_000;
 
 /// Initial backoff for a writer whose standby could not be replaced; it doubles. The cause may be a server that closes
 /// one connection when a third arrives, so attempts must become rare.
@@ -42,7 +42,7 @@ pub(super) struct Balance {
     at_risk: BTreeMap<WriterId, u64>,
     /// The last writer moved, until it is redundant again. No other move starts before that, however long it takes.
     moved: Option<WriterId>,
-    looked_at_ms: u64,
+    searched_at_ms: u64,
     /// The step that has been chosen and not yet assigned, and the assignment that it starts from.
     pending: Option<(Placement, (NodeId, Option<NodeId>))>,
     postponed: BTreeMap<WriterId, Postponed>,
@@ -88,10 +88,10 @@ impl Balance {
             self.pending = (may_move && writer.harmless).then(|| (step.clone(), from));
             return self.pending.is_some().then_some(step);
         }
-        if self.is_off || !may_move || now_ms < self.looked_at_ms + APART_MS {
+        if self.is_off || !may_move || now_ms < self.searched_at_ms + SEARCH_INTERVAL_MS {
             return None;
         }
-        self.looked_at_ms = now_ms;
+        self.searched_at_ms = now_ms;
         self.postponed.retain(|_, postponed| now_ms < postponed.until_ms + POSTPONED_MS_MAX);
         let is_postponed = |id| self.postponed.get(id).is_some_and(|postponed| now_ms < postponed.until_ms);
         let free = writers.iter().map(|w| WriterFacts { harmless: w.harmless && !is_postponed(&w.id), ..w.clone() });
@@ -102,7 +102,7 @@ impl Balance {
 
     /// Records that the pending step is in effect.
     pub(super) fn assigned(&mut self, now_ms: u64) {
-        (self.moved, self.looked_at_ms) = (self.pending.take().map(|(step, _)| step.writer), now_ms);
+        (self.moved, self.searched_at_ms) = (self.pending.take().map(|(step, _)| step.writer), now_ms);
     }
 
     /// Abandons the writer's step and backs off before moving that writer again.
@@ -147,11 +147,11 @@ pub(super) fn reason(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::coordinator::facts::{self, tests::scene};
+    use crate::coordinator::facts::{self, tests::fixture};
 
     #[test]
     fn a_few_writers_of_many_may_be_at_risk_and_lasting_risk_does_not_block_balancing() {
-        let (state, reports) = scene(|_, _| {});
+        let (state, reports) = fixture(|_, _| {});
         let one = facts::writers(&state, &reports, |_| false).remove(0);
         let is_calm = |at_risk: usize, of: usize| {
             let named = |n: usize| WriterFacts { id: WriterId(n.to_string()), at_risk: n < at_risk, ..one.clone() };
@@ -166,7 +166,7 @@ mod tests {
 
     /// Two writers on nodes 1 and 2, of which the second may be moved, and an empty node 3.
     fn uneven() -> (Vec<NodeFacts>, [WriterFacts; 2]) {
-        let (state, reports) = scene(|_, _| {});
+        let (state, reports) = fixture(|_, _| {});
         let mut nodes = facts::nodes(&state, &reports, 1, |_| crate::control::Liveness::Up);
         nodes.push(NodeFacts { id: 3, ..nodes[1].clone() });
         let one = facts::writers(&state, &reports, |_| false).remove(0);
@@ -179,7 +179,7 @@ mod tests {
         let (nodes, writers) = uneven();
         let moves = |mut balance: Balance| {
             balance.clear();
-            balance.next((&nodes, &writers), true, APART_MS).is_some()
+            balance.next((&nodes, &writers), true, SEARCH_INTERVAL_MS).is_some()
         };
         assert!(moves(Balance::new(true)) && !moves(Balance::new(false)));
     }
@@ -188,7 +188,7 @@ mod tests {
     fn a_step_is_abandoned_when_its_stream_is_at_risk_and_retried_with_backoff() {
         let (nodes, mut writers) = uneven();
         let (mut balance, mut attempts) = (Balance::default(), Vec::new());
-        for now_ms in (APART_MS..8 * POSTPONED_MS_MIN).step_by(APART_MS as usize) {
+        for now_ms in (SEARCH_INTERVAL_MS..8 * POSTPONED_MS_MIN).step_by(SEARCH_INTERVAL_MS as usize) {
             let Some(step) = balance.next((&nodes, &writers), true, now_ms) else { continue };
             attempts.push(now_ms / POSTPONED_MS_MIN);
             assert_eq!(balance.next((&nodes, &writers), true, now_ms), Some(step), "it stays the same");
@@ -201,15 +201,18 @@ mod tests {
 
     #[test]
     fn a_reason_has_the_numbers_that_led_to_it() {
-        let (state, reports) = scene(|_, _| {});
+        let (state, reports) = fixture(|_, _| {});
         let one = facts::writers(&state, &reports, |_| false).remove(0);
         let writers = [WriterFacts { id: WriterId("other".to_owned()), ..one.clone() }, one];
-        let told = |owner, standby, leader| {
+        let reported = |owner, standby, leader| {
             let step = Placement { writer: writers[1].id.clone(), owner: Some(owner), standby: Some(standby) };
             reason(&step, &writers, leader, |id| format!("n{id}")).expect("it is assigned")
         };
-        assert_eq!(told(2, 1, 3), "for balance, n2 is the owner instead of n1: they owned 0 and 2 writers");
-        assert!(told(2, 1, 1).ends_with("they owned 0 and 2 writers, and n1 is the leader"));
-        assert_eq!(told(1, 3, 2), "for balance, n3 is the standby instead of n2: they had roles in 0 and 2 writers");
+        assert_eq!(reported(2, 1, 3), "for balance, n2 is the owner instead of n1: they owned 0 and 2 writers");
+        assert!(reported(2, 1, 1).ends_with("they owned 0 and 2 writers, and n1 is the leader"));
+        assert_eq!(
+            reported(1, 3, 2),
+            "for balance, n3 is the standby instead of n2: they had roles in 0 and 2 writers"
+        );
     }
 }

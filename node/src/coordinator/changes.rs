@@ -94,16 +94,16 @@ impl ReportChange {
 
 /// The stream reports of one node as last sent to one receiver; None before the first message.
 #[derive(Debug, Default)]
-pub(super) struct ToldReport(Option<Streams>);
+pub(super) struct ReportDeltaEncoder(Option<Streams>);
 
-impl ToldReport {
+impl ReportDeltaEncoder {
     /// Returns the next delta. Streams in which only counters changed are included only if `counts` is set.
-    pub(super) fn tell(&mut self, now: &NodeReport, counts: bool) -> ReportChange {
+    pub(super) fn next_delta(&mut self, now: &NodeReport, counts: bool) -> ReportChange {
         let whole = self.0.is_none();
-        let told = self.0.get_or_insert_default();
-        let (mut streams, gone) = news(told, &now.streams, counts);
-        gone.iter().for_each(|id| drop(told.remove(id)));
-        let before: Vec<_> = streams.iter().map(|(id, report)| told.insert(id.clone(), report.clone())).collect();
+        let reported = self.0.get_or_insert_default();
+        let (mut streams, gone) = diff_streams(reported, &now.streams, counts);
+        gone.iter().for_each(|id| drop(reported.remove(id)));
+        let before: Vec<_> = streams.iter().map(|(id, report)| reported.insert(id.clone(), report.clone())).collect();
         let mut compared_as_before = BTreeSet::new();
         for ((id, report), before) in streams.iter_mut().zip(before) {
             if report.comparison.is_some() && before.is_some_and(|before| before.comparison == report.comparison) {
@@ -128,18 +128,18 @@ type Streams = BTreeMap<String, Arc<WriterReport>>;
 
 /// Returns the changed and the removed streams. Both maps are sorted, so they are walked in step: lookups would cost
 /// several times as much, with thousands of streams and many calls a second.
-fn news(told: &Streams, now: &Streams, counts: bool) -> (Streams, BTreeSet<String>) {
-    let (mut news, mut gone, mut told) = (Streams::new(), BTreeSet::new(), told.iter().peekable());
+fn diff_streams(reported: &Streams, now: &Streams, counts: bool) -> (Streams, BTreeSet<String>) {
+    let (mut news, mut gone, mut reported) = (Streams::new(), BTreeSet::new(), reported.iter().peekable());
     for (id, report) in now {
-        gone.extend(std::iter::from_fn(|| told.next_if(|(known, _)| *known < id)).map(|(id, _)| id.clone()));
-        let is_known = told.next_if(|(known, _)| *known == id).is_some_and(|(_, known)| {
+        gone.extend(std::iter::from_fn(|| reported.next_if(|(known, _)| *known < id)).map(|(id, _)| id.clone()));
+        let is_known = reported.next_if(|(known, _)| *known == id).is_some_and(|(_, known)| {
             Arc::ptr_eq(known, report) || if counts { known == report } else { decisive(known) == decisive(report) }
         });
         if !is_known {
             news.insert(id.clone(), report.clone());
         }
     }
-    gone.extend(told.map(|(id, _)| id.clone()));
+    gone.extend(reported.map(|(id, _)| id.clone()));
     (news, gone)
 }
 
@@ -237,18 +237,18 @@ impl ViewChange {
 
 /// The cluster view as last sent to one receiver.
 #[derive(Debug, Default)]
-pub(super) struct ToldView {
-    nodes: BTreeMap<NodeId, ToldReport>,
+pub(super) struct ViewDeltaEncoder {
+    nodes: BTreeMap<NodeId, ReportDeltaEncoder>,
     pace: CountsPace,
 }
 
-impl ToldView {
+impl ViewDeltaEncoder {
     /// Returns the next delta.
-    pub(super) fn tell(&mut self, now: &ClusterView) -> ViewChange {
+    pub(super) fn next_delta(&mut self, now: &ClusterView) -> ViewChange {
         self.nodes.retain(|id, _| now.nodes.contains_key(id));
         let counts = self.pace.is_due(now.nodes.values().map(|node| node.report.streams.len()).sum());
         let change = |(id, node): (&NodeId, &NodeView)| {
-            let report = self.nodes.entry(*id).or_default().tell(&node.report, counts);
+            let report = self.nodes.entry(*id).or_default().next_delta(&node.report, counts);
             (*id, NodeChange { up: node.up, last_contact_ms: node.last_contact_ms, report })
         };
         ViewChange { leader: now.leader, nodes: now.nodes.iter().map(change).collect() }
@@ -272,15 +272,15 @@ mod tests {
         Arc::make_mut(report.streams.get_mut(stream).expect("there is one"))
     }
 
-    fn told(change: &ReportChange) -> Vec<&str> {
+    fn reported(change: &ReportChange) -> Vec<&str> {
         change.node.streams.keys().map(String::as_str).collect()
     }
 
     #[test]
     fn only_changes_are_sent_and_counters_at_their_own_pace() {
-        let mut teller = ToldReport::default();
-        let first = teller.tell(&report(&[("a", 1, true), ("b", 1, true)]), false);
-        assert_eq!(told(&first), ["a", "b"]);
+        let mut teller = ReportDeltaEncoder::default();
+        let first = teller.next_delta(&report(&[("a", 1, true), ("b", 1, true)]), false);
+        assert_eq!(reported(&first), ["a", "b"]);
         let mut known = first.apply(None);
         for (now, counts, expected) in [
             (report(&[("a", 2, true), ("b", 2, false)]), false, vec!["b"]),
@@ -288,8 +288,8 @@ mod tests {
             (report(&[("b", 2, false), ("c", 0, false)]), false, vec!["c"]),
             (report(&[("b", 2, false), ("c", 0, false)]), true, vec![]),
         ] {
-            let change = teller.tell(&now, counts);
-            assert_eq!(told(&change), expected);
+            let change = teller.next_delta(&now, counts);
+            assert_eq!(reported(&change), expected);
             known = change.apply(known);
             if counts || !expected.contains(&"b") {
                 assert_eq!(known.as_ref(), Some(&now));
@@ -308,14 +308,14 @@ mod tests {
             report.subscription.url = "wss://stream.example.com:9443/ws/btcusdt@trade".to_owned();
             report.subscription.last_error = "the server closed the connection: 1001 going away".to_owned();
         }
-        let mut teller = ToldReport::default();
-        let whole = bytes(&teller.tell(&now, true));
+        let mut teller = ReportDeltaEncoder::default();
+        let whole = bytes(&teller.next_delta(&now, true));
         assert!((5_000_000..10_000_000).contains(&whole), "{whole} bytes: above tonic's own limit of 4 MiB");
-        assert!(bytes(&teller.tell(&now, true)) < 300, "nothing happened");
+        assert!(bytes(&teller.next_delta(&now, true)) < 300, "nothing happened");
         now.streams.values_mut().map(Arc::make_mut).for_each(|report| report.records_committed += 100);
-        assert!(bytes(&teller.tell(&now, false)) < 300, "counters are not due");
+        assert!(bytes(&teller.next_delta(&now, false)) < 300, "counters are not due");
         now.streams.values_mut().take(10).map(Arc::make_mut).for_each(|report| report.redundant = true);
-        let ten = bytes(&teller.tell(&now, false));
+        let ten = bytes(&teller.next_delta(&now, false));
         assert!((1_000..20_000).contains(&ten), "{ten} bytes for ten that changed");
     }
 
@@ -327,22 +327,26 @@ mod tests {
             of(&mut report, "a").comparison = Some(Arc::new(comparison));
             report
         };
-        let mut teller = ToldReport::default();
-        let mut known = teller.tell(&report(&[("a", 1, true)]), true).apply(None);
-        assert_eq!(told(&teller.tell(&compared(1, "x"), false)), Vec::<&str>::new(), "it affects no decision");
-        for (now, is_told) in [
+        let mut teller = ReportDeltaEncoder::default();
+        let mut known = teller.next_delta(&report(&[("a", 1, true)]), true).apply(None);
+        assert_eq!(
+            reported(&teller.next_delta(&compared(1, "x"), false)),
+            Vec::<&str>::new(),
+            "it affects no decision"
+        );
+        for (now, is_reported) in [
             (compared(2, "x"), true),
             (compared(3, "x"), false),
             (compared(4, "y"), true),
             (report(&[("a", 5, true)]), false),
             (compared(6, "y"), true),
         ] {
-            let change = teller.tell(&now, true);
-            assert_eq!(change.node.streams["a"].comparison.is_some(), is_told);
+            let change = teller.next_delta(&now, true);
+            assert_eq!(change.node.streams["a"].comparison.is_some(), is_reported);
             known = change.apply(known);
             assert_eq!(known.as_ref(), Some(&now));
         }
-        assert_eq!(teller.tell(&compared(7, "y"), true).apply(None), None, "the base report is missing");
+        assert_eq!(teller.next_delta(&compared(7, "y"), true).apply(None), None, "the base report is missing");
     }
 
     #[test]
@@ -355,7 +359,7 @@ mod tests {
             .values_mut()
             .map(Arc::make_mut)
             .for_each(|report| report.comparison = Some(Arc::new(comparison.clone())));
-        let change = ToldReport::default().tell(&now, true);
+        let change = ReportDeltaEncoder::default().next_delta(&now, true);
         let with_samples =
             |report: &&Arc<WriterReport>| report.comparison.as_ref().is_some_and(|c| !c.pairs.is_empty());
         assert_eq!(change.node.streams.values().filter(with_samples).count(), SAMPLED_STREAMS_MAX);
@@ -366,7 +370,7 @@ mod tests {
 
     #[test]
     fn pending_records_are_reported_at_once() {
-        let mut teller = ToldReport::default();
+        let mut teller = ReportDeltaEncoder::default();
         let waiting = |unacked_records, stalled_ms, connected| {
             let mut report = report(&[("a", 0, true)]);
             let stream = of(&mut report, "a");
@@ -374,8 +378,8 @@ mod tests {
                 (unacked_records, stalled_ms, connected);
             report
         };
-        teller.tell(&waiting(0, 0, false), false);
-        for (now, is_told) in [
+        teller.next_delta(&waiting(0, 0, false), false);
+        for (now, is_reported) in [
             (waiting(5, 0, false), true),
             (waiting(6, 0, false), false),
             (waiting(0, 0, false), true),
@@ -384,7 +388,7 @@ mod tests {
             (waiting(5, LASTING_MS_MIN, true), true),
             (waiting(0, 0, true), true),
         ] {
-            assert_eq!(!told(&teller.tell(&now, false)).is_empty(), is_told, "{now:?}");
+            assert_eq!(!reported(&teller.next_delta(&now, false)).is_empty(), is_reported, "{now:?}");
         }
     }
 
@@ -395,11 +399,11 @@ mod tests {
         let second =
             ClusterView { leader: 1, nodes: [(1, node(report(&[]))), (2, node(report(&[("b", 0, true)])))].into() };
         let third = ClusterView { leader: 1, nodes: [(2, node(report(&[("b", 0, false)])))].into() };
-        let (mut teller, mut known) = (ToldView::default(), ClusterView::default());
+        let (mut teller, mut known) = (ViewDeltaEncoder::default(), ClusterView::default());
         for now in [first, second, third.clone()] {
-            assert!(teller.tell(&now).apply(&mut known));
+            assert!(teller.next_delta(&now).apply(&mut known));
             assert_eq!(known, now);
         }
-        assert!(!teller.tell(&third).apply(&mut ClusterView::default()));
+        assert!(!teller.next_delta(&third).apply(&mut ClusterView::default()));
     }
 }

@@ -14,16 +14,16 @@ use twinfeed_proto::internal::{
 };
 
 use super::{
-    Bulletin, EVENTS_BYTES_MAX, Told,
-    changes::{CountsPace, ToldReport},
-    news,
-    pieces::{self, Pieces},
-    pulse::Pulse,
+    EVENTS_BYTES_MAX, LeaderUpdate, PresenceMessage,
+    changes::{CountsPace, ReportDeltaEncoder},
+    chunks::{self, ChunkAssembler},
+    wait_for_events,
+    watchdog::RuntimeWatchdog,
 };
 use crate::{
     events::EventLog,
     model::{
-        event::Through,
+        event::EventWatermarks,
         ids::NodeId,
         report::{ClusterView, NodeReport, StreamReports},
     },
@@ -39,13 +39,13 @@ const LEADER_SILENT_MAX: Duration = Duration::from_millis(1_500);
 const MESSAGES_MAX: usize = 16;
 
 /// The sources of this node's reports, and the destinations of the leader's replies.
-pub struct Local {
+pub struct PresenceClient {
     pub raft: RaftHandle,
     pub name: String,
     /// URL of the node's status page; empty if it serves none.
     pub page: String,
     pub streams: watch::Receiver<StreamReports>,
-    pub pulse: Pulse,
+    pub pulse: RuntimeWatchdog,
     pub leaving: watch::Receiver<bool>,
     pub events: EventLog,
     pub suspects: mpsc::Receiver<NodeId>,
@@ -55,7 +55,7 @@ pub struct Local {
 }
 
 /// Keeps a presence stream open to the current leader, for as long as it is polled.
-pub async fn keep_present(mut local: Local) {
+pub async fn keep_present(mut local: PresenceClient) {
     loop {
         let Some((leader, address)) = leader_address(&local.raft) else {
             pause(&local.raft, None).await;
@@ -93,7 +93,7 @@ fn leader_address(raft: &RaftHandle) -> Option<(NodeId, String)> {
     Some((leader, address))
 }
 
-async fn session(local: &mut Local, leader: NodeId, address: &str) -> Result<(), Status> {
+async fn session(local: &mut PresenceClient, leader: NodeId, address: &str) -> Result<(), Status> {
     let channel = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| Status::invalid_argument(error.to_string()))?
         .connect_timeout(CONNECT_TIMEOUT)
@@ -101,12 +101,12 @@ async fn session(local: &mut Local, leader: NodeId, address: &str) -> Result<(),
         .await
         .map_err(|error| Status::unavailable(error.to_string()))?;
     let (out, reports) = mpsc::channel(MESSAGES_MAX);
-    let mut said = Said::new(out, local.raft.peers().envelope(leader));
+    let mut said = PresenceSender::new(out, local.raft.peers().envelope(leader));
     let mut client = PresenceServiceClient::new(channel)
         .max_decoding_message_size(local.message_bytes_max)
         .max_encoding_message_size(local.message_bytes_max);
     // The first report may be larger than the queue, so it is sent while the call starts.
-    let first = said.say(local, Vec::new());
+    let first = said.send_report(local, Vec::new());
     let answer = async { client.presence(ReceiverStream::new(reports)).await };
     let (first, answer) = timeout(LEADER_SILENT_MAX, async { tokio::join!(first, answer) })
         .await
@@ -116,15 +116,15 @@ async fn session(local: &mut Local, leader: NodeId, address: &str) -> Result<(),
     let mut tick = tokio::time::interval(REPORT_EVERY);
     let mut raft = local.raft.status();
     let mut added = local.events.added();
-    let mut pieces = Pieces::default();
-    let (mut heard_at, mut said_at) = (Instant::now(), Instant::now());
+    let mut pieces = ChunkAssembler::default();
+    let (mut received_at, mut said_at) = (Instant::now(), Instant::now());
     loop {
         let mut suspects = Vec::new();
         tokio::select! {
             view = views.message() => match view? {
                 Some(view) => {
-                    heard_at = Instant::now();
-                    if !local.hear(&mut said, &mut pieces, &view)? {
+                    received_at = Instant::now();
+                    if !local.receive_view(&mut said, &mut pieces, &view)? {
                         continue;
                     }
                 }
@@ -138,53 +138,53 @@ async fn session(local: &mut Local, leader: NodeId, address: &str) -> Result<(),
                 }
                 continue;
             }
-            () = tokio::time::sleep_until(heard_at + LEADER_SILENT_MAX) => {
+            () = tokio::time::sleep_until(received_at + LEADER_SILENT_MAX) => {
                 return Err(Status::deadline_exceeded("the leader stopped sending updates"));
             }
             _ = tick.tick() => {}
             Some(suspect) = local.suspects.recv() => suspects.push(suspect),
-            () = news(&mut added, said_at) => {}
+            () = wait_for_events(&mut added, said_at) => {}
         }
         if local.pulse.has_stopped() {
             continue;
         }
         said_at = Instant::now();
-        timeout(LEADER_SILENT_MAX, said.say(local, suspects))
+        timeout(LEADER_SILENT_MAX, said.send_report(local, suspects))
             .await
             .map_err(|_| Status::unavailable("the leader is not accepting reports"))??;
     }
 }
 
 /// The sending side of one session, with what the leader has received so far.
-struct Said {
+struct PresenceSender {
     out: mpsc::Sender<PresenceReport>,
     envelope: Envelope,
-    report: ToldReport,
+    report: ReportDeltaEncoder,
     pace: CountsPace,
     /// The events that the leader has; None until its first message.
-    events: Option<Through>,
+    events: Option<EventWatermarks>,
 }
 
-impl Said {
+impl PresenceSender {
     fn new(out: mpsc::Sender<PresenceReport>, envelope: Envelope) -> Self {
-        Self { out, envelope, report: ToldReport::default(), pace: CountsPace::default(), events: None }
+        Self { out, envelope, report: ReportDeltaEncoder::default(), pace: CountsPace::default(), events: None }
     }
 
-    async fn say(&mut self, local: &Local, suspects: Vec<NodeId>) -> Result<(), Status> {
+    async fn send_report(&mut self, local: &PresenceClient, suspects: Vec<NodeId>) -> Result<(), Status> {
         let report = local.report();
         let counts = self.pace.is_due(report.streams.len());
         let events = match &mut self.events {
-            Some(told) => local.events.tell(told, EVENTS_BYTES_MAX),
+            Some(reported) => local.events.next_batch(reported, EVENTS_BYTES_MAX),
             None => Vec::new(),
         };
-        let told = Told {
-            report: self.report.tell(&report, counts),
+        let reported = PresenceMessage {
+            report: self.report.next_delta(&report, counts),
             suspects,
             through: local.events.through(),
             events: events.into_iter().map(|event| (*event).clone()).collect(),
         };
-        let body = serde_json::to_vec(&told).map_err(|error| Status::internal(error.to_string()))?;
-        for (body, more) in pieces::cut(body) {
+        let body = serde_json::to_vec(&reported).map_err(|error| Status::internal(error.to_string()))?;
+        for (body, more) in chunks::split(body) {
             let report = PresenceReport { envelope: Some(self.envelope.clone()), body, more };
             self.out.send(report).await.map_err(|_| Status::unavailable("the leader is not accepting reports"))?;
         }
@@ -192,7 +192,7 @@ impl Said {
     }
 }
 
-impl Local {
+impl PresenceClient {
     fn report(&self) -> NodeReport {
         let status = self.raft.status();
         let status = status.borrow();
@@ -216,17 +216,22 @@ impl Local {
     }
 
     /// Handles a message from the leader. Returns true for the first bulletin, which shows the events the leader lacks.
-    fn hear(&self, said: &mut Said, pieces: &mut Pieces, view: &PresenceView) -> Result<bool, Status> {
+    fn receive_view(
+        &self,
+        said: &mut PresenceSender,
+        pieces: &mut ChunkAssembler,
+        view: &PresenceView,
+    ) -> Result<bool, Status> {
         let Some(body) = pieces.add(&view.body, view.more)? else { return Ok(false) };
         // An undecodable bulletin ends the session: the following deltas would have no base.
-        let bulletin: Bulletin = serde_json::from_slice(&body)
+        let bulletin: LeaderUpdate = serde_json::from_slice(&body)
             .map_err(|error| Status::internal(format!("cannot decode an update from the leader: {error}")))?;
         let mut view_is_whole = true;
         self.view.send_modify(|known| view_is_whole = bulletin.view.apply(known));
         if !view_is_whole {
             return Err(Status::internal("an update from the leader depends on an earlier one that was not received"));
         }
-        bulletin.events.into_iter().for_each(|event| self.events.hear(event));
+        bulletin.events.into_iter().for_each(|event| self.events.receive(event));
         let is_first = said.events.is_none();
         said.events.get_or_insert_default().join(&bulletin.through);
         Ok(is_first)

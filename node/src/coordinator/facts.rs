@@ -54,7 +54,7 @@ pub(super) fn nodes(
 }
 
 /// A running connector with the reports of its writer's nodes under the current epoch.
-pub(super) struct Pair<'a> {
+pub(super) struct StreamPair<'a> {
     pub(super) connector: &'a Connector,
     pub(super) assignment: &'a Assignment,
     pub(super) owner: Option<&'a WriterReport>,
@@ -62,7 +62,7 @@ pub(super) struct Pair<'a> {
     pub(super) reserve: Option<&'a WriterReport>,
 }
 
-impl<'a> Pair<'a> {
+impl<'a> StreamPair<'a> {
     fn of(reports: &'a Reports, connector: &'a Connector, assignment: &'a Assignment) -> Self {
         let epoch = connector.epoch(assignment);
         let report = |node: NodeId, role| {
@@ -81,14 +81,14 @@ impl<'a> Pair<'a> {
     }
 
     /// Returns the standby's report if it runs the stored revision. A standby that is about to restart is of no use.
-    pub(super) fn present_standby(&self) -> Option<&'a WriterReport> {
+    pub(super) fn current_standby(&self) -> Option<&'a WriterReport> {
         self.standby.filter(|standby| !standby.is_older_than(self.connector.revision))
     }
 
     /// Returns whether both nodes report that the standby could take over now without loss. Either one may not yet have
     /// noticed that the standby restarted. The owner's report counts only if it refers to the current standby.
     pub(super) fn is_redundant(&self) -> bool {
-        let (Some(owner), Some(standby)) = (self.owner, self.present_standby()) else { return false };
+        let (Some(owner), Some(standby)) = (self.owner, self.current_standby()) else { return false };
         owner.redundant && owner.standby == self.assignment.standby && standby.redundant
     }
 
@@ -99,7 +99,7 @@ impl<'a> Pair<'a> {
 
     /// Returns whether the standby could take over without a pause, which needs a connected producer. While the owner
     /// writes nothing or the feed is silent, a move has nothing to interrupt.
-    fn is_at_hand(&self) -> bool {
+    fn is_standby_ready(&self) -> bool {
         !self.delivers() || self.is_idle() || self.is_quiet() || self.standby.is_some_and(is_warm)
     }
 
@@ -110,7 +110,7 @@ impl<'a> Pair<'a> {
     /// Returns whether both subscriptions are connected and have received nothing, so that no move or fault can lose
     /// anything. This may last for days, and must not block a drain.
     pub(super) fn is_idle(&self) -> bool {
-        self.present_standby().is_some()
+        self.current_standby().is_some()
             && self.owner.is_some_and(|owner| owner.lines.idle && owner.standby == self.assignment.standby)
     }
 
@@ -133,7 +133,7 @@ pub(super) fn is_warm(standby: &WriterReport) -> bool {
 }
 
 /// Returns every running connector that has an assignment.
-pub(super) fn pairs<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item = Pair<'a>> {
+pub(super) fn pairs<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item = StreamPair<'a>> {
     state.writers().values().flat_map(|writer| pairs_of(state, reports, writer))
 }
 
@@ -141,11 +141,11 @@ pub(super) fn pairs_of<'a>(
     state: &'a State,
     reports: &'a Reports,
     writer: &'a Writer,
-) -> impl Iterator<Item = Pair<'a>> {
+) -> impl Iterator<Item = StreamPair<'a>> {
     let connectors = writer.connectors.iter().filter_map(|name| state.connectors().get(name));
     let running = connectors.filter(|connector| connector.target == TargetState::Running);
     let assigned = running.zip(std::iter::repeat(writer.assignment.as_ref()));
-    assigned.filter_map(|(connector, assignment)| Some(Pair::of(reports, connector, assignment?)))
+    assigned.filter_map(|(connector, assignment)| Some(StreamPair::of(reports, connector, assignment?)))
 }
 
 /// Returns the facts of all writers. `held` selects those that stay with a live owner even if it does not deliver.
@@ -160,22 +160,23 @@ pub(super) fn writers(state: &State, reports: &Reports, held: impl Fn(&WriterId)
 /// A writer moves as a whole, so it can move only if none of its streams would lose anything.
 fn writer_facts(state: &State, reports: &Reports, (id, writer): (&WriterId, &Writer)) -> WriterFacts {
     let targets = writer.connectors.iter().filter_map(|name| state.connectors().get(name)).map(|c| c.target);
-    let pairs: Vec<Pair<'_>> = pairs_of(state, reports, writer).collect();
+    let pairs: Vec<StreamPair<'_>> = pairs_of(state, reports, writer).collect();
     let owners = || pairs.iter().filter_map(|pair| pair.owner);
     // A stream that only the owner reads is interrupted by any move, so it does not block one.
     let twice = || pairs.iter().filter(|pair| state.is_read_at_standby(writer, pair.connector));
-    let holds = |pair: &Pair<'_>| pair.is_idle() || pair.present_standby().is_some_and(|standby| standby.redundant);
+    let holds =
+        |pair: &StreamPair<'_>| pair.is_idle() || pair.current_standby().is_some_and(|standby| standby.redundant);
     let needs_epoch = owners().any(|owner| owner.needs_epoch);
-    let is_safe = |pair: &Pair<'_>| pair.is_redundant() || pair.is_idle() || pair.is_quiet();
+    let is_safe = |pair: &StreamPair<'_>| pair.is_redundant() || pair.is_idle() || pair.is_quiet();
     WriterFacts {
         id: id.clone(),
         running: targets.into_iter().any(|target| target != TargetState::Stopped),
-        redundancy: state.reads(writer),
+        redundancy: state.writer_redundancy(writer),
         assignment: writer.assignment.clone(),
         wanted_owner: writer.wanted_owner,
         // Paused connectors read nothing, so there is nothing that a move could lose.
         redundant: twice().all(|pair| is_safe(pair) || (pairs.len() > 1 && pair.is_unmatchable()))
-            && twice().all(Pair::is_at_hand),
+            && twice().all(StreamPair::is_standby_ready),
         standby_holds: pairs.iter().any(|pair| pair.standby.is_some()).then(|| twice().all(holds)),
         reserve_holds: pairs
             .iter()
@@ -195,7 +196,9 @@ fn writer_facts(state: &State, reports: &Reports, (id, writer): (&WriterId, &Wri
         // A crash is never damped.
         hold: owners().next().is_some() && !needs_epoch,
         harmless: twice().count() == pairs.len()
-            && pairs.iter().all(|pair| (pair.is_covered() || pair.is_quiet()) && pair.delivers() && pair.is_at_hand()),
+            && pairs
+                .iter()
+                .all(|pair| (pair.is_covered() || pair.is_quiet()) && pair.delivers() && pair.is_standby_ready()),
         at_risk: twice().any(|pair| !(pair.is_covered() || pair.is_idle() || pair.is_quiet())),
     }
 }
@@ -208,8 +211,8 @@ pub(super) fn stalls(owner: &WriterReport) -> bool {
 }
 
 /// Returns whether the standby could deliver the owner's pending records.
-fn could_deliver(pair: &Pair<'_>) -> bool {
-    pair.owner.zip(pair.present_standby()).is_some_and(|(owner, standby)| {
+fn could_deliver(pair: &StreamPair<'_>) -> bool {
+    pair.owner.zip(pair.current_standby()).is_some_and(|(owner, standby)| {
         let reached_ms = (owner.stalled_ms / REACHED_SHARE).clamp(1, REACHED_MS_MAX);
         standby.subscription.connected && standby.kafka_reached_ms >= reached_ms
     })
@@ -222,7 +225,7 @@ pub(super) fn restarted_owners(
     liveness: impl Fn(NodeId) -> Liveness,
 ) -> Vec<(WriterId, Epoch)> {
     let waits = |writer: &Writer| {
-        let pairs: Vec<Pair<'_>> = pairs_of(state, reports, writer).collect();
+        let pairs: Vec<StreamPair<'_>> = pairs_of(state, reports, writer).collect();
         // Placement handles a standby that reports. One that has not reported yet may hold the only copy.
         let speaks = pairs.iter().any(|pair| pair.standby.is_some());
         let may_speak = |now: &Assignment| {
@@ -251,14 +254,14 @@ pub(super) mod tests {
     pub(in crate::coordinator) const NEWEST: u64 = 6;
 
     /// One running connector owned by node 1 with node 2 as standby, both connected to their feed.
-    pub(in crate::coordinator) fn scene(change: impl Fn(&mut WriterReport, &mut WriterReport)) -> (State, Reports) {
+    pub(in crate::coordinator) fn fixture(change: impl Fn(&mut WriterReport, &mut WriterReport)) -> (State, Reports) {
         let mut state = State::default();
         let node = |id: NodeId| NodeRecord { id, name: format!("n{id}"), ..NodeRecord::default() };
         let config = [("websocket.url", "ws://feed"), ("kafka.topic", "t")];
         let config: Config = config.into_iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
         let target = TargetState::Running;
         let mut commands = vec![
-            Command::found(ClusterId("c".to_owned()), "c".to_owned(), Epoch::default()),
+            Command::bootstrap(ClusterId("c".to_owned()), "c".to_owned(), Epoch::default()),
             Command::PutNode { node: node(OWNER) },
             Command::PutNode { node: node(STANDBY) },
             Command::CreateConnector { name: "prices".to_owned(), config, target },
@@ -302,7 +305,7 @@ pub(super) mod tests {
     }
 
     fn owner_after(held: bool, change: impl Fn(&mut WriterReport, &mut WriterReport)) -> Option<NodeId> {
-        let (state, reports) = scene(change);
+        let (state, reports) = fixture(change);
         next_owner(&state, &reports, held, |_| Liveness::Up)
     }
 
@@ -329,17 +332,17 @@ pub(super) mod tests {
         let after = |state: &State, reports: &Reports| {
             next_owner(state, reports, false, |id| if id == OWNER { Liveness::Silent } else { Liveness::Up })
         };
-        let (state, mut reports) = scene(|_, standby| standby.redundant = true);
+        let (state, mut reports) = fixture(|_, standby| standby.redundant = true);
         assert_eq!(after(&state, &reports), Some(STANDBY));
         reports.remove(&STANDBY);
         assert_eq!(after(&state, &reports), Some(OWNER), "a new leader has no report from the standby yet");
-        let (state, reports) = scene(|owner, _| (owner.redundant, owner.standby) = (true, Some(STANDBY)));
+        let (state, reports) = fixture(|owner, _| (owner.redundant, owner.standby) = (true, Some(STANDBY)));
         assert_eq!(after(&state, &reports), Some(OWNER), "the owner's last report is stale");
     }
 
     #[test]
     fn a_restarted_owner_gets_a_new_epoch_only_when_no_standby_may_hold_the_copy() {
-        let (state, mut reports) = scene(|owner, _| owner.needs_epoch = true);
+        let (state, mut reports) = fixture(|owner, _| owner.needs_epoch = true);
         let begins = |reports: &Reports, liveness| restarted_owners(&state, reports, |_| liveness).len();
         assert_eq!(begins(&reports, Liveness::Up), 1, "placement has left it where it is");
         reports.remove(&STANDBY);
@@ -355,7 +358,7 @@ pub(super) mod tests {
             (owner.stalled_ms, standby.kafka_reached_ms, standby.revision) = (STALLED_MS_MAX, STALLED_MS_MAX, 1);
         };
         assert_eq!(owner_after(false, stale), Some(OWNER));
-        let (state, reports) = scene(|owner, standby| {
+        let (state, reports) = fixture(|owner, standby| {
             outdated(owner, standby);
             standby.revision = 1;
         });
@@ -365,7 +368,7 @@ pub(super) mod tests {
     #[test]
     fn a_planned_move_waits_for_a_producer_that_still_connects() {
         let moves = |change: fn(&mut WriterReport, &mut WriterReport)| {
-            let (state, reports) = scene(|owner, standby| {
+            let (state, reports) = fixture(|owner, standby| {
                 outdated(owner, standby);
                 owner.delivering = true;
                 change(owner, standby);
@@ -387,7 +390,7 @@ pub(super) mod tests {
     #[test]
     fn balancing_moves_only_harmless_writers_and_waits_for_those_at_risk() {
         let facts = |change: fn(&mut WriterReport, &mut WriterReport)| {
-            let (state, reports) = scene(|owner, standby| {
+            let (state, reports) = fixture(|owner, standby| {
                 outdated(owner, standby);
                 owner.delivering = true;
                 change(owner, standby);
@@ -415,11 +418,11 @@ pub(super) mod tests {
             (owner.subscription.connected, standby.subscription.connected) = (true, true);
             standby.redundant = false;
         };
-        let (state, reports) = scene(idle);
+        let (state, reports) = fixture(idle);
         let facts = writers(&state, &reports, |_| false).remove(0);
         assert!(facts.redundant, "its owner can be drained");
         assert_eq!(facts.standby_holds, Some(true), "and replaced");
-        let (state, reports) = scene(|owner, standby| {
+        let (state, reports) = fixture(|owner, standby| {
             idle(owner, standby);
             owner.standby = Some(3);
         });

@@ -78,8 +78,8 @@ impl Cluster {
         let reach = |node| if self.network_turns { reach(node, now_ms) } else { Ok(now_ms) };
         let (stalled_ms, kafka_reached_ms) = (reach(now.owner).err(), reach(standby).ok());
         let owner = WriterReport { stalled_ms: stalled_ms.unwrap_or(0), ..report(Role::Owner) };
-        let twin = WriterReport { kafka_reached_ms: kafka_reached_ms.unwrap_or(0), ..report(Role::Standby) };
-        [(now.owner, owner), (standby, twin)]
+        let other_side = WriterReport { kafka_reached_ms: kafka_reached_ms.unwrap_or(0), ..report(Role::Standby) };
+        [(now.owner, owner), (standby, other_side)]
     }
 
     fn reports(&self, now_ms: u64) -> facts::Reports {

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use super::facts::{Pair, Reports, pairs_of};
+use super::facts::{Reports, StreamPair, pairs_of};
 use crate::{
-    control::{Liveness, NodeFacts, Placement, Reserve, State, WriterFacts},
+    control::{Liveness, NodeFacts, Placement, SecondStandbyChange, State, WriterFacts},
     model::{
         connector::{Assignment, Redundancy},
         ids::{NodeId, WriterId},
@@ -24,7 +24,7 @@ const SLOW_PER_SECOND: f64 = 2.0;
 const OVERLAP_MS: u64 = 4_000;
 
 /// The leader's inputs for one round.
-pub(super) struct Cluster<'a> {
+pub(super) struct HandoverInputs<'a> {
     pub(super) state: &'a State,
     pub(super) reports: &'a Reports,
     pub(super) nodes: &'a [NodeFacts],
@@ -32,7 +32,7 @@ pub(super) struct Cluster<'a> {
 
 /// Whether a change goes ahead if its new standby does not become ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Need {
+pub(super) enum MoveNecessity {
     /// A drain, a stop or a failover: the change is made anyway.
     Required,
     /// A balancing move: the change is abandoned.
@@ -41,9 +41,9 @@ pub(super) enum Need {
 
 /// The next step of a placement change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum HandoverStep {
     Assign(Placement),
-    Reserve(Reserve),
+    Reserve(SecondStandbyChange),
     Wait,
     Abandon,
 }
@@ -80,15 +80,15 @@ impl Handovers {
     /// Returns the next step towards `to`.
     pub(super) fn step(
         &mut self,
-        cluster: &Cluster<'_>,
+        cluster: &HandoverInputs<'_>,
         (writer, to): (&WriterFacts, Placement),
-        need: Need,
+        need: MoveNecessity,
         now_ms: u64,
-    ) -> Step {
-        let Some((now, standby)) = cluster.live_pair(writer) else { return Step::Assign(to) };
+    ) -> HandoverStep {
+        let Some((now, standby)) = cluster.live_pair(writer) else { return HandoverStep::Assign(to) };
         let streams = cluster.streams(&writer.id);
         if streams.is_empty() || to.standby == Some(standby) || to.standby == Some(now.owner) {
-            return Step::Assign(to);
+            return HandoverStep::Assign(to);
         }
         let is_supported = to.standby.is_some_and(|next| cluster.supports(next) && cluster.supports(now.owner));
         if to.owner != Some(now.owner) {
@@ -96,35 +96,36 @@ impl Handovers {
             let is_planned = to.owner == Some(standby) && writer.owner_delivers != Some(false);
             // Swapping roles closes no connection. The previous owner is replaced next, like any standby.
             let standby = if is_planned && is_supported && !reads_already { Some(now.owner) } else { to.standby };
-            return Step::Assign(Placement { standby, ..to });
+            return HandoverStep::Assign(Placement { standby, ..to });
         }
-        if !is_supported && need == Need::Optional {
-            return Step::Abandon;
+        if !is_supported && need == MoveNecessity::Optional {
+            return HandoverStep::Abandon;
         }
         let known = self.last_round.get(&writer.id).filter(|known| known.to == to.standby).copied();
         let mut handover = known.unwrap_or(Handover { to: to.standby, since_ms: now_ms, connected_since_ms: None });
         let is_reserve = is_supported && now.reserve == to.standby;
-        let is_connected = is_reserve && streams.iter().all(|pair| reserve_reads(pair) || pair.is_quiet());
+        let is_connected = is_reserve && streams.iter().all(|pair| second_standby_connected(pair) || pair.is_quiet());
         handover.connected_since_ms = is_connected.then(|| handover.connected_since_ms.unwrap_or(now_ms));
         let overlap_ms = handover.connected_since_ms.map(|since_ms| now_ms - since_ms);
         let is_ready = overlap_ms.is_some_and(|overlap_ms| streams.iter().all(|pair| is_ready(pair, overlap_ms)));
         let is_overdue = !is_supported || now_ms >= handover.since_ms + cluster.wait_ms_max(standby);
-        if !is_ready && is_overdue && need == Need::Optional {
-            return Step::Abandon;
+        if !is_ready && is_overdue && need == MoveNecessity::Optional {
+            return HandoverStep::Abandon;
         }
         self.this_round.insert(writer.id.clone(), handover);
-        let would_interrupt = |pair: &Pair<'_>| only_standby_delivers(pair) && !(is_reserve && reserve_reads(pair));
+        let would_interrupt =
+            |pair: &StreamPair<'_>| only_standby_delivers(pair) && !(is_reserve && second_standby_connected(pair));
         if is_ready || (is_overdue && !streams.iter().any(would_interrupt)) {
-            Step::Assign(to)
+            HandoverStep::Assign(to)
         } else if is_supported && !is_reserve {
-            Step::Reserve(Reserve { writer: to.writer, epoch: now.epoch, node: to.standby })
+            HandoverStep::Reserve(SecondStandbyChange { writer: to.writer, epoch: now.epoch, node: to.standby })
         } else {
-            Step::Wait
+            HandoverStep::Wait
         }
     }
 }
 
-impl Cluster<'_> {
+impl HandoverInputs<'_> {
     /// Returns the assignment and standby of a redundant writer whose owner and standby are both up.
     fn live_pair<'a>(&self, writer: &'a WriterFacts) -> Option<(&'a Assignment, NodeId)> {
         let is_up = |id| self.nodes.iter().any(|node| node.id == id && node.liveness == Liveness::Up);
@@ -133,7 +134,7 @@ impl Cluster<'_> {
     }
 
     /// Returns the writer's streams that want more than one subscription.
-    fn streams(&self, writer: &WriterId) -> Vec<Pair<'_>> {
+    fn streams(&self, writer: &WriterId) -> Vec<StreamPair<'_>> {
         let pairs = self.state.writers().get(writer).into_iter().flat_map(|w| pairs_of(self.state, self.reports, w));
         pairs.filter(|pair| pair.connector.config.redundancy() != Redundancy::Single).collect()
     }
@@ -148,19 +149,19 @@ impl Cluster<'_> {
     }
 }
 
-fn reserve_reads(pair: &Pair<'_>) -> bool {
+fn second_standby_connected(pair: &StreamPair<'_>) -> bool {
     pair.reserve.is_some_and(|reserve| reserve.subscription.connected)
 }
 
 /// Returns whether the stream is not at risk, and would not be without its current standby.
-fn is_ready(pair: &Pair<'_>, overlap_ms: u64) -> bool {
+fn is_ready(pair: &StreamPair<'_>, overlap_ms: u64) -> bool {
     let has_position = pair.reserve.is_some_and(|reserve| reserve.redundant);
     let is_slow = pair.owner.is_some_and(|owner| owner.records_per_second < SLOW_PER_SECOND);
     let is_safe = pair.delivers() && (pair.is_covered() || pair.is_idle());
     pair.is_quiet() || (is_safe && (has_position || (is_slow && overlap_ms >= OVERLAP_MS)))
 }
 
-fn only_standby_delivers(pair: &Pair<'_>) -> bool {
+fn only_standby_delivers(pair: &StreamPair<'_>) -> bool {
     pair.standby.is_some_and(|standby| standby.subscription.connected)
         && pair.owner.is_some_and(|owner| !owner.subscription.connected)
 }

@@ -6,7 +6,7 @@ use super::*;
 use crate::{
     coordinator::facts::{
         self,
-        tests::{outdated, scene},
+        tests::{fixture, outdated},
     },
     model::{
         command::{Command, Proposal},
@@ -20,13 +20,13 @@ struct Case {
     reports: Reports,
     handovers: Handovers,
     dead: Option<NodeId>,
-    need: Need,
+    need: MoveNecessity,
 }
 
 impl Case {
     /// A busy, redundant stream, and a third node without a role.
-    fn new(need: Need) -> Self {
-        let (state, mut reports) = scene(|owner, standby| {
+    fn new(need: MoveNecessity) -> Self {
+        let (state, mut reports) = fixture(|owner, standby| {
             outdated(owner, standby);
             (owner.delivering, owner.records_per_second) = (true, 100.0);
         });
@@ -37,14 +37,14 @@ impl Case {
     }
 
     /// Like `new`, with the third node as second standby, connected but without a position.
-    fn with_reserve(need: Need) -> Self {
+    fn with_reserve(need: MoveNecessity) -> Self {
         let mut case = Self::new(need);
-        let Step::Reserve(Reserve { writer, epoch, node }) = case.replace(0) else {
+        let HandoverStep::Reserve(SecondStandbyChange { writer, epoch, node }) = case.replace(0) else {
             panic!("no second standby was chosen")
         };
         assert_eq!(node, Some(3));
         case.apply(Command::Reserve { writer, expected_epoch: epoch, node });
-        assert_eq!(case.replace(0), Step::Wait);
+        assert_eq!(case.replace(0), HandoverStep::Wait);
         let report = WriterReport { redundant: false, ..case.stream(2).clone() };
         case.node(3).streams.insert("prices".to_owned(), Arc::new(report));
         case
@@ -62,16 +62,16 @@ impl Case {
         Arc::make_mut(self.node(id).streams.get_mut("prices").expect("it runs there"))
     }
 
-    fn step(&mut self, to: Placement, now_ms: u64) -> Step {
+    fn step(&mut self, to: Placement, now_ms: u64) -> HandoverStep {
         let liveness = |id| if self.dead == Some(id) { Liveness::Dead } else { Liveness::Up };
         let nodes = facts::nodes(&self.state, &self.reports, 1, liveness);
         let writer = facts::writers(&self.state, &self.reports, |_| false).remove(0);
-        let cluster = Cluster { state: &self.state, reports: &self.reports, nodes: &nodes };
+        let cluster = HandoverInputs { state: &self.state, reports: &self.reports, nodes: &nodes };
         self.handovers.begin_round();
         self.handovers.step(&cluster, (&writer, to), self.need, now_ms)
     }
 
-    fn replace(&mut self, now_ms: u64) -> Step {
+    fn replace(&mut self, now_ms: u64) -> HandoverStep {
         self.step(placed(1, Some(3)), now_ms)
     }
 }
@@ -80,76 +80,83 @@ fn placed(owner: NodeId, standby: Option<NodeId>) -> Placement {
     Placement { writer: WriterId("prices".to_owned()), owner: Some(owner), standby }
 }
 
-fn replaced() -> Step {
-    Step::Assign(placed(1, Some(3)))
+fn replaced() -> HandoverStep {
+    HandoverStep::Assign(placed(1, Some(3)))
 }
 
 #[test]
 fn a_standby_is_closed_when_its_successor_has_a_position_and_the_stream_is_not_at_risk() {
-    let mut case = Case::with_reserve(Need::Optional);
-    assert_eq!([case.replace(0), case.replace(OVERLAP_MS)], [Step::Wait, Step::Wait]);
+    let mut case = Case::with_reserve(MoveNecessity::Optional);
+    assert_eq!([case.replace(0), case.replace(OVERLAP_MS)], [HandoverStep::Wait, HandoverStep::Wait]);
     (case.stream(3).redundant, case.stream(1).covered) = (true, false);
-    assert_eq!(case.replace(OVERLAP_MS), Step::Wait);
+    assert_eq!(case.replace(OVERLAP_MS), HandoverStep::Wait);
     case.stream(1).covered = true;
     assert_eq!(case.replace(OVERLAP_MS), replaced());
 }
 
 #[test]
 fn on_a_slow_feed_an_unbroken_overlap_is_enough() {
-    let mut case = Case::with_reserve(Need::Optional);
+    let mut case = Case::with_reserve(MoveNecessity::Optional);
     case.stream(1).records_per_second = 0.1;
-    assert_eq!(case.replace(0), Step::Wait);
+    assert_eq!(case.replace(0), HandoverStep::Wait);
     case.stream(3).subscription.connected = false;
-    assert_eq!(case.replace(500), Step::Wait);
+    assert_eq!(case.replace(500), HandoverStep::Wait);
     case.stream(3).subscription.connected = true;
     let steps = [1_000, 1_000 + OVERLAP_MS - 1, 1_000 + OVERLAP_MS].map(|now_ms| case.replace(now_ms));
-    assert_eq!(steps, [Step::Wait, Step::Wait, replaced()]);
+    assert_eq!(steps, [HandoverStep::Wait, HandoverStep::Wait, replaced()]);
 }
 
 #[test]
 fn a_successor_that_never_gets_ready_ends_a_move_for_balance_and_only_delays_a_drain() {
-    for (need, last) in [(Need::Optional, Step::Abandon), (Need::Required, replaced())] {
+    for (need, last) in [(MoveNecessity::Optional, HandoverStep::Abandon), (MoveNecessity::Required, replaced())] {
         let mut case = Case::with_reserve(need);
-        assert_eq!([case.replace(WAIT_MS_MAX - 1), case.replace(WAIT_MS_MAX)], [Step::Wait, last]);
-        assert_eq!(case.handovers.is_empty(), need == Need::Optional, "an abandoned second standby is released");
+        assert_eq!([case.replace(WAIT_MS_MAX - 1), case.replace(WAIT_MS_MAX)], [HandoverStep::Wait, last]);
+        assert_eq!(
+            case.handovers.is_empty(),
+            need == MoveNecessity::Optional,
+            "an abandoned second standby is released"
+        );
     }
-    let mut case = Case::with_reserve(Need::Required);
+    let mut case = Case::with_reserve(MoveNecessity::Required);
     case.node(2).leaving = true;
     assert_eq!(case.replace(STOPPING_WAIT_MS_MAX), replaced());
 }
 
 #[test]
 fn the_only_connected_subscription_is_never_closed() {
-    let mut case = Case::with_reserve(Need::Required);
+    let mut case = Case::with_reserve(MoveNecessity::Required);
     (case.stream(1).subscription.connected, case.stream(1).covered) = (false, false);
     case.stream(3).subscription.connected = false;
-    assert_eq!(case.replace(10 * WAIT_MS_MAX), Step::Wait);
+    assert_eq!(case.replace(10 * WAIT_MS_MAX), HandoverStep::Wait);
     case.stream(3).subscription.connected = true;
     assert_eq!(case.replace(10 * WAIT_MS_MAX), replaced());
-    assert_eq!(case.step(placed(1, None), 10 * WAIT_MS_MAX), Step::Wait, "also without a successor");
+    assert_eq!(case.step(placed(1, None), 10 * WAIT_MS_MAX), HandoverStep::Wait, "also without a successor");
     case.stream(1).subscription.connected = true;
-    assert_eq!(case.step(placed(1, None), 10 * WAIT_MS_MAX), Step::Assign(placed(1, None)));
+    assert_eq!(case.step(placed(1, None), 10 * WAIT_MS_MAX), HandoverStep::Assign(placed(1, None)));
 }
 
 #[test]
 fn a_drained_owner_swaps_roles_with_its_standby_first() {
-    assert_eq!(Case::new(Need::Required).step(placed(2, Some(3)), 0), Step::Assign(placed(2, Some(1))));
+    assert_eq!(
+        Case::new(MoveNecessity::Required).step(placed(2, Some(3)), 0),
+        HandoverStep::Assign(placed(2, Some(1)))
+    );
 }
 
 #[test]
 fn the_reaction_to_a_fault_is_not_delayed() {
     for (dead, to) in [(2, placed(1, Some(3))), (1, placed(2, Some(3)))] {
-        let mut case = Case { dead: Some(dead), ..Case::new(Need::Required) };
-        assert_eq!(case.step(to.clone(), 0), Step::Assign(to));
+        let mut case = Case { dead: Some(dead), ..Case::new(MoveNecessity::Required) };
+        assert_eq!(case.step(to.clone(), 0), HandoverStep::Assign(to));
     }
-    let mut case = Case::new(Need::Required);
+    let mut case = Case::new(MoveNecessity::Required);
     case.stream(1).stalled_ms = facts::STALLED_MS_MAX;
-    assert_eq!(case.step(placed(2, Some(3)), 0), Step::Assign(placed(2, Some(3))));
+    assert_eq!(case.step(placed(2, Some(3)), 0), HandoverStep::Assign(placed(2, Some(3))));
 }
 
 #[test]
 fn a_node_of_an_older_release_is_not_waited_for() {
-    for (need, step) in [(Need::Optional, Step::Abandon), (Need::Required, replaced())] {
+    for (need, step) in [(MoveNecessity::Optional, HandoverStep::Abandon), (MoveNecessity::Required, replaced())] {
         let mut case = Case::new(need);
         case.node(3).make_before_break = false;
         assert_eq!(case.replace(0), step);

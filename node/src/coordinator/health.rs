@@ -7,51 +7,51 @@
 
 use std::collections::BTreeMap;
 
-use crate::{control::Liveness, model::ids::NodeId, raft::Probed};
+use crate::{control::Liveness, model::ids::NodeId, raft::ProbeResult};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Node {
-    heard_at_ms: u64,
+struct NodeHealth {
+    reported_at_ms: u64,
     /// The live presence stream, 0 when there is none.
     stream: u64,
     /// The result of the last probe since the last report.
-    probed: Probed,
+    probed: ProbeResult,
     probing: bool,
 }
 
-impl Node {
-    fn heard(now_ms: u64, stream: u64, probing: bool) -> Self {
-        Self { heard_at_ms: now_ms, stream, probed: Probed::Alive, probing }
+impl NodeHealth {
+    fn record_report(now_ms: u64, stream: u64, probing: bool) -> Self {
+        Self { reported_at_ms: now_ms, stream, probed: ProbeResult::Alive, probing }
     }
 }
 
 /// The liveness of all members, as the leader sees it.
 #[derive(Debug)]
-pub(super) struct Health {
+pub(super) struct FailureDetector {
     silent_ms_max: u64,
-    nodes: BTreeMap<NodeId, Node>,
-    looked_at_ms: u64,
+    nodes: BTreeMap<NodeId, NodeHealth>,
+    ticked_at_ms: u64,
 }
 
 /// A longer interval between checks means that the leader itself was frozen; it checks every 50 ms.
-const LOOKS_WITHIN_MS: u64 = 500;
+const TICK_GAP_MS_MAX: u64 = 500;
 /// A node counts as dead after this multiple of `dead_after`.
 const DEAD_SILENCES: u64 = 2;
 
-impl Health {
+impl FailureDetector {
     /// `silent_ms_max` is the silence after which a node counts as down, by default 1.5 s. Six missed reports would be
     /// 600 ms, but a one-second pause is common on a loaded machine, and a false positive costs a takeover.
     pub(super) fn new(silent_ms_max: u64) -> Self {
-        Self { silent_ms_max, nodes: BTreeMap::new(), looked_at_ms: 0 }
+        Self { silent_ms_max, nodes: BTreeMap::new(), ticked_at_ms: 0 }
     }
 
     /// Resets the detector when this node becomes the leader. No node has reported yet, so each gets a full timeout and
     /// a probe. Returns the nodes to probe.
     pub(super) fn lead(&mut self, members: impl IntoIterator<Item = NodeId>, now_ms: u64) -> Vec<NodeId> {
         self.nodes.clear();
-        self.looked_at_ms = now_ms;
+        self.ticked_at_ms = now_ms;
         for id in members {
-            self.nodes.insert(id, Node::heard(now_ms, 0, true));
+            self.nodes.insert(id, NodeHealth::record_report(now_ms, 0, true));
         }
         self.nodes.keys().copied().collect()
     }
@@ -59,28 +59,28 @@ impl Health {
     /// Must be called before liveness is evaluated. Time during which this node was frozen does not count as silence,
     /// since reports from that time may still be unread. If a quorum continued, there is a new leader by now. If not, a
     /// leader that resumes must not declare every node dead, itself included, and cause needless moves.
-    pub(super) fn look(&mut self, now_ms: u64) {
-        let away_ms = now_ms.saturating_sub(self.looked_at_ms);
-        if away_ms > LOOKS_WITHIN_MS {
+    pub(super) fn tick(&mut self, now_ms: u64) {
+        let away_ms = now_ms.saturating_sub(self.ticked_at_ms);
+        if away_ms > TICK_GAP_MS_MAX {
             for node in self.nodes.values_mut() {
-                node.heard_at_ms = (node.heard_at_ms + away_ms).min(now_ms);
+                node.reported_at_ms = (node.reported_at_ms + away_ms).min(now_ms);
             }
         }
-        self.looked_at_ms = now_ms;
+        self.ticked_at_ms = now_ms;
     }
 
     /// Updates the set of members.
     pub(super) fn members(&mut self, members: &[NodeId], now_ms: u64) {
         self.nodes.retain(|id, _| members.contains(id));
         for &id in members {
-            self.nodes.entry(id).or_insert(Node::heard(now_ms, 0, false));
+            self.nodes.entry(id).or_insert(NodeHealth::record_report(now_ms, 0, false));
         }
     }
 
     /// Records a report received on a presence stream.
-    pub(super) fn heard(&mut self, id: NodeId, stream: u64, now_ms: u64) {
+    pub(super) fn record_report(&mut self, id: NodeId, stream: u64, now_ms: u64) {
         if let Some(node) = self.nodes.get_mut(&id) {
-            *node = Node::heard(now_ms, stream, node.probing);
+            *node = NodeHealth::record_report(now_ms, stream, node.probing);
         }
     }
 
@@ -89,7 +89,7 @@ impl Health {
         match self.nodes.get_mut(&id) {
             Some(node) if node.stream == stream => {
                 node.stream = 0;
-                ask(node)
+                start_probe(node)
             }
             _ => false,
         }
@@ -97,15 +97,15 @@ impl Health {
 
     /// Records that another node lost its connection to this one. Returns true if it should be probed now.
     pub(super) fn suspected(&mut self, id: NodeId) -> bool {
-        self.nodes.get_mut(&id).is_some_and(ask)
+        self.nodes.get_mut(&id).is_some_and(start_probe)
     }
 
     /// Records a probe result. An answer proves only that the process runs, so it does not reset the silence timer.
-    pub(super) fn probed(&mut self, id: NodeId, probed: Probed) {
+    pub(super) fn probed(&mut self, id: NodeId, probed: ProbeResult) {
         if let Some(node) = self.nodes.get_mut(&id) {
             node.probing = false;
             // A report that arrived during the probe is stronger evidence.
-            if probed != Probed::Alive && node.stream == 0 {
+            if probed != ProbeResult::Alive && node.stream == 0 {
                 node.probed = probed;
             }
         }
@@ -116,11 +116,11 @@ impl Health {
         let silent_ms = self.silent_ms(id, now_ms);
         let Some(node) = self.nodes.get(&id) else { return Liveness::Dead };
         match node.probed {
-            Probed::Refused => Liveness::Dead,
+            ProbeResult::Refused => Liveness::Dead,
             _ if silent_ms > self.silent_ms_max.saturating_mul(DEAD_SILENCES) => Liveness::Dead,
-            Probed::Unanswered => Liveness::Silent,
-            Probed::Alive if silent_ms > self.silent_ms_max => Liveness::Silent,
-            Probed::Alive => Liveness::Up,
+            ProbeResult::Unanswered => Liveness::Silent,
+            ProbeResult::Alive if silent_ms > self.silent_ms_max => Liveness::Silent,
+            ProbeResult::Alive => Liveness::Up,
         }
     }
 
@@ -131,12 +131,12 @@ impl Health {
 
     /// Returns the milliseconds since the node's last report.
     pub(super) fn silent_ms(&self, id: NodeId, now_ms: u64) -> u64 {
-        self.nodes.get(&id).map_or(u64::MAX, |n| now_ms.saturating_sub(n.heard_at_ms))
+        self.nodes.get(&id).map_or(u64::MAX, |n| now_ms.saturating_sub(n.reported_at_ms))
     }
 }
 
-fn ask(node: &mut Node) -> bool {
-    let ask = !node.probing && node.probed != Probed::Refused;
+fn start_probe(node: &mut NodeHealth) -> bool {
+    let ask = !node.probing && node.probed != ProbeResult::Refused;
     node.probing |= ask;
     ask
 }
@@ -147,12 +147,12 @@ mod tests {
 
     const SILENT_MAX_MS: u64 = 1_500;
 
-    fn leading() -> Health {
-        let mut health = Health::new(SILENT_MAX_MS);
+    fn leading() -> FailureDetector {
+        let mut health = FailureDetector::new(SILENT_MAX_MS);
         assert_eq!(health.lead([1, 2, 3], 1_000), [1, 2, 3]);
         for id in [1, 2, 3] {
-            health.probed(id, Probed::Alive);
-            health.heard(id, id * 10, 1_000);
+            health.probed(id, ProbeResult::Alive);
+            health.record_report(id, id * 10, 1_000);
         }
         health
     }
@@ -162,9 +162,9 @@ mod tests {
         let mut health = leading();
         assert!(health.stream_ended(2, 20));
         assert!(health.is_up(2, 1_001), "one lost connection alone proves nothing");
-        health.probed(2, Probed::Refused);
+        health.probed(2, ProbeResult::Refused);
         assert_eq!(health.liveness(2, 1_001), Liveness::Dead);
-        health.heard(2, 21, 1_500);
+        health.record_report(2, 21, 1_500);
         assert!(health.is_up(2, 1_501), "a report brings it back");
     }
 
@@ -172,12 +172,12 @@ mod tests {
     fn a_probe_without_an_answer_proves_silence_and_not_death() {
         let mut health = leading();
         assert!(health.stream_ended(2, 20));
-        health.probed(2, Probed::Unanswered);
+        health.probed(2, ProbeResult::Unanswered);
         assert_eq!(health.liveness(2, 1_001), Liveness::Silent);
         assert_eq!(health.liveness(2, 1_000 + 2 * SILENT_MAX_MS), Liveness::Silent);
         assert_eq!(health.liveness(2, 1_001 + 2 * SILENT_MAX_MS), Liveness::Dead, "the wait is limited");
         assert!(health.suspected(2), "it may be probed again");
-        health.probed(2, Probed::Refused);
+        health.probed(2, ProbeResult::Refused);
         assert_eq!(health.liveness(2, 1_002), Liveness::Dead);
         assert!(!health.suspected(2), "a node that refused is not probed again");
     }
@@ -186,7 +186,7 @@ mod tests {
     fn silence_counts_even_while_the_process_answers_probes() {
         let mut health = leading();
         assert!(health.suspected(3));
-        health.probed(3, Probed::Alive);
+        health.probed(3, ProbeResult::Alive);
         assert!(health.is_up(3, 1_000 + SILENT_MAX_MS));
         assert_eq!(health.liveness(3, 1_001 + SILENT_MAX_MS), Liveness::Silent);
     }
@@ -194,33 +194,33 @@ mod tests {
     #[test]
     fn the_end_of_an_old_stream_does_not_affect_the_new_one() {
         let mut health = leading();
-        health.heard(2, 22, 1_100);
+        health.record_report(2, 22, 1_100);
         assert!(!health.stream_ended(2, 20));
         assert!(health.suspected(2));
         assert!(!health.suspected(2), "one probe at a time");
-        health.probed(2, Probed::Refused);
+        health.probed(2, ProbeResult::Refused);
         assert!(health.is_up(2, 1_200), "a live stream is stronger than a failed probe");
     }
 
     #[test]
     fn a_leader_that_was_frozen_declares_no_node_dead() {
         let mut health = leading();
-        health.look(1_050);
-        health.look(1_050 + 60_000);
+        health.tick(1_050);
+        health.tick(1_050 + 60_000);
         assert!([1, 2, 3].into_iter().all(|id| health.is_up(id, 1_050 + 60_000)));
         let mut now_ms = 1_050 + 60_000;
         while now_ms < 1_000 + 60_000 + SILENT_MAX_MS {
-            now_ms += LOOKS_WITHIN_MS;
-            health.look(now_ms);
+            now_ms += TICK_GAP_MS_MAX;
+            health.tick(now_ms);
         }
         assert!(!health.is_up(2, now_ms), "from then on silence counts");
     }
 
     #[test]
     fn a_new_leader_gives_every_node_a_probe_and_a_full_timeout() {
-        let mut health = Health::new(SILENT_MAX_MS);
+        let mut health = FailureDetector::new(SILENT_MAX_MS);
         health.lead([1, 2], 5_000);
-        health.probed(1, Probed::Refused);
+        health.probed(1, ProbeResult::Refused);
         assert!(!health.is_up(1, 5_001));
         assert!(health.is_up(2, 5_001));
         assert!(!health.is_up(2, 5_001 + SILENT_MAX_MS));

@@ -21,7 +21,12 @@ pub(super) struct IdleStreams {
 
 impl IdleStreams {
     /// Holds back planned moves of the writers with such a stream. `writers` must be sorted by id.
-    pub(super) fn judge(&mut self, (state, reports): (&State, &Reports), writers: &mut [WriterFacts], now_ms: u64) {
+    pub(super) fn hold_back_moves(
+        &mut self,
+        (state, reports): (&State, &Reports),
+        writers: &mut [WriterFacts],
+        now_ms: u64,
+    ) {
         let before = std::mem::take(&mut self.since_ms);
         for pair in pairs(state, reports).filter(|pair| pair.is_idle() && !pair.is_redundant()) {
             let key = (pair.connector.name.clone(), pair.connector.epoch(pair.assignment), pair.assignment.standby);
@@ -41,13 +46,13 @@ mod tests {
     use super::*;
     use crate::coordinator::facts::{
         self,
-        tests::{outdated, scene},
+        tests::{fixture, outdated},
     };
 
     #[test]
     fn an_idle_stream_is_moved_once_it_is_redundant_or_the_wait_times_out() {
         let may_move = |is_redundant: bool| {
-            let (state, reports) = scene(|owner, standby| {
+            let (state, reports) = fixture(|owner, standby| {
                 outdated(owner, standby);
                 (owner.delivering, owner.lines.idle) = (true, true);
                 (owner.redundant, standby.redundant) = (is_redundant, is_redundant);
@@ -55,7 +60,7 @@ mod tests {
             let mut idle = IdleStreams::default();
             [0, WAIT_MS_MAX - 1, WAIT_MS_MAX].map(|now_ms| {
                 let mut writers = facts::writers(&state, &reports, |_| false);
-                idle.judge((&state, &reports), &mut writers, now_ms);
+                idle.hold_back_moves((&state, &reports), &mut writers, now_ms);
                 writers[0].redundant
             })
         };

@@ -26,7 +26,7 @@ const DELIVERED_WITHIN: Duration = Duration::from_secs(3);
 /// The handles that a node needs to leave.
 pub struct Leaving {
     pub me: NodeId,
-    /// Sets the leaving flag, which `Local` reports to the leader.
+    /// Sets the leaving flag, which `PresenceClient` reports to the leader.
     pub say: watch::Sender<bool>,
     pub state: watch::Receiver<Arc<State>>,
     pub view: watch::Receiver<ClusterView>,
@@ -39,7 +39,7 @@ impl Leaving {
         let owned = owned(&self.state.borrow(), self.me);
         self.say.send_replace(true);
         let me = self.me;
-        let moved = self.view.wait_for(|view| is_alone(view, me) || is_idle(view, me));
+        let moved = self.view.wait_for(|view| is_last_node_up(view, me) || is_idle(view, me));
         if timeout_at(deadline, moved).await.is_err() {
             tracing::warn!(
                 "node.left_with_writers: writers did not move in time and are taken over once this node is gone"
@@ -48,7 +48,7 @@ impl Leaving {
         }
         let state = &self.state;
         let delivered = self.view.wait_for(|view| {
-            is_alone(view, me) || owned.iter().all(|writer| is_settled(view, &state.borrow(), me, writer))
+            is_last_node_up(view, me) || owned.iter().all(|writer| is_settled(view, &state.borrow(), me, writer))
         });
         if timeout_at(deadline.min(Instant::now() + DELIVERED_WITHIN), delivered).await.is_err() {
             tracing::warn!(
@@ -65,7 +65,7 @@ fn owned(state: &State, me: NodeId) -> Vec<WriterId> {
 }
 
 /// Returns whether no other node is up to take the writers.
-fn is_alone(view: &ClusterView, me: NodeId) -> bool {
+fn is_last_node_up(view: &ClusterView, me: NodeId) -> bool {
     !view.nodes.iter().any(|(id, node)| *id != me && node.up)
 }
 

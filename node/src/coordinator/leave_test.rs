@@ -18,20 +18,20 @@ const ME: NodeId = 1;
 const OTHER: NodeId = 2;
 
 /// A cluster of two nodes with one connector, as the leaving node sees it.
-struct Scene {
+struct LeaveFixture {
     state: watch::Sender<Arc<State>>,
     view: watch::Sender<ClusterView>,
     index: u64,
 }
 
-impl Scene {
+impl LeaveFixture {
     fn new() -> Self {
         let (state, view) = (watch::Sender::new(Arc::default()), watch::Sender::default());
         let mut scene = Self { state, view, index: 0 };
         let config = [("websocket.url", "ws://feed"), ("kafka.topic", "t")];
         let config: Config = config.into_iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
         let node = |id: NodeId| NodeRecord { id, name: format!("n{id}"), ..NodeRecord::default() };
-        scene.apply(Command::found(ClusterId("c".to_owned()), "c".to_owned(), Epoch::default()));
+        scene.apply(Command::bootstrap(ClusterId("c".to_owned()), "c".to_owned(), Epoch::default()));
         scene.apply(Command::PutNode { node: node(ME) });
         scene.apply(Command::PutNode { node: node(OTHER) });
         let name = "prices".to_owned();
@@ -94,7 +94,7 @@ impl Scene {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_stays_until_the_new_owner_delivers() {
-    let mut scene = Scene::new();
+    let mut scene = LeaveFixture::new();
     let leaving = scene.leaving();
     let said = leaving.say.subscribe();
     let mut leave = pin!(leaving.leave());
@@ -116,14 +116,14 @@ async fn a_node_stays_until_the_new_owner_delivers() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_owner_that_failed_or_has_nothing_to_do_is_not_waited_for() {
-    let mut scene = Scene::new();
+    let mut scene = LeaveFixture::new();
     let mut leave = pin!(scene.leaving().leave());
     assert!(poll!(&mut leave).is_pending());
     scene.assign(OTHER);
     scene.reports(OTHER, |report| report.failed = Some("the topic is gone".to_owned()));
     assert!(poll!(&mut leave).is_ready());
 
-    let mut scene = Scene::new();
+    let mut scene = LeaveFixture::new();
     let mut leave = pin!(scene.leaving().leave());
     assert!(poll!(&mut leave).is_pending());
     scene.apply(Command::DeleteConnector { name: "prices".to_owned(), expected_revision: 0 });
@@ -133,7 +133,7 @@ async fn a_new_owner_that_failed_or_has_nothing_to_do_is_not_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn a_paused_stream_does_not_delay_leaving() {
-    let mut scene = Scene::new();
+    let mut scene = LeaveFixture::new();
     scene.apply(Command::SetTarget { name: "prices".to_owned(), target: TargetState::Paused });
     scene.nothing_runs();
     assert!(poll!(pin!(scene.leaving().leave())).is_ready());
@@ -141,7 +141,7 @@ async fn a_paused_stream_does_not_delay_leaving() {
 
 #[tokio::test(start_paused = true)]
 async fn leaving_waits_no_longer_than_the_timeouts() {
-    let mut scene = Scene::new();
+    let mut scene = LeaveFixture::new();
     let (began, leave) = (Instant::now(), scene.leaving().leave());
     leave.await;
     assert_eq!(began.elapsed().as_secs(), LEAVE_MAX.as_secs(), "the writer was never moved");
@@ -157,7 +157,7 @@ async fn leaving_waits_no_longer_than_the_timeouts() {
 
 #[tokio::test(start_paused = true)]
 async fn the_last_node_leaves_at_once() {
-    let scene = Scene::new();
+    let scene = LeaveFixture::new();
     scene.view.send_modify(|view| view.nodes.get_mut(&OTHER).unwrap().up = false);
     assert!(poll!(pin!(scene.leaving().leave())).is_ready());
 }

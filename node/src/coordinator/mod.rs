@@ -15,8 +15,8 @@
 mod actor;
 mod backlog;
 mod balance;
-mod changeover;
 mod changes;
+mod chunks;
 mod client;
 mod damping;
 mod facts;
@@ -26,18 +26,19 @@ mod handover;
 mod health;
 mod idle;
 mod leave;
-mod patience;
-mod pieces;
-mod pulse;
+mod report_timeout;
+mod rolling_update;
 mod rounds;
 mod server;
 mod stagger;
+mod watchdog;
 
-pub use actor::{Coordinator, Handle, coordinator};
-pub use client::{Local, keep_present};
+pub use crate::deprecated::coordinator::*;
+pub use actor::{Coordinator, CoordinatorHandle, coordinator};
+pub use client::{PresenceClient, keep_present};
 pub use leave::Leaving;
-pub use pulse::Pulse;
 pub use server::PresenceServer;
+pub use watchdog::RuntimeWatchdog;
 
 use std::{sync::Arc, time::Duration};
 
@@ -46,7 +47,7 @@ use tokio::{sync::watch, time::Instant};
 
 use self::changes::{ReportChange, ViewChange};
 use crate::model::{
-    event::{Event, Numbered, Through},
+    event::{Event, EventWatermarks, NumberedEvent},
     ids::NodeId,
 };
 
@@ -57,33 +58,33 @@ pub type Emit = Arc<dyn Fn(Event) + Send + Sync>;
 const EVENTS_BYTES_MAX: usize = 256 * 1024;
 
 /// Minimum interval before a message with new events, to batch them: each message also carries a report delta.
-const NEWS_APART: Duration = Duration::from_millis(100);
+const EVENT_BATCH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits until there are new events and `NEWS_APART` has passed since `said_at`.
-async fn news(added: &mut watch::Receiver<u64>, said_at: Instant) {
+/// Waits until there are new events and `EVENT_BATCH_INTERVAL` has passed since `said_at`.
+async fn wait_for_events(added: &mut watch::Receiver<u64>, said_at: Instant) {
     // The log lives as long as the node.
     let _ = added.changed().await;
-    tokio::time::sleep_until(said_at + NEWS_APART).await;
+    tokio::time::sleep_until(said_at + EVENT_BATCH_INTERVAL).await;
 }
 
 /// A node's message to the leader, sent as JSON in `PresenceReport`.
 #[derive(Debug, Serialize, Deserialize)]
-struct Told {
+struct PresenceMessage {
     report: ReportChange,
     /// Owners to which this node, as standby, has just lost its relay. The leader probes them at once.
     suspects: Vec<NodeId>,
     /// The events that the node already has.
-    through: Through,
-    events: Vec<Numbered>,
+    through: EventWatermarks,
+    events: Vec<NumberedEvent>,
 }
 
 /// The leader's message to every node, sent as JSON in `PresenceView`.
 #[derive(Debug, Serialize, Deserialize)]
-struct Bulletin {
+struct LeaderUpdate {
     view: ViewChange,
     /// The events that the leader already has. A node sends any that it has beyond these.
-    through: Through,
-    events: Vec<Numbered>,
+    through: EventWatermarks,
+    events: Vec<NumberedEvent>,
 }
 
 #[cfg(test)]

@@ -5,13 +5,16 @@
 use std::collections::BTreeMap;
 
 use super::{
-    changes::{ToldReport, ToldView},
+    changes::{ReportDeltaEncoder, ViewDeltaEncoder},
     *,
 };
 use crate::model::{
     event::EventId,
     ids::Epoch,
-    report::{ClusterView, Comparison, Lines, NodeReport, NodeView, Role, StandIn, SubscriptionReport, WriterReport},
+    report::{
+        ClusterView, Comparison, LocalSecondaryReport, NodeReport, NodeView, Role, SubscriptionReport,
+        SubscriptionStats, WriterReport,
+    },
 };
 
 /// A node's report, then the leader's bulletin.
@@ -30,7 +33,7 @@ fn stream() -> WriterReport {
         keep_alives: 4,
         gave_up: Some(text("refused")),
     };
-    let lines = Lines {
+    let lines = SubscriptionStats {
         idle: true,
         own_behind_ms: 1,
         standby_behind_ms: 2,
@@ -50,7 +53,7 @@ fn stream() -> WriterReport {
         role: Role::Owner,
         epoch: Epoch(5),
         revision: 6,
-        stand_in: Some(StandIn { subscription: subscription.clone(), aligned: true, covers: true }),
+        stand_in: Some(LocalSecondaryReport { subscription: subscription.clone(), aligned: true, covers: true }),
         subscription,
         delivering: true,
         standby: Some(7),
@@ -103,26 +106,26 @@ fn report_and_bulletin_are_golden() {
         message: "text".to_owned(),
         attributes: BTreeMap::from([("k".to_owned(), "v".to_owned())]),
     };
-    let events = || vec![Numbered { id, event: event.clone() }];
-    let mut through = Through::default();
+    let events = || vec![NumberedEvent { id, event: event.clone() }];
+    let mut through = EventWatermarks::default();
     through.note(id);
-    let told = Told {
-        report: ToldReport::default().tell(&report, true),
+    let reported = PresenceMessage {
+        report: ReportDeltaEncoder::default().next_delta(&report, true),
         suspects: vec![2],
         through: through.clone(),
         events: events(),
     };
     let node = NodeView { report: Arc::new(report), up: true, last_contact_ms: 6 };
     let view = ClusterView { leader: 1, nodes: [(1, node)].into() };
-    let bulletin = Bulletin { view: ToldView::default().tell(&view), through, events: events() };
-    let written = [serde_json::to_string(&told).unwrap(), serde_json::to_string(&bulletin).unwrap()];
+    let bulletin = LeaderUpdate { view: ViewDeltaEncoder::default().next_delta(&view), through, events: events() };
+    let written = [serde_json::to_string(&reported).unwrap(), serde_json::to_string(&bulletin).unwrap()];
     let golden: Vec<&str> = GOLDEN.lines().collect();
     assert_eq!(written.each_ref().map(String::as_str), golden[..]);
 
     // Decoding and encoding again gives the same bytes.
-    let told: Told = serde_json::from_str(golden[0]).unwrap();
-    let bulletin: Bulletin = serde_json::from_str(golden[1]).unwrap();
-    assert_eq!([serde_json::to_string(&told).unwrap(), serde_json::to_string(&bulletin).unwrap()], written);
+    let reported: PresenceMessage = serde_json::from_str(golden[0]).unwrap();
+    let bulletin: LeaderUpdate = serde_json::from_str(golden[1]).unwrap();
+    assert_eq!([serde_json::to_string(&reported).unwrap(), serde_json::to_string(&bulletin).unwrap()], written);
 }
 
 #[test]

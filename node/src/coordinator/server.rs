@@ -16,18 +16,18 @@ use tokio::{
 use tokio_stream::{Stream, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
 use twinfeed_proto::internal::{PresenceReport, PresenceView, presence_service_server::PresenceService};
-use twinfeed_wire::Peer;
+use twinfeed_wire::ConnectionPeer;
 
 use super::{
-    Bulletin, EVENTS_BYTES_MAX, Told,
-    actor::{Handle, Heard},
-    changes::ToldView,
-    news,
-    pieces::{self, Pieces},
+    EVENTS_BYTES_MAX, LeaderUpdate, PresenceMessage,
+    actor::{CoordinatorHandle, CoordinatorInput},
+    changes::ViewDeltaEncoder,
+    chunks::{self, ChunkAssembler},
+    wait_for_events,
 };
 use crate::{
     events::EventLog,
-    model::{event::Through, ids::NodeId, report::NodeReport},
+    model::{event::EventWatermarks, ids::NodeId, report::NodeReport},
     raft::RaftHandle,
     supervise::{Spawner, TaskKind},
 };
@@ -42,14 +42,14 @@ const MESSAGES_MAX: usize = 16;
 /// The gRPC presence service. It refuses streams while this node is not the leader.
 pub struct PresenceServer {
     raft: RaftHandle,
-    coordinator: Handle,
+    coordinator: CoordinatorHandle,
     events: EventLog,
     spawner: Spawner,
     streams: AtomicU64,
 }
 
 impl PresenceServer {
-    pub fn new(raft: RaftHandle, coordinator: Handle, events: EventLog, spawner: Spawner) -> Self {
+    pub fn new(raft: RaftHandle, coordinator: CoordinatorHandle, events: EventLog, spawner: Spawner) -> Self {
         Self { raft, coordinator, events, spawner, streams: AtomicU64::new(0) }
     }
 }
@@ -71,7 +71,7 @@ impl PresenceService for PresenceServer {
             raft: self.raft.clone(),
             peer: request.extensions().get().cloned(),
             reports: request.into_inner(),
-            pieces: Pieces::default(),
+            pieces: ChunkAssembler::default(),
             from: None,
         };
         let first = timeout(FIRST_REPORT_WITHIN, inbound.next())
@@ -80,9 +80,9 @@ impl PresenceService for PresenceServer {
             .ok_or_else(|| Status::invalid_argument("the stream ended before its first report"))?;
         let stream = self.streams.fetch_add(1, Ordering::Relaxed) + 1;
         let node = first.report.node_id();
-        let session = Session { stream, coordinator: self.coordinator.clone(), events: self.events.clone() };
+        let session = PresenceSession { stream, coordinator: self.coordinator.clone(), events: self.events.clone() };
         let through = first.through.clone();
-        let known = session.hear(first, None).await?;
+        let known = session.receive_report(first, None).await?;
         let (out, views) = mpsc::channel(MESSAGES_MAX);
         self.spawner.spawn(TaskKind::PresenceStream, format!("presence of node {node}"), move |_| async move {
             tokio::select! {
@@ -93,7 +93,7 @@ impl PresenceService for PresenceServer {
                     let _ = out.send(Err(status)).await;
                 }
             }
-            session.coordinator.tell(Heard::StreamEnded { stream, node }).await;
+            session.coordinator.send(CoordinatorInput::StreamEnded { stream, node }).await;
             Ok(())
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(views))))
@@ -103,21 +103,21 @@ impl PresenceService for PresenceServer {
 /// The incoming reports of one stream. Each must come from the node that opened it and be addressed to this node.
 struct Inbound {
     raft: RaftHandle,
-    peer: Option<Peer>,
+    peer: Option<ConnectionPeer>,
     reports: Streaming<PresenceReport>,
-    pieces: Pieces,
+    pieces: ChunkAssembler,
     /// The node that opened the stream.
     from: Option<NodeId>,
 }
 
 impl Inbound {
     /// Returns the next report, or None at the end of the stream.
-    async fn next(&mut self) -> Result<Option<Told>, Status> {
+    async fn next(&mut self) -> Result<Option<PresenceMessage>, Status> {
         while let Some(message) = self.reports.message().await? {
             self.raft.check(self.peer.as_ref(), message.envelope.as_ref())?;
             let sender = message.envelope.map(|envelope| envelope.from_node);
             if let Some(body) = self.pieces.add(&message.body, message.more)? {
-                let told: Told = serde_json::from_slice(&body)
+                let told: PresenceMessage = serde_json::from_slice(&body)
                     .map_err(|error| Status::invalid_argument(format!("unreadable report: {error}")))?;
                 let reported = told.report.node_id();
                 if sender != Some(reported) || *self.from.get_or_insert(reported) != reported {
@@ -135,41 +135,46 @@ impl Inbound {
 }
 
 /// One node's stream.
-struct Session {
+struct PresenceSession {
     stream: u64,
-    coordinator: Handle,
+    coordinator: CoordinatorHandle,
     events: EventLog,
 }
 
-impl Session {
+impl PresenceSession {
     /// Handles one message and returns the node's updated full report.
-    async fn hear(&self, told: Told, known: Option<Arc<NodeReport>>) -> Result<Arc<NodeReport>, Status> {
+    async fn receive_report(
+        &self,
+        told: PresenceMessage,
+        known: Option<Arc<NodeReport>>,
+    ) -> Result<Arc<NodeReport>, Status> {
         // Store the events before a bulletin can acknowledge them.
-        told.events.into_iter().for_each(|event| self.events.hear(event));
+        told.events.into_iter().for_each(|event| self.events.receive(event));
         let report = told.report.apply_shared(known);
         let report = report.ok_or_else(|| Status::invalid_argument("a stream must begin with a full report"))?;
-        let heard = Heard::Report { stream: self.stream, report: report.clone(), suspects: told.suspects };
-        self.coordinator.tell(heard).await;
+        let received =
+            CoordinatorInput::Report { stream: self.stream, report: report.clone(), suspects: told.suspects };
+        self.coordinator.send(received).await;
         Ok(report)
     }
 
     /// Forwards reports to the coordinator until the stream ends or fails.
     async fn listen(&self, mut inbound: Inbound, mut known: Arc<NodeReport>) -> Result<(), Status> {
         while let Some(told) = inbound.next().await? {
-            known = self.hear(told, Some(known)).await?;
+            known = self.receive_report(told, Some(known)).await?;
         }
         Ok(())
     }
 
     /// Sends view deltas at intervals, and events at once, for as long as this node is the leader.
-    async fn announce(&self, out: &mpsc::Sender<Result<PresenceView, Status>>, mut told: Through) {
+    async fn announce(&self, out: &mpsc::Sender<Result<PresenceView, Status>>, mut told: EventWatermarks) {
         let mut added = self.events.added();
         let mut tick = tokio::time::interval(BULLETIN_EVERY);
-        let (mut told_view, mut said_at) = (ToldView::default(), Instant::now());
+        let (mut reported_view, mut said_at) = (ViewDeltaEncoder::default(), Instant::now());
         loop {
             tokio::select! {
                 _ = tick.tick() => {}
-                () = news(&mut added, said_at) => {}
+                () = wait_for_events(&mut added, said_at) => {}
             }
             said_at = Instant::now();
             // Events that do not fit into one message follow at once.
@@ -177,11 +182,11 @@ impl Session {
                 if !self.coordinator.leads() {
                     return;
                 }
-                let events: Vec<_> = self.events.tell(&mut told, EVENTS_BYTES_MAX);
+                let events: Vec<_> = self.events.next_batch(&mut told, EVENTS_BYTES_MAX);
                 let more = !events.is_empty();
                 let events = events.into_iter().map(|event| (*event).clone()).collect();
-                let view = self.coordinator.change_of_view(&mut told_view);
-                let bulletin = Bulletin { view, through: self.events.through(), events };
+                let view = self.coordinator.view_delta(&mut reported_view);
+                let bulletin = LeaderUpdate { view, through: self.events.through(), events };
                 if !send(out, &bulletin).await {
                     return;
                 }
@@ -194,7 +199,7 @@ impl Session {
 }
 
 /// Sends a bulletin. Returns false if it cannot be encoded or the node has disconnected.
-async fn send(out: &mpsc::Sender<Result<PresenceView, Status>>, bulletin: &Bulletin) -> bool {
+async fn send(out: &mpsc::Sender<Result<PresenceView, Status>>, bulletin: &LeaderUpdate) -> bool {
     let body = match serde_json::to_vec(bulletin) {
         Ok(body) => body,
         Err(error) => {
@@ -202,7 +207,7 @@ async fn send(out: &mpsc::Sender<Result<PresenceView, Status>>, bulletin: &Bulle
             return false;
         }
     };
-    for (body, more) in pieces::cut(body) {
+    for (body, more) in chunks::split(body) {
         if out.send(Ok(PresenceView { body, more })).await.is_err() {
             return false;
         }

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Interval between moves: about the duration of one takeover.
-const APART_MS: u64 = 100;
+const MOVE_INTERVAL_MS: u64 = 100;
 /// Maximum wait of a writer, however many there are: a leaving node has ten seconds in total.
 const WAIT_MS_MAX: u64 = 2_500;
 
@@ -33,7 +33,7 @@ impl Stagger {
         for writer in &patient {
             let turn_ms = before.get(&writer.id).copied().unwrap_or_else(|| {
                 let turn_ms = self.free_at_ms.clamp(now_ms, now_ms + WAIT_MS_MAX);
-                self.free_at_ms = turn_ms + APART_MS.min(WAIT_MS_MAX.div_ceil(patient.len() as u64));
+                self.free_at_ms = turn_ms + MOVE_INTERVAL_MS.min(WAIT_MS_MAX.div_ceil(patient.len() as u64));
                 turn_ms
             });
             self.turns.insert(writer.id.clone(), turn_ms);
@@ -56,11 +56,11 @@ fn can_wait(writer: &WriterFacts, nodes: &[NodeFacts]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::coordinator::facts::{self, tests::scene};
+    use crate::coordinator::facts::{self, tests::fixture};
 
     /// Returns how many of `many` writers of a draining owner are due at 0, 250 and 2,500 ms. `change` runs after 0 ms.
     fn due(many: usize, change: impl Fn(&mut [NodeFacts], &mut WriterFacts)) -> [usize; 3] {
-        let (state, reports) = scene(|_, _| {});
+        let (state, reports) = fixture(|_, _| {});
         let mut nodes = facts::nodes(&state, &reports, 1, |_| Liveness::Up);
         nodes[0].draining = true;
         let (mut writer, mut stagger) = (facts::writers(&state, &reports, |_| false).remove(0), Stagger::default());

@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    kept::{Forgotten, LOSSES_BYTES_MAX},
     log::{EventLog, Unwritten},
+    store::{EvictedEvents, LOSSES_BYTES_MAX},
 };
 use crate::{
-    model::{event::Numbered, ids::NodeId},
+    model::{event::NumberedEvent, ids::NodeId},
     supervise::TaskError,
 };
 
@@ -32,18 +32,18 @@ const RETRY: Duration = Duration::from_secs(5);
 
 /// One line of the file. Persisted: never rename a field.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Line {
+struct JournalLine {
     /// Marks the start of a process, or of a rewritten file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    begins: Option<Begins>,
+    begins: Option<JournalHeader>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    event: Option<Numbered>,
+    event: Option<NumberedEvent>,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-struct Begins {
+struct JournalHeader {
     life: u64,
-    forgotten: Forgotten,
+    forgotten: EvictedEvents,
 }
 
 /// The journal's writer. Run it as a supervised task.
@@ -125,7 +125,9 @@ impl JournalFile {
         let outcome = match log.unwritten() {
             Unwritten::Lines(lines) if lines.is_empty() => Ok(()),
             Unwritten::Lines(lines) => self.append(&lines),
-            Unwritten::All { all, forgotten } => self.replace(Begins { life: log.life(), forgotten }, &all),
+            Unwritten::All { all, forgotten } => {
+                self.replace(JournalHeader { life: log.incarnation(), forgotten }, &all)
+            }
         };
         if let Err(error) = &outcome {
             tracing::error!(path = %self.path.display(), %error, "events.unwritten: a restart would lose these events");
@@ -137,7 +139,7 @@ impl JournalFile {
         outcome.is_ok()
     }
 
-    fn append(&mut self, events: &[Arc<Numbered>]) -> io::Result<()> {
+    fn append(&mut self, events: &[Arc<NumberedEvent>]) -> io::Result<()> {
         let text = lines(events)?;
         let file = self.open.as_mut().ok_or_else(|| io::Error::other("the file is not open"))?;
         file.write_all(&text)?;
@@ -146,9 +148,9 @@ impl JournalFile {
     }
 
     /// Replaces the file atomically: a power failure leaves either the old or the new file intact.
-    fn replace(&mut self, begins: Begins, events: &[Arc<Numbered>]) -> io::Result<()> {
+    fn replace(&mut self, begins: JournalHeader, events: &[Arc<NumberedEvent>]) -> io::Result<()> {
         self.open = None;
-        let mut text = line(&Line { begins: Some(begins), event: None })?;
+        let mut text = line(&JournalLine { begins: Some(begins), event: None })?;
         text.extend(lines(events)?);
         let beside = self.path.with_extension("tmp");
         // Events name servers and topics, so only the owner of the data directory may read them.
@@ -163,16 +165,16 @@ impl JournalFile {
     }
 }
 
-fn line(line: &Line) -> io::Result<Vec<u8>> {
+fn line(line: &JournalLine) -> io::Result<Vec<u8>> {
     let mut text = serde_json::to_vec(line)?;
     text.push(b'\n');
     Ok(text)
 }
 
-fn lines(events: &[Arc<Numbered>]) -> io::Result<Vec<u8>> {
+fn lines(events: &[Arc<NumberedEvent>]) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
     for event in events {
-        text.extend(line(&Line { begins: None, event: Some(Numbered::clone(event)) })?);
+        text.extend(line(&JournalLine { begins: None, event: Some(NumberedEvent::clone(event)) })?);
     }
     Ok(text)
 }
@@ -195,9 +197,9 @@ fn tail(path: &Path) -> io::Result<Vec<u8>> {
 /// The parsed contents of a journal file.
 #[derive(Debug, Default)]
 struct Contents {
-    events: Vec<Numbered>,
+    events: Vec<NumberedEvent>,
     life: u64,
-    forgotten: Forgotten,
+    forgotten: EvictedEvents,
     damaged: u64,
 }
 
@@ -205,15 +207,15 @@ impl Contents {
     fn of(bytes: &[u8]) -> Self {
         let mut contents = Self::default();
         for text in bytes.split(|byte| *byte == b'\n').filter(|text| !text.is_empty()) {
-            match serde_json::from_slice::<Line>(text) {
-                Ok(Line { begins: Some(begins), .. }) => {
+            match serde_json::from_slice::<JournalLine>(text) {
+                Ok(JournalLine { begins: Some(begins), .. }) => {
                     contents.life = contents.life.max(begins.life);
                     contents.forgotten = begins.forgotten;
                 }
-                Ok(Line { event: Some(event), .. }) => {
+                Ok(JournalLine { event: Some(event), .. }) => {
                     contents.events.push(event);
                 }
-                Ok(Line { begins: None, event: None }) | Err(_) => contents.damaged += 1,
+                Ok(JournalLine { begins: None, event: None }) | Err(_) => contents.damaged += 1,
             }
         }
         contents

@@ -5,8 +5,8 @@
 use super::*;
 use crate::{
     events::{
-        kept::{LOSSES_MAX, PASSING_MAX},
         log::tests::event,
+        store::{LOSSES_MAX, ROUTINE_MAX},
     },
     model::event::EventId,
     supervise::{Supervisor, TaskKind},
@@ -32,18 +32,18 @@ fn loss_events_survive_a_restart_in_order() {
     log.record(event("gap", "btc", 20));
     log.record(event("subscription.lost", "btc", 25));
     // An earlier event from another node.
-    log.hear(Numbered { id: EventId { node: 2, life: 3, number: 1 }, event: event("gap", "eth", 10) });
+    log.receive(NumberedEvent { id: EventId { node: 2, life: 3, number: 1 }, event: event("gap", "eth", 10) });
     assert!(write(&mut journal));
     drop(journal);
     // The clock went back over the restart.
     let (log, mut journal) = open(dir.path(), 1, 500);
     assert_eq!(shown(&log), gaps(&[10, 20]));
-    assert_eq!(log.life(), 1_001);
+    assert_eq!(log.incarnation(), 1_001);
     log.record(event("gap", "btc", 30));
     assert!(write(&mut journal));
     let (log, _) = open(dir.path(), 1, 500);
     assert_eq!(shown(&log), gaps(&[10, 20, 30]));
-    assert_eq!(log.life(), 1_002);
+    assert_eq!(log.incarnation(), 1_002);
 }
 
 #[test]
@@ -65,12 +65,12 @@ fn damaged_lines_are_skipped_and_counted() {
     fs::write(&path, text).unwrap();
     let (log, mut journal) = open(dir.path(), 1, 1_000);
     assert_eq!(shown(&log), gaps(&[1, 3]));
-    assert_eq!(log.forgotten().losses, 2);
+    assert_eq!(log.evicted().losses, 2);
     log.record(event("gap", "btc", 5));
     assert!(write(&mut journal));
     let (log, _) = open(dir.path(), 1, 1_000);
     assert_eq!(shown(&log), gaps(&[1, 3, 5]));
-    assert_eq!(log.forgotten().losses, 2, "the count is kept and not increased again");
+    assert_eq!(log.evicted().losses, 2, "the count is kept and not increased again");
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn a_file_of_arbitrary_bytes_is_read_without_panic_and_rewritten() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join(FILE), [0_u8, 159, 146, 150, b'\n', b'{', b'}', b'\n', b'"', b'\n']).unwrap();
     let (log, mut journal) = open(dir.path(), 1, 1_000);
-    assert_eq!(log.forgotten().losses, 3);
+    assert_eq!(log.evicted().losses, 3);
     log.record(event("gap", "btc", 5));
     assert!(write(&mut journal));
     assert_eq!(shown(&open(dir.path(), 1, 1_000).0), gaps(&[5]));
@@ -102,7 +102,7 @@ fn a_storm_leaves_a_bounded_file_and_a_count_of_evicted_events() {
     assert!(kept < LOSSES_MAX && kept > 1_000, "{kept}");
     let (again, _) = open(dir.path(), 1, 1_000);
     assert_eq!(again.follow().0.len(), kept);
-    assert_eq!(again.forgotten().losses + kept as u64, 20_000);
+    assert_eq!(again.evicted().losses + kept as u64, 20_000);
 }
 
 #[test]
@@ -129,9 +129,9 @@ async fn the_task_writes_the_remaining_events_when_stopped() {
     let (log, journal) = open(dir.path(), 1, 1_000);
     let supervisor = Supervisor::default();
     let task = supervisor.spawner().spawn(TaskKind::EventJournal, "journal", |stop| journal.run(stop));
-    (0..PASSING_MAX as u64).for_each(|at_ms| log.record(event("gap", "btc", at_ms)));
+    (0..ROUTINE_MAX as u64).for_each(|at_ms| log.record(event("gap", "btc", at_ms)));
     task.stop().await;
-    assert_eq!(open(dir.path(), 1, 1_000).0.follow().0.len(), PASSING_MAX);
+    assert_eq!(open(dir.path(), 1, 1_000).0.follow().0.len(), ROUTINE_MAX);
 }
 
 /// The format is on disk in existing installations: any change must still read this.
@@ -146,8 +146,8 @@ fn the_format_is_golden() {
     );
     let contents = Contents::of(golden.as_bytes());
     assert_eq!((contents.damaged, contents.life, contents.events.len()), (0, 7, 1));
-    let begins = Begins { life: 7, forgotten: contents.forgotten };
-    let mut written = line(&Line { begins: Some(begins), event: None }).unwrap();
+    let begins = JournalHeader { life: 7, forgotten: contents.forgotten };
+    let mut written = line(&JournalLine { begins: Some(begins), event: None }).unwrap();
     written.extend(lines(&contents.events.into_iter().map(Arc::new).collect::<Vec<_>>()).unwrap());
     assert_eq!(String::from_utf8(written).unwrap(), golden);
 }

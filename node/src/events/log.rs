@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::{broadcast, watch};
 
-use super::kept::{Forgotten, Kept, LOSSES_MAX};
+use super::store::{EventStore, EvictedEvents, LOSSES_MAX};
 use crate::model::{
-    event::{Event, EventId, Numbered, Through},
+    event::{Event, EventId, EventWatermarks, NumberedEvent},
     ids::NodeId,
 };
 
@@ -25,18 +25,18 @@ struct Shared {
     /// This node's id and current incarnation, for the ids of local events.
     me: NodeId,
     life: u64,
-    inside: Mutex<Inside>,
-    live: broadcast::Sender<Arc<Numbered>>,
+    inside: Mutex<EventLogState>,
+    live: broadcast::Sender<Arc<NumberedEvent>>,
     /// The number of events added so far.
     added: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
-struct Inside {
-    kept: Kept,
+struct EventLogState {
+    kept: EventStore,
     last_number: u64,
     /// Loss events that are not in the journal yet.
-    unwritten: Vec<Arc<Numbered>>,
+    unwritten: Vec<Arc<NumberedEvent>>,
     /// Whether the journal must be rewritten, because it lacks events or is too large.
     rewrite: bool,
 }
@@ -49,7 +49,7 @@ impl Default for EventLog {
 }
 
 impl EventLog {
-    /// Creates an empty log for node `me`. `life` must be greater than the numbers of its earlier incarnations.
+    /// Creates an empty log for node `me`. `incarnation` must be greater than the numbers of its earlier incarnations.
     pub fn new(me: NodeId, life: u64) -> Self {
         let (live, _) = broadcast::channel(BEHIND_MAX);
         let shared = Shared { me, life, inside: Mutex::default(), live, added: watch::Sender::new(0) };
@@ -61,22 +61,22 @@ impl EventLog {
         let mut inside = self.lock();
         inside.last_number += 1;
         let id = EventId { node: self.shared.me, life: self.shared.life, number: inside.last_number };
-        self.add(inside, Arc::new(Numbered { id, event: event.bounded() }));
+        self.add(inside, Arc::new(NumberedEvent { id, event: event.bounded() }));
     }
 
     /// Adds an event received from another node. Duplicates are ignored.
-    pub fn hear(&self, told: Numbered) {
+    pub fn receive(&self, reported: NumberedEvent) {
         let mut inside = self.lock();
-        let own = (told.id.node, told.id.life) == (self.shared.me, self.shared.life);
-        if inside.kept.is_news(told.id) && !own {
-            let event = told.event.bounded();
-            self.add(inside, Arc::new(Numbered { event, ..told }));
+        let own = (reported.id.node, reported.id.life) == (self.shared.me, self.shared.life);
+        if inside.kept.note_received(reported.id) && !own {
+            let event = reported.event.bounded();
+            self.add(inside, Arc::new(NumberedEvent { event, ..reported }));
         }
     }
 
-    fn add(&self, mut inside: MutexGuard<'_, Inside>, event: Arc<Numbered>) {
+    fn add(&self, mut inside: MutexGuard<'_, EventLogState>, event: Arc<NumberedEvent>) {
         inside.kept.add(event.clone());
-        if event.event.says_loss() {
+        if event.event.reports_loss() {
             inside.unwritten.push(event.clone());
             if inside.unwritten.len() > LOSSES_MAX {
                 inside.want_rewrite();
@@ -89,7 +89,7 @@ impl EventLog {
 
     /// Returns all retained events in time order, and a receiver for all later ones. A receiver that lags by 1000 events
     /// misses the oldest and gets a lag error.
-    pub fn follow(&self) -> (Vec<Arc<Numbered>>, broadcast::Receiver<Arc<Numbered>>) {
+    pub fn follow(&self) -> (Vec<Arc<NumberedEvent>>, broadcast::Receiver<Arc<NumberedEvent>>) {
         let inside = self.lock();
         let mut events: Vec<_> = inside.kept.all().cloned().collect();
         events.sort_by_key(|event| (event.event.at_ms, event.id));
@@ -102,24 +102,24 @@ impl EventLog {
     }
 
     /// Returns, for each node, the position up to which its events have been received from other nodes.
-    pub fn through(&self) -> Through {
+    pub fn through(&self) -> EventWatermarks {
         self.lock().kept.through().clone()
     }
 
     /// Returns the counts of evicted events.
-    pub fn forgotten(&self) -> Forgotten {
+    pub fn evicted(&self) -> EvictedEvents {
         self.lock().kept.forgotten()
     }
 
     /// Returns retained events that `told` does not cover, in order per node, and advances `told` past them. The batch
     /// holds about `bytes_max` bytes, and at least one event if there is any.
-    pub fn tell(&self, told: &mut Through, bytes_max: usize) -> Vec<Arc<Numbered>> {
+    pub fn next_batch(&self, reported: &mut EventWatermarks, bytes_max: usize) -> Vec<Arc<NumberedEvent>> {
         let inside = self.lock();
         // Fast path: this is called many times a second.
-        if told.covers_all(inside.kept.latest()) {
+        if reported.covers_all(inside.kept.latest()) {
             return Vec::new();
         }
-        let mut news: Vec<_> = inside.kept.all().filter(|event| !told.covers(event.id)).cloned().collect();
+        let mut news: Vec<_> = inside.kept.all().filter(|event| !reported.covers(event.id)).cloned().collect();
         let latest = inside.kept.latest().clone();
         drop(inside);
         news.sort_by_key(|event| event.id);
@@ -131,17 +131,17 @@ impl EventLog {
         });
         let fits = fits.count();
         if fits == news.len() {
-            told.join(&latest);
+            reported.join(&latest);
         }
         news.truncate(fits);
-        news.iter().for_each(|event| told.note(event.id));
+        news.iter().for_each(|event| reported.note(event.id));
         news
     }
 
     /// Restores the events that an earlier incarnation retained.
-    pub(super) fn restore(&self, events: Vec<Numbered>, forgotten: Forgotten) {
+    pub(super) fn restore(&self, events: Vec<NumberedEvent>, forgotten: EvictedEvents) {
         let mut inside = self.lock();
-        inside.kept.forgot_before(forgotten);
+        inside.kept.add_evicted(forgotten);
         events.into_iter().for_each(|event| inside.kept.add(Arc::new(event)));
     }
 
@@ -161,16 +161,16 @@ impl EventLog {
         self.lock().want_rewrite();
     }
 
-    pub(super) fn life(&self) -> u64 {
+    pub(super) fn incarnation(&self) -> u64 {
         self.shared.life
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inside> {
+    fn lock(&self) -> MutexGuard<'_, EventLogState> {
         self.shared.inside.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Inside {
+impl EventLogState {
     fn want_rewrite(&mut self) {
         self.rewrite = true;
         self.unwritten.clear();
@@ -179,8 +179,8 @@ impl Inside {
 
 /// Pending work for the journal.
 pub(super) enum Unwritten {
-    Lines(Vec<Arc<Numbered>>),
-    All { all: Vec<Arc<Numbered>>, forgotten: Forgotten },
+    Lines(Vec<Arc<NumberedEvent>>),
+    All { all: Vec<Arc<NumberedEvent>>, forgotten: EvictedEvents },
 }
 
 #[cfg(test)]
@@ -188,7 +188,7 @@ pub(super) mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::events::kept::PASSING_MAX;
+    use crate::events::store::ROUTINE_MAX;
 
     pub(in crate::events) fn event(kind: &str, connector: &str, at_ms: u64) -> Event {
         Event {
@@ -207,22 +207,22 @@ pub(super) mod tests {
     }
 
     /// Sends `to` all events that it lacks, in as many batches as needed.
-    fn tell_all(from: &EventLog, to: &EventLog, told: &mut Through) {
+    fn tell_all(from: &EventLog, to: &EventLog, reported: &mut EventWatermarks) {
         loop {
-            let events = from.tell(told, 1_000);
+            let events = from.next_batch(reported, 1_000);
             if events.is_empty() {
                 return;
             }
-            events.into_iter().for_each(|event| to.hear(Arc::unwrap_or_clone(event)));
+            events.into_iter().for_each(|event| to.receive(Arc::unwrap_or_clone(event)));
         }
     }
 
     #[test]
     fn a_follower_gets_every_event_once_and_the_log_stays_bounded() {
         let log = EventLog::default();
-        (0..PASSING_MAX as u64 + 5).for_each(|at_ms| log.record(event("at_risk", "btc", at_ms)));
+        (0..ROUTINE_MAX as u64 + 5).for_each(|at_ms| log.record(event("at_risk", "btc", at_ms)));
         let (kept, mut later) = log.follow();
-        assert_eq!((kept.len(), kept[0].event.at_ms), (PASSING_MAX, 5));
+        assert_eq!((kept.len(), kept[0].event.at_ms), (ROUTINE_MAX, 5));
         log.record(event("at_risk", "btc", 9_999));
         assert_eq!(later.try_recv().map(|event| event.event.at_ms), Ok(9_999));
         assert!(later.try_recv().is_err());
@@ -249,11 +249,11 @@ pub(super) mod tests {
         b.record(event("gap", "eth", 5));
         let (_, mut live) = leader.follow();
         for from in [&a, &b, &a] {
-            tell_all(from, &leader, &mut Through::default());
+            tell_all(from, &leader, &mut EventWatermarks::default());
         }
         for to in [&a, &b] {
             tell_all(&leader, to, &mut to.through());
-            tell_all(to, &leader, &mut Through::default());
+            tell_all(to, &leader, &mut EventWatermarks::default());
         }
         for log in [&a, &b, &leader] {
             assert_eq!(times(log), [5, 10]);
@@ -265,10 +265,10 @@ pub(super) mod tests {
     fn a_local_event_that_returns_after_eviction_is_not_added_again() {
         let (node, leader) = (EventLog::new(1, 7), EventLog::new(2, 1));
         node.record(event("at_risk", "btc", 1));
-        tell_all(&node, &leader, &mut Through::default());
-        (0..PASSING_MAX as u64).for_each(|at_ms| node.record(event("at_risk", "btc", 10 + at_ms)));
+        tell_all(&node, &leader, &mut EventWatermarks::default());
+        (0..ROUTINE_MAX as u64).for_each(|at_ms| node.record(event("at_risk", "btc", 10 + at_ms)));
         assert_eq!(times(&node)[0], 10);
-        tell_all(&leader, &node, &mut Through::default());
+        tell_all(&leader, &node, &mut EventWatermarks::default());
         assert_eq!(times(&node)[0], 10);
     }
 
@@ -282,7 +282,7 @@ pub(super) mod tests {
         node = EventLog::new(1, 8);
         // Its journal had the first event.
         let first = leader.follow().0[0].clone();
-        node.restore(vec![Arc::unwrap_or_clone(first)], Forgotten::default());
+        node.restore(vec![Arc::unwrap_or_clone(first)], EvictedEvents::default());
         node.record(event("gap", "btc", 4));
         tell_all(&node, &leader, &mut leader.through());
         tell_all(&leader, &node, &mut node.through());

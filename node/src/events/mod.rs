@@ -5,9 +5,10 @@
 //! no decisions and does not use Raft: it must work while the cluster has no leader.
 
 mod journal;
-mod kept;
 mod log;
+mod store;
 
+pub use crate::deprecated::events::*;
 pub use journal::{Journal, open};
-pub use kept::Forgotten;
 pub use log::EventLog;
+pub use store::EvictedEvents;

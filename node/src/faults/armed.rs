@@ -22,7 +22,7 @@ use super::{Bug, Point};
 const DIRECTORY_VARIABLE: &str = "TWINFEED_FAULTS_DIR";
 const BUG_VARIABLE: &str = "TWINFEED_SEEDED_BUG";
 /// Interval at which a waiting point checks whether its `.hit` file has been removed.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 const POINTS: [(Point, &str); 17] = [
     (Point::BeforeSaveVote, "raft.before_save_vote"),
@@ -87,11 +87,11 @@ pub fn arm() -> Result<(), Error> {
 /// Marks a fault point in blocking code, or in a task that may block during a test.
 pub fn point(point: Point) {
     let Some(hit) = FAULTS.get().and_then(|faults| faults.take(point)) else { return };
-    hit.strike();
+    hit.send_signal();
     let multi = Handle::try_current().is_ok_and(|handle| handle.runtime_flavor() == RuntimeFlavor::MultiThread);
     let wait = || {
-        while hit.stands() {
-            thread::sleep(LOOK_EVERY);
+        while hit.is_held() {
+            thread::sleep(POLL_INTERVAL);
         }
     };
     if multi { tokio::task::block_in_place(wait) } else { wait() }
@@ -100,9 +100,9 @@ pub fn point(point: Point) {
 /// Marks a fault point in a task that must not block its thread.
 pub async fn pass(point: Point) {
     let Some(hit) = FAULTS.get().and_then(|faults| faults.take(point)) else { return };
-    hit.strike();
-    while hit.stands() {
-        tokio::time::sleep(LOOK_EVERY).await;
+    hit.send_signal();
+    while hit.is_held() {
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -112,17 +112,17 @@ pub fn bug(bug: Bug) -> bool {
 }
 
 /// Applies the seeded bug to the merge options, if it is a bug of the merge.
-pub fn seeded(options: twinfeed_dedup::Options) -> twinfeed_dedup::Options {
-    let bug = FAULTS.get().and_then(|faults| faults.bug).and_then(of_the_merge);
-    twinfeed_dedup::Options { bug, ..options }
+pub fn seeded(options: twinfeed_dedup::MergeOptions) -> twinfeed_dedup::MergeOptions {
+    let bug = FAULTS.get().and_then(|faults| faults.bug).and_then(merge_bug);
+    twinfeed_dedup::MergeOptions { bug, ..options }
 }
 
-fn of_the_merge(bug: Bug) -> Option<twinfeed_dedup::Bug> {
+fn merge_bug(bug: Bug) -> Option<twinfeed_dedup::MergeBug> {
     match bug {
-        Bug::NoAlignment => Some(twinfeed_dedup::Bug::NoAlignment),
-        Bug::PrefixAcks => Some(twinfeed_dedup::Bug::PrefixAcks),
-        Bug::ReleaseBeforeCommit => Some(twinfeed_dedup::Bug::ReleaseBeforeCommit),
-        Bug::DedupOff => Some(twinfeed_dedup::Bug::DedupOff),
+        Bug::NoAlignment => Some(twinfeed_dedup::MergeBug::NoAlignment),
+        Bug::PrefixAcks => Some(twinfeed_dedup::MergeBug::PrefixAcks),
+        Bug::ReleaseBeforeCommit => Some(twinfeed_dedup::MergeBug::ReleaseBeforeCommit),
+        Bug::DedupOff => Some(twinfeed_dedup::MergeBug::DedupOff),
         Bug::NoFencing
         | Bug::CheckBeforeInit
         | Bug::FlushWithoutFdatasync
@@ -142,7 +142,7 @@ struct Faults {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Action {
+enum FaultAction {
     Kill,
     Stop,
     Pause,
@@ -150,8 +150,8 @@ enum Action {
 
 /// An armed point that has been reached. `proof` is the path of its `.hit` file.
 #[derive(Debug)]
-struct Hit {
-    action: Action,
+struct FaultHit {
+    action: FaultAction,
     proof: PathBuf,
 }
 
@@ -167,26 +167,26 @@ impl Faults {
     }
 
     /// Takes the file that arms a point, if there is one. Of several concurrent callers, only one gets it.
-    fn take(&self, point: Point) -> Option<Hit> {
+    fn take(&self, point: Point) -> Option<FaultHit> {
         let directory = self.directory.as_ref()?;
         let (_, name) = POINTS.iter().find(|(known, _)| *known == point)?;
         let order = directory.join(name);
         let text = fs::read_to_string(&order).ok()?;
         let action = match text.trim() {
-            "kill" => Action::Kill,
-            "stop" => Action::Stop,
-            "pause" => Action::Pause,
+            "kill" => FaultAction::Kill,
+            "stop" => FaultAction::Stop,
+            "pause" => FaultAction::Pause,
             other => {
                 tracing::error!(point = name, order = other, "unknown fault; expected kill, stop or pause");
                 return None;
             }
         };
-        Hit::prove(directory, name, &order, action).ok()
+        FaultHit::claim(directory, name, &order, action).ok()
     }
 }
 
-impl Hit {
-    fn prove(directory: &Path, name: &str, order: &Path, action: Action) -> io::Result<Self> {
+impl FaultHit {
+    fn claim(directory: &Path, name: &str, order: &Path, action: FaultAction) -> io::Result<Self> {
         let taken = directory.join(format!("{name}.taken"));
         fs::rename(order, &taken)?;
         // The rename makes the file visible only when it is complete, and before the fault is injected.
@@ -198,16 +198,16 @@ impl Hit {
 
     /// Sends the signal. It may be delivered a moment later, on another thread, so the caller must always wait
     /// afterwards.
-    fn strike(&self) {
+    fn send_signal(&self) {
         let signal = match self.action {
-            Action::Kill => Signal::KILL,
-            Action::Stop => Signal::STOP,
-            Action::Pause => return,
+            FaultAction::Kill => Signal::KILL,
+            FaultAction::Stop => Signal::STOP,
+            FaultAction::Pause => return,
         };
         kill_process(getpid(), signal).expect("a process may signal itself");
     }
 
-    fn stands(&self) -> bool {
+    fn is_held(&self) -> bool {
         self.proof.exists()
     }
 }

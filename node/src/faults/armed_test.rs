@@ -16,12 +16,12 @@ fn an_armed_point_fires_once_and_leaves_a_hit_file() {
     let (directory, faults) = armed(&[("opening.after_init", "pause\n")]);
     assert!(faults.take(Point::OpeningBeforeInit).is_none(), "another point is not armed");
     let hit = faults.take(Point::OpeningAfterInit).unwrap();
-    assert_eq!((hit.action, hit.stands()), (Action::Pause, true));
+    assert_eq!((hit.action, hit.is_held()), (FaultAction::Pause, true));
     let proof = fs::read_to_string(directory.path().join("opening.after_init.hit")).unwrap();
     assert_eq!(proof.trim(), std::process::id().to_string());
     assert!(faults.take(Point::OpeningAfterInit).is_none(), "a point fires only once");
     fs::remove_file(directory.path().join("opening.after_init.hit")).unwrap();
-    assert!(!hit.stands(), "removing the hit file releases the point");
+    assert!(!hit.is_held(), "removing the hit file releases the point");
 }
 
 #[test]

@@ -3,13 +3,13 @@
 
 use form_urlencoded::byte_serialize;
 use serde_json::value::RawValue;
-use twinfeed_writer::Numbers;
+use twinfeed_writer::BackfillRange;
 
 use super::{
-    dial::{reach, within},
-    error::{Error, Stage},
-    fetch::{exchange, question},
-    sent::Sent,
+    dial::{open_stream, with_timeout},
+    error::{DialStage, Error},
+    fetch::{exchange, json_request},
+    redactor::Redactor,
     session::Subscription,
     upgrade::excerpt,
 };
@@ -18,25 +18,25 @@ use crate::{
     model::{
         feed_url::Endpoint,
         frame::{Frame, FrameKind},
-        reply::Reply,
+        reply::ReplyTemplate,
         spec::{BackfillSpec, CHANNEL},
     },
 };
 
 /// Maximum size of a response: a few thousand messages.
-const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Fetches the archived messages for a range of sequence numbers. The result may include other messages.
 ///
 /// # Errors
 /// The reason why the request failed, without any secret.
-pub async fn backfill(feed: &Subscription, numbers: &Numbers) -> Result<Vec<Frame>, String> {
+pub async fn backfill(feed: &Subscription, numbers: &BackfillRange) -> Result<Vec<Frame>, String> {
     let spec = feed.spec.backfill.as_ref().ok_or("no backfill URL is configured")?;
     let reason = |error: Error| error.reason();
-    let (secrets, mut sent) = (&feed.dial.secrets, Sent::default());
+    let (secrets, mut sent) = (&feed.dial.secrets, Redactor::default());
     let url = secrets.resolve(&spec.url.text, &mut sent).await.map_err(reason)?;
     let in_url = |name: &str| byte_serialize(name.as_bytes()).collect::<String>();
-    let endpoint = Endpoint::parse(&filled(&url, numbers, in_url))
+    let endpoint = Endpoint::parse(&fill_template(&url, numbers, in_url))
         .map_err(|_| format!("{} is not a valid URL once its references are resolved", spec.url.public))?;
     let message = match &spec.message {
         Some(message) => {
@@ -47,17 +47,18 @@ pub async fn backfill(feed: &Subscription, numbers: &Numbers) -> Result<Vec<Fram
                     let quoted = serde_json::Value::from(name).to_string();
                     quoted[1..quoted.len() - 1].to_owned()
                 };
-                texts.push(filled(&secrets.resolve(text, &mut sent).await.map_err(reason)?, numbers, in_json));
+                texts.push(fill_template(&secrets.resolve(text, &mut sent).await.map_err(reason)?, numbers, in_json));
             }
             Some(message.with_texts(texts))
         }
         None => None,
     };
     sent.note_query(&endpoint.path_and_query);
-    let stream = reach((&endpoint, false), &feed.spec, &feed.dial, &mut sent).await.map_err(reason)?;
-    let request = question(&endpoint).map_err(|_| "the backfill URL is not valid in an HTTP request")?;
-    let asked = exchange(stream, request, ANSWER_BYTES_MAX);
-    let (status, _, body) = within(Stage::Upgrade, feed.spec.upgrade_timeout_ms, asked).await.map_err(reason)??;
+    let stream = open_stream((&endpoint, false), &feed.spec, &feed.dial, &mut sent).await.map_err(reason)?;
+    let request = json_request(&endpoint).map_err(|_| "the backfill URL is not valid in an HTTP request")?;
+    let asked = exchange(stream, request, RESPONSE_BYTES_MAX);
+    let (status, _, body) =
+        with_timeout(DialStage::Upgrade, feed.spec.upgrade_timeout_ms, asked).await.map_err(reason)??;
     if !status.is_success() {
         let words = excerpt(&body, &sent);
         let colon = if words.is_empty() { "" } else { ": " };
@@ -67,8 +68,8 @@ pub async fn backfill(feed: &Subscription, numbers: &Numbers) -> Result<Vec<Fram
 }
 
 /// Substitutes the missing range and its channel for the placeholders in `text`.
-fn filled(text: &str, numbers: &Numbers, name: impl Fn(&str) -> String) -> String {
-    let Numbers { channel, from, to } = numbers;
+fn fill_template(text: &str, numbers: &BackfillRange, name: impl Fn(&str) -> String) -> String {
+    let BackfillRange { channel, from, to } = numbers;
     // Substitute the channel last: a feed could name a channel `{from}`.
     text.replace("{from}", &from.to_string())
         .replace("{to}", &to.to_string())
@@ -76,7 +77,7 @@ fn filled(text: &str, numbers: &Numbers, name: impl Fn(&str) -> String) -> Strin
         .replace(CHANNEL, &name(channel))
 }
 
-fn messages(body: &[u8], spec: &BackfillSpec, message: Option<&Reply<String>>) -> Result<Vec<Frame>, String> {
+fn messages(body: &[u8], spec: &BackfillSpec, message: Option<&ReplyTemplate<String>>) -> Result<Vec<Frame>, String> {
     let list = match &spec.list {
         Some(pointer) => pointer.find(body),
         None => std::str::from_utf8(body).ok(),

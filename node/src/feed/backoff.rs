@@ -23,10 +23,10 @@ pub(super) struct Backoff {
 
 /// Summary of a connection that has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Life {
+pub(super) struct ConnectionSummary {
     pub(super) lived: Duration,
     /// At least one message arrived. Keep-alives do not count.
-    pub(super) brought: bool,
+    pub(super) delivered_message: bool,
 }
 
 impl Backoff {
@@ -47,9 +47,9 @@ impl Backoff {
     /// The first loss gets a quick reconnect: most are restarts of a server that is already back, and with one
     /// subscription down a second fault loses data. A server that accepts and closes in a loop gets the backoff from
     /// the second loss on.
-    pub(super) fn ended(&mut self, life: Life, random: f64) -> Duration {
+    pub(super) fn ended(&mut self, life: ConnectionSummary, random: f64) -> Duration {
         self.closed(life);
-        if !life.brought || (self.quick_used && life.lived < STABLE) {
+        if !life.delivered_message || (self.quick_used && life.lived < STABLE) {
             self.attempts = self.attempts.saturating_add(1);
         }
         if !self.quick_used {
@@ -62,10 +62,10 @@ impl Backoff {
     /// Records the end of a connection, for any reason. A stable connection resets the delay, because a feed may be
     /// quiet for hours and closes by its server must not slow reconnects. It resets the attempts only if it delivered a
     /// message.
-    pub(super) fn closed(&mut self, life: Life) {
+    pub(super) fn closed(&mut self, life: ConnectionSummary) {
         if life.lived >= STABLE {
             (self.waits, self.quick_used) = (0, false);
-            if life.brought {
+            if life.delivered_message {
                 self.attempts = 0;
             }
         }
@@ -89,9 +89,9 @@ impl Backoff {
 mod tests {
     use super::*;
 
-    const SHORT: Life = Life { lived: Duration::from_millis(5), brought: true };
-    const LONG: Life = Life { lived: STABLE, brought: true };
-    const LONG_AND_EMPTY: Life = Life { lived: STABLE, brought: false };
+    const SHORT: ConnectionSummary = ConnectionSummary { lived: Duration::from_millis(5), delivered_message: true };
+    const LONG: ConnectionSummary = ConnectionSummary { lived: STABLE, delivered_message: true };
+    const LONG_AND_EMPTY: ConnectionSummary = ConnectionSummary { lived: STABLE, delivered_message: false };
 
     #[test]
     fn doubles_up_to_the_cap_and_never_overflows() {
@@ -141,7 +141,7 @@ mod tests {
         }
         let mut backoff = Backoff::new(5000, 60_000);
         for n in 1..=3 {
-            backoff.ended(Life { brought: false, ..SHORT }, 1.0);
+            backoff.ended(ConnectionSummary { delivered_message: false, ..SHORT }, 1.0);
             assert_eq!(backoff.attempts(), n, "the quick reconnect counts too");
         }
     }

@@ -24,14 +24,14 @@ use tokio_tungstenite::tungstenite::{
 };
 
 use super::{
-    backoff::Life,
-    conversation::{Conversation, Heard},
+    backoff::ConnectionSummary,
     dial::{Dialed, Socket},
-    error::{Error, Stage, printable},
+    error::{DialStage, Error, printable},
     inflate::inflated,
-    inflow::Inflow,
-    outlet::Outlet,
-    sent::Sent,
+    outlet::SessionOutput,
+    protocol::{FeedProtocol, MessageClass},
+    read_limit::ReadLimiter,
+    redactor::Redactor,
     token::Bearer,
 };
 use crate::clock::{wall_ms, wall_ns};
@@ -48,36 +48,36 @@ pub(super) const BATCH_BYTES_MAX: usize = 256 * 1024;
 /// than it accounts for. A larger message fills most of its buffer and takes it over, or the connection would keep it.
 const COPIED_BYTES_MAX: usize = 16 * 1024;
 /// Timeout for sending the close frame. It is short so that a peer that does not read delays nothing.
-const FAREWELL: Duration = Duration::from_millis(100);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Frames that arrive closer together than this are read in periodic batches, and the kernel buffers them meanwhile.
 /// Each read wakes this task, the writer and the relay, which is too expensive per frame on a busy feed.
-const BUSY: Duration = Duration::from_millis(2);
-const TOGETHER: Duration = Duration::from_millis(1);
+const BUSY_FRAME_INTERVAL: Duration = Duration::from_millis(2);
+const BUSY_READ_DELAY: Duration = Duration::from_millis(1);
 /// Batch size at which the next read is not delayed: the wake-ups are already amortised.
-const WORTHWHILE: usize = 32;
+const UNDELAYED_BATCH_MIN: usize = 32;
 /// Interval at which the flood guard is reset: a quiet feed may send nothing but pings for months.
 const WATCH_PERIOD: Duration = Duration::from_secs(10);
 
 /// How a connection ended.
 #[derive(Debug)]
-pub(super) enum End {
+pub(super) enum ConnectionEnd {
     /// A stop was requested, or the receiver of the events is gone.
     Stopped,
     /// A reconnect was requested, for this reason.
-    Asked(String),
+    ReconnectRequested(String),
     Lost(Error),
 }
 
 /// One connection and the subscription on it.
 pub(super) struct Connection<'a> {
     socket: Socket,
-    sent: Sent,
+    sent: Redactor,
     bearer: Option<Bearer>,
-    conversation: Conversation<'a>,
-    inflow: Inflow,
+    conversation: FeedProtocol<'a>,
+    inflow: ReadLimiter,
     spec: &'a FeedSpec,
     subscription: u64,
-    outlet: &'a Outlet,
+    outlet: &'a SessionOutput,
     /// Frames read and not yet forwarded.
     frames: Vec<Frame>,
     /// When the dial began.
@@ -109,15 +109,15 @@ pub(super) struct Connection<'a> {
 }
 
 impl<'a> Connection<'a> {
-    pub(super) fn new(dialed: Dialed, spec: &'a FeedSpec, subscription: u64, outlet: &'a Outlet) -> Self {
+    pub(super) fn new(dialed: Dialed, spec: &'a FeedSpec, subscription: u64, outlet: &'a SessionOutput) -> Self {
         let now = Instant::now();
         let Dialed { socket, sent, bearer, words, began } = dialed;
         Self {
             socket,
             sent,
             bearer,
-            conversation: Conversation::new(spec, words, now),
-            inflow: Inflow::new(spec.received_per_second_max, now),
+            conversation: FeedProtocol::new(spec, words, now),
+            inflow: ReadLimiter::new(spec.received_per_second_max, now),
             spec,
             subscription,
             outlet,
@@ -141,22 +141,25 @@ impl<'a> Connection<'a> {
     }
 
     /// Reads until the connection ends, the session is stopped, or `asked` requests a reconnect. Frames already read
-    /// are forwarded first. Returns no `Life` if the writer was never notified of a subscription.
-    pub(super) async fn run(mut self, asked: &mut watch::Receiver<String>) -> (End, Option<Life>) {
+    /// are forwarded first. Returns no `ConnectionSummary` if the writer was never notified of a subscription.
+    pub(super) async fn run(
+        mut self,
+        asked: &mut watch::Receiver<String>,
+    ) -> (ConnectionEnd, Option<ConnectionSummary>) {
         let end = self.read(asked).await;
         match &end {
-            End::Stopped | End::Asked(_) => self.farewell().await,
+            ConnectionEnd::Stopped | ConnectionEnd::ReconnectRequested(_) => self.send_close().await,
             // Flush the reply to a close frame, which tungstenite has queued.
-            End::Lost(_) => {
-                let _ = timeout(FAREWELL, self.socket.flush()).await;
+            ConnectionEnd::Lost(_) => {
+                let _ = timeout(CLOSE_TIMEOUT, self.socket.flush()).await;
             }
         }
         self.publish();
-        let life = Life { lived: self.opened_at.elapsed(), brought: self.last_message_ms > 0 };
+        let life = ConnectionSummary { lived: self.opened_at.elapsed(), delivered_message: self.last_message_ms > 0 };
         (end, self.is_open.then_some(life))
     }
 
-    async fn read(&mut self, asked: &mut watch::Receiver<String>) -> End {
+    async fn read(&mut self, asked: &mut watch::Receiver<String>) -> ConnectionEnd {
         let mut stopped = pin!(self.outlet.stop.cancelled());
         let mut tick = interval(self.tick_period());
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -167,19 +170,19 @@ impl<'a> Connection<'a> {
                 // Ignore reconnect requests made for an earlier connection, or before this one was fully subscribed.
                 asked.mark_unchanged();
             }
-            if !(self.open().await && self.hand_on().await) {
-                return End::Stopped;
+            if !(self.open().await && self.forward_frames().await) {
+                return ConnectionEnd::Stopped;
             }
             if let Some(error) = end {
-                return End::Lost(error);
+                return ConnectionEnd::Lost(error);
             }
             self.read_at = self.read_at.max(self.inflow.read(mem::take(&mut self.polled), Instant::now()));
-            let speaks_at = self.conversation.speaks_at().filter(|_| self.unflushed_since.is_none());
+            let speaks_at = self.conversation.next_send_at().filter(|_| self.unflushed_since.is_none());
             let speaks_at = speaks_at.map(|at| at.max(self.read_at));
             end = tokio::select! {
                 biased;
-                () = &mut stopped => return End::Stopped,
-                reason = next(asked), if self.is_subscribed => return End::Asked(reason),
+                () = &mut stopped => return ConnectionEnd::Stopped,
+                reason = next(asked), if self.is_subscribed => return ConnectionEnd::ReconnectRequested(reason),
                 _ = tick.tick() => self.check(),
                 end = self.next_batch() => end,
                 // The next batch starts by sending what is due.
@@ -220,7 +223,7 @@ impl<'a> Connection<'a> {
     ///
     /// Cancel safe: collected frames stay in `self.frames`.
     fn poll_batch(&mut self, cx: &mut Context<'_>) -> Poll<Option<Error>> {
-        self.poll_speak(cx);
+        self.poll_send(cx);
         let (mut bytes, mut received_at_ns, mut is_read) = (0, 0, false);
         // A batch larger than the queue's bound would wait for an empty queue.
         for _ in 0..BATCH_FRAMES_MAX.min(self.spec.queue_frames_max.max(1)).min(self.inflow.burst()) {
@@ -273,14 +276,15 @@ impl<'a> Connection<'a> {
             frame = inflated(frame, how, self.spec.message_bytes_max)?;
         }
         let size = frame.payload.len();
-        let heard = if frame.is_keep_alive() { Heard::Aside } else { self.conversation.hear(&frame.payload) };
-        match heard {
-            Heard::Data if size > COPIED_BYTES_MAX => self.frames.push(frame),
-            Heard::Data => self.frames.push(Frame { payload: Bytes::copy_from_slice(&frame.payload), ..frame }),
-            Heard::Rejection => return Err(self.rejected(&frame.payload)),
-            Heard::Aside | Heard::SignOfLife => {
+        let received =
+            if frame.is_keep_alive() { MessageClass::Control } else { self.conversation.classify(&frame.payload) };
+        match received {
+            MessageClass::Data if size > COPIED_BYTES_MAX => self.frames.push(frame),
+            MessageClass::Data => self.frames.push(Frame { payload: Bytes::copy_from_slice(&frame.payload), ..frame }),
+            MessageClass::Rejection => return Err(self.rejected(&frame.payload)),
+            MessageClass::Control | MessageClass::Heartbeat => {
                 self.alive_at = Instant::now();
-                if heard == Heard::SignOfLife {
+                if received == MessageClass::Heartbeat {
                     self.idle_since = self.alive_at;
                 }
                 self.keep_alives += 1;
@@ -290,7 +294,7 @@ impl<'a> Connection<'a> {
     }
 
     /// Sends the messages that are due, each after the previous one has been flushed.
-    fn poll_speak(&mut self, cx: &mut Context<'_>) {
+    fn poll_send(&mut self, cx: &mut Context<'_>) {
         loop {
             if self.unflushed_since.is_some() {
                 match self.socket.poll_flush_unpin(cx) {
@@ -299,7 +303,7 @@ impl<'a> Connection<'a> {
                     Poll::Ready(Err(error)) => return self.cannot_write(error),
                 }
             }
-            if self.conversation.speaks_at().is_none() {
+            if self.conversation.next_send_at().is_none() {
                 return;
             }
             let now = Instant::now();
@@ -317,13 +321,13 @@ impl<'a> Connection<'a> {
     }
 
     /// Forwards the collected frames, waiting for space in the inbox. Returns false if the session must stop.
-    async fn hand_on(&mut self) -> bool {
+    async fn forward_frames(&mut self) -> bool {
         let Some(last) = self.frames.last() else { return true };
         let (is_first, received_at_ms) = (self.last_message_ms == 0, last.received_at_ns / 1_000_000);
-        let room = self.frames.len();
-        let frames = mem::replace(&mut self.frames, Vec::with_capacity(room));
+        let space = self.frames.len();
+        let frames = mem::replace(&mut self.frames, Vec::with_capacity(space));
         let full_since = Instant::now();
-        if !self.outlet.tell(FeedEvent::Frames { subscription: self.subscription, frames }).await {
+        if !self.outlet.send(FeedEvent::Frames { subscription: self.subscription, frames }).await {
             return false;
         }
         self.last_message_ms = received_at_ms;
@@ -332,9 +336,9 @@ impl<'a> Connection<'a> {
         }
         // Take the time after the wait for space: no pong could be seen while the socket was not read.
         let now = Instant::now();
-        self.conversation.was_not_heard(now.duration_since(full_since));
-        if room < WORTHWHILE && now.duration_since(self.message_at) < BUSY {
-            self.read_at = now + TOGETHER;
+        self.conversation.extend_deadlines(now.duration_since(full_since));
+        if space < UNDELAYED_BATCH_MIN && now.duration_since(self.message_at) < BUSY_FRAME_INTERVAL {
+            self.read_at = now + BUSY_READ_DELAY;
         }
         (self.alive_at, self.message_at, self.idle_since) = (now, now, now);
         true
@@ -360,7 +364,7 @@ impl<'a> Connection<'a> {
         self.publish();
         if now.duration_since(self.watched_at) >= WATCH_PERIOD {
             self.watched_at = now;
-            self.socket.get_mut().forgive();
+            self.socket.get_mut().reset();
         }
         let (ping_ms, pong_ms, idle_ms) =
             (self.spec.ping_interval_ms, self.spec.pong_timeout_ms, self.spec.idle_timeout_ms);
@@ -371,9 +375,9 @@ impl<'a> Connection<'a> {
             self.unflushed_since.is_some_and(|since| now.duration_since(since) >= Duration::from_millis(limit_ms))
         };
         if !self.is_subscribed && is_stuck(self.spec.upgrade_timeout_ms) {
-            return Some(Error::TimedOut { stage: Stage::Subscribe, limit_ms: self.spec.upgrade_timeout_ms });
+            return Some(Error::TimedOut { stage: DialStage::Subscribe, limit_ms: self.spec.upgrade_timeout_ms });
         }
-        if idle_ms > 0 && self.spec.keep_alive.quiet_hours.hold(wall_ms()) {
+        if idle_ms > 0 && self.spec.keep_alive.quiet_hours.contains(wall_ms()) {
             self.idle_since = now;
         }
         if idle_ms > 0 && self.is_subscribed && now.duration_since(self.idle_since) >= Duration::from_millis(idle_ms) {
@@ -399,9 +403,9 @@ impl<'a> Connection<'a> {
         None
     }
 
-    async fn farewell(&mut self) {
+    async fn send_close(&mut self) {
         let close = CloseFrame { code: CloseCode::Normal, reason: "subscription stopped".into() };
-        let _ = timeout(FAREWELL, self.socket.send(Message::Close(Some(close)))).await;
+        let _ = timeout(CLOSE_TIMEOUT, self.socket.send(Message::Close(Some(close)))).await;
     }
 
     fn rejected(&self, answer: &[u8]) -> Error {
@@ -416,7 +420,7 @@ impl<'a> Connection<'a> {
         let why = match self.socket.get_ref().closed() {
             None => "the server closed the connection without a code".into(),
             Some((code, reason)) => {
-                let reason = printable(&self.sent.without(&reason), 123);
+                let reason = printable(&self.sent.redact(&reason), 123);
                 let gap = if reason.is_empty() { "" } else { " " };
                 format!("the server closed the connection: {code}{gap}{reason}")
             }

@@ -15,21 +15,21 @@ use tokio_tungstenite::{
 };
 
 use super::{
-    conversation::Words,
-    error::{Error, Stage},
-    grant::{Grant, Refused},
-    guard::Guarded,
+    error::{DialStage, Error},
+    grant::{TokenFailure, TokenRequest},
+    guard::FloodGuard,
     headers::headers,
-    hosts::Hosts,
+    hosts::DialLimiter,
     policy::Policy,
+    protocol::OutgoingMessages,
     proxy::tunnel,
     read_ahead::ReadAhead,
+    redactor::Redactor,
     redirect::{is_same_server, redirected},
     secrets::SecretSources,
-    sent::Sent,
     tls::{self, TlsConfigs},
     token::{Bearer, Tokens},
-    upgrade::{self, Request},
+    upgrade::{self, UpgradeRequest},
 };
 use crate::model::{
     feed_url::{Endpoint, FeedUrl},
@@ -49,7 +49,7 @@ const WRITE_BUFFER_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub struct DialOptions {
     pub policy: Policy,
     pub secrets: SecretSources,
-    pub hosts: Hosts,
+    pub hosts: DialLimiter,
     pub tls: TlsConfigs,
     pub tokens: Tokens,
 }
@@ -66,13 +66,13 @@ pub(super) trait Bytestream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Bytestream for T {}
 
 /// An open connection.
-pub(super) type Socket = WebSocketStream<Guarded<Box<dyn Bytestream>>>;
+pub(super) type Socket = WebSocketStream<FloodGuard<Box<dyn Bytestream>>>;
 
 /// The result of a successful dial.
 pub(super) struct Dialed {
     pub(super) socket: Socket,
-    pub(super) words: Words,
-    pub(super) sent: Sent,
+    pub(super) words: OutgoingMessages,
+    pub(super) sent: Redactor,
     /// The OAuth 2.0 token that the connection was opened with, if any.
     pub(super) bearer: Option<Bearer>,
     /// When the dial began, after any wait for the host's rate limit.
@@ -88,18 +88,18 @@ pub(super) async fn dial(
     waits: impl Fn(&str, Duration),
 ) -> Result<Dialed, Error> {
     // The host does not depend on the token, so a dummy is enough.
-    let endpoint = endpoint(url, &options.with_token(Some("x")), &mut Sent::default()).await?;
+    let endpoint = endpoint(url, &options.with_token(Some("x")), &mut Redactor::default()).await?;
     let host = format!("{}:{}", endpoint.host.to_ascii_lowercase(), endpoint.port);
-    options.hosts.turn(&host, |wait| waits(&host, wait)).await;
-    let opened = let_in(url, spec, options).await;
-    if let Some(wait) = opened.as_ref().err().and_then(Error::asked_to_wait) {
+    options.hosts.wait_for_slot(&host, |wait| waits(&host, wait)).await;
+    let opened = open_authenticated(url, spec, options).await;
+    if let Some(wait) = opened.as_ref().err().and_then(Error::retry_after) {
         options.hosts.hold(&host, wait);
     }
     opened
 }
 
 /// Connects with the cached token, and retries once with a new one if the server rejects it.
-async fn let_in(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<Dialed, Error> {
+async fn open_authenticated(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<Dialed, Error> {
     let mut is_again = false;
     loop {
         let bearer = bearer(spec, options).await?;
@@ -120,21 +120,21 @@ async fn let_in(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result
 /// Returns the token of a connector that uses OAuth 2.0. The client certificate is not presented to the token server.
 async fn bearer(spec: &FeedSpec, options: &DialOptions) -> Result<Option<Bearer>, Error> {
     let Some(oauth2) = &spec.login.oauth2 else { return Ok(None) };
-    let mut sent = Sent::default();
+    let mut sent = Redactor::default();
     let server = endpoint(&oauth2.token_url, options, &mut sent).await?;
-    let grant = Grant::new(oauth2, &server, &options.secrets, &mut sent).await?;
+    let grant = TokenRequest::new(oauth2, &server, &options.secrets, &mut sent).await?;
     let asking = async {
-        let reached = reach((&server, false), spec, options, &mut Sent::default()).await;
-        let stream = reached.map_err(|error| Refused::from(error.reason()))?;
-        let asked = within(Stage::Token, spec.upgrade_timeout_ms, grant.ask(stream, &sent)).await;
-        asked.map_err(|error| Refused::from(error.reason()))?
+        let reached = open_stream((&server, false), spec, options, &mut Redactor::default()).await;
+        let stream = reached.map_err(|error| TokenFailure::from(error.reason()))?;
+        let asked = with_timeout(DialStage::Token, spec.upgrade_timeout_ms, grant.send(stream, &sent)).await;
+        asked.map_err(|error| TokenFailure::from(error.reason()))?
     };
     let bearer = options.tokens.bearer(&grant, asking).await;
     let why = |why| Error::ended(EndKind::Handshake, format!("no token from {}: {why}", oauth2.token_url.public));
     bearer.map(Some).map_err(why)
 }
 
-async fn endpoint(url: &FeedUrl, options: &DialOptions, sent: &mut Sent) -> Result<Endpoint, Error> {
+async fn endpoint(url: &FeedUrl, options: &DialOptions, sent: &mut Redactor) -> Result<Endpoint, Error> {
     // The resolved URL may hold secrets, so neither it nor the parse error is shown.
     Endpoint::parse(&options.secrets.resolve(&url.text, sent).await?)
         .map_err(|_| Error::Unusable(format!("{} is not a valid URL once its references are resolved", url.public)))
@@ -142,18 +142,19 @@ async fn endpoint(url: &FeedUrl, options: &DialOptions, sent: &mut Sent) -> Resu
 
 /// Connects and upgrades. References are resolved again, because a secret may have been rotated during the wait.
 async fn open(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<Dialed, Error> {
-    let (began, mut sent) = (Instant::now(), Sent::default());
+    let (began, mut sent) = (Instant::now(), Redactor::default());
     let home = endpoint(url, options, &mut sent).await?;
-    let words = words(spec, &options.secrets, &mut sent).await?;
+    let words = resolve_messages(spec, &options.secrets, &mut sent).await?;
     let (mut at, mut redirects) = (home.clone(), 0);
     loop {
         let is_home = is_same_server(&home, &at);
         at.user_info = home.user_info.clone().filter(|_| is_home);
         sent.note_query(&at.path_and_query);
-        let request = Request::new(&at, &headers(spec, (&at, is_home), &options.secrets, &mut sent).await?);
-        let mut stream = reach((&at, is_home), spec, options, &mut sent).await?;
+        let request = UpgradeRequest::new(&at, &headers(spec, (&at, is_home), &options.secrets, &mut sent).await?);
+        let mut stream = open_stream((&at, is_home), spec, options, &mut sent).await?;
         let answered =
-            within(Stage::Upgrade, spec.upgrade_timeout_ms, upgrade::exchange(&mut stream, &request)).await??;
+            with_timeout(DialStage::Upgrade, spec.upgrade_timeout_ms, upgrade::exchange(&mut stream, &request))
+                .await??;
         if let Some(location) = answered.location().filter(|_| redirects < spec.way.redirects_max) {
             at = redirected(&at, location).map_err(|why| Error::ended(EndKind::Handshake, why))?;
             redirects += 1;
@@ -166,7 +167,7 @@ async fn open(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<D
             .max_write_buffer_size(WRITE_BUFFER_BYTES_MAX)
             .max_message_size(Some(spec.message_bytes_max))
             .max_frame_size(Some(spec.message_bytes_max));
-        let guarded = Guarded::new(ReadAhead::new(stream, first), spec.message_bytes_max);
+        let guarded = FloodGuard::new(ReadAhead::new(stream, first), spec.message_bytes_max);
         let socket = WebSocketStream::from_raw_socket(guarded, Role::Client, Some(config)).await;
         return Ok(Dialed { socket, words, sent, bearer: None, began });
     }
@@ -174,11 +175,11 @@ async fn open(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<D
 
 /// Opens a byte stream to `endpoint`, with proxy and TLS as configured. Presents the client certificate only if
 /// `is_home`.
-pub(super) async fn reach(
+pub(super) async fn open_stream(
     (endpoint, is_home): (&Endpoint, bool),
     spec: &FeedSpec,
     options: &DialOptions,
-    sent: &mut Sent,
+    sent: &mut Redactor,
 ) -> Result<Box<dyn Bytestream>, Error> {
     let (policy, limit_ms) = (&options.policy, spec.upgrade_timeout_ms);
     if let Some(why) = policy.refuses_endpoint(endpoint) {
@@ -186,7 +187,7 @@ pub(super) async fn reach(
     }
     let tls = if endpoint.secure {
         let client_pem = match spec.way.client_pem.as_ref().filter(|_| is_home) {
-            Some(pem) => Some(options.secrets.resolve(pem, &mut Sent::default()).await?),
+            Some(pem) => Some(options.secrets.resolve(pem, &mut Redactor::default()).await?),
             None => None,
         };
         Some(options.tls.trusting(spec.tls_ca_file.as_deref(), client_pem.as_deref()).await?)
@@ -201,17 +202,23 @@ pub(super) async fn reach(
                 return Err(Error::Refused { host: proxy.host, why });
             }
             let mut tcp = connect(&proxy, policy, spec.connect_timeout_ms).await?;
-            within(Stage::Proxy, limit_ms, tunnel(&mut tcp, (&proxy, endpoint), policy, sent)).await??;
+            with_timeout(DialStage::Proxy, limit_ms, tunnel(&mut tcp, (&proxy, endpoint), policy, sent)).await??;
             tcp
         }
     };
     Ok(match tls {
-        Some(config) => Box::new(within(Stage::Tls, limit_ms, tls::handshake(&endpoint.host, config, tcp)).await??),
+        Some(config) => {
+            Box::new(with_timeout(DialStage::Tls, limit_ms, tls::handshake(&endpoint.host, config, tcp)).await??)
+        }
         None => Box::new(tcp),
     })
 }
 
-pub(super) async fn within<T>(stage: Stage, limit_ms: u64, work: impl Future<Output = T>) -> Result<T, Error> {
+pub(super) async fn with_timeout<T>(
+    stage: DialStage,
+    limit_ms: u64,
+    work: impl Future<Output = T>,
+) -> Result<T, Error> {
     timeout(Duration::from_millis(limit_ms), work).await.map_err(|_| Error::TimedOut { stage, limit_ms })
 }
 
@@ -220,7 +227,7 @@ pub(super) async fn connect(endpoint: &Endpoint, policy: &Policy, limit_ms: u64)
     let host = &endpoint.host;
     let unreachable = |source| Error::Unreachable { host: host.clone(), source };
     let deadline = Instant::now() + Duration::from_millis(limit_ms);
-    let found = within(Stage::Connect, limit_ms, lookup_host((host.as_str(), endpoint.port))).await?;
+    let found = with_timeout(DialStage::Connect, limit_ms, lookup_host((host.as_str(), endpoint.port))).await?;
     let found: Vec<SocketAddr> = found.map_err(unreachable)?.collect();
     let (mut allowed, mut why) = (Vec::new(), "the name resolves to no address".to_owned());
     for address in found {
@@ -239,15 +246,19 @@ pub(super) async fn connect(endpoint: &Endpoint, policy: &Policy, limit_ms: u64)
                 return Ok(stream);
             }
             Ok(Err(source)) => unreachable(source),
-            Err(_) => Error::TimedOut { stage: Stage::Connect, limit_ms },
+            Err(_) => Error::TimedOut { stage: DialStage::Connect, limit_ms },
         };
     }
     Err(last)
 }
 
 /// Resolves the references in the messages that the connection will send.
-async fn words(spec: &FeedSpec, secrets: &SecretSources, sent: &mut Sent) -> Result<Words, Error> {
-    let mut words = Words::default();
+async fn resolve_messages(
+    spec: &FeedSpec,
+    secrets: &SecretSources,
+    sent: &mut Redactor,
+) -> Result<OutgoingMessages, Error> {
+    let mut words = OutgoingMessages::default();
     for message in &spec.subscription_messages {
         words.subscription.push(secrets.resolve(message, sent).await?);
     }

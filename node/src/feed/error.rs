@@ -16,7 +16,7 @@ pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 
 /// The stage of a dial that timed out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stage {
+pub enum DialStage {
     Connect,
     Proxy,
     Token,
@@ -27,7 +27,7 @@ pub enum Stage {
     Acknowledgement,
 }
 
-impl Stage {
+impl DialStage {
     const fn name(self) -> &'static str {
         match self {
             Self::Connect => "the tcp connect",
@@ -56,7 +56,7 @@ impl Stage {
 
 /// A response that refuses the WebSocket upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct UpgradeRefusal {
     pub status: u16,
     /// `Retry-After` as received, without the cap.
     pub retry_after: Option<Duration>,
@@ -64,7 +64,7 @@ pub struct Refusal {
     pub body: String,
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for UpgradeRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { status, retry_after, body } = self;
         write!(f, "the server answered {status}{}", advice(*status))?;
@@ -97,7 +97,7 @@ pub enum Error {
         source: io::Error,
     },
     #[error("{} took longer than {limit_ms} ms; see {}", stage.name(), stage.key())]
-    TimedOut { stage: Stage, limit_ms: u64 },
+    TimedOut { stage: DialStage, limit_ms: u64 },
     /// The TLS handshake failed, usually because of an unknown CA or a certificate for another host.
     #[error("tls with {host} failed")]
     Tls {
@@ -107,7 +107,7 @@ pub enum Error {
     },
     /// The server answered the upgrade with a status other than 101.
     #[error("{0}")]
-    NotUpgraded(Refusal),
+    NotUpgraded(UpgradeRefusal),
     /// The peer closed the connection, cleanly or not, violated the protocol, or went silent.
     #[error("{why}")]
     Ended { kind: EndKind, why: String },
@@ -122,15 +122,15 @@ impl Error {
     pub fn kind(&self) -> EndKind {
         match self {
             Self::Unusable(_) | Self::Refused { .. } | Self::Unreachable { .. } | Self::Tls { .. } => EndKind::Connect,
-            Self::TimedOut { stage: Stage::Connect | Stage::Proxy | Stage::Tls, .. } => EndKind::Connect,
-            Self::TimedOut { stage: Stage::Acknowledgement, .. } => EndKind::Rejected,
+            Self::TimedOut { stage: DialStage::Connect | DialStage::Proxy | DialStage::Tls, .. } => EndKind::Connect,
+            Self::TimedOut { stage: DialStage::Acknowledgement, .. } => EndKind::Rejected,
             Self::TimedOut { .. } | Self::NotUpgraded(_) => EndKind::Handshake,
             Self::Ended { kind, .. } => *kind,
         }
     }
 
     /// Returns the server's `Retry-After`, capped at `RETRY_AFTER_MAX`.
-    pub(super) fn asked_to_wait(&self) -> Option<Duration> {
+    pub(super) fn retry_after(&self) -> Option<Duration> {
         match self {
             Self::NotUpgraded(refusal) => refusal.retry_after.map(|asked| asked.min(RETRY_AFTER_MAX)),
             _ => None,
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn reasons_name_the_key_to_change() {
-        let timed_out = Error::TimedOut { stage: Stage::Upgrade, limit_ms: 5 };
+        let timed_out = Error::TimedOut { stage: DialStage::Upgrade, limit_ms: 5 };
         assert!(timed_out.reason().contains("twinfeed.websocket.upgrade.timeout.ms"));
         let reserved = Error::from_websocket(tungstenite::Error::Protocol(ProtocolError::NonZeroReservedBits), 1);
         assert!(reserved.reason().contains("permessage-deflate"), "{}", reserved.reason());
@@ -231,7 +231,7 @@ mod tests {
     fn retry_after_is_capped_and_reported() {
         let refused = |seconds: Option<u64>, body: &str| {
             let retry_after = seconds.map(Duration::from_secs);
-            Error::NotUpgraded(Refusal { status: 429, retry_after, body: body.into() })
+            Error::NotUpgraded(UpgradeRefusal { status: 429, retry_after, body: body.into() })
         };
         let common = "the server answered 429 (too many connections or requests)";
         for (error, reason, wait) in [
@@ -240,7 +240,7 @@ mod tests {
             (refused(None, ""), "; raise websocket.reconnect.interval.ms", None),
         ] {
             assert_eq!(error.reason(), format!("{common}{reason}"));
-            assert_eq!(error.asked_to_wait(), wait.map(Duration::from_secs));
+            assert_eq!(error.retry_after(), wait.map(Duration::from_secs));
         }
     }
 }

@@ -8,8 +8,8 @@ use hyper::{body::Body, client::conn::http1};
 use hyper_util::rt::TokioIo;
 
 use super::{
-    dial::{Bytestream, DialOptions, connect, within},
-    error::{Error, Stage, printable},
+    dial::{Bytestream, DialOptions, connect, with_timeout},
+    error::{DialStage, Error, printable},
     tls,
     upgrade::USER_AGENT,
 };
@@ -17,14 +17,14 @@ use crate::model::feed_url::Endpoint;
 
 /// Maximum size of a response head, and of its body. A token with a hundred claims takes a few KiB, a key set a few
 /// dozen.
-pub(super) const ANSWER_BYTES_MAX: usize = 64 * 1024;
+pub(super) const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of characters shown of an error description.
 pub(super) const ERROR_SHOWN_CHARS: usize = 160;
 /// Timeout for each of connect, TLS handshake and response.
 const STEP_MS: u64 = 5_000;
 
 /// Builds a GET request for JSON.
-pub(super) fn question(endpoint: &Endpoint) -> http::Result<Request<Empty<Bytes>>> {
+pub(super) fn json_request(endpoint: &Endpoint) -> http::Result<Request<Empty<Bytes>>> {
     Request::get(&endpoint.path_and_query)
         .header(header::HOST, &endpoint.authority)
         .header(header::USER_AGENT, USER_AGENT)
@@ -47,7 +47,7 @@ where
     };
     let mut http = http1::Builder::new();
     let (mut sender, connection) =
-        http.max_buf_size(ANSWER_BYTES_MAX).handshake(TokioIo::new(stream)).await.map_err(lost)?;
+        http.max_buf_size(RESPONSE_BYTES_MAX).handshake(TokioIo::new(stream)).await.map_err(lost)?;
     let mut answering = std::pin::pin!(async {
         let (head, body) = sender.send_request(request).await.map_err(lost)?.into_parts();
         let body = Limited::new(body, bytes_max).collect().await;
@@ -77,12 +77,13 @@ pub async fn fetch(url: &str, authorities: Option<&str>, options: &DialOptions) 
     let reached = async {
         let config = options.tls.trusting(authorities, None).await?;
         let tcp = connect(&endpoint, &options.policy, STEP_MS).await?;
-        within(Stage::Tls, STEP_MS, tls::handshake(&endpoint.host, config, tcp)).await?
+        with_timeout(DialStage::Tls, STEP_MS, tls::handshake(&endpoint.host, config, tcp)).await?
     };
     let stream = reached.await.map_err(reason)?;
-    let request = question(&endpoint).map_err(|_| "is not valid in an HTTP request")?;
-    let answered =
-        within(Stage::Upgrade, STEP_MS, exchange(Box::new(stream), request, ANSWER_BYTES_MAX)).await.map_err(reason)?;
+    let request = json_request(&endpoint).map_err(|_| "is not valid in an HTTP request")?;
+    let answered = with_timeout(DialStage::Upgrade, STEP_MS, exchange(Box::new(stream), request, RESPONSE_BYTES_MAX))
+        .await
+        .map_err(reason)?;
     match answered.map_err(|why| format!("cannot be read: {why}"))? {
         (status, _, body) if status.is_success() => Ok(body),
         (status, ..) => Err(format!("answered {}", status.as_u16())),

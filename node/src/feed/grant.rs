@@ -14,10 +14,10 @@ use serde_json::Value;
 use super::{
     dial::Bytestream,
     error::{Error, RETRY_AFTER_MAX, printable},
-    fetch::{ANSWER_BYTES_MAX, ERROR_SHOWN_CHARS, exchange},
+    fetch::{ERROR_SHOWN_CHARS, RESPONSE_BYTES_MAX, exchange},
+    redactor::Redactor,
     retry_after::retry_after,
     secrets::SecretSources,
-    sent::Sent,
     token::Token,
     upgrade::{USER_AGENT, excerpt},
 };
@@ -28,7 +28,7 @@ const WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// A token request, which is also the key of the token cache. No `Debug`: it holds secrets.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub(super) struct Grant {
+pub(super) struct TokenRequest {
     authority: String,
     path_and_query: String,
     authorization: Option<String>,
@@ -36,13 +36,13 @@ pub(super) struct Grant {
 }
 
 /// A failed token request.
-pub(super) struct Refused {
+pub(super) struct TokenFailure {
     pub(super) why: String,
     /// Time before the request may be repeated.
     pub(super) wait: Duration,
 }
 
-impl From<String> for Refused {
+impl From<String> for TokenFailure {
     fn from(why: String) -> Self {
         Self { why, wait: WAIT_MIN }
     }
@@ -51,7 +51,7 @@ impl From<String> for Refused {
 /// The JSON body of a token response or an error response.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Said {
+struct TokenResponse {
     access_token: String,
     /// A number, or a string on some servers.
     expires_in: Value,
@@ -59,13 +59,13 @@ struct Said {
     error_description: String,
 }
 
-impl Grant {
+impl TokenRequest {
     /// Builds the request to `server`, with references resolved. Values to redact from errors are recorded in `sent`.
     pub(super) async fn new(
         oauth2: &OAuth2Spec,
         server: &Endpoint,
         secrets: &SecretSources,
-        sent: &mut Sent,
+        sent: &mut Redactor,
     ) -> Result<Self, Error> {
         let id = secrets.resolve(&oauth2.client_id, sent).await?;
         let secret = secrets.resolve(&oauth2.client_secret, sent).await?;
@@ -98,9 +98,9 @@ impl Grant {
     }
 
     /// Requests a token over `stream`.
-    pub(super) async fn ask(&self, stream: Box<dyn Bytestream>, sent: &Sent) -> Result<Token, Refused> {
-        let (status, headers, body) = exchange(stream, self.request()?, ANSWER_BYTES_MAX).await?;
-        granted(status, &headers, &body, sent)
+    pub(super) async fn send(&self, stream: Box<dyn Bytestream>, sent: &Redactor) -> Result<Token, TokenFailure> {
+        let (status, headers, body) = exchange(stream, self.request()?, RESPONSE_BYTES_MAX).await?;
+        parse_token_response(status, &headers, &body, sent)
     }
 
     fn request(&self) -> Result<Request<Full<Bytes>>, String> {
@@ -117,8 +117,13 @@ impl Grant {
 }
 
 /// Extracts the token, or the server's error, from a response. A 2xx body is never quoted: it may still hold a token.
-fn granted(status: StatusCode, headers: &HeaderMap, body: &[u8], sent: &Sent) -> Result<Token, Refused> {
-    let said: Said = serde_json::from_slice(body).unwrap_or_default();
+fn parse_token_response(
+    status: StatusCode,
+    headers: &HeaderMap,
+    body: &[u8],
+    sent: &Redactor,
+) -> Result<Token, TokenFailure> {
+    let said: TokenResponse = serde_json::from_slice(body).unwrap_or_default();
     if status.is_success() {
         // Accept only characters that are safe in both a header and a JSON string.
         let is_usable = said.access_token.bytes().all(|byte| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\'));
@@ -130,8 +135,8 @@ fn granted(status: StatusCode, headers: &HeaderMap, body: &[u8], sent: &Sent) ->
     }
     let words = match (said.error.as_str(), said.error_description.as_str()) {
         ("", _) => excerpt(body, sent),
-        (error, "") => printable(&sent.without(error), ERROR_SHOWN_CHARS),
-        (error, description) => printable(&sent.without(&format!("{error}: {description}")), ERROR_SHOWN_CHARS),
+        (error, "") => printable(&sent.redact(error), ERROR_SHOWN_CHARS),
+        (error, description) => printable(&sent.redact(&format!("{error}: {description}")), ERROR_SHOWN_CHARS),
     };
     let hint = if status.is_redirection() { " (redirect not followed: configure the final URL)" } else { "" };
     let colon = if words.is_empty() { "" } else { ": " };
@@ -140,5 +145,5 @@ fn granted(status: StatusCode, headers: &HeaderMap, body: &[u8], sent: &Sent) ->
         .and_then(|value| retry_after(value, header(header::DATE), SystemTime::now()))
         .unwrap_or_default();
     let why = format!("the server answered {}{hint}{colon}{words}", status.as_u16());
-    Err(Refused { why, wait: wait.clamp(WAIT_MIN, RETRY_AFTER_MAX) })
+    Err(TokenFailure { why, wait: wait.clamp(WAIT_MIN, RETRY_AFTER_MAX) })
 }

@@ -10,7 +10,7 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::{read_ahead::ReadAhead, scan::Scan};
+use super::{read_ahead::ReadAhead, scan::FrameScanner};
 
 /// Allowance for frame headers and control frames beside the message itself, in bytes.
 const OVERHEAD_BYTES: u64 = 64 * 1024;
@@ -36,24 +36,24 @@ impl std::error::Error for Flooded {}
 
 /// A stream that limits the bytes read between complete messages.
 #[derive(Debug)]
-pub(super) struct Guarded<S> {
+pub(super) struct FloodGuard<S> {
     stream: ReadAhead<S>,
-    scan: Scan,
+    scan: FrameScanner,
     bytes: u64,
     bytes_max: u64,
 }
 
-impl<S> Guarded<S> {
+impl<S> FloodGuard<S> {
     /// Allows twice `message_bytes_max`: a message may arrive in fragments whose headers are as large as their content.
     pub(super) fn new(stream: ReadAhead<S>, message_bytes_max: usize) -> Self {
         let bytes_max = 2 * message_bytes_max as u64 + OVERHEAD_BYTES;
-        Self { stream, scan: Scan::default(), bytes: 0, bytes_max }
+        Self { stream, scan: FrameScanner::default(), bytes: 0, bytes_max }
     }
 
     /// Resets the counters at the end of a watch period.
-    pub(super) fn forgive(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.bytes = 0;
-        self.scan.forgive();
+        self.scan.reset_frames();
     }
 
     /// Returns the error if the bytes or frames since the last complete message exceed the allowance.
@@ -75,7 +75,7 @@ impl<S> Guarded<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for FloodGuard<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if let Some(flooded) = self.flooded() {
             return Poll::Ready(Err(io::Error::other(flooded)));
@@ -87,7 +87,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for FloodGuard<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(self.stream.get_mut()).poll_write(cx, buf)
     }

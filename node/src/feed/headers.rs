@@ -4,7 +4,7 @@
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderName, HeaderValue};
 
-use super::{error::Error, secrets::SecretSources, sent::Sent};
+use super::{error::Error, redactor::Redactor, secrets::SecretSources};
 use crate::model::{
     feed_url::Endpoint,
     secret::{Secret, SecretPart},
@@ -18,7 +18,7 @@ const AUTHORIZATION: &str = "Authorization";
 pub(super) type Headers = Vec<(String, HeaderValue)>;
 
 /// The configured headers that are still sent after a redirect to another server.
-const HARMLESS: [&str; 2] = ["origin", "user-agent"];
+const CROSS_ORIGIN_HEADERS: [&str; 2] = ["origin", "user-agent"];
 
 /// Builds the headers for `endpoint`. `is_home` is false for a server other than the configured one: it gets no
 /// credentials.
@@ -26,10 +26,11 @@ pub(super) async fn headers(
     spec: &FeedSpec,
     (endpoint, is_home): (&Endpoint, bool),
     secrets: &SecretSources,
-    sent: &mut Sent,
+    sent: &mut Redactor,
 ) -> Result<Headers, Error> {
     let mut headers = Headers::with_capacity(spec.headers.len() + 2);
-    let may_see = |name: &str| is_home || HARMLESS.iter().any(|harmless| harmless.eq_ignore_ascii_case(name));
+    let may_see =
+        |name: &str| is_home || CROSS_ORIGIN_HEADERS.iter().any(|harmless| harmless.eq_ignore_ascii_case(name));
     for (name, value) in spec.headers.iter().filter(|(name, _)| may_see(name)) {
         let unusable = |what: &str| Error::Unusable(format!("header {name}: {what}"));
         HeaderName::from_bytes(name.as_bytes()).map_err(|_| unusable("bad name"))?;
@@ -65,7 +66,7 @@ fn may_hold_token(subprotocols: &Secret) -> bool {
         || subprotocols.expose().split(',').any(|name| looks_like_token(name.trim()))
 }
 
-async fn login(login: &LoginSpec, secrets: &SecretSources, sent: &mut Sent) -> Result<Option<HeaderValue>, Error> {
+async fn login(login: &LoginSpec, secrets: &SecretSources, sent: &mut Redactor) -> Result<Option<HeaderValue>, Error> {
     if let Some(token) = &login.token {
         let token = format!("Bearer {}", secrets.resolve(token, sent).await?);
         sent.note(&token);
@@ -82,7 +83,7 @@ async fn login(login: &LoginSpec, secrets: &SecretSources, sent: &mut Sent) -> R
 }
 
 /// Basic authentication (RFC 7617) with `user:password`.
-pub(super) fn basic(user_info: &[u8], sent: &mut Sent) -> Result<HeaderValue, Error> {
+pub(super) fn basic(user_info: &[u8], sent: &mut Redactor) -> Result<HeaderValue, Error> {
     let text = String::from_utf8_lossy(user_info);
     let (user, password) = text.split_once(':').unwrap_or((&text, ""));
     sent.note(user);

@@ -20,23 +20,23 @@ const HOSTS_MAX: usize = 256;
 
 /// The gates of all hosts.
 #[derive(Debug, Clone, Default)]
-pub struct Hosts(Arc<Mutex<HashMap<String, Gate>>>);
+pub struct DialLimiter(Arc<Mutex<HashMap<String, HostGate>>>);
 
 /// The queue of dials to one host.
 #[derive(Debug, Clone, Copy)]
-struct Gate {
+struct HostGate {
     /// When the queue would be empty, plus the part of the burst already used.
     empty_at: Instant,
     held_until: Instant,
 }
 
-impl Gate {
+impl HostGate {
     fn new(now: Instant) -> Self {
         Self { empty_at: now, held_until: now }
     }
 
     /// Reserves a slot and returns its time.
-    fn place(&mut self, now: Instant) -> Instant {
+    fn reserve_slot(&mut self, now: Instant) -> Instant {
         let burst = SPACING * (BURST - 1);
         let empty_at = self.empty_at.max(now);
         self.empty_at = empty_at + SPACING;
@@ -51,12 +51,12 @@ impl Gate {
     }
 }
 
-impl Hosts {
+impl DialLimiter {
     /// Waits until `host` may be dialed and reports each wait to `waits`. If cancelled, the reserved slot goes unused.
-    pub(super) async fn turn(&self, host: &str, waits: impl Fn(Duration)) {
+    pub(super) async fn wait_for_slot(&self, host: &str, waits: impl Fn(Duration)) {
         loop {
             let now = Instant::now();
-            let at = self.with(host, |gate| gate.place(now));
+            let at = self.with(host, |gate| gate.reserve_slot(now));
             if at <= now {
                 return;
             }
@@ -75,13 +75,13 @@ impl Hosts {
         self.with(host, |gate| gate.hold(until));
     }
 
-    fn with<T>(&self, host: &str, change: impl FnOnce(&mut Gate) -> T) -> T {
+    fn with<T>(&self, host: &str, change: impl FnOnce(&mut HostGate) -> T) -> T {
         let now = Instant::now();
         let mut gates = self.0.lock().expect("no panic while the gates are locked");
         if gates.len() >= HOSTS_MAX && !gates.contains_key(host) {
             gates.retain(|_, gate| gate.empty_at > now);
         }
-        change(gates.entry(host.to_owned()).or_insert_with(|| Gate::new(now)))
+        change(gates.entry(host.to_owned()).or_insert_with(|| HostGate::new(now)))
     }
 }
 
@@ -90,14 +90,14 @@ mod tests {
     use super::*;
 
     /// Returns the waits of a thousand simultaneous dials, in milliseconds.
-    fn thousand(gate: &mut Gate, now: Instant) -> Vec<u128> {
-        (0..1000).map(|_| (gate.place(now) - now).as_millis()).collect()
+    fn thousand(gate: &mut HostGate, now: Instant) -> Vec<u128> {
+        (0..1000).map(|_| (gate.reserve_slot(now) - now).as_millis()).collect()
     }
 
     #[test]
     fn a_thousand_streams_do_not_dial_one_host_at_once() {
         let now = Instant::now();
-        let turns = thousand(&mut Gate::new(now), now);
+        let turns = thousand(&mut HostGate::new(now), now);
         assert_eq!(turns.iter().filter(|turn| **turn == 0).count(), 16);
         assert_eq!(turns.iter().filter(|turn| **turn < 250).count(), 40);
         assert_eq!(turns.last(), Some(&9840));
@@ -107,9 +107,9 @@ mod tests {
     #[test]
     fn a_single_stream_never_waits() {
         let mut now = Instant::now();
-        let mut gate = Gate::new(now);
+        let mut gate = HostGate::new(now);
         for _ in 0..1000 {
-            assert_eq!(gate.place(now), now);
+            assert_eq!(gate.reserve_slot(now), now);
             now += SPACING;
         }
     }
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn a_retry_after_applies_to_all_sessions_and_ends_without_a_burst() {
         let now = Instant::now();
-        let mut gate = Gate::new(now);
+        let mut gate = HostGate::new(now);
         gate.hold(now + Duration::from_secs(20));
         let turns = thousand(&mut gate, now);
         assert_eq!(turns[..3], [20_000, 20_010, 20_020]);
@@ -125,24 +125,24 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_hold_also_delays_dials_that_are_already_waiting() {
-        let (hosts, began) = (Hosts::default(), Instant::now());
+        let (hosts, began) = (DialLimiter::default(), Instant::now());
         for _ in 0..BURST {
-            hosts.turn("a:1", |_| panic!("the burst does not wait")).await;
+            hosts.wait_for_slot("a:1", |_| panic!("the burst does not wait")).await;
         }
         let waited = std::sync::Mutex::new(Vec::new());
-        let waiting = hosts.turn("a:1", |wait| waited.lock().expect("no panic").push(wait.as_millis()));
+        let waiting = hosts.wait_for_slot("a:1", |wait| waited.lock().expect("no panic").push(wait.as_millis()));
         let holding = async { hosts.hold("a:1", Duration::from_secs(7)) };
         tokio::join!(waiting, holding);
         assert!(began.elapsed() >= Duration::from_secs(7));
         assert_eq!(waited.lock().expect("no panic")[0], 10);
-        hosts.turn("b:1", |_| panic!("another host is not held")).await;
+        hosts.wait_for_slot("b:1", |_| panic!("another host is not held")).await;
     }
 
     #[tokio::test(start_paused = true)]
     async fn idle_hosts_are_forgotten() {
-        let hosts = Hosts::default();
+        let hosts = DialLimiter::default();
         for n in 0..10 * HOSTS_MAX {
-            hosts.turn(&n.to_string(), |_| {}).await;
+            hosts.wait_for_slot(&n.to_string(), |_| {}).await;
             tokio::time::advance(SPACING).await;
         }
         assert!(hosts.0.lock().expect("no panic").len() <= HOSTS_MAX);

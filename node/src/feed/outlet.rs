@@ -19,11 +19,11 @@ use crate::{
 /// Shortest wait for the host's rate limit that is shown in the status.
 const WAIT_SHOWN: Duration = Duration::from_secs(1);
 /// Prefix of a wait notice. The notice is stored in `last_error`, and cleared once there is a connection.
-const WAITS: &str = "waiting ";
+const WAIT_NOTICE_PREFIX: &str = "waiting ";
 
 /// The output channels of a session.
 #[derive(Debug)]
-pub(super) struct Outlet {
+pub(super) struct SessionOutput {
     pub(super) events: Sender<FeedEvent>,
     pub(super) status: watch::Sender<SubscriptionReport>,
     pub(super) stop: CancellationToken,
@@ -31,9 +31,9 @@ pub(super) struct Outlet {
     pub(super) url: String,
 }
 
-impl Outlet {
+impl SessionOutput {
     /// Sends an event, waiting for space in the inbox. Returns false if the session must stop.
-    pub(super) async fn tell(&self, event: FeedEvent) -> bool {
+    pub(super) async fn send(&self, event: FeedEvent) -> bool {
         let weight = Weight { items: event.frames(), bytes: event.bytes() };
         tokio::select! {
             biased;
@@ -47,12 +47,12 @@ impl Outlet {
         self.status.send_modify(|status| {
             status.connected = true;
             status.connected_since_ms = wall_ms();
-            if status.last_error.starts_with(WAITS) {
+            if status.last_error.starts_with(WAIT_NOTICE_PREFIX) {
                 status.last_error.clear();
             }
         });
         let connect_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
-        self.tell(FeedEvent::Opened { subscription, connect_ms }).await
+        self.send(FeedEvent::Opened { subscription, connect_ms }).await
     }
 
     pub(super) async fn closed(&self, subscription: u64, kind: EndKind, reason: String) -> bool {
@@ -62,19 +62,19 @@ impl Outlet {
             status.reconnects += 1;
             status.last_error.clone_from(&reason);
         });
-        self.tell(FeedEvent::Closed { subscription, kind, reason }).await
+        self.send(FeedEvent::Closed { subscription, kind, reason }).await
     }
 
     pub(super) async fn gave_up(&self, reason: String) {
         warn!(url = %self.url, reason, "gave up on the subscription");
         self.status.send_modify(|status| status.gave_up = Some(reason.clone()));
-        self.tell(FeedEvent::GaveUp { reason }).await;
+        self.send(FeedEvent::GaveUp { reason }).await;
     }
 
     /// Reports a wait because the other subscription holds the only session that the server allows.
-    pub(super) fn stays_away(&self, wait: Duration) {
+    pub(super) fn report_exclusive_session_wait(&self, wait: Duration) {
         let reason = format!(
-            "{WAITS}{} s because the server closes one subscription whenever the other connects; set \
+            "{WAIT_NOTICE_PREFIX}{} s because the server closes one subscription whenever the other connects; set \
              twinfeed.redundancy=single, or use a separate account in twinfeed.websocket.secondary.url",
             wait.as_secs()
         );
@@ -83,10 +83,12 @@ impl Outlet {
     }
 
     /// Reports a wait for the host's rate limit. Most waits are too short to be shown.
-    pub(super) fn waits(&self, host: &str, wait: Duration) {
+    pub(super) fn report_dial_wait(&self, host: &str, wait: Duration) {
         if wait >= WAIT_SHOWN {
-            let reason =
-                format!("{WAITS}{} s to dial {host}: it sent Retry-After, or many dials are queued", wait.as_secs());
+            let reason = format!(
+                "{WAIT_NOTICE_PREFIX}{} s to dial {host}: it sent Retry-After, or many dials are queued",
+                wait.as_secs()
+            );
             debug!(url = %self.url, reason, "dial delayed");
             self.status.send_modify(|status| status.last_error = reason);
         }

@@ -13,7 +13,7 @@ use crate::model::{
 };
 
 /// Networks that are blocked unless `allow` lists them.
-const CLOSED: [(&[Network], &str); 6] = [
+const BLOCKED_BY_DEFAULT: [(&[Network], &str); 6] = [
     (METADATA, "a cloud metadata service at a link-local or similar address"),
     (LINK_LOCAL, "a link-local address (used by metadata services)"),
     (LOOPBACK, "a loopback address"),
@@ -58,22 +58,22 @@ impl Policy {
     /// Returns the reason for refusing `address`, or `None` if it may be dialed.
     pub(super) fn refuses(&self, address: IpAddr) -> Option<String> {
         match address {
-            IpAddr::V4(_) => self.refuses_plainly(address),
+            IpAddr::V4(_) => self.refuses_exact(address),
             // An IPv4 address embedded in an IPv6 address reaches the same host.
             IpAddr::V6(v6) => match v6.to_ipv4_mapped() {
-                Some(v4) => self.refuses_plainly(v4.into()),
-                None => self
-                    .refuses_plainly(address)
-                    .or_else(|| embedded_v4(v6).and_then(|v4| self.refuses_plainly(v4.into()))),
+                Some(v4) => self.refuses_exact(v4.into()),
+                None => {
+                    self.refuses_exact(address).or_else(|| embedded_v4(v6).and_then(|v4| self.refuses_exact(v4.into())))
+                }
             },
         }
     }
 
-    fn refuses_plainly(&self, address: IpAddr) -> Option<String> {
+    fn refuses_exact(&self, address: IpAddr) -> Option<String> {
         let narrowest = |networks: &[Network]| {
             networks.iter().filter(|network| network.contains(address)).map(Network::length).max()
         };
-        let closed = CLOSED.iter().filter_map(|(networks, why)| Some((narrowest(networks)?, *why)));
+        let closed = BLOCKED_BY_DEFAULT.iter().filter_map(|(networks, why)| Some((narrowest(networks)?, *why)));
         // On a tie keep the first, so that a metadata service is reported as such.
         let closed = closed.reduce(|a, b| if b.0 > a.0 { b } else { a });
         let (allowed, denied) = (narrowest(&self.allow), narrowest(&self.deny));
@@ -87,7 +87,7 @@ impl Policy {
 
 /// Returns the address that a URL's host denotes without a DNS lookup. Some proxies parse `2852039166` or
 /// `0xa9.0xfe.43518` as `inet_aton` does.
-pub(super) fn written_out(host: &str) -> Option<IpAddr> {
+pub(super) fn literal_address(host: &str) -> Option<IpAddr> {
     let host = host.strip_suffix('.').unwrap_or(host);
     if host.eq_ignore_ascii_case("localhost") || host.to_ascii_lowercase().ends_with(".localhost") {
         return Some(Ipv4Addr::LOCALHOST.into());
@@ -104,8 +104,8 @@ pub(super) fn written_out(host: &str) -> Option<IpAddr> {
     let parts: Vec<u32> = host.split('.').map(number).collect::<Option<_>>()?;
     let (last, bytes) = parts.split_last().filter(|(_, bytes)| bytes.len() < 4)?;
     // The last part fills the remaining bytes.
-    let room = 32 - 8 * bytes.len() as u32;
-    let fits = bytes.iter().all(|byte| *byte < 256) && last.checked_shr(room).unwrap_or(0) == 0;
+    let space = 32 - 8 * bytes.len() as u32;
+    let fits = bytes.iter().all(|byte| *byte < 256) && last.checked_shr(space).unwrap_or(0) == 0;
     let bytes = bytes.iter().zip([24, 16, 8]).fold(*last, |address, (byte, at)| address | (byte << at));
     fits.then(|| Ipv4Addr::from_bits(bytes).into())
 }
@@ -223,11 +223,11 @@ mod tests {
             ("a.localhost", "127.0.0.1"),
             ("::1", "::1"),
         ] {
-            assert_eq!(written_out(host).map(|address| address.to_string()).as_deref(), Some(address), "{host}");
+            assert_eq!(literal_address(host).map(|address| address.to_string()).as_deref(), Some(address), "{host}");
         }
         for name in ["example.org", "1.2.3.4.5", "256.1", "1.2.3.256", "4294967296", "08.1", "1..2", "", "x1", "1.org"]
         {
-            assert_eq!(written_out(name), None, "{name}");
+            assert_eq!(literal_address(name), None, "{name}");
         }
     }
 

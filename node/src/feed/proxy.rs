@@ -6,9 +6,9 @@ use tokio::net::TcpStream;
 use super::{
     error::Error,
     headers::basic,
-    policy::{Policy, written_out},
-    sent::Sent,
-    upgrade::{self, Request},
+    policy::{Policy, literal_address},
+    redactor::Redactor,
+    upgrade::{self, UpgradeRequest},
 };
 use crate::model::{feed_url::Endpoint, frame::EndKind};
 
@@ -17,14 +17,14 @@ pub(super) async fn tunnel(
     tcp: &mut TcpStream,
     (proxy, to): (&Endpoint, &Endpoint),
     policy: &Policy,
-    sent: &mut Sent,
+    sent: &mut Redactor,
 ) -> Result<(), Error> {
-    if let Some(why) = written_out(&to.host).and_then(|address| policy.refuses(address)) {
+    if let Some(why) = literal_address(&to.host).and_then(|address| policy.refuses(address)) {
         return Err(Error::Refused { host: to.host.clone(), why });
     }
     let authorization = proxy.user_info.as_ref().map(|user_info| basic(user_info, sent)).transpose()?;
     let failed = |why: String| Error::ended(EndKind::Connect, format!("the proxy {}: {why}", proxy.authority));
-    let request = Request::tunnel(to, authorization.as_ref());
+    let request = UpgradeRequest::tunnel(to, authorization.as_ref());
     let answered = upgrade::exchange(tcp, &request).await.map_err(|error| failed(error.reason()))?;
     match answered.status() {
         // The client sends first in the tunnel, so extra bytes cannot be from the feed.

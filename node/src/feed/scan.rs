@@ -13,7 +13,7 @@ const CLOSE: u8 = 8;
 
 /// The position in a stream of frames.
 #[derive(Debug, Default)]
-pub(super) struct Scan {
+pub(super) struct FrameScanner {
     header: [u8; HEADER_BYTES_MAX],
     header_bytes: usize,
     /// Payload bytes left in the current frame; 0 between frames.
@@ -27,7 +27,7 @@ pub(super) struct Scan {
     is_kept: bool,
 }
 
-impl Scan {
+impl FrameScanner {
     /// Scans the next bytes. If a non-empty message ends in them, returns the number of bytes after the last such
     /// message. An empty message is a keep-alive and does not count as progress.
     pub(super) fn read(&mut self, bytes: &[u8]) -> Option<usize> {
@@ -62,7 +62,7 @@ impl Scan {
     }
 
     /// Resets the frame count.
-    pub(super) fn forgive(&mut self) {
+    pub(super) fn reset_frames(&mut self) {
         self.frames = 0;
     }
 
@@ -128,8 +128,8 @@ mod tests {
     use super::*;
 
     /// Scans `bytes` in chunks of `size`, and returns the number of bytes after the last complete message.
-    fn in_pieces(bytes: &[u8], size: usize) -> (Scan, usize) {
-        let (mut scan, mut since) = (Scan::default(), 0);
+    fn in_pieces(bytes: &[u8], size: usize) -> (FrameScanner, usize) {
+        let (mut scan, mut since) = (FrameScanner::default(), 0);
         for piece in bytes.chunks(size) {
             since = scan.read(piece).unwrap_or(since + piece.len());
         }

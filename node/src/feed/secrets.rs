@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::OFlags;
 use tokio::io::AsyncReadExt;
 
-use super::{error::Error, sent::Sent};
+use super::{error::Error, redactor::Redactor};
 use crate::model::{
     connector::Config,
     secret::{Secret, SecretPart, TOKEN_REFERENCE},
@@ -35,7 +35,7 @@ impl Default for SecretSources {
 
 impl SecretSources {
     /// Replaces every reference in `secret` with its value, and records the values in `sent`.
-    pub(super) async fn resolve(&self, secret: &Secret, sent: &mut Sent) -> Result<String, Error> {
+    pub(super) async fn resolve(&self, secret: &Secret, sent: &mut Redactor) -> Result<String, Error> {
         let mut text = String::new();
         for part in secret.parts() {
             let resolved = match part {
@@ -67,7 +67,7 @@ impl SecretSources {
     pub async fn resolve_all(&self, values: &Config) -> Result<Config, String> {
         let mut resolved = Config::new();
         for (key, value) in values {
-            let value = self.resolve(&Secret::new(value.as_str()), &mut Sent::default()).await;
+            let value = self.resolve(&Secret::new(value.as_str()), &mut Redactor::default()).await;
             let why = |error| match error {
                 Error::Unusable(why) => format!("{key}: {why}"),
                 other => format!("{key}: {}", other.reason()),
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     async fn resolved(sources: &SecretSources, text: &str) -> Result<String, String> {
-        sources.resolve(&Secret::new(text), &mut Sent::default()).await.map_err(|error| error.reason())
+        sources.resolve(&Secret::new(text), &mut Redactor::default()).await.map_err(|error| error.reason())
     }
 
     #[tokio::test]

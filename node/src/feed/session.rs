@@ -14,10 +14,10 @@ use tracing::{debug, warn};
 
 use super::{
     backoff::Backoff,
-    connection::{Connection, End},
+    connection::{Connection, ConnectionEnd},
     dial::{DialOptions, dial},
     error::Error,
-    outlet::Outlet,
+    outlet::SessionOutput,
 };
 use crate::model::{
     feed_url::FeedUrl,
@@ -47,7 +47,7 @@ impl Subscription {
     }
 
     /// Returns the other subscription: the same feed at the other URL, if it has two.
-    pub fn twin(&self) -> Self {
+    pub fn other_subscription(&self) -> Self {
         let Self { url, spec, dial } = self;
         let other = spec.secondary_url.as_ref().filter(|secondary| *secondary != url).unwrap_or(&spec.primary_url);
         Self { url: other.clone(), spec: Arc::clone(spec), dial: dial.clone() }
@@ -65,7 +65,7 @@ pub fn inbox(spec: &FeedSpec) -> (Sender<FeedEvent>, Receiver<FeedEvent>) {
 #[derive(Debug)]
 pub struct Session {
     subscription: Subscription,
-    outlet: Outlet,
+    outlet: SessionOutput,
     asked: watch::Receiver<String>,
     /// Earliest time of the next dial.
     away: watch::Receiver<Instant>,
@@ -93,7 +93,7 @@ impl SessionHandle {
     }
 
     /// Blocks new dials for `wait` from now. An open connection is not affected.
-    pub fn stay_away(&self, wait: Duration) {
+    pub fn delay_dials(&self, wait: Duration) {
         self.away.send_replace(Instant::now() + wait);
     }
 
@@ -107,7 +107,7 @@ impl SessionHandle {
 }
 
 /// The next step of a session after an attempt or a connection.
-enum Next {
+enum SessionStep {
     Stopped,
     /// Dial again after this delay.
     Again(Duration),
@@ -124,7 +124,7 @@ impl Session {
         let (away, until) = watch::channel(Instant::now());
         let stop = CancellationToken::new();
         let handle = SessionHandle { stop: stop.clone().drop_guard(), status: watched, asks, away };
-        (Self { subscription, outlet: Outlet { events: out, status, stop, url }, asked, away: until }, handle)
+        (Self { subscription, outlet: SessionOutput { events: out, status, stop, url }, asked, away: until }, handle)
     }
 
     /// Keeps the subscription alive until it is stopped or gives up. Giving up is reported in a final event.
@@ -133,9 +133,9 @@ impl Session {
         let mut backoff = Backoff::new(spec.reconnect_interval_ms, spec.reconnect_backoff_max_ms);
         loop {
             let wait = match self.attempt(&spec, &mut backoff).await {
-                Next::Stopped => return,
-                Next::GivesUp(reason) => return self.outlet.gave_up(reason).await,
-                Next::Again(wait) => wait,
+                SessionStep::Stopped => return,
+                SessionStep::GivesUp(reason) => return self.outlet.gave_up(reason).await,
+                SessionStep::Again(wait) => wait,
             };
             tokio::select! {
                 biased;
@@ -145,20 +145,20 @@ impl Session {
             tokio::select! {
                 biased;
                 () = self.outlet.stop.cancelled() => return,
-                () = stay_away(&mut self.away, |wait| self.outlet.stays_away(wait)) => {}
+                () = delay_dials(&mut self.away, |wait| self.outlet.report_exclusive_session_wait(wait)) => {}
             }
         }
     }
 
     /// Dials once and reads the resulting connection until it ends.
-    async fn attempt(&mut self, spec: &FeedSpec, backoff: &mut Backoff) -> Next {
+    async fn attempt(&mut self, spec: &FeedSpec, backoff: &mut Backoff) -> SessionStep {
         let Subscription { url, dial: options, .. } = &self.subscription;
         // Boxed, because the dial future is larger than the connection's and short-lived: its memory is freed on
         // connect.
-        let dialing = dial(url, spec, options, |host, wait| self.outlet.waits(host, wait)).boxed();
+        let dialing = dial(url, spec, options, |host, wait| self.outlet.report_dial_wait(host, wait)).boxed();
         let dialed = tokio::select! {
             biased;
-            () = self.outlet.stop.cancelled() => return Next::Stopped,
+            () = self.outlet.stop.cancelled() => return SessionStep::Stopped,
             dialed = dialing => dialed,
         };
         let dialed = match dialed {
@@ -169,23 +169,23 @@ impl Session {
         let connection = Connection::new(dialed, spec, subscription, &self.outlet);
         let (end, life) = connection.run(&mut self.asked).await;
         let (kind, reason, next) = match (end, life) {
-            (End::Stopped, _) | (End::Asked(_), None) => return Next::Stopped,
-            (End::Lost(error), None) => return self.connect_failed(&error, backoff).await,
-            (End::Asked(reason), Some(life)) => {
+            (ConnectionEnd::Stopped, _) | (ConnectionEnd::ReconnectRequested(_), None) => return SessionStep::Stopped,
+            (ConnectionEnd::Lost(error), None) => return self.connect_failed(&error, backoff).await,
+            (ConnectionEnd::ReconnectRequested(reason), Some(life)) => {
                 backoff.closed(life);
-                (EndKind::Restart, reason, Next::Again(Duration::ZERO))
+                (EndKind::Restart, reason, SessionStep::Again(Duration::ZERO))
             }
-            (End::Lost(error), Some(life)) => {
+            (ConnectionEnd::Lost(error), Some(life)) => {
                 let wait = backoff.ended(life, rand::random());
                 (error.kind(), error.reason(), self.next(&error, backoff, wait))
             }
         };
-        if self.outlet.closed(subscription, kind, reason).await { next } else { Next::Stopped }
+        if self.outlet.closed(subscription, kind, reason).await { next } else { SessionStep::Stopped }
     }
 
     /// Handles an attempt that did not result in a subscription.
-    async fn connect_failed(&self, error: &Error, backoff: &mut Backoff) -> Next {
-        let wait = backoff.failed(rand::random()).max(error.asked_to_wait().unwrap_or_default());
+    async fn connect_failed(&self, error: &Error, backoff: &mut Backoff) -> SessionStep {
+        let wait = backoff.failed(rand::random()).max(error.retry_after().unwrap_or_default());
         let (reason, attempt, retry_in_ms) = (error.reason(), backoff.attempts(), milliseconds(wait));
         if attempt <= 1 {
             warn!(url = %self.subscription.url.public, attempt, retry_in_ms, reason, "cannot subscribe");
@@ -196,29 +196,29 @@ impl Session {
         self.outlet.status.send_modify(|status| status.last_error.clone_from(&reason));
         let next = self.next(error, backoff, wait);
         // The last failure is reported by `GaveUp` instead, since there is no next attempt.
-        if matches!(next, Next::GivesUp(_))
-            || self.outlet.tell(FeedEvent::ConnectFailed { kind: error.kind(), reason, attempt, retry_in_ms }).await
+        if matches!(next, SessionStep::GivesUp(_))
+            || self.outlet.send(FeedEvent::ConnectFailed { kind: error.kind(), reason, attempt, retry_in_ms }).await
         {
             next
         } else {
-            Next::Stopped
+            SessionStep::Stopped
         }
     }
 
-    fn next(&self, error: &Error, backoff: &Backoff, wait: Duration) -> Next {
+    fn next(&self, error: &Error, backoff: &Backoff, wait: Duration) -> SessionStep {
         let spec = &self.subscription.spec;
         let used_up = spec.reconnect_attempts_max.is_some_and(|max| backoff.attempts() >= max);
         let why = match (spec.reconnect_enabled, used_up) {
-            (true, false) => return Next::Again(wait),
+            (true, false) => return SessionStep::Again(wait),
             (false, _) => "websocket.reconnect.enabled is false".to_owned(),
             (true, true) => format!("gave up after {} attempts", backoff.attempts()),
         };
-        Next::GivesUp(format!("{}; {why}", error.reason()))
+        SessionStep::GivesUp(format!("{}; {why}", error.reason()))
     }
 }
 
 /// Waits until the deadline in `until`, which may change meanwhile.
-async fn stay_away(until: &mut watch::Receiver<Instant>, waits: impl Fn(Duration)) {
+async fn delay_dials(until: &mut watch::Receiver<Instant>, waits: impl Fn(Duration)) {
     loop {
         let at = *until.borrow_and_update();
         if at <= Instant::now() {

@@ -25,13 +25,13 @@ const CA_FILE_BYTES_MAX: u64 = 1024 * 1024;
 const CONFIGS_MAX: usize = 64;
 
 /// The path of a CA file, and the fingerprint of the client certificate and key.
-type Identity = (Option<String>, u128);
+type TlsConfigKey = (Option<String>, u128);
 
 /// A node's cache of TLS configurations, by CA file and client certificate.
 #[derive(Clone, Default)]
-pub struct TlsConfigs(Arc<Mutex<HashMap<Identity, Kept>>>);
+pub struct TlsConfigs(Arc<Mutex<HashMap<TlsConfigKey, CachedTlsConfig>>>);
 
-struct Kept {
+struct CachedTlsConfig {
     /// Hash of the CA file. It need not be cryptographic: anyone who can craft a collision can already write the file.
     fingerprint: u128,
     config: Arc<ClientConfig>,
@@ -76,7 +76,7 @@ impl TlsConfigs {
         if configs.len() >= CONFIGS_MAX && !configs.contains_key(&key) {
             configs.clear();
         }
-        configs.insert(key, Kept { fingerprint, config: Arc::clone(&config) });
+        configs.insert(key, CachedTlsConfig { fingerprint, config: Arc::clone(&config) });
         Ok(config)
     }
 }

@@ -12,16 +12,16 @@ use std::{
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::grant::{Grant, Refused};
+use super::grant::{TokenFailure, TokenRequest};
 
 /// Maximum number of credentials whose tokens are cached. A node normally has a few.
-const KEPT_MAX: usize = 1024;
+const CACHED_MAX: usize = 1024;
 /// Upper bound on a token's lifetime, so that adding it to an `Instant` cannot overflow.
-const LIFE_MAX: Duration = Duration::from_secs(366 * 86_400);
+const LIFETIME_MAX: Duration = Duration::from_secs(366 * 86_400);
 
 /// The token cache. Clones share it.
 #[derive(Clone, Default)]
-pub struct Tokens(Arc<Mutex<HashMap<Grant, Arc<Place>>>>);
+pub struct Tokens(Arc<Mutex<HashMap<TokenRequest, Arc<TokenSlot>>>>);
 
 impl fmt::Debug for Tokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -31,7 +31,7 @@ impl fmt::Debug for Tokens {
 
 /// The cache entry for one set of credentials.
 #[derive(Default)]
-struct Place {
+struct TokenSlot {
     token: Mutex<Option<Token>>,
     /// The last failure and when it expires. Locked during a request, so that other callers wait for the same response.
     asking: tokio::sync::Mutex<Option<(Instant, String)>>,
@@ -49,7 +49,7 @@ impl Token {
     pub(super) fn new(text: String, life: Option<Duration>) -> Self {
         let now = Instant::now();
         // Renew with a fifth of the lifetime left, in case the token server is unavailable.
-        let life = life.map(|life| life.min(LIFE_MAX)).map(|life| (now + life * 4 / 5, now + life));
+        let life = life.map(|life| life.min(LIFETIME_MAX)).map(|life| (now + life * 4 / 5, now + life));
         Self { text, life }
     }
 }
@@ -57,7 +57,7 @@ impl Token {
 /// The token used for one connection.
 #[derive(Clone)]
 pub(super) struct Bearer {
-    place: Arc<Place>,
+    place: Arc<TokenSlot>,
     pub(super) text: String,
     /// This attempt requested the token; it did not come from the cache.
     pub(super) is_new: bool,
@@ -78,15 +78,15 @@ impl Tokens {
     /// the next caller repeats the request.
     pub(super) async fn bearer(
         &self,
-        grant: &Grant,
-        asking: impl Future<Output = Result<Token, Refused>>,
+        grant: &TokenRequest,
+        asking: impl Future<Output = Result<Token, TokenFailure>>,
     ) -> Result<Bearer, String> {
-        let place = self.place(grant);
-        if let Some(bearer) = place.kept(|(renewed_at, _)| renewed_at) {
+        let place = self.slot(grant);
+        if let Some(bearer) = place.cached(|(renewed_at, _)| renewed_at) {
             return Ok(bearer);
         }
         let mut refused = place.asking.lock().await;
-        if let Some(bearer) = place.kept(|(renewed_at, _)| renewed_at) {
+        if let Some(bearer) = place.cached(|(renewed_at, _)| renewed_at) {
             return Ok(bearer);
         }
         if refused.as_ref().is_none_or(|(until, _)| *until <= Instant::now()) {
@@ -97,27 +97,27 @@ impl Tokens {
                     *place.token.lock().expect("no panic while the token is locked") = Some(token);
                     return Ok(bearer);
                 }
-                Err(Refused { why, wait }) => *refused = Some((Instant::now() + wait, why)),
+                Err(TokenFailure { why, wait }) => *refused = Some((Instant::now() + wait, why)),
             }
         }
         let why = refused.as_ref().map_or("", |(_, why)| why.as_str());
-        let still_good = place.kept(|(_, ends_at)| ends_at).ok_or_else(|| why.to_owned())?;
+        let still_good = place.cached(|(_, ends_at)| ends_at).ok_or_else(|| why.to_owned())?;
         warn!(why, "cannot renew a token; using it until it expires");
         Ok(still_good)
     }
 
-    fn place(&self, grant: &Grant) -> Arc<Place> {
+    fn slot(&self, grant: &TokenRequest) -> Arc<TokenSlot> {
         let mut places = self.0.lock().expect("no panic while the token cache is locked");
-        if places.len() >= KEPT_MAX && !places.contains_key(grant) {
+        if places.len() >= CACHED_MAX && !places.contains_key(grant) {
             places.clear();
         }
         Arc::clone(places.entry(grant.clone()).or_default())
     }
 }
 
-impl Place {
+impl TokenSlot {
     /// Returns the token, unless the deadline that `end` selects has passed.
-    fn kept(self: &Arc<Self>, end: fn((Instant, Instant)) -> Instant) -> Option<Bearer> {
+    fn cached(self: &Arc<Self>, end: fn((Instant, Instant)) -> Instant) -> Option<Bearer> {
         let kept = self.token.lock().expect("no panic while the token is locked");
         let token = kept.as_ref().filter(|token| token.life.is_none_or(|life| Instant::now() < end(life)))?;
         Some(Bearer { place: Arc::clone(self), text: token.text.clone(), is_new: false })
@@ -130,16 +130,16 @@ mod tests {
 
     use super::*;
 
-    fn token(text: &str, seconds: u64) -> Result<Token, Refused> {
+    fn token(text: &str, seconds: u64) -> Result<Token, TokenFailure> {
         Ok(Token::new(text.to_owned(), Some(Duration::from_secs(seconds))))
     }
 
-    fn away() -> Result<Token, Refused> {
-        Err(Refused::from("away".to_owned()))
+    fn away() -> Result<Token, TokenFailure> {
+        Err(TokenFailure::from("away".to_owned()))
     }
 
-    async fn text(tokens: &Tokens, answer: Result<Token, Refused>) -> Result<String, String> {
-        tokens.bearer(&Grant::default(), ready(answer)).await.map(|bearer| bearer.text)
+    async fn text(tokens: &Tokens, answer: Result<Token, TokenFailure>) -> Result<String, String> {
+        tokens.bearer(&TokenRequest::default(), ready(answer)).await.map(|bearer| bearer.text)
     }
 
     #[tokio::test(start_paused = true)]
@@ -161,7 +161,7 @@ mod tests {
     async fn a_thousand_concurrent_callers_share_one_token_request() {
         let (tokens, asked) = (Tokens::default(), std::sync::atomic::AtomicUsize::new(0));
         for answers in [away, || token("1", 100)] {
-            let grant = Grant::default();
+            let grant = TokenRequest::default();
             let asking = || async {
                 asked.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
                 tokio::time::sleep(Duration::from_millis(100)).await;
@@ -177,12 +177,12 @@ mod tests {
 
     #[test]
     fn only_the_rejected_token_is_removed() {
-        let place = Arc::new(Place::default());
+        let place = Arc::new(TokenSlot::default());
         let bearer = |text: &str| Bearer { place: Arc::clone(&place), text: text.to_owned(), is_new: false };
         *place.token.lock().expect("no panic") = Some(Token::new("2".to_owned(), None));
         bearer("1").refused();
-        assert!(place.kept(|(_, ends_at)| ends_at).is_some_and(|kept| kept.text == "2"));
+        assert!(place.cached(|(_, ends_at)| ends_at).is_some_and(|kept| kept.text == "2"));
         bearer("2").refused();
-        assert!(place.kept(|(_, ends_at)| ends_at).is_none());
+        assert!(place.cached(|(_, ends_at)| ends_at).is_none());
     }
 }

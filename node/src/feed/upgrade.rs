@@ -13,16 +13,16 @@ use tokio::{
 use tokio_tungstenite::tungstenite::handshake::{client::generate_key, derive_accept_key};
 
 use super::{
-    error::{Error, Refusal, printable},
+    error::{Error, UpgradeRefusal, printable},
+    redactor::Redactor,
     retry_after::retry_after,
-    sent::Sent,
 };
 use crate::model::{feed_url::Endpoint, frame::EndKind};
 
 /// Maximum size of a response's status line and headers, including interim responses.
-const ANSWER_BYTES_MAX: usize = 16 * 1024;
+const RESPONSE_BYTES_MAX: usize = 16 * 1024;
 /// Maximum number of header lines in a response.
-const ANSWER_HEADERS_MAX: usize = 128;
+const RESPONSE_HEADERS_MAX: usize = 128;
 /// Maximum size and wait for the body of a refusal, which is read only to show it to the operator.
 const BODY_BYTES_MAX: usize = 2048;
 const BODY_WAIT: Duration = Duration::from_millis(500);
@@ -31,7 +31,7 @@ const BODY_SHOWN_CHARS: usize = 120;
 pub(super) const USER_AGENT: &str = concat!("twinfeed/", env!("CARGO_PKG_VERSION"));
 
 /// A serialised request, and the values that its response is checked against.
-pub(super) struct Request {
+pub(super) struct UpgradeRequest {
     head: Vec<u8>,
     accept: String,
     /// The requested subprotocols.
@@ -40,12 +40,12 @@ pub(super) struct Request {
 
 /// Status and headers of a response. Names are in lower case.
 #[derive(Debug, Default)]
-struct Answer {
+struct ResponseHead {
     status: u16,
     headers: Vec<(String, String)>,
 }
 
-impl Request {
+impl UpgradeRequest {
     /// Builds the upgrade request for `endpoint`. A header in `headers` replaces the default of the same name.
     pub(super) fn new(endpoint: &Endpoint, headers: &[(String, HeaderValue)]) -> Self {
         let key = generate_key();
@@ -91,7 +91,7 @@ impl Request {
     }
 
     /// Checks that `answer` upgrades the connection to what was requested.
-    fn check(&self, answer: &Answer) -> Result<(), String> {
+    fn check(&self, answer: &ResponseHead) -> Result<(), String> {
         let missing = |what: &str| Err(format!("the server answered 101 without {what}"));
         // A protocol may carry a version after a slash.
         let is_websocket =
@@ -132,7 +132,7 @@ impl Request {
     }
 }
 
-impl Answer {
+impl ResponseHead {
     fn values(&self, name: &str) -> impl Iterator<Item = &str> {
         self.headers.iter().filter(move |(given, _)| given == name).map(|(_, value)| value.as_str())
     }
@@ -153,12 +153,12 @@ fn elements(list: &str) -> Vec<String> {
 }
 
 /// A response head, and the bytes that were read after it.
-pub(super) struct Answered {
-    answer: Answer,
+pub(super) struct UpgradeResponse {
+    answer: ResponseHead,
     rest: BytesMut,
 }
 
-impl Answered {
+impl UpgradeResponse {
     pub(super) fn status(&self) -> u16 {
         self.answer.status
     }
@@ -176,7 +176,7 @@ impl Answered {
 }
 
 /// Writes the request and reads the head of the final response.
-pub(super) async fn exchange<S>(stream: &mut S, request: &Request) -> Result<Answered, Error>
+pub(super) async fn exchange<S>(stream: &mut S, request: &UpgradeRequest) -> Result<UpgradeResponse, Error>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -198,13 +198,13 @@ where
                 rest.advance(length);
                 // 100 Continue and 103 Early Hints precede the final response.
                 if !(100..200).contains(&answer.status) || answer.status == 101 {
-                    return Ok(Answered { answer, rest });
+                    return Ok(UpgradeResponse { answer, rest });
                 }
                 interim_bytes += length;
             }
         }
-        if interim_bytes + rest.len() > ANSWER_BYTES_MAX {
-            let why = format!("the server's response to the upgrade is longer than {ANSWER_BYTES_MAX} bytes");
+        if interim_bytes + rest.len() > RESPONSE_BYTES_MAX {
+            let why = format!("the server's response to the upgrade is longer than {RESPONSE_BYTES_MAX} bytes");
             return Err(Error::ended(EndKind::Handshake, why));
         }
     }
@@ -214,26 +214,26 @@ where
 /// found.
 pub(super) async fn accepted<S>(
     stream: &mut S,
-    request: &Request,
-    answered: Answered,
-    sent: &Sent,
+    request: &UpgradeRequest,
+    answered: UpgradeResponse,
+    sent: &Redactor,
 ) -> Result<Bytes, Error>
 where
     S: AsyncRead + Unpin,
 {
-    let Answered { answer, rest } = answered;
+    let UpgradeResponse { answer, rest } = answered;
     if answer.status != 101 {
         let retry_after = answer.retry_after(SystemTime::now());
         let body = excerpt(&body(stream, &answer, rest).await, sent);
-        return Err(Error::NotUpgraded(Refusal { status: answer.status, retry_after, body }));
+        return Err(Error::NotUpgraded(UpgradeRefusal { status: answer.status, retry_after, body }));
     }
-    request.check(&answer).map_err(|why| Error::ended(EndKind::Handshake, sent.without(&why)))?;
+    request.check(&answer).map_err(|why| Error::ended(EndKind::Handshake, sent.redact(&why)))?;
     Ok(rest.freeze())
 }
 
 /// Parses the first response head in `bytes` and returns it with its length, or `None` if it is incomplete.
-fn parse(bytes: &[u8]) -> Result<Option<(Answer, usize)>, Error> {
-    let mut headers = [httparse::EMPTY_HEADER; ANSWER_HEADERS_MAX];
+fn parse(bytes: &[u8]) -> Result<Option<(ResponseHead, usize)>, Error> {
+    let mut headers = [httparse::EMPTY_HEADER; RESPONSE_HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
     let mut config = httparse::ParserConfig::default();
     config.allow_spaces_after_header_name_in_responses(true);
@@ -258,11 +258,11 @@ fn parse(bytes: &[u8]) -> Result<Option<(Answer, usize)>, Error> {
         (header.name.to_ascii_lowercase(), value.split_whitespace().collect::<Vec<_>>().join(" "))
     });
     // A complete response always has a status.
-    Ok(Some((Answer { status: response.code.unwrap_or_default(), headers: headers.collect() }, length)))
+    Ok(Some((ResponseHead { status: response.code.unwrap_or_default(), headers: headers.collect() }, length)))
 }
 
 /// Reads the start of a refusal's body. Best effort: any failure only shortens the result.
-async fn body<S: AsyncRead + Unpin>(stream: &mut S, answer: &Answer, mut read: BytesMut) -> Vec<u8> {
+async fn body<S: AsyncRead + Unpin>(stream: &mut S, answer: &ResponseHead, mut read: BytesMut) -> Vec<u8> {
     let is_chunked = answer.elements("transfer-encoding").iter().any(|coding| coding.eq_ignore_ascii_case("chunked"));
     let length = answer.values("content-length").next().and_then(|length| length.parse::<usize>().ok());
     let wanted = length.filter(|_| !is_chunked).unwrap_or(BODY_BYTES_MAX).min(BODY_BYTES_MAX);
@@ -278,12 +278,12 @@ async fn body<S: AsyncRead + Unpin>(stream: &mut S, answer: &Answer, mut read: B
     if answer.elements("content-encoding").iter().any(|coding| !coding.eq_ignore_ascii_case("identity")) {
         return Vec::new();
     }
-    let body = if is_chunked { joined(&read) } else { read.to_vec() };
+    let body = if is_chunked { decode_chunked(&read) } else { read.to_vec() };
     body[..body.len().min(wanted)].to_vec()
 }
 
 /// Decodes a chunked body, as far as it has arrived.
-fn joined(mut chunks: &[u8]) -> Vec<u8> {
+fn decode_chunked(mut chunks: &[u8]) -> Vec<u8> {
     let mut body = Vec::new();
     while let Some(end) = chunks.iter().position(|byte| *byte == b'\n') {
         let line = String::from_utf8_lossy(&chunks[..end]);
@@ -300,7 +300,7 @@ fn joined(mut chunks: &[u8]) -> Vec<u8> {
 }
 
 /// Returns one displayable line of a body: the title of an HTML page, or the start of other text.
-pub(super) fn excerpt(body: &[u8], sent: &Sent) -> String {
+pub(super) fn excerpt(body: &[u8], sent: &Redactor) -> String {
     let text = String::from_utf8_lossy(body);
     let lower = text.to_ascii_lowercase();
     let title = lower.find("<title>").map(|at| at + "<title>".len()).and_then(|from| {
@@ -312,7 +312,7 @@ pub(super) fn excerpt(body: &[u8], sent: &Sent) -> String {
         None if lower.trim_start().starts_with('<') => "",
         None => &text,
     };
-    let shown = sent.without(shown).split_whitespace().collect::<Vec<_>>().join(" ");
+    let shown = sent.redact(shown).split_whitespace().collect::<Vec<_>>().join(" ");
     printable(&shown, BODY_SHOWN_CHARS)
 }
 

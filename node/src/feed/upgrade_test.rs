@@ -2,13 +2,13 @@
 
 use super::*;
 
-fn request(headers: &[(&str, &str)]) -> (Request, String) {
+fn request(headers: &[(&str, &str)]) -> (UpgradeRequest, String) {
     let endpoint = Endpoint::parse("ws://h:1/p?q=1").expect("a URL");
     let headers: Vec<_> = headers
         .iter()
         .map(|(name, value)| ((*name).to_owned(), HeaderValue::from_bytes(value.as_bytes()).expect("a value")))
         .collect();
-    let request = Request::new(&endpoint, &headers);
+    let request = UpgradeRequest::new(&endpoint, &headers);
     let head = String::from_utf8(request.head.clone()).expect("ascii");
     (request, head)
 }
@@ -100,7 +100,7 @@ fn a_response_that_is_not_http_is_reported_as_such() {
 
 #[test]
 fn an_excerpt_shows_the_text_of_a_body_and_redacts_sent_values() {
-    let mut sent = Sent::default();
+    let mut sent = Redactor::default();
     sent.note("t0ken");
     for (body, shown) in [
         (&b"{\"error\":\n  \"bad t0ken\"}"[..], "{\"error\": \"bad [hidden]\"}"),
@@ -112,7 +112,7 @@ fn an_excerpt_shows_the_text_of_a_body_and_redacts_sent_values() {
         assert_eq!(excerpt(body, &sent), shown);
     }
     assert_eq!(excerpt(&[b'x'; 500], &sent).len(), BODY_SHOWN_CHARS);
-    assert_eq!(joined(b"4\r\nslow\r\n5;x=y\r\n down\r\n0\r\n\r\n"), b"slow down");
-    assert_eq!(joined(b"ff\r\ncut"), b"cut");
-    assert_eq!(joined(b"zz\r\nx"), b"");
+    assert_eq!(decode_chunked(b"4\r\nslow\r\n5;x=y\r\n down\r\n0\r\n\r\n"), b"slow down");
+    assert_eq!(decode_chunked(b"ff\r\ncut"), b"cut");
+    assert_eq!(decode_chunked(b"zz\r\nx"), b"");
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{
     conversion::Conversion,
     error::{Error, WriteError},
-    options::{Options, Partition, Target},
+    options::{KafkaPartition, Options, Target},
     record::OutRecord,
 };
 
@@ -19,8 +19,8 @@ pub struct Batch {
 }
 
 impl Batch {
-    pub(super) fn place(&self) -> Partition {
-        self.target.place()
+    pub(super) fn topic_partition(&self) -> KafkaPartition {
+        self.target.topic_partition()
     }
 }
 

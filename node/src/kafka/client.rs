@@ -1,5 +1,5 @@
 //! One librdkafka producer, and the thread that collects its delivery reports. `producer` owns it, calls it from its
-//! own thread only, and decides when it is finished; a `Client` never reopens itself. `blame` finds the streams that
+//! own thread only, and decides when it is finished; a `ProducerClient` never reopens itself. `blame` finds the streams that
 //! caused a failed write.
 //!
 //! rdkafka's `poll` returns only at its deadline, however many events it served, and its `flush` and
@@ -26,15 +26,15 @@ use rdkafka::{
 
 use super::{
     batch::Batch,
-    conversion::Recipe,
-    error::{self, Error, Waited, WriteError, rejected},
-    events::{Events, Reports},
-    hearing::Hearing,
-    leadership::{Lead, Leadership},
-    markers::{PATIENCE_MIN, Sight, widen},
-    options::{HIDDEN_RETRY_MS, MARKERS_MS_MAX, MESSAGE_TIMEOUT_MS, Options, Partition, Target, partitions_of},
-    questions::{is_silence, left},
+    callbacks::{DeliveryReports, KafkaCallbacks},
+    conversion::ConversionConfig,
+    error::{self, Error, RequestTimer, WriteError, rejected},
+    leadership::{KnownLeaders, LeaderCheck},
+    markers::{MARKER_TIMEOUT_MIN, MarkerState, widen},
+    metadata::{is_no_response, time_left},
+    options::{HIDDEN_RETRY_MS, KafkaPartition, MARKERS_MS_MAX, MESSAGE_TIMEOUT_MS, Options, Target, partitions_of},
     record::{HEADER_KEY, OutRecord, Stamp, cluster_tag},
+    staleness::StalenessDetector,
     topic::{TopicCreation, ensure},
 };
 use crate::faults::{self, Bug, Point};
@@ -46,51 +46,51 @@ const POLL_SLICE: Duration = Duration::from_micros(250_100);
 const REPORTS_MS_MAX: u64 = MESSAGE_TIMEOUT_MS + 2_000;
 const ABANDON_MS_MAX: u64 = 400;
 /// Reports and commits normally take a few milliseconds. Leaders are checked only once a wait exceeds both this and
-/// `SUSPICIOUS` times the previous duration, then periodically. A check per transaction would overload a busy broker.
-const SUSPICION: Duration = Duration::from_millis(50);
-const SUSPICIOUS: u32 = 4;
-const SUSPICION_MAX: Duration = Duration::from_secs(2);
+/// `LEADER_CHECK_FACTOR` times the previous duration, then periodically. A check per transaction would overload a busy broker.
+const LEADER_CHECK_MIN: Duration = Duration::from_millis(50);
+const LEADER_CHECK_FACTOR: u32 = 4;
+const LEADER_CHECK_MAX: Duration = Duration::from_secs(2);
 /// Limit to which the interval between leader checks grows. Replacing a dead broker takes seconds.
-const ASKED_AGAIN: Duration = Duration::from_millis(400);
+const LEADER_RECHECK_MAX: Duration = Duration::from_millis(400);
 /// Number of round trips measured after connecting: a few milliseconds in total on a healthy network.
 const ROUND_TRIPS: u32 = 5;
 const EVENTS_PER_DRAIN_MAX: usize = 32;
 /// Maximum number of aborts to close what a predecessor left open. One is enough, unless its marker is skipped too.
 const CLEARS_MAX: usize = 3;
 /// Timeout for one query of the last stable offsets, when Kafka is not overloaded.
-pub(super) const LOOK_MS_MAX: u64 = 2_000;
+pub(super) const QUERY_MS_MAX: u64 = 2_000;
 /// Pause before each check for markers; it doubles. The first check usually finds them. Together with the millisecond
 /// that librdkafka waits before AddPartitionsToTxn, it also keeps the next transaction from reaching the coordinator
 /// while this one is still ending, which would cost a fixed 20 ms (rd_kafka_txn_handle_AddPartitionsToTxn).
-const LOOK_PAUSE_MIN: Duration = Duration::from_millis(1);
-const LOOK_PAUSE_MAX: Duration = Duration::from_millis(20);
-const LOOK_PAUSE_FIRST_MAX: Duration = Duration::from_millis(100);
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(1);
+const POLL_PAUSE_MAX: Duration = Duration::from_millis(20);
+const POLL_PAUSE_FIRST_MAX: Duration = Duration::from_millis(100);
 /// Time allowed for an open transaction in a partition to end by itself. Those of other streams last a few
 /// milliseconds; one that a dead predecessor left open does not end.
 const OTHERS_MS_MAX: u64 = 100;
 /// How long a topic's partition count is cached.
-const PARTITIONS_HOLD: Duration = Duration::from_secs(30);
+const PARTITION_COUNT_TTL: Duration = Duration::from_secs(30);
 /// librdkafka never forgets a topic, and acks list every topic that a producer has written to. With time-based topics,
-/// a producer is therefore replaced once more than this many have been unused for `TOPIC_LEFT_AFTER`.
-const TOPICS_LEFT_MAX: usize = 64;
-const TOPIC_LEFT_AFTER: Duration = Duration::from_secs(1_800);
+/// a producer is therefore replaced once more than this many have been unused for `TOPIC_UNUSED_AFTER`.
+const UNUSED_TOPICS_MAX: usize = 64;
+const TOPIC_UNUSED_AFTER: Duration = Duration::from_secs(1_800);
 
 /// A librdkafka producer. Dropping it never blocks: it is destroyed on another thread.
-pub(super) struct Client {
-    pub(super) producer: Arc<BaseProducer<Events>>,
+pub(super) struct ProducerClient {
+    pub(super) producer: Arc<BaseProducer<KafkaCallbacks>>,
     pub(super) options: Options,
     cluster: u32,
     /// Maximum size of a librdkafka batch, unless a single record is larger.
     pub(super) batch_bytes: usize,
     /// Partitions known to have no open transaction of a predecessor. Any other partition is checked before the first
     /// commit to it, because streams can be added while the producer runs.
-    clean: HashSet<Partition>,
+    clean: HashSet<KafkaPartition>,
     /// Partition count of each topic, and when it was fetched.
     partitions: HashMap<String, (i32, Instant)>,
-    leadership: Leadership,
-    pub(super) hearing: Hearing,
+    leadership: KnownLeaders,
+    pub(super) staleness: StalenessDetector,
     /// Durations of the last transaction. With many partitions or a busy broker they exceed any fixed estimate.
-    usual: Usual,
+    usual: PhaseDurations,
     /// Set once, to stop the poller. Relaxed is enough: it guards no other data.
     stop: Arc<AtomicBool>,
     polled: bool,
@@ -98,26 +98,26 @@ pub(super) struct Client {
 
 /// How long each phase of the last transaction took.
 #[derive(Debug, Clone, Copy, Default)]
-struct Usual {
+struct PhaseDurations {
     reports: Duration,
     commit: Duration,
     markers: Duration,
 }
 
-impl Usual {
+impl PhaseDurations {
     /// Returns the wait after which leaders are checked, for a phase that last took `took`.
-    fn suspicion(took: Duration) -> Duration {
-        (took * SUSPICIOUS).clamp(SUSPICION, SUSPICION_MAX)
+    fn leader_check_after(took: Duration) -> Duration {
+        (took * LEADER_CHECK_FACTOR).clamp(LEADER_CHECK_MIN, LEADER_CHECK_MAX)
     }
 
     /// Returns the next wait, after a check that found no leader change.
-    fn next(patience: Duration) -> Duration {
-        patience.max((patience * 5 / 4).min(ASKED_AGAIN))
+    fn next(timeout: Duration) -> Duration {
+        timeout.max((timeout * 5 / 4).min(LEADER_RECHECK_MAX))
     }
 }
 
 /// The offsets of a transaction's records in one partition.
-type Span = (Partition, Range<i64>);
+type PartitionSpan = (KafkaPartition, Range<i64>);
 
 /// A committed transaction that is visible in the topics.
 #[derive(Debug)]
@@ -137,18 +137,18 @@ struct Delivered {
     /// The offsets of each batch.
     spans: Vec<Range<i64>>,
     /// The offsets in each partition.
-    touched: Vec<Span>,
+    touched: Vec<PartitionSpan>,
     began: Instant,
 }
 
-impl Client {
+impl ProducerClient {
     /// Creates the producer, which starts to connect in the background.
     pub(super) fn create(options: &Options, transactional_id: &str, targets: &[Target]) -> Result<Self, Error> {
         let batch_bytes = options.batch_bytes(targets.iter().map(|target| target.topic.as_str()));
-        let producer: BaseProducer<Events> = options
+        let producer: BaseProducer<KafkaCallbacks> = options
             .for_producer(transactional_id, batch_bytes)
-            .create_with_context(Events::default())
-            // The error may quote a secret value, so drop it. `Options::check` has already reported bad properties.
+            .create_with_context(KafkaCallbacks::default())
+            // The error may quote a secret value, so drop it. `WriterOptions::check` has already reported bad properties.
             .map_err(|_| rejected("the producer's configuration", "check the properties passed to librdkafka"))?;
         Ok(Self {
             producer: Arc::new(producer),
@@ -157,9 +157,9 @@ impl Client {
             batch_bytes,
             clean: HashSet::new(),
             partitions: HashMap::new(),
-            leadership: Leadership::default(),
-            hearing: Hearing::new(options),
-            usual: Usual::default(),
+            leadership: KnownLeaders::default(),
+            staleness: StalenessDetector::new(options),
+            usual: PhaseDurations::default(),
             stop: Arc::new(AtomicBool::new(false)),
             polled: false,
         })
@@ -169,39 +169,39 @@ impl Client {
     /// librdkafka fetches the remaining topic metadata on the first write, for all topics at once.
     pub(super) fn connect<'a>(
         &self,
-        to: impl IntoIterator<Item = &'a Partition>,
+        to: impl IntoIterator<Item = &'a KafkaPartition>,
         within: Duration,
     ) -> Result<(), Error> {
-        let (waited, deadline) = (Waited::now(&self.options.bootstrap), Instant::now() + within);
+        let (waited, deadline) = (RequestTimer::now(&self.options.bootstrap), Instant::now() + within);
         // The responses do not matter, only the connections that the requests open.
         let met = |error: KafkaError| {
-            if !is_silence(&error) {
+            if !is_no_response(&error) {
                 return Ok(());
             }
             self.drain_events();
-            Err(waited.or_trouble(error.to_string(), self.producer.context().take_trouble()))
+            Err(waited.timeout_error(error.to_string(), self.producer.context().take_last_error()))
         };
         let (client, mut to) = (self.producer.client(), to.into_iter().peekable());
         // A leader query sent before any broker is connected is retried only after half a second
         // (rd_kafka_topic_partition_list_query_leaders). This metadata request waits for the connection instead.
-        if let Some(Partition { topic, .. }) = to.peek() {
-            self.hearing.metadata(client, Some(topic), deadline).map(drop).or_else(met)?;
+        if let Some(KafkaPartition { topic, .. }) = to.peek() {
+            self.staleness.metadata(client, Some(topic), deadline).map(drop).or_else(met)?;
         }
-        to.try_for_each(|Partition { topic, number }| {
+        to.try_for_each(|KafkaPartition { topic, number }| {
             let ask = |within| client.fetch_watermarks(topic, *number, within).map(drop);
-            self.hearing.wait_for(client, Some(topic), within, ask).or_else(met)
+            self.staleness.wait_for(client, Some(topic), within, ask).or_else(met)
         })
     }
 
     /// Measures the round-trip time as the shortest of a few, so that a briefly busy machine is not taken for a slow
     /// network.
     pub(super) fn round_trip(&self, topic: &str, within: Duration) -> Result<Duration, Error> {
-        let waited = Waited::now(&self.options.bootstrap);
+        let waited = RequestTimer::now(&self.options.bootstrap);
         let mut shortest = Duration::MAX;
         for _ in 0..ROUND_TRIPS {
             let asked = Instant::now();
-            let answer = self.hearing.metadata(self.producer.client(), Some(topic), asked + within);
-            answer.map_err(|e| waited.or_trouble(e.to_string(), self.producer.context().take_trouble()))?;
+            let answer = self.staleness.metadata(self.producer.client(), Some(topic), asked + within);
+            answer.map_err(|e| waited.timeout_error(e.to_string(), self.producer.context().take_last_error()))?;
             shortest = shortest.min(asked.elapsed());
         }
         Ok(shortest)
@@ -210,11 +210,11 @@ impl Client {
     /// Fences every earlier producer of the same transactional id and ends its open transaction. A call that timed out
     /// continues in the background and may be repeated. `topic` must be an existing topic.
     pub(super) fn init(&self, topic: Option<&str>, within: Duration) -> Result<(), Error> {
-        let waited = Waited::now(&self.options.bootstrap);
+        let waited = RequestTimer::now(&self.options.bootstrap);
         let init = |within| self.producer.init_transactions(within);
-        self.hearing.wait_for(self.producer.client(), topic, within, init).map_err(|e| {
+        self.staleness.wait_for(self.producer.client(), topic, within, init).map_err(|e| {
             self.drain_events();
-            error::at_init(&e, waited, self.producer.context().take_trouble())
+            error::at_init(&e, waited, self.producer.context().take_last_error())
         })
     }
 
@@ -229,8 +229,8 @@ impl Client {
     }
 
     /// Records the leaders of these partitions and the transaction coordinator, so that a change can be detected.
-    pub(super) fn learn_leaders(&mut self, transactional_id: &str, partitions: &[Partition]) {
-        self.leadership = Leadership::learn(&self.options, transactional_id, partitions);
+    pub(super) fn learn_leaders(&mut self, transactional_id: &str, partitions: &[KafkaPartition]) {
+        self.leadership = KnownLeaders::learn(&self.options, transactional_id, partitions);
     }
 
     /// Writes all batches in one transaction, and returns once their records are visible to every reader. After any
@@ -242,7 +242,7 @@ impl Client {
         for _ in 0..CLEARS_MAX {
             let delivered = self.deliver(batches)?;
             let open = self.is_something_open_before(&delivered);
-            if !open.map_err(|error| self.unseen(batches, error))? {
+            if !open.map_err(|error| self.open_check_failed(batches, error))? {
                 return self.commit(delivered, commit_within);
             }
             tracing::warn!(spans = ?delivered.touched, "producer.cleared");
@@ -253,14 +253,14 @@ impl Client {
     }
 
     /// Builds the error for a failed check for open transactions: a partition may just have lost its leader.
-    fn unseen(&self, batches: &[Batch], error: Error) -> WriteError {
+    fn open_check_failed(&self, batches: &[Batch], error: Error) -> WriteError {
         WriteError::of_streams(self.without_leader(batches)).unwrap_or_else(|| error.into())
     }
 
     /// Returns a topic's partition count, creating the topic if allowed. Cached, as other producers also find new
     /// partitions late.
-    pub(super) fn partitions(&mut self, topic: &str, recipe: &Recipe) -> Result<i32, Error> {
-        if let Some((count, _)) = self.partitions.get(topic).filter(|(_, at)| at.elapsed() < PARTITIONS_HOLD) {
+    pub(super) fn partitions(&mut self, topic: &str, recipe: &ConversionConfig) -> Result<i32, Error> {
+        if let Some((count, _)) = self.partitions.get(topic).filter(|(_, at)| at.elapsed() < PARTITION_COUNT_TTL) {
             return Ok(*count);
         }
         let creation = TopicCreation::of(&recipe.topics, topic, recipe.message_bytes_max);
@@ -272,9 +272,9 @@ impl Client {
     }
 
     /// Returns true if the client holds many topics that it no longer writes to.
-    pub(super) fn is_cluttered(&self) -> bool {
+    pub(super) fn has_many_unused_topics(&self) -> bool {
         let now = Instant::now();
-        self.partitions.values().filter(|(_, at)| now - *at > TOPIC_LEFT_AFTER).count() > TOPICS_LEFT_MAX
+        self.partitions.values().filter(|(_, at)| now - *at > TOPIC_UNUSED_AFTER).count() > UNUSED_TOPICS_MAX
     }
 
     /// Begins a transaction and waits until its records are delivered.
@@ -290,7 +290,7 @@ impl Client {
         let made: Vec<_> = records.enumerate().map(|(at, (target, record))| self.record(at, target, record)).collect();
         for record in made {
             if let Err((error, record)) = self.producer.send(record) {
-                return Err(self.refused_at_once(batches, record.delivery_opaque, &error));
+                return Err(self.enqueue_failed(batches, record.delivery_opaque, &error));
             }
         }
         let sent = Instant::now();
@@ -302,28 +302,28 @@ impl Client {
         self.settle(deadline);
         faults::point(Point::OwnerAfterProduce);
         let spans: Vec<_> = reports.batches.into_iter().map(|(span, _)| span).collect();
-        let mut touched: HashMap<Partition, Range<i64>> = HashMap::with_capacity(batches.len());
+        let mut touched: HashMap<KafkaPartition, Range<i64>> = HashMap::with_capacity(batches.len());
         for (batch, span) in batches.iter().zip(&spans) {
-            let touched = touched.entry(batch.place()).or_insert(0..0);
+            let touched = touched.entry(batch.topic_partition()).or_insert(0..0);
             [span.start, span.end - 1].into_iter().for_each(|offset| widen(touched, offset));
         }
         Ok(Delivered { spans, touched: touched.into_iter().collect(), began })
     }
 
     /// Waits for all reports, the first failure, or a missing or changed leader, which means that some will not arrive.
-    fn reports(&mut self, batches: &[Batch], deadline: Instant) -> Result<Reports, Error> {
-        let mut patience = Usual::suspicion(self.usual.reports);
+    fn reports(&mut self, batches: &[Batch], deadline: Instant) -> Result<DeliveryReports, Error> {
+        let mut timeout = PhaseDurations::leader_check_after(self.usual.reports);
         loop {
-            let reports = self.producer.context().wait_until(deadline.min(Instant::now() + patience));
-            if reports.missing == 0 || !reports.failed.is_empty() || left(deadline).is_zero() {
+            let reports = self.producer.context().wait_until(deadline.min(Instant::now() + timeout));
+            if reports.missing == 0 || !reports.failed.is_empty() || time_left(deadline).is_zero() {
                 return Ok(reports);
             }
             let waiting = batches.iter().zip(&reports.batches).filter(|(_, (_, undelivered))| *undelivered > 0);
             let waiting = partitions_of(waiting.map(|(batch, _)| batch.target.as_ref()));
-            match self.leadership.look(&self.options, &waiting) {
-                Lead::Missing => return Ok(reports),
-                Lead::Moved(error) => return Err(error),
-                Lead::Same => patience = Usual::next(patience),
+            match self.leadership.check(&self.options, &waiting) {
+                LeaderCheck::Missing => return Ok(reports),
+                LeaderCheck::Moved(error) => return Err(error),
+                LeaderCheck::Same => timeout = PhaseDurations::next(timeout),
             }
         }
     }
@@ -331,13 +331,13 @@ impl Client {
     /// Asks the coordinator to commit the transaction, and waits for the response.
     fn end(&mut self, within: Duration) -> Result<(), Error> {
         let deadline = Instant::now() + within;
-        let mut patience = Usual::suspicion(self.usual.commit);
+        let mut timeout = PhaseDurations::leader_check_after(self.usual.commit);
         let mut is_asked = false;
         loop {
             // A commit that timed out continues in the background, and the next call waits for that same commit.
-            let Err(error) = self.producer.commit_transaction(patience.min(left(deadline))) else { return Ok(()) };
+            let Err(error) = self.producer.commit_transaction(timeout.min(time_left(deadline))) else { return Ok(()) };
             let is_under_way = matches!(&error, KafkaError::Transaction(error) if error.is_retriable());
-            if !is_under_way || left(deadline).is_zero() {
+            if !is_under_way || time_left(deadline).is_zero() {
                 return Err(match error::at_commit(&error) {
                     // An earlier call has already sent the commit, whatever this call failed on.
                     Error::Aborted { why } if is_asked => Error::OutcomeUnknown { why },
@@ -345,10 +345,10 @@ impl Client {
                 });
             }
             is_asked = true;
-            if let Lead::Moved(error) = self.leadership.look(&self.options, &[]) {
+            if let LeaderCheck::Moved(error) = self.leadership.check(&self.options, &[]) {
                 return Err(error);
             }
-            patience = Usual::next(patience);
+            timeout = PhaseDurations::next(timeout);
         }
     }
 
@@ -370,7 +370,7 @@ impl Client {
         let slow = answered - committing >= Duration::from_millis(HIDDEN_RETRY_MS);
         definite(self.wait_for_markers(&touched, answered))?;
         self.usual.markers = answered.elapsed();
-        let Usual { reports, commit, markers } = self.usual;
+        let PhaseDurations { reports, commit, markers } = self.usual;
         let produce = committing - began;
         tracing::trace!(partitions = touched.len(), ?produce, ?reports, ?commit, ?markers, "producer.committed");
         self.clean.extend(touched.into_iter().map(|(partition, _)| partition));
@@ -398,7 +398,7 @@ impl Client {
     /// (`markers`): they would block reading the tail. Called once, before the first write. Anything that stays open is
     /// another producer's. A partition that Kafka does not answer for is left to the first write to it; if it answers
     /// for none, this fails.
-    pub(super) fn clear(&mut self, partitions: &[Partition]) -> Result<(), Error> {
+    pub(super) fn clear(&mut self, partitions: &[KafkaPartition]) -> Result<(), Error> {
         let topics = &self.options.topics;
         let lookup = topics.lookup(&self.options)?;
         let deadline = Instant::now() + Duration::from_millis(self.options.read_ms_max);
@@ -415,22 +415,22 @@ impl Client {
         tracing::warn!(?open, "producer.cleared");
         self.producer.begin_transaction().map_err(|e| error::before_commit(&e))?;
         self.producer.context().expect(open.iter().map(|_| 1));
-        for (position, (Partition { topic, number }, _)) in open.iter().enumerate() {
+        for (position, (KafkaPartition { topic, number }, _)) in open.iter().enumerate() {
             // Any record will do: it is never committed, and only serves to put a marker in the partition.
             let out: BaseRecord<'_, (), [u8], usize> =
                 BaseRecord::with_opaque_to(topic, position).partition(*number).payload(&[]);
             self.producer.send(out).map_err(|(e, _)| error::before_commit(&e))?;
         }
-        self.producer.context().wait_until(Instant::now() + Duration::from_millis(LOOK_MS_MAX));
+        self.producer.context().wait_until(Instant::now() + Duration::from_millis(QUERY_MS_MAX));
         self.abort(Duration::from_millis(self.options.commit_ms_max))?;
         self.find_open(open);
         Ok(())
     }
 
     /// Marks the partitions that are readable to the end of their span as clean, and returns the others.
-    fn find_open(&mut self, ends: Vec<Span>) -> Vec<Span> {
+    fn find_open(&mut self, ends: Vec<PartitionSpan>) -> Vec<PartitionSpan> {
         let until = Instant::now() + Duration::from_millis(OTHERS_MS_MAX);
-        let stable = self.watch(&ends, Duration::ZERO, until, |span, stable| stable >= span.end);
+        let stable = self.poll_stable_offsets(&ends, Duration::ZERO, until, |span, stable| stable >= span.end);
         let (closed, open): (Vec<_>, Vec<_>) = ends
             .into_iter()
             .zip(stable)
@@ -442,10 +442,10 @@ impl Client {
     /// Our transaction is open, so the last stable offset is at its first record unless something earlier is open too.
     fn is_something_open_before(&self, delivered: &Delivered) -> Result<bool, Error> {
         let unsure = delivered.touched.iter().filter(|(partition, _)| !self.clean.contains(partition));
-        let unsure: Vec<Span> = unsure.cloned().collect();
+        let unsure: Vec<PartitionSpan> = unsure.cloned().collect();
         let until = Instant::now() + Duration::from_millis(OTHERS_MS_MAX);
         for ((_, span), stable) in
-            unsure.iter().zip(self.watch(&unsure, Duration::ZERO, until, |span, at| at >= span.start))
+            unsure.iter().zip(self.poll_stable_offsets(&unsure, Duration::ZERO, until, |span, at| at >= span.start))
         {
             if stable? < span.start {
                 return Ok(true);
@@ -457,23 +457,26 @@ impl Client {
     /// Waits until the markers of a committed transaction are written. A broker that does not answer may have died between
     /// the decision and the marker, so the outcome is unknown until one answers. A missing topic is not waited for, so that
     /// other streams can continue; the next producer finds out whether it was deleted or only briefly unknown.
-    fn wait_for_markers(&self, touched: &[Span], answered: Instant) -> Result<(), Error> {
+    fn wait_for_markers(&self, touched: &[PartitionSpan], answered: Instant) -> Result<(), Error> {
         let topics = &self.options.topics;
-        let patience = || topics.pace().patience(PATIENCE_MIN..=Duration::from_millis(MARKERS_MS_MAX), Instant::now());
-        let is_closed = |span: &Range<i64>, stable| Sight::of(span, stable) != Sight::Open;
-        let is_open =
-            |((_, span), stable): &(&Span, Result<i64, Error>)| !stable.as_ref().is_ok_and(|at| is_closed(span, *at));
+        let timeout = || {
+            topics.marker_latency().timeout(MARKER_TIMEOUT_MIN..=Duration::from_millis(MARKERS_MS_MAX), Instant::now())
+        };
+        let is_closed = |span: &Range<i64>, stable| MarkerState::of(span, stable) != MarkerState::Open;
+        let is_open = |((_, span), stable): &(&PartitionSpan, Result<i64, Error>)| {
+            !stable.as_ref().is_ok_and(|at| is_closed(span, *at))
+        };
         // Each check loads the broker. Use half of the last duration, which included the check and would otherwise only
         // grow.
-        let pause = (self.usual.markers / 2).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_FIRST_MAX);
+        let pause = (self.usual.markers / 2).clamp(POLL_PAUSE_MIN, POLL_PAUSE_FIRST_MAX);
         loop {
-            let stable = self.watch(touched, pause, answered + patience(), is_closed);
+            let stable = self.poll_stable_offsets(touched, pause, answered + timeout(), is_closed);
             let Some(((partition, span), stable)) = touched.iter().zip(stable).find(is_open) else {
-                topics.pace().took(answered.elapsed(), Instant::now());
+                topics.marker_latency().took(answered.elapsed(), Instant::now());
                 return Ok(());
             };
             // Recompute the timeout: other writers may have seen slower markers meanwhile.
-            if is_missing(&stable) || answered.elapsed() >= patience() {
+            if is_missing(&stable) || answered.elapsed() >= timeout() {
                 let end = stable.map_or_else(|e| e.to_string(), |stable| format!("the last stable offset is {stable}"));
                 let (from, why) = (span.start, "committed, but the records in");
                 return Err(Error::OutcomeUnknown {
@@ -485,9 +488,9 @@ impl Client {
 
     /// Polls the last stable offsets of these partitions, with one request per leader, until each `is_done` or is
     /// missing, or `until` has passed. Returns the last result for each.
-    fn watch(
+    fn poll_stable_offsets(
         &self,
-        spans: &[Span],
+        spans: &[PartitionSpan],
         mut pause: Duration,
         until: Instant,
         is_done: impl Fn(&Range<i64>, i64) -> bool,
@@ -498,11 +501,11 @@ impl Client {
         while !waiting.is_empty() {
             thread::sleep(pause);
             // A slow broker is a busy one: the longer it takes, the less often it is polled.
-            pause = (pause * 2).clamp(LOOK_PAUSE_MIN, LOOK_PAUSE_MAX.max(began.elapsed() / 4));
-            let asked: Vec<Partition> = waiting.iter().map(|at| spans[*at].0.clone()).collect();
+            pause = (pause * 2).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX.max(began.elapsed() / 4));
+            let asked: Vec<KafkaPartition> = waiting.iter().map(|at| spans[*at].0.clone()).collect();
             // Mistaking a busy broker for a dead one would open another producer and add to its load.
-            let (usual, most) = (Duration::from_millis(LOOK_MS_MAX), Duration::from_millis(MARKERS_MS_MAX));
-            let deadline = Instant::now() + self.options.topics.pace().patience(usual..=most, Instant::now());
+            let (usual, most) = (Duration::from_millis(QUERY_MS_MAX), Duration::from_millis(MARKERS_MS_MAX));
+            let deadline = Instant::now() + self.options.topics.marker_latency().timeout(usual..=most, Instant::now());
             let stable = match self.options.topics.lookup(&self.options) {
                 Ok(lookup) => lookup.readable.offsets(&asked, Offset::End, deadline),
                 Err(error) => return spans.iter().map(|_| Err(error.clone())).collect(),
@@ -562,7 +565,7 @@ impl Client {
     }
 }
 
-impl Drop for Client {
+impl Drop for ProducerClient {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         // An abandoned producer must not send what is still queued.

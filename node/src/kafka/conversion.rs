@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use twinfeed_dedup::SubscriptionId;
 use twinfeed_transform::{Chain, Failure, Fate, Message};
-use twinfeed_writer::{Unwritten, record::Converted};
+use twinfeed_writer::{SkippedMessages, record::Converted};
 
 use super::{
     batch::Batch,
@@ -29,7 +29,7 @@ use crate::model::{
 
 /// The configuration for turning a stream's messages into records.
 #[derive(Debug, Clone)]
-pub struct Recipe {
+pub struct ConversionConfig {
     pub chain: Chain,
     pub connector: Arc<str>,
     /// The topic that transforms see as their input, unless the message selects another.
@@ -62,35 +62,35 @@ pub struct DeadLetters {
 /// A recipe with the state of its stream. Clones share that state.
 #[derive(Debug, Clone)]
 pub struct Conversion {
-    recipe: Arc<Recipe>,
-    accounts: Accounts,
+    recipe: Arc<ConversionConfig>,
+    accounts: SequenceCoverage,
 }
 
 /// The last sequence number that a stream's records account for. It outlives recipes and producers, because messages
 /// filtered at the end of one write are accounted for by the next.
 #[derive(Debug, Clone, Default)]
-pub struct Accounts(Arc<Mutex<Accounted>>);
+pub struct SequenceCoverage(Arc<Mutex<CoverageState>>);
 
 #[derive(Debug, Clone, Default)]
-struct Accounted {
+struct CoverageState {
     epoch: u64,
     /// First sequence of the last converted write, which may have to be converted again.
     first: u64,
-    before: Through,
-    after: Through,
+    before: CoveredSequences,
+    after: CoveredSequences,
 }
 
 /// The last sequence accounted for in each partition, keyed by the partition's number in acks.
-type Through = BTreeMap<i32, u64>;
+type CoveredSequences = BTreeMap<i32, u64>;
 
 /// Maximum number of partitions of time-based topics to remember. The most recently written are kept.
 const DATED_PARTITIONS_MAX: usize = 4_096;
 
-impl Accounted {
+impl CoverageState {
     /// Returns the sequences accounted for by the writes before the one that starts with `first`.
-    fn before(&self, first: &OutRecord) -> Through {
+    fn before(&self, first: &OutRecord) -> CoveredSequences {
         if self.epoch != first.epoch {
-            Through::new()
+            CoveredSequences::new()
         } else if first.sequence <= self.first {
             self.before.clone()
         } else {
@@ -100,19 +100,19 @@ impl Accounted {
 }
 
 /// A converted write, ready for Kafka.
-pub(super) struct Ready {
+pub(super) struct ConvertedWrite {
     pub(super) batches: Vec<Batch>,
-    pub(super) unwritten: Vec<(u64, Unwritten)>,
+    pub(super) unwritten: Vec<(u64, SkippedMessages)>,
 }
 
 /// Converts all batches that have a recipe. If any stream fails, returns those streams and nothing is written.
 /// `partitions` returns a topic's partition count, and creates the topic if necessary.
 pub(super) fn converted(
     batches: Vec<Batch>,
-    mut partitions: impl FnMut(&str, &Recipe) -> Result<i32, Error>,
-) -> Result<Ready, WriteError> {
+    mut partitions: impl FnMut(&str, &ConversionConfig) -> Result<i32, Error>,
+) -> Result<ConvertedWrite, WriteError> {
     let (mut ready, mut at_fault) =
-        (Ready { batches: Vec::with_capacity(batches.len()), unwritten: Vec::new() }, Vec::new());
+        (ConvertedWrite { batches: Vec::with_capacity(batches.len()), unwritten: Vec::new() }, Vec::new());
     for batch in batches {
         let Some(conversion) = &batch.conversion else {
             ready.batches.push(batch);
@@ -121,7 +121,7 @@ pub(super) fn converted(
         let target = &batch.target;
         match conversion.convert(&batch.records, target, &mut partitions) {
             Ok((made, unwritten)) => {
-                if unwritten != Unwritten::default() {
+                if unwritten != SkippedMessages::default() {
                     ready.unwritten.push((target.stream, unwritten));
                 }
                 ready.batches.extend(made.into_values().map(|(target, records)| Batch {
@@ -137,10 +137,10 @@ pub(super) fn converted(
 }
 
 /// Converted records, keyed by the partition's number in acks.
-type Made = BTreeMap<i32, (Target, Vec<OutRecord>)>;
+type RecordsByPartition = BTreeMap<i32, (Target, Vec<OutRecord>)>;
 
 impl Conversion {
-    pub fn new(recipe: Arc<Recipe>, accounts: Accounts) -> Self {
+    pub fn new(recipe: Arc<ConversionConfig>, accounts: SequenceCoverage) -> Self {
         Self { recipe, accounts }
     }
 
@@ -148,14 +148,15 @@ impl Conversion {
         &self,
         records: &[OutRecord],
         own: &Target,
-        partitions: &mut impl FnMut(&str, &Recipe) -> Result<i32, Error>,
-    ) -> Result<(Made, Unwritten), Error> {
+        partitions: &mut impl FnMut(&str, &ConversionConfig) -> Result<i32, Error>,
+    ) -> Result<(RecordsByPartition, SkippedMessages), Error> {
         let (Some(first), recipe) = (records.first(), &self.recipe) else { return Ok(Default::default()) };
         let mut accounted = self.accounts.0.lock().unwrap_or_else(PoisonError::into_inner);
         let before = accounted.before(first);
-        let (mut after, mut made, mut unwritten) = (before.clone(), Made::new(), Unwritten::default());
+        let (mut after, mut made, mut unwritten) =
+            (before.clone(), RecordsByPartition::new(), SkippedMessages::default());
         for record in records {
-            let (topic, payload, converted) = match recipe.make(record) {
+            let (topic, payload, converted) = match recipe.convert_message(record) {
                 Ok(Some(made)) => made,
                 Ok(None) => {
                     unwritten.filtered += 1;
@@ -188,14 +189,14 @@ impl Conversion {
         {
             after.remove(&oldest);
         }
-        *accounted = Accounted { epoch: first.epoch, first: first.sequence, before, after };
+        *accounted = CoverageState { epoch: first.epoch, first: first.sequence, before, after };
         Ok((made, unwritten))
     }
 }
 
-impl Recipe {
+impl ConversionConfig {
     /// Returns the topic, the value, and the key and headers for a message, or `None` if it is filtered out.
-    fn make(&self, record: &OutRecord) -> Result<Option<(Arc<str>, Bytes, Converted)>, Failure> {
+    fn convert_message(&self, record: &OutRecord) -> Result<Option<(Arc<str>, Bytes, Converted)>, Failure> {
         let as_it_is = |topic: &Arc<str>| (Arc::clone(topic), record.payload.clone(), Converted::default());
         if record.is_notice {
             return Ok(self.gap_topic.as_ref().map(as_it_is));
@@ -235,7 +236,7 @@ impl Recipe {
     /// Builds the dead letter headers of Kafka Connect, except for topic, partition and offset, which a feed does not
     /// have.
     fn context(&self, letters: &DeadLetters, failure: &Failure) -> Converted {
-        let told = [
+        let response = [
             ("connector.name", &*self.connector),
             ("task.id", "0"),
             ("stage", failure.stage.name()),
@@ -246,11 +247,11 @@ impl Recipe {
         let header = |(name, value): (&str, &str)| {
             (Arc::from(format!("__connect.errors.{name}")), Some(Bytes::copy_from_slice(value.as_bytes())))
         };
-        let headers = if letters.has_context { told.into_iter().map(header).collect() } else { Vec::new() };
+        let headers = if letters.has_context { response.into_iter().map(header).collect() } else { Vec::new() };
         Converted { key: None, is_tombstone: false, headers, accounts_from: 0 }
     }
 
-    fn note(&self, record: &OutRecord, failure: &Failure, unwritten: &mut Unwritten) {
+    fn note(&self, record: &OutRecord, failure: &Failure, unwritten: &mut SkippedMessages) {
         let at_ms = record.received_at_ns / 1_000_000;
         if unwritten.failed == 0 {
             let fate = match &self.dead_letters {
@@ -258,7 +259,7 @@ impl Recipe {
                 None => "were left out".to_owned(),
             };
             unwritten.read_ms = (at_ms, at_ms);
-            unwritten.why = format!("{fate}; first error: {}", self.told(failure));
+            unwritten.why = format!("{fate}; first error: {}", self.describe_failure(failure));
         }
         unwritten.set_aside |= self.dead_letters.is_some();
         unwritten.failed += 1;
@@ -271,10 +272,10 @@ impl Recipe {
         let (sequence, epoch) = (record.sequence, record.epoch);
         let hint = "fix the configuration, or skip such messages with errors.tolerance=all";
         let what = format!("cannot convert message {sequence} of epoch {epoch} to a record");
-        Error::Rejected { what, why: format!("{}; {hint}", self.told(failure)), record: None }
+        Error::Rejected { what, why: format!("{}; {hint}", self.describe_failure(failure)), record: None }
     }
 
-    fn told(&self, failure: &Failure) -> String {
+    fn describe_failure(&self, failure: &Failure) -> String {
         if self.quotes_messages {
             return failure.to_string();
         }
@@ -289,7 +290,10 @@ mod tests {
     use super::*;
 
     /// Converts the records and returns those of all partitions, sorted by sequence.
-    fn convert(conversion: &Conversion, records: &[OutRecord]) -> Result<(Vec<(Target, OutRecord)>, Unwritten), Error> {
+    fn convert(
+        conversion: &Conversion,
+        records: &[OutRecord],
+    ) -> Result<(Vec<(Target, OutRecord)>, SkippedMessages), Error> {
         let own = Target { by_key: true, others: ["dead".to_owned()].into(), ..Target::new("t", 7) };
         let (made, unwritten) = conversion.convert(records, &own, &mut |_, _| Ok(4))?;
         let made = made.into_values().flat_map(|(at, records)| records.into_iter().map(move |r| (at.clone(), r)));
@@ -316,7 +320,7 @@ mod tests {
         let dead_letters = more.is_empty().then(|| DeadLetters { topic: "dead".into(), has_context: true });
         let (topics, message_bytes_max) = (TopicSpec::new("t"), 0);
         let (chosen, timestamp, gap_topic) = (None, None, None);
-        let recipe = Recipe {
+        let recipe = ConversionConfig {
             connector,
             chain,
             topic,
@@ -329,7 +333,7 @@ mod tests {
             tolerates_failures,
             quotes_messages,
         };
-        Conversion::new(Arc::new(recipe), Accounts::default())
+        Conversion::new(Arc::new(recipe), SequenceCoverage::default())
     }
 
     fn records(epoch: u64, first: u64, payloads: &[&'static str]) -> Vec<OutRecord> {
@@ -357,14 +361,14 @@ mod tests {
         let config = BTreeMap::from([("twinfeed.value.format".to_owned(), "text".to_owned())]);
         let pointer = |text| Some(Pointer::parse(text).expect("a pointer"));
         let topics = BTreeMap::from([("eth".to_owned(), "dead".into())]);
-        let recipe = Recipe {
+        let recipe = ConversionConfig {
             chain: Chain::compile(&config).expect("valid"),
             chosen: pointer("/s").map(|field| TopicsByValue { field, topics }),
             timestamp: pointer("/at"),
             gap_topic: Some("t-gaps".into()),
-            ..Recipe::clone(&conversion(&[], false).recipe)
+            ..ConversionConfig::clone(&conversion(&[], false).recipe)
         };
-        let conversion = Conversion::new(Arc::new(recipe), Accounts::default());
+        let conversion = Conversion::new(Arc::new(recipe), SequenceCoverage::default());
         let payloads =
             [r#"{"s":"btc"}"#, r#"{"s":"eth","at":"1"}"#, r#"{"s":"eth","at":2000000000000}"#, "no JSON", "a notice"];
         let mut records = records(1, 1, &payloads);
@@ -459,10 +463,11 @@ mod tests {
         let (made, unwritten) = convert(&conversion(&[], true), &records).expect("it is tolerated");
         let (at, letter) = &made[1];
         assert_eq!((at.topic.as_str(), at.partition, &letter.payload[..]), ("dead", 0, &b"no JSON"[..]));
-        let told = letter.converted.as_ref().expect("it has headers").headers.iter();
-        let told: BTreeMap<_, _> = told.map(|(name, value)| (&**name, value.clone().unwrap_or_default())).collect();
-        assert_eq!(&told["__connect.errors.stage"][..], b"VALUE_CONVERTER");
-        assert_eq!(&told["__connect.errors.connector.name"][..], b"c");
+        let response = letter.converted.as_ref().expect("it has headers").headers.iter();
+        let response: BTreeMap<_, _> =
+            response.map(|(name, value)| (&**name, value.clone().unwrap_or_default())).collect();
+        assert_eq!(&response["__connect.errors.stage"][..], b"VALUE_CONVERTER");
+        assert_eq!(&response["__connect.errors.connector.name"][..], b"c");
         assert!(unwritten.set_aside && unwritten.why.contains("in the topic dead"), "{}", unwritten.why);
     }
 }

@@ -106,7 +106,7 @@ impl Error {
 
 /// The consequence of a librdkafka error code, independent of the phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Class {
+pub(super) enum ErrorClass {
     Fenced,
     TopicMissing,
     Rejected,
@@ -116,10 +116,10 @@ pub(super) enum Class {
 }
 
 /// Classifies a code. Unlisted codes are `Other`: neither retried blindly nor treated as a rejection.
-pub(super) fn class(code: Code) -> Class {
+pub(super) fn class(code: Code) -> ErrorClass {
     match code {
-        Code::Fenced | Code::ProducerFenced | Code::InvalidProducerEpoch => Class::Fenced,
-        Code::UnknownTopic | Code::UnknownPartition | Code::UnknownTopicOrPartition => Class::TopicMissing,
+        Code::Fenced | Code::ProducerFenced | Code::InvalidProducerEpoch => ErrorClass::Fenced,
+        Code::UnknownTopic | Code::UnknownPartition | Code::UnknownTopicOrPartition => ErrorClass::TopicMissing,
         Code::MessageSizeTooLarge
         | Code::InvalidMessageSize
         | Code::InvalidTopic
@@ -138,7 +138,7 @@ pub(super) fn class(code: Code) -> Class {
         | Code::SaslAuthenticationFailed
         | Code::Authentication
         | Code::UnsupportedFeature
-        | Code::UnsupportedVersion => Class::Rejected,
+        | Code::UnsupportedVersion => ErrorClass::Rejected,
         Code::OperationTimedOut
         | Code::BrokerTransportFailure
         | Code::AllBrokersDown
@@ -153,8 +153,8 @@ pub(super) fn class(code: Code) -> Class {
         | Code::CoordinatorNotAvailable
         | Code::CoordinatorLoadInProgress
         | Code::NotCoordinator
-        | Code::ConcurrentTransactions => Class::Unreachable,
-        _ => Class::Other,
+        | Code::ConcurrentTransactions => ErrorClass::Unreachable,
+        _ => ErrorClass::Other,
     }
 }
 
@@ -182,34 +182,38 @@ pub(super) fn at_commit(error: &KafkaError) -> Error {
     let why = error.to_string();
     match error {
         KafkaError::Flush(_) => Error::Aborted { why },
-        _ if code_of(error).map(class) == Some(Class::Fenced) => Error::Fenced { why },
+        _ if code_of(error).map(class) == Some(ErrorClass::Fenced) => Error::Fenced { why },
         _ => Error::OutcomeUnknown { why },
     }
 }
 
 /// Maps the failure of `init_transactions`, when no transaction of ours is open yet. `trouble` is the last error from
 /// librdkafka's event queue, which is where authentication and TLS failures appear; the call itself only times out.
-pub(super) fn at_init(error: &KafkaError, waited: Waited<'_>, trouble: Option<(Code, String)>) -> Error {
+pub(super) fn at_init(error: &KafkaError, waited: RequestTimer<'_>, trouble: Option<(Code, String)>) -> Error {
     let fatal = matches!(error, KafkaError::Transaction(inner) if inner.is_fatal());
     let why = error.to_string();
     match code_of(error).map(class) {
-        Some(Class::Fenced) => Error::Fenced { why },
-        Some(Class::Rejected) => refusal("to open the producer", code_of(error).unwrap_or(Code::Unknown), why, "WRITE"),
-        Some(Class::TopicMissing | Class::Unreachable | Class::Other) | None if fatal => {
+        Some(ErrorClass::Fenced) => Error::Fenced { why },
+        Some(ErrorClass::Rejected) => {
+            refusal("to open the producer", code_of(error).unwrap_or(Code::Unknown), why, "WRITE")
+        }
+        Some(ErrorClass::TopicMissing | ErrorClass::Unreachable | ErrorClass::Other) | None if fatal => {
             rejected("to open the producer", why)
         }
-        Some(Class::TopicMissing | Class::Unreachable | Class::Other) | None => waited.or_trouble(why, trouble),
+        Some(ErrorClass::TopicMissing | ErrorClass::Unreachable | ErrorClass::Other) | None => {
+            waited.timeout_error(why, trouble)
+        }
     }
 }
 
 /// The start time and bootstrap servers of a request, for its error message.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Waited<'a> {
+pub(super) struct RequestTimer<'a> {
     pub(super) bootstrap: &'a str,
     pub(super) since: Instant,
 }
 
-impl<'a> Waited<'a> {
+impl<'a> RequestTimer<'a> {
     /// Starts timing a request.
     pub(super) fn now(bootstrap: &'a str) -> Self {
         Self { bootstrap, since: Instant::now() }
@@ -217,9 +221,11 @@ impl<'a> Waited<'a> {
 
     /// Turns an unanswered request into the rejection that caused it, if librdkafka reported one, or else into
     /// `Unreachable`.
-    pub(super) fn or_trouble(self, why: String, trouble: Option<(Code, String)>) -> Error {
+    pub(super) fn timeout_error(self, why: String, trouble: Option<(Code, String)>) -> Error {
         match trouble {
-            Some((code, said)) if class(code) == Class::Rejected => refusal("the connection", code, said, "DESCRIBE"),
+            Some((code, said)) if class(code) == ErrorClass::Rejected => {
+                refusal("the connection", code, said, "DESCRIBE")
+            }
             Some((_, said)) => self.unreachable(format!("{why}; {said}")),
             None => self.unreachable(why),
         }
@@ -253,7 +259,7 @@ pub(super) fn rejected(what: impl Into<String>, why: impl Into<String>) -> Error
 pub(super) fn before_commit(error: &KafkaError) -> Error {
     let why = error.to_string();
     match code_of(error).map(class) {
-        Some(Class::Fenced) => Error::Fenced { why },
+        Some(ErrorClass::Fenced) => Error::Fenced { why },
         _ => Error::Aborted { why },
     }
 }

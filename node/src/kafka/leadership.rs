@@ -12,25 +12,25 @@ use std::{
 
 use super::{
     error::Error,
-    options::{Options, Partition},
-    questions::LATELY,
+    metadata::METADATA_TTL,
+    options::{KafkaPartition, Options},
 };
 
 /// Timeout for a leader lookup: longer than a healthy broker needs, and short compared with the write's wait so far.
-pub(super) const WHO_LEADS_MS_MAX: u64 = 200;
+pub(super) const LEADER_LOOKUP_MS_MAX: u64 = 200;
 /// Kafka's transaction log. Without DESCRIBE on it, a coordinator change goes undetected until librdkafka retries.
 const TRANSACTIONS: &str = "__transaction_state";
 
 /// The leaders that a client has looked up so far.
 #[derive(Debug, Default)]
-pub(super) struct Leadership {
-    transactions: Option<Partition>,
-    leaders: HashMap<Partition, i32>,
+pub(super) struct KnownLeaders {
+    transactions: Option<KafkaPartition>,
+    leaders: HashMap<KafkaPartition, i32>,
 }
 
 /// The result of checking the leaders of some partitions.
 #[derive(Debug)]
-pub(super) enum Lead {
+pub(super) enum LeaderCheck {
     /// The leaders are unchanged, or Kafka did not answer.
     Same,
     /// A partition that this client depends on has a new leader.
@@ -39,41 +39,46 @@ pub(super) enum Lead {
     Missing,
 }
 
-impl Leadership {
+impl KnownLeaders {
     /// Looks up the current leaders for a producer that has just been opened.
-    pub(super) fn learn(options: &Options, transactional_id: &str, partitions: &[Partition]) -> Self {
+    pub(super) fn learn(options: &Options, transactional_id: &str, partitions: &[KafkaPartition]) -> Self {
         let mut learned = Self::default();
-        let deadline = Instant::now() + Duration::from_millis(WHO_LEADS_MS_MAX);
-        let told = options.topics.lookup(options);
-        let counts = told.and_then(|lookup| lookup.partitions(&[TRANSACTIONS], LATELY, deadline)).unwrap_or_default();
+        let deadline = Instant::now() + Duration::from_millis(LEADER_LOOKUP_MS_MAX);
+        let response = options.topics.lookup(options);
+        let counts =
+            response.and_then(|lookup| lookup.partitions(&[TRANSACTIONS], METADATA_TTL, deadline)).unwrap_or_default();
         if let [Ok(Some(count))] = counts[..] {
-            let number = place(transactional_id, count);
-            learned.transactions = number.map(|number| Partition { topic: TRANSACTIONS.to_owned(), number });
+            let number = transaction_log_partition(transactional_id, count);
+            learned.transactions = number.map(|number| KafkaPartition { topic: TRANSACTIONS.to_owned(), number });
         }
-        learned.look(options, partitions);
+        learned.check(options, partitions);
         learned
     }
 
     /// Checks the leaders of these partitions and the transaction coordinator for changes.
-    pub(super) fn look(&mut self, options: &Options, partitions: &[Partition]) -> Lead {
-        let deadline = Instant::now() + Duration::from_millis(WHO_LEADS_MS_MAX);
-        let asked: Vec<Partition> = partitions.iter().chain(&self.transactions).cloned().collect();
-        let told = options.topics.lookup(options);
-        let Ok(leaders) = told.and_then(|lookup| lookup.readable.leaders_lately(&asked, LATELY, deadline)) else {
-            return Lead::Same;
+    pub(super) fn check(&mut self, options: &Options, partitions: &[KafkaPartition]) -> LeaderCheck {
+        let deadline = Instant::now() + Duration::from_millis(LEADER_LOOKUP_MS_MAX);
+        let asked: Vec<KafkaPartition> = partitions.iter().chain(&self.transactions).cloned().collect();
+        let response = options.topics.lookup(options);
+        let Ok(leaders) = response.and_then(|lookup| lookup.readable.leaders_cached(&asked, METADATA_TTL, deadline))
+        else {
+            return LeaderCheck::Same;
         };
         let is_missing = leaders[..partitions.len()].iter().any(Result::is_err);
-        let moved = asked.into_iter().zip(leaders).filter_map(|(partition, leader)| self.met(partition, leader.ok()?));
+        let moved = asked
+            .into_iter()
+            .zip(leaders)
+            .filter_map(|(partition, leader)| self.record_leader(partition, leader.ok()?));
         // Collect first, so that every new leader is recorded and not only the first.
         let moved: Vec<Error> = moved.collect();
         match moved.into_iter().next() {
-            _ if is_missing => Lead::Missing,
-            Some(error) => Lead::Moved(error),
-            None => Lead::Same,
+            _ if is_missing => LeaderCheck::Missing,
+            Some(error) => LeaderCheck::Moved(error),
+            None => LeaderCheck::Same,
         }
     }
 
-    fn met(&mut self, partition: Partition, leader: i32) -> Option<Error> {
+    fn record_leader(&mut self, partition: KafkaPartition, leader: i32) -> Option<Error> {
         let what = partition.to_string();
         let former = self.leaders.insert(partition, leader).filter(|former| *former != leader)?;
         Some(Error::Moved { why: format!("the leader of {what} moved from broker {former} to broker {leader}") })
@@ -81,7 +86,7 @@ impl Leadership {
 }
 
 /// Returns the transaction log partition of this id (TransactionStateManager.partitionFor), using Java's string hash.
-fn place(transactional_id: &str, partitions: usize) -> Option<i32> {
+fn transaction_log_partition(transactional_id: &str, partitions: usize) -> Option<i32> {
     let hash =
         transactional_id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
     hash.checked_abs().unwrap_or(0).checked_rem(i32::try_from(partitions).ok()?)
@@ -91,25 +96,25 @@ fn place(transactional_id: &str, partitions: usize) -> Option<i32> {
 mod tests {
     use super::*;
 
-    fn partition(number: i32) -> Partition {
-        Partition { topic: "trades".to_owned(), number }
+    fn partition(number: i32) -> KafkaPartition {
+        KafkaPartition { topic: "trades".to_owned(), number }
     }
 
     #[test]
     fn the_transaction_log_partition_matches_kafkas() {
         // "hello".hashCode() is 99162322. That of "polygenelubricants" is `i32::MIN`, which has no absolute value.
-        assert_eq!(place("hello", 50), Some(22));
-        assert_eq!(place("polygenelubricants", 50), Some(0));
-        assert_eq!(place("hello", 0), None, "the partition count is unknown");
+        assert_eq!(transaction_log_partition("hello", 50), Some(22));
+        assert_eq!(transaction_log_partition("polygenelubricants", 50), Some(0));
+        assert_eq!(transaction_log_partition("hello", 0), None, "the partition count is unknown");
     }
 
     #[test]
     fn only_a_change_of_leader_is_reported() {
-        let mut known = Leadership::default();
-        assert!(known.met(partition(0), 1).is_none(), "the first lookup is not a change");
-        assert!(known.met(partition(0), 1).is_none());
-        let moved = known.met(partition(0), 2).expect("a new leader").to_string();
+        let mut known = KnownLeaders::default();
+        assert!(known.record_leader(partition(0), 1).is_none(), "the first lookup is not a change");
+        assert!(known.record_leader(partition(0), 1).is_none());
+        let moved = known.record_leader(partition(0), 2).expect("a new leader").to_string();
         assert!(moved.contains("the leader of partition 0 of trades moved from broker 1 to broker 2"), "{moved}");
-        assert!(known.met(partition(0), 2).is_none(), "reported once");
+        assert!(known.record_leader(partition(0), 2).is_none(), "reported once");
     }
 }

@@ -18,15 +18,15 @@ use std::{
 };
 
 /// Time after which a missing marker is assumed skipped, when Kafka is not overloaded.
-pub(super) const PATIENCE_MIN: Duration = Duration::from_secs(5);
+pub(super) const MARKER_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// If markers have been slow recently, the timeout is this multiple of the slowest.
-const PATIENCE_TIMES: u32 = 3;
+const MARKER_TIMEOUT_FACTOR: u32 = 3;
 /// How long the slowest markers are remembered.
 const REMEMBERED: Duration = Duration::from_secs(60);
 
 /// The position of the last stable offset relative to a committed transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sight {
+pub(super) enum MarkerState {
     /// After its records: the marker is written.
     Closed,
     /// Within its records: the marker is not written yet, or never will be.
@@ -35,7 +35,7 @@ pub(super) enum Sight {
     Hidden,
 }
 
-impl Sight {
+impl MarkerState {
     pub(super) fn of(records: &Range<i64>, stable: i64) -> Self {
         if stable >= records.end {
             Self::Closed
@@ -50,23 +50,23 @@ impl Sight {
 /// Recent marker latency, as observed by all writers of a node. While Kafka creates a thousand topics, markers take
 /// seconds. A writer that assumed them skipped would open another producer and add to the load.
 #[derive(Debug, Default)]
-pub(super) struct Pace {
+pub(super) struct MarkerLatency {
     slowest: Option<(Duration, Instant)>,
 }
 
-impl Pace {
+impl MarkerLatency {
     pub(super) fn took(&mut self, took: Duration, now: Instant) {
-        if self.lately(now) <= took {
+        if self.recent_max(now) <= took {
             self.slowest = Some((took, now));
         }
     }
 
     /// Returns the timeout for markers, or for anything that is no slower than they are, clamped to `bounds`.
-    pub(super) fn patience(&self, bounds: RangeInclusive<Duration>, now: Instant) -> Duration {
-        (self.lately(now) * PATIENCE_TIMES).clamp(*bounds.start(), *bounds.end())
+    pub(super) fn timeout(&self, bounds: RangeInclusive<Duration>, now: Instant) -> Duration {
+        (self.recent_max(now) * MARKER_TIMEOUT_FACTOR).clamp(*bounds.start(), *bounds.end())
     }
 
-    fn lately(&self, now: Instant) -> Duration {
+    fn recent_max(&self, now: Instant) -> Duration {
         let slowest = self.slowest.filter(|(_, at)| now.saturating_duration_since(*at) < REMEMBERED);
         slowest.map_or(Duration::ZERO, |(took, _)| took)
     }
@@ -83,21 +83,24 @@ mod tests {
 
     #[test]
     fn a_transaction_is_open_only_if_the_stable_offset_is_within_it() {
-        let sights = [19, 20, 29, 30, 31].map(|stable| Sight::of(&(20..30), stable));
-        assert_eq!(sights, [Sight::Hidden, Sight::Open, Sight::Open, Sight::Closed, Sight::Closed]);
+        let snapshots = [19, 20, 29, 30, 31].map(|stable| MarkerState::of(&(20..30), stable));
+        assert_eq!(
+            snapshots,
+            [MarkerState::Hidden, MarkerState::Open, MarkerState::Open, MarkerState::Closed, MarkerState::Closed]
+        );
     }
 
     #[test]
     fn recent_slow_markers_extend_the_timeout_for_a_limited_time() {
-        let (mut pace, began, max) = (Pace::default(), Instant::now(), Duration::from_secs(13));
+        let (mut pace, began, max) = (MarkerLatency::default(), Instant::now(), Duration::from_secs(13));
         let at = |seconds| began + Duration::from_secs(seconds);
-        assert_eq!(pace.patience(PATIENCE_MIN..=max, at(0)), PATIENCE_MIN);
+        assert_eq!(pace.timeout(MARKER_TIMEOUT_MIN..=max, at(0)), MARKER_TIMEOUT_MIN);
         pace.took(Duration::from_secs(4), at(0));
         pace.took(Duration::from_millis(2), at(10));
-        assert_eq!(pace.patience(PATIENCE_MIN..=max, at(59)), Duration::from_secs(12), "the slowest counts");
+        assert_eq!(pace.timeout(MARKER_TIMEOUT_MIN..=max, at(59)), Duration::from_secs(12), "the slowest counts");
         pace.took(Duration::from_secs(9), at(59));
-        assert_eq!(pace.patience(PATIENCE_MIN..=max, at(59)), max);
-        assert_eq!(pace.patience(PATIENCE_MIN..=max, at(119)), PATIENCE_MIN);
+        assert_eq!(pace.timeout(MARKER_TIMEOUT_MIN..=max, at(59)), max);
+        assert_eq!(pace.timeout(MARKER_TIMEOUT_MIN..=max, at(119)), MARKER_TIMEOUT_MIN);
     }
 
     #[test]

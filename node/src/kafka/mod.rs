@@ -6,37 +6,38 @@
 //! And a producer that was fenced, or whose outcome is unknown, never reopens itself.
 //! The underlying rules were measured on Kafka 4.3.0 with librdkafka 2.12.1; each is explained where it is enforced.
 
-mod aim;
 mod batch;
-mod blame;
+mod callbacks;
 mod client;
 mod conversion;
+mod diagnosis;
 mod error;
 mod event_time;
-mod events;
-mod hearing;
+mod init_permits;
 mod leadership;
+mod lookup_schedule;
 mod markers;
-mod openings;
+mod metadata;
 mod options;
 mod overrides;
 mod partitioner;
 mod producer;
-mod questions;
 mod reading;
 pub mod record;
+mod staleness;
 mod tail;
 mod topic;
-mod topics;
+mod topic_clients;
 
+pub use crate::deprecated::kafka::*;
 pub use batch::Batch;
-pub use conversion::{Accounts, Conversion, DeadLetters, Recipe};
+pub use conversion::{Conversion, ConversionConfig, DeadLetters, SequenceCoverage};
 pub use error::{Error, Retry, WriteError};
-pub use openings::{Cause, Openings, Place};
+pub use init_permits::{InitCause, InitPermit, InitPermits};
 pub use options::{Options, Target, check_property};
 pub use overrides::{Overrides, overrides};
-pub use producer::{Committed, FencedProducer, Warm};
+pub use producer::{Committed, FencedProducer, WarmProducer};
 pub use record::OutRecord;
 pub use tail::{Tail, TailReader, TailRecord};
 pub use topic::{TopicCreation, TopicInfo, ensure_topics, existing_topics};
-pub use topics::Topics;
+pub use topic_clients::SharedTopicClients;

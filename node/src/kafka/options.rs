@@ -1,4 +1,4 @@
-//! Kafka connection options, and the configuration of Twinfeed's producers and readers. `config` fills in `Options`.
+//! Kafka connection options, and the configuration of Twinfeed's producers and readers. `config` fills in `WriterOptions`.
 //! This file is the only place that turns them into a librdkafka configuration.
 //!
 //! Safety does not depend on configuration: every setting that fencing, exactly-once writes or bounded takeovers need
@@ -13,7 +13,7 @@ use super::{
     error::{Error, rejected},
     overrides::java_security,
     record::FRAMING_BYTES_MAX,
-    topics::Topics,
+    topic_clients::SharedTopicClients,
 };
 use crate::model::{connector::Config, ids::ClusterId};
 
@@ -106,7 +106,7 @@ pub struct Options {
     /// and at least 1,000,000 bytes. A `message.max.bytes` in `properties` takes precedence. Default 0.
     pub message_bytes_max: usize,
     /// The metadata clients that all writers of a node share. Clone it into each writer's options.
-    pub topics: Topics,
+    pub topics: SharedTopicClients,
 }
 
 /// The destination and stream id of a stream's records. Keyless records go to one partition, which keeps their order.
@@ -137,8 +137,8 @@ impl Target {
         Self { topic, partition: 0, stream, by_key: false, others, dated: None, is_elsewhere: false }
     }
 
-    pub(super) fn place(&self) -> Partition {
-        Partition { topic: self.topic.clone(), number: self.partition }
+    pub(super) fn topic_partition(&self) -> KafkaPartition {
+        KafkaPartition { topic: self.topic.clone(), number: self.partition }
     }
 
     /// Returns the number that identifies this partition in acks and tails.
@@ -163,7 +163,7 @@ impl Target {
     }
 
     /// Returns the target that `number` identifies, or `None` if the stream no longer writes to its topic.
-    pub(super) fn named(&self, number: i32) -> Option<Self> {
+    pub(super) fn at_partition(&self, number: i32) -> Option<Self> {
         let (of, partition) = (number >> PARTITION_BITS, number & ((1 << PARTITION_BITS) - 1));
         match of {
             0 => Some(self.at(&self.topic, partition)),
@@ -193,7 +193,7 @@ impl Target {
 
     /// Returns the topic that `number` identifies, if it is a time-based topic.
     pub fn dated_topic(&self, number: i32) -> Option<String> {
-        (number < 0).then(|| self.named(number))?.map(|place| place.topic)
+        (number < 0).then(|| self.at_partition(number))?.map(|place| place.topic)
     }
 
     /// Returns this target, extended by the topics that the stream wrote to as `former`.
@@ -209,7 +209,7 @@ impl Target {
         if number < 0 {
             return Some(number);
         }
-        former.named(number).map(|place| self.number_of(&place.topic, place.partition))
+        former.at_partition(number).map(|place| self.number_of(&place.topic, place.partition))
     }
 
     /// Refuses topics whose tags collide, since acks could not tell them apart.
@@ -226,12 +226,12 @@ impl Target {
 
 /// A partition of a topic, independent of any stream.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Partition {
+pub(super) struct KafkaPartition {
     pub(super) topic: String,
     pub(super) number: i32,
 }
 
-impl fmt::Display for Partition {
+impl fmt::Display for KafkaPartition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "partition {} of {}", self.number, self.topic)
     }
@@ -249,13 +249,13 @@ fn tag(topic: &str) -> i32 {
 }
 
 /// Returns the distinct partitions of these targets.
-pub(super) fn partitions_of<'a>(targets: impl IntoIterator<Item = &'a Target>) -> Vec<Partition> {
-    targets.into_iter().map(Target::place).collect::<BTreeSet<_>>().into_iter().collect()
+pub(super) fn partitions_of<'a>(targets: impl IntoIterator<Item = &'a Target>) -> Vec<KafkaPartition> {
+    targets.into_iter().map(Target::topic_partition).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 impl Options {
     /// Returns whether connections use TLS, authentication, or both.
-    pub(super) fn is_protected(&self) -> bool {
+    pub(super) fn is_secured(&self) -> bool {
         self.properties.get("security.protocol").is_some_and(|protocol| !protocol.eq_ignore_ascii_case("plaintext"))
     }
 
@@ -271,7 +271,7 @@ impl Options {
             topic_ms_max: 10_000,
             tail_records_max: 1_000_000,
             message_bytes_max: 0,
-            topics: Topics::default(),
+            topics: SharedTopicClients::default(),
         }
     }
 
@@ -523,8 +523,8 @@ mod tests {
         let mut options = Options::new(ClusterId("c".to_owned()), "127.0.0.1:1");
         options.message_bytes_max = 4 << 20;
         assert_eq!(options.batch_bytes(["small"]), BATCH_BYTES, "the topic's limit is unknown");
-        options.topics.learn("small", 20_000);
-        options.topics.learn("large", 8 << 20);
+        options.topics.set_batch_limit("small", 20_000);
+        options.topics.set_batch_limit("large", 8 << 20);
         assert_eq!((options.batch_bytes(["small"]), options.batch_bytes(["large"])), (20_000, BATCH_BYTES));
         assert_eq!(options.record_bytes_max("small"), 20_000 - FRAMING_BYTES_MAX);
         assert_eq!(options.record_bytes_max("large"), 4 << 20);

@@ -26,7 +26,7 @@ pub struct Overrides {
 
 /// How one setting is handled.
 #[derive(Debug, Clone, Copy)]
-enum Rule {
+enum OverrideRule {
     /// Passed on under this librdkafka name.
     Used(&'static str),
     /// The buffer size in bytes, converted to librdkafka's kilobytes.
@@ -45,89 +45,89 @@ enum Rule {
 }
 
 const TIMING: &str = "takeover timing depends on it, so the node sets it";
-const PROMISE: &str = "exactly-once writing depends on it, so the node sets it";
+const EXACTLY_ONCE: &str = "exactly-once writing depends on it, so the node sets it";
 const METRICS: &str = "the node exports its own metrics";
 const NO_COUNTERPART: &str = "librdkafka has no such setting";
 const PARTITION: &str = "all records of a connector go to one partition, which keeps their order";
 const CODE: &str = "it loads code";
 
 /// The rule for every known setting.
-const RULES: &[(&str, Rule)] = &[
-    ("batch.num.messages", Rule::Used("batch.num.messages")),
-    ("batch.size", Rule::Used("batch.size")),
-    ("broker.address.family", Rule::Used("broker.address.family")),
-    ("broker.address.ttl", Rule::Used("broker.address.ttl")),
-    ("buffer.memory", Rule::BufferBytes),
-    ("queue.buffering.max.kbytes", Rule::BufferKilobytes),
-    ("client.dns.lookup", Rule::Used("client.dns.lookup")),
-    ("client.id", Rule::Used("client.id")),
-    ("client.rack", Rule::Used("client.rack")),
-    ("compression.codec", Rule::Used("compression.codec")),
-    ("compression.level", Rule::Used("compression.level")),
-    ("compression.type", Rule::Used("compression.type")),
-    ("compression.gzip.level", Rule::Level("gzip")),
-    ("compression.lz4.level", Rule::Level("lz4")),
-    ("compression.zstd.level", Rule::Level("zstd")),
-    ("connections.max.idle.ms", Rule::Used("connections.max.idle.ms")),
-    ("log.connection.close", Rule::Used("log.connection.close")),
-    ("max.request.size", Rule::Used("message.max.bytes")),
-    ("message.max.bytes", Rule::Used("message.max.bytes")),
-    ("metadata.max.age.ms", Rule::Used("metadata.max.age.ms")),
-    ("receive.message.max.bytes", Rule::Used("receive.message.max.bytes")),
-    ("reconnect.backoff.max.ms", Rule::Used("reconnect.backoff.max.ms")),
-    ("reconnect.backoff.ms", Rule::Used("reconnect.backoff.ms")),
-    ("receive.buffer.bytes", Rule::SocketBytes("socket.receive.buffer.bytes")),
-    ("send.buffer.bytes", Rule::SocketBytes("socket.send.buffer.bytes")),
-    ("socket.receive.buffer.bytes", Rule::Used("socket.receive.buffer.bytes")),
-    ("socket.send.buffer.bytes", Rule::Used("socket.send.buffer.bytes")),
-    ("socket.connection.setup.timeout.ms", Rule::Used("socket.connection.setup.timeout.ms")),
-    ("topic.metadata.refresh.interval.ms", Rule::Used("topic.metadata.refresh.interval.ms")),
-    ("acks", Rule::NotUsed(PROMISE)),
-    ("request.required.acks", Rule::NotUsed(PROMISE)),
-    ("enable.idempotence", Rule::NotUsed(PROMISE)),
-    ("enable.gapless.guarantee", Rule::NotUsed(PROMISE)),
-    ("max.in.flight", Rule::NotUsed(PROMISE)),
-    ("max.in.flight.requests.per.connection", Rule::NotUsed(PROMISE)),
-    ("message.send.max.retries", Rule::NotUsed(PROMISE)),
-    ("retries", Rule::NotUsed(PROMISE)),
-    ("transactional.id", Rule::NotUsed(PROMISE)),
-    ("transaction.two.phase.commit.enable", Rule::NotUsed(PROMISE)),
-    ("delivery.timeout.ms", Rule::NotUsed(TIMING)),
-    ("linger.ms", Rule::NotUsed(TIMING)),
-    ("max.block.ms", Rule::NotUsed(TIMING)),
-    ("message.timeout.ms", Rule::NotUsed(TIMING)),
-    ("queue.buffering.max.messages", Rule::NotUsed(TIMING)),
-    ("queue.buffering.max.ms", Rule::NotUsed(TIMING)),
-    ("request.timeout.ms", Rule::NotUsed(TIMING)),
-    ("retry.backoff.max.ms", Rule::NotUsed(TIMING)),
-    ("retry.backoff.ms", Rule::NotUsed(TIMING)),
-    ("socket.keepalive.enable", Rule::NotUsed(TIMING)),
-    ("socket.nagle.disable", Rule::NotUsed(TIMING)),
-    ("socket.timeout.ms", Rule::NotUsed(TIMING)),
-    ("topic.metadata.propagation.max.ms", Rule::NotUsed(TIMING)),
-    ("transaction.timeout.ms", Rule::NotUsed(TIMING)),
-    ("auto.include.jmx.reporter", Rule::NotUsed(METRICS)),
-    ("enable.metrics.push", Rule::NotUsed(METRICS)),
-    ("metric.reporters", Rule::NotUsed(METRICS)),
-    ("metrics.num.samples", Rule::NotUsed(METRICS)),
-    ("metrics.recording.level", Rule::NotUsed(METRICS)),
-    ("metrics.sample.window.ms", Rule::NotUsed(METRICS)),
-    ("metadata.max.idle.ms", Rule::NotUsed(NO_COUNTERPART)),
-    ("metadata.recovery.strategy", Rule::NotUsed(TIMING)),
-    ("metadata.recovery.rebootstrap.trigger.ms", Rule::NotUsed(TIMING)),
-    ("socket.connection.setup.timeout.max.ms", Rule::NotUsed(NO_COUNTERPART)),
-    ("key.serializer", Rule::Serializer),
-    ("value.serializer", Rule::Serializer),
-    ("partitioner", Rule::Refused(PARTITION)),
-    ("partitioner.adaptive.partitioning.enable", Rule::NotUsed(PARTITION)),
-    ("partitioner.availability.timeout.ms", Rule::NotUsed(PARTITION)),
-    ("partitioner.class", Rule::Refused(PARTITION)),
-    ("partitioner.ignore.keys", Rule::NotUsed(PARTITION)),
-    ("bootstrap.servers", Rule::Refused("the brokers belong to the node: set kafka.bootstrap in node.toml")),
-    ("config.providers", Rule::Refused("the providers of a node are ${env:…}, ${file:…} and ${directory:…}")),
-    ("debug", Rule::Refused("librdkafka's debug log may show credentials")),
-    ("interceptor.classes", Rule::Refused(CODE)),
-    ("plugin.library.paths", Rule::Refused(CODE)),
+const RULES: &[(&str, OverrideRule)] = &[
+    ("batch.num.messages", OverrideRule::Used("batch.num.messages")),
+    ("batch.size", OverrideRule::Used("batch.size")),
+    ("broker.address.family", OverrideRule::Used("broker.address.family")),
+    ("broker.address.ttl", OverrideRule::Used("broker.address.ttl")),
+    ("buffer.memory", OverrideRule::BufferBytes),
+    ("queue.buffering.max.kbytes", OverrideRule::BufferKilobytes),
+    ("client.dns.lookup", OverrideRule::Used("client.dns.lookup")),
+    ("client.id", OverrideRule::Used("client.id")),
+    ("client.rack", OverrideRule::Used("client.rack")),
+    ("compression.codec", OverrideRule::Used("compression.codec")),
+    ("compression.level", OverrideRule::Used("compression.level")),
+    ("compression.type", OverrideRule::Used("compression.type")),
+    ("compression.gzip.level", OverrideRule::Level("gzip")),
+    ("compression.lz4.level", OverrideRule::Level("lz4")),
+    ("compression.zstd.level", OverrideRule::Level("zstd")),
+    ("connections.max.idle.ms", OverrideRule::Used("connections.max.idle.ms")),
+    ("log.connection.close", OverrideRule::Used("log.connection.close")),
+    ("max.request.size", OverrideRule::Used("message.max.bytes")),
+    ("message.max.bytes", OverrideRule::Used("message.max.bytes")),
+    ("metadata.max.age.ms", OverrideRule::Used("metadata.max.age.ms")),
+    ("receive.message.max.bytes", OverrideRule::Used("receive.message.max.bytes")),
+    ("reconnect.backoff.max.ms", OverrideRule::Used("reconnect.backoff.max.ms")),
+    ("reconnect.backoff.ms", OverrideRule::Used("reconnect.backoff.ms")),
+    ("receive.buffer.bytes", OverrideRule::SocketBytes("socket.receive.buffer.bytes")),
+    ("send.buffer.bytes", OverrideRule::SocketBytes("socket.send.buffer.bytes")),
+    ("socket.receive.buffer.bytes", OverrideRule::Used("socket.receive.buffer.bytes")),
+    ("socket.send.buffer.bytes", OverrideRule::Used("socket.send.buffer.bytes")),
+    ("socket.connection.setup.timeout.ms", OverrideRule::Used("socket.connection.setup.timeout.ms")),
+    ("topic.metadata.refresh.interval.ms", OverrideRule::Used("topic.metadata.refresh.interval.ms")),
+    ("acks", OverrideRule::NotUsed(EXACTLY_ONCE)),
+    ("request.required.acks", OverrideRule::NotUsed(EXACTLY_ONCE)),
+    ("enable.idempotence", OverrideRule::NotUsed(EXACTLY_ONCE)),
+    ("enable.gapless.guarantee", OverrideRule::NotUsed(EXACTLY_ONCE)),
+    ("max.in.flight", OverrideRule::NotUsed(EXACTLY_ONCE)),
+    ("max.in.flight.requests.per.connection", OverrideRule::NotUsed(EXACTLY_ONCE)),
+    ("message.send.max.retries", OverrideRule::NotUsed(EXACTLY_ONCE)),
+    ("retries", OverrideRule::NotUsed(EXACTLY_ONCE)),
+    ("transactional.id", OverrideRule::NotUsed(EXACTLY_ONCE)),
+    ("transaction.two.phase.commit.enable", OverrideRule::NotUsed(EXACTLY_ONCE)),
+    ("delivery.timeout.ms", OverrideRule::NotUsed(TIMING)),
+    ("linger.ms", OverrideRule::NotUsed(TIMING)),
+    ("max.block.ms", OverrideRule::NotUsed(TIMING)),
+    ("message.timeout.ms", OverrideRule::NotUsed(TIMING)),
+    ("queue.buffering.max.messages", OverrideRule::NotUsed(TIMING)),
+    ("queue.buffering.max.ms", OverrideRule::NotUsed(TIMING)),
+    ("request.timeout.ms", OverrideRule::NotUsed(TIMING)),
+    ("retry.backoff.max.ms", OverrideRule::NotUsed(TIMING)),
+    ("retry.backoff.ms", OverrideRule::NotUsed(TIMING)),
+    ("socket.keepalive.enable", OverrideRule::NotUsed(TIMING)),
+    ("socket.nagle.disable", OverrideRule::NotUsed(TIMING)),
+    ("socket.timeout.ms", OverrideRule::NotUsed(TIMING)),
+    ("topic.metadata.propagation.max.ms", OverrideRule::NotUsed(TIMING)),
+    ("transaction.timeout.ms", OverrideRule::NotUsed(TIMING)),
+    ("auto.include.jmx.reporter", OverrideRule::NotUsed(METRICS)),
+    ("enable.metrics.push", OverrideRule::NotUsed(METRICS)),
+    ("metric.reporters", OverrideRule::NotUsed(METRICS)),
+    ("metrics.num.samples", OverrideRule::NotUsed(METRICS)),
+    ("metrics.recording.level", OverrideRule::NotUsed(METRICS)),
+    ("metrics.sample.window.ms", OverrideRule::NotUsed(METRICS)),
+    ("metadata.max.idle.ms", OverrideRule::NotUsed(NO_COUNTERPART)),
+    ("metadata.recovery.strategy", OverrideRule::NotUsed(TIMING)),
+    ("metadata.recovery.rebootstrap.trigger.ms", OverrideRule::NotUsed(TIMING)),
+    ("socket.connection.setup.timeout.max.ms", OverrideRule::NotUsed(NO_COUNTERPART)),
+    ("key.serializer", OverrideRule::Serializer),
+    ("value.serializer", OverrideRule::Serializer),
+    ("partitioner", OverrideRule::Refused(PARTITION)),
+    ("partitioner.adaptive.partitioning.enable", OverrideRule::NotUsed(PARTITION)),
+    ("partitioner.availability.timeout.ms", OverrideRule::NotUsed(PARTITION)),
+    ("partitioner.class", OverrideRule::Refused(PARTITION)),
+    ("partitioner.ignore.keys", OverrideRule::NotUsed(PARTITION)),
+    ("bootstrap.servers", OverrideRule::Refused("the brokers belong to the node: set kafka.bootstrap in node.toml")),
+    ("config.providers", OverrideRule::Refused("the providers of a node are ${env:…}, ${file:…} and ${directory:…}")),
+    ("debug", OverrideRule::Refused("librdkafka's debug log may show credentials")),
+    ("interceptor.classes", OverrideRule::Refused(CODE)),
+    ("plugin.library.paths", OverrideRule::Refused(CODE)),
 ];
 
 /// Prefixes of settings that only the node may set: credentials, trusted CAs, and files on the node.
@@ -141,8 +141,8 @@ pub fn overrides(given: &Config, message_bytes_max: usize) -> Result<Overrides, 
     let mut found = Overrides::default();
     let mut errors = Vec::new();
     for (name, value) in given {
-        match judge(name, value, given, message_bytes_max as u64) {
-            Ok(Judged::Set(name, value)) => {
+        match check_override(name, value, given, message_bytes_max as u64) {
+            Ok(OverrideDecision::Set(name, value)) => {
                 if value
                     .parse::<u64>()
                     .is_ok_and(|bytes| name == "message.max.bytes" && bytes < message_bytes_max as u64)
@@ -154,7 +154,7 @@ pub fn overrides(given: &Config, message_bytes_max: usize) -> Result<Overrides, 
                 }
                 found.properties.insert(name.to_owned(), value);
             }
-            Ok(Judged::Left(why)) => {
+            Ok(OverrideDecision::Ignored(why)) => {
                 found.warnings.push(Warning { key: key(name), message: format!("accepted and not used: {why}") });
             }
             Err((message, hint)) => errors.push(FieldError { key: key(name), message, hint }),
@@ -163,9 +163,9 @@ pub fn overrides(given: &Config, message_bytes_max: usize) -> Result<Overrides, 
     if errors.is_empty() { Ok(found) } else { Err(errors) }
 }
 
-enum Judged {
+enum OverrideDecision {
     Set(&'static str, String),
-    Left(&'static str),
+    Ignored(&'static str),
 }
 
 fn key(name: &str) -> String {
@@ -173,49 +173,58 @@ fn key(name: &str) -> String {
 }
 
 /// An error message and a hint.
-type Refusal = (String, String);
+type OverrideError = (String, String);
 
-fn judge(name: &str, value: &str, given: &Config, message_bytes_max: u64) -> Result<Judged, Refusal> {
+fn check_override(
+    name: &str,
+    value: &str,
+    given: &Config,
+    message_bytes_max: u64,
+) -> Result<OverrideDecision, OverrideError> {
     if NODE_FAMILIES.iter().any(|family| name.starts_with(family)) {
         let what = format!("{} cannot be set by a connector: Kafka security is configured on the node", key(name));
         return Err((what, node_hint(name)));
     }
     let Some((_, rule)) = RULES.iter().find(|(known, _)| *known == name) else { return Err(unknown(name)) };
     let (to, value) = match *rule {
-        Rule::NotUsed(why) => return Ok(Judged::Left(why)),
-        Rule::Refused(why) => return Err((format!("{} cannot be set: {why}", key(name)), "remove it".to_owned())),
-        Rule::Serializer if value.ends_with("ByteArraySerializer") || value.ends_with("StringSerializer") => {
-            return Ok(Judged::Left("records are written without a serializer"));
+        OverrideRule::NotUsed(why) => return Ok(OverrideDecision::Ignored(why)),
+        OverrideRule::Refused(why) => {
+            return Err((format!("{} cannot be set: {why}", key(name)), "remove it".to_owned()));
         }
-        Rule::Serializer => {
+        OverrideRule::Serializer if value.ends_with("ByteArraySerializer") || value.ends_with("StringSerializer") => {
+            return Ok(OverrideDecision::Ignored("records are written without a serializer"));
+        }
+        OverrideRule::Serializer => {
             return Err((format!("{} would change the bytes of a record", key(name)), "remove it".to_owned()));
         }
-        Rule::Level(codec) => {
+        OverrideRule::Level(codec) => {
             let codecs = ["compression.type", "compression.codec"];
             if !codecs.iter().any(|name| given.get(*name).is_some_and(|value| value == codec)) {
-                return Ok(Judged::Left("compression.type selects a different codec"));
+                return Ok(OverrideDecision::Ignored("compression.type selects a different codec"));
             }
             ("compression.level", value.to_owned())
         }
-        Rule::SocketBytes(to) => (to, if value == "-1" { "0".to_owned() } else { value.to_owned() }),
-        Rule::BufferBytes | Rule::BufferKilobytes if is_open(value) => ("queue.buffering.max.kbytes", value.to_owned()),
-        Rule::BufferBytes => buffer(name, value, 1, message_bytes_max)?,
-        Rule::BufferKilobytes => buffer(name, value, 1024, message_bytes_max)?,
-        Rule::Used("batch.size") if value == "0" => ("batch.size", "1".to_owned()),
-        Rule::Used(to) => (to, value.to_owned()),
+        OverrideRule::SocketBytes(to) => (to, if value == "-1" { "0".to_owned() } else { value.to_owned() }),
+        OverrideRule::BufferBytes | OverrideRule::BufferKilobytes if has_reference(value) => {
+            ("queue.buffering.max.kbytes", value.to_owned())
+        }
+        OverrideRule::BufferBytes => buffer(name, value, 1, message_bytes_max)?,
+        OverrideRule::BufferKilobytes => buffer(name, value, 1024, message_bytes_max)?,
+        OverrideRule::Used("batch.size") if value == "0" => ("batch.size", "1".to_owned()),
+        OverrideRule::Used(to) => (to, value.to_owned()),
     };
-    if !is_open(&value) && check_property(to, &value).is_err() {
+    if !has_reference(&value) && check_property(to, &value).is_err() {
         let hint = if to == name { String::new() } else { format!("librdkafka calls it {to}") };
         return Err((
             format!("Invalid value for configuration {}: the Kafka client does not accept it", key(name)),
             hint,
         ));
     }
-    Ok(Judged::Set(to, value))
+    Ok(OverrideDecision::Set(to, value))
 }
 
 /// Converts the producer's buffer size to kilobytes. The largest batch must fit, or nothing could be written.
-fn buffer(name: &str, value: &str, unit: u64, message_bytes_max: u64) -> Result<(&'static str, String), Refusal> {
+fn buffer(name: &str, value: &str, unit: u64, message_bytes_max: u64) -> Result<(&'static str, String), OverrideError> {
     let Ok(number) = value.trim().parse::<u64>() else {
         return Err((
             format!("Invalid value for configuration {}: Not a number of type LONG", key(name)),
@@ -231,7 +240,7 @@ fn buffer(name: &str, value: &str, unit: u64, message_bytes_max: u64) -> Result<
 }
 
 /// Returns whether the value contains an unresolved reference.
-fn is_open(value: &str) -> bool {
+fn has_reference(value: &str) -> bool {
     Secret::new(value).parts().iter().any(|part| !matches!(part, SecretPart::Literal(_)))
 }
 
@@ -265,7 +274,7 @@ pub(super) fn java_security(name: &str) -> Option<&'static str> {
     })
 }
 
-fn unknown(name: &str) -> Refusal {
+fn unknown(name: &str) -> OverrideError {
     let limit = (name.len() / 6).clamp(1, 4);
     let near = RULES
         .iter()
@@ -326,7 +335,7 @@ mod tests {
     #[test]
     fn librdkafka_accepts_every_name_that_is_passed_on() {
         for (name, rule) in RULES {
-            if let Rule::Used(to) | Rule::SocketBytes(to) = rule {
+            if let OverrideRule::Used(to) | OverrideRule::SocketBytes(to) = rule {
                 let values = ["1000", "true", "any", "use_all_dns_ips", "lz4", "5"];
                 assert!(values.iter().any(|value| check_property(to, value).is_ok()), "{name} -> {to}");
             }
@@ -442,10 +451,10 @@ mod tests {
                     let after = options.for_producer("t", 1000);
                     let changed = |config: &ClientConfig| {
                         let may_differ = |name: &str| RULES.iter().any(|(_, rule)| match rule {
-                            Rule::Used(to) | Rule::SocketBytes(to) => *to == name,
-                            Rule::BufferBytes | Rule::BufferKilobytes => name == "queue.buffering.max.kbytes",
-                            Rule::Level(_) => name == "compression.level",
-                            Rule::NotUsed(_) | Rule::Serializer | Rule::Refused(_) => false,
+                            OverrideRule::Used(to) | OverrideRule::SocketBytes(to) => *to == name,
+                            OverrideRule::BufferBytes | OverrideRule::BufferKilobytes => name == "queue.buffering.max.kbytes",
+                            OverrideRule::Level(_) => name == "compression.level",
+                            OverrideRule::NotUsed(_) | OverrideRule::Serializer | OverrideRule::Refused(_) => false,
                         });
                         let all = config.config_map();
                         let kept = all.iter().filter(|(name, _)| !may_differ(name));

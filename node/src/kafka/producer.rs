@@ -1,4 +1,4 @@
-//! The fenced producer of one writer and all its streams: `Warm` at the standby, `FencedProducer` at the owner, and the
+//! The fenced producer of one writer and all its streams: `WarmProducer` at the standby, `FencedProducer` at the owner, and the
 //! thread behind both. `pipeline` opens it after the assignment has been applied, checks the assignment again once it
 //! is open (fencing is "the last init wins", not "the highest epoch wins"), and only then writes.
 //!
@@ -17,15 +17,15 @@ use std::{
 };
 
 use tokio::sync::oneshot;
-use twinfeed_writer::Unwritten;
+use twinfeed_writer::SkippedMessages;
 
 use super::{
-    aim::Aim,
     batch::{Batch, check_sizes},
-    client::{Client, Written, spawn},
-    conversion::{Ready, converted},
+    client::{ProducerClient, Written, spawn},
+    conversion::{ConvertedWrite, converted},
     error::{Error, WriteError, rejected},
-    options::{Options, Partition, RECORDS_MAX, Target, partitions_of},
+    lookup_schedule::LookupSchedule,
+    options::{KafkaPartition, Options, RECORDS_MAX, Target, partitions_of},
 };
 
 /// First timeout for `init_transactions`. Two round trips and a commit to the coordinator's log take 4 ms. If the
@@ -36,7 +36,7 @@ const QUICK_INIT_ROUND_TRIPS: u32 = 6;
 /// CPU time of TLS and SCRAM at both ends, on top of the round trips: 60 to 130 ms when all share two cores.
 const HANDSHAKE_MS: u64 = 100;
 /// Factor by which the timeout grows for each further client.
-const PATIENCE_GROWTH: u32 = 2;
+const TIMEOUT_GROWTH: u32 = 2;
 /// Below librdkafka's 500 ms, so that giving up still beats waiting.
 const QUICK_INIT_MS_MAX: u64 = 250;
 /// Time allowed for quick attempts. Kafka aborts a predecessor's transaction within milliseconds, or within a second
@@ -45,11 +45,11 @@ const QUICK_INIT_MS_MAX: u64 = 250;
 const QUICK_INITS_MS: u64 = 750;
 const CONNECT_MS_MAX: u64 = 1_000;
 /// Interval for polling a running topic lookup. Just after a node starts, a lookup takes hundreds of milliseconds, and
-/// an `Open` command must not wait for it.
-const LISTEN: Duration = Duration::from_millis(5);
+/// an `SessionEnd` command must not wait for it.
+const LOOKUP_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 enum Command {
-    Aim(Vec<Target>),
+    SetTargets(Vec<Target>),
     Open(Vec<Target>, oneshot::Sender<Result<(), Error>>),
     Write(Vec<Batch>, oneshot::Sender<Outcome>),
 }
@@ -58,7 +58,7 @@ enum Command {
 type Outcome = (Result<Committed, WriteError>, bool);
 
 /// Everything needed to create another librdkafka producer.
-struct Door {
+struct ProducerFactory {
     options: Options,
     transactional_id: String,
     targets: Vec<Target>,
@@ -66,7 +66,7 @@ struct Door {
 
 /// Two connected producers that have not fenced anything yet, as held by a standby. Dropping it closes both.
 #[derive(Debug)]
-pub struct Warm {
+pub struct WarmProducer {
     commands: Sender<Command>,
     /// Relaxed is enough: it guards no other data.
     connected: Arc<AtomicBool>,
@@ -98,12 +98,12 @@ pub struct Committed {
     /// producer holds too many past time-based topics. Open a new one before the next write.
     pub recycle: bool,
     /// For each affected stream, the messages that its transforms and converters filtered out or failed on.
-    pub unwritten: Vec<(u64, Unwritten)>,
+    pub unwritten: Vec<(u64, SkippedMessages)>,
 }
 
 impl Committed {
     /// Returns the result of a write that had no records left to send.
-    fn without_records(unwritten: Vec<(u64, Unwritten)>) -> Self {
+    fn without_records(unwritten: Vec<(u64, SkippedMessages)>) -> Self {
         Self {
             next_offsets: Vec::new(),
             records: 0,
@@ -115,7 +115,7 @@ impl Committed {
         }
     }
 
-    fn of(Ready { batches, unwritten }: Ready, written: Written) -> Self {
+    fn of(ConvertedWrite { batches, unwritten }: ConvertedWrite, written: Written) -> Self {
         let mut next_offsets: BTreeMap<u64, BTreeMap<i32, i64>> = BTreeMap::new();
         for (Batch { target, .. }, span) in batches.iter().zip(&written.spans) {
             let next = next_offsets.entry(target.stream).or_default().entry(target.number()).or_default();
@@ -137,20 +137,20 @@ impl Committed {
 impl FencedProducer {
     /// Creates the two producers and connects them in the background. Fails only on bad options; an unreachable or
     /// incomplete Kafka is reported when the producer is opened.
-    pub fn warm(options: &Options, transactional_id: &str, targets: &[Target]) -> Result<Warm, Error> {
+    pub fn warm(options: &Options, transactional_id: &str, targets: &[Target]) -> Result<WarmProducer, Error> {
         options.check()?;
-        let first = Client::create(options, transactional_id, targets)?;
-        let second = Client::create(options, transactional_id, targets)?;
+        let first = ProducerClient::create(options, transactional_id, targets)?;
+        let second = ProducerClient::create(options, transactional_id, targets)?;
         let (commands, inbox) = mpsc::channel();
         let connected = Arc::new(AtomicBool::new(false));
         let tell = Arc::clone(&connected);
         let (transactional_id, targets) = (transactional_id.to_owned(), targets.to_vec());
-        let door = Door { options: options.clone(), transactional_id, targets };
+        let door = ProducerFactory { options: options.clone(), transactional_id, targets };
         thread::Builder::new()
             .name("kafka-writer".to_owned())
             .spawn(move || run(door, (first, second), &inbox, &tell))
             .map_err(|e| rejected("to start a producer thread", e.to_string()))?;
-        Ok(Warm { commands, connected })
+        Ok(WarmProducer { commands, connected })
     }
 
     /// Writes all batches in one transaction, and returns once it is committed and closed, so that nothing can undo it.
@@ -191,11 +191,11 @@ impl FencedProducer {
     pub fn close(self) {}
 }
 
-impl Warm {
+impl WarmProducer {
     /// Updates the targets to stay connected to, after streams were added or removed.
-    pub fn aim(&self, targets: Vec<Target>) {
+    pub fn set_targets(&self, targets: Vec<Target>) {
         // If the thread has ended, `open` reports it.
-        let _ = self.commands.send(Command::Aim(targets));
+        let _ = self.commands.send(Command::SetTargets(targets));
     }
 
     /// Returns whether the last attempt to connect both producers succeeded.
@@ -215,52 +215,52 @@ impl Warm {
     }
 }
 
-impl Door {
+impl ProducerFactory {
     /// Returns every partition in which a predecessor may have left records open.
-    fn places(&self) -> Vec<Partition> {
+    fn partitions(&self) -> Vec<KafkaPartition> {
         let deadline = Instant::now() + Duration::from_millis(self.options.read_ms_max);
         let lookup = self.options.topics.lookup(&self.options);
-        let places = lookup.map(|lookup| lookup.places(&self.targets, deadline)).unwrap_or_default();
+        let places = lookup.map(|lookup| lookup.stream_partitions(&self.targets, deadline)).unwrap_or_default();
         // A topic whose lookup fails is left to the first write to it.
         partitions_of(places.iter().flatten().flatten())
     }
 
-    fn create(&self) -> Result<Client, Error> {
-        Client::create(&self.options, &self.transactional_id, &self.targets)
+    fn create(&self) -> Result<ProducerClient, Error> {
+        ProducerClient::create(&self.options, &self.transactional_id, &self.targets)
     }
 }
 
 /// The two clients that a standby keeps connected.
-struct Prepared {
-    first: Client,
-    second: Client,
+struct WarmClients {
+    first: ProducerClient,
+    second: ProducerClient,
     /// The brokers, as of the last time that both clients were connected.
-    network: Option<Network>,
+    network: Option<KnownBrokers>,
 }
 
 /// The brokers as seen from this node.
 #[derive(Debug, Clone, Default)]
-struct Network {
+struct KnownBrokers {
     /// One partition for each leading broker. Connecting to the leaders of these connects to all of them.
-    landmarks: BTreeMap<i32, Partition>,
+    partition_by_broker: BTreeMap<i32, KafkaPartition>,
     round_trip: Duration,
 }
 
 /// A running lookup of topic leaders and size limits.
-struct Looking {
-    partitions: Vec<Partition>,
+struct PendingLookup {
+    partitions: Vec<KafkaPartition>,
     answer: Receiver<Leaders>,
 }
 
 type Leaders = Result<Vec<Result<i32, Error>>, Error>;
 
-impl Looking {
-    fn at(partitions: Vec<Partition>, options: &Options, within: Duration) -> Self {
+impl PendingLookup {
+    fn at(partitions: Vec<KafkaPartition>, options: &Options, within: Duration) -> Self {
         let (tell, answer) = mpsc::channel();
         let (options, asked) = (options.clone(), partitions.clone());
         // If the thread cannot start, the sender is dropped and `answer` returns `Closed`.
         spawn("kafka-look", move || {
-            let _ = tell.send(options.topics.look(&options, &asked, Instant::now() + within));
+            let _ = tell.send(options.topics.refresh(&options, &asked, Instant::now() + within));
         });
         Self { partitions, answer }
     }
@@ -274,24 +274,30 @@ impl Looking {
     }
 }
 
-impl Prepared {
+impl WarmClients {
     /// Connects to the leaders of these partitions, in addition to the known ones, and replaces clients that are stale
     /// or whose batch size exceeds a topic's limit. A topic that accepts no records at all is detected at the first
     /// write.
-    fn connect(&mut self, door: &Door, to: &[Partition], leaders: Leaders, within: Duration) -> Result<(), Error> {
+    fn connect(
+        &mut self,
+        door: &ProducerFactory,
+        to: &[KafkaPartition],
+        leaders: Leaders,
+        within: Duration,
+    ) -> Result<(), Error> {
         let options = &door.options;
         let mut network = self.network.take().unwrap_or_default();
-        let met = network.landmarks.len();
-        network.meet(to, leaders?)?;
-        let has_grown = network.landmarks.len() > met;
+        let met = network.partition_by_broker.len();
+        network.record_leaders(to, leaders?)?;
+        let has_grown = network.partition_by_broker.len() > met;
         let batch_bytes = options.batch_bytes(door.targets.iter().map(|target| target.topic.as_str()));
         for client in [&mut self.first, &mut self.second] {
-            let is_unfit = batch_bytes < client.batch_bytes || client.hearing.is_deaf();
+            let is_unfit = batch_bytes < client.batch_bytes || client.staleness.is_stale();
             if is_unfit {
                 *client = door.create()?;
             }
             if is_unfit || has_grown {
-                client.connect(network.landmarks.values(), within)?;
+                client.connect(network.partition_by_broker.values(), within)?;
             }
         }
         if has_grown {
@@ -302,22 +308,22 @@ impl Prepared {
     }
 }
 
-impl Network {
+impl KnownBrokers {
     /// Records the leaders of these partitions. Returns the first error only if no broker is known afterwards.
-    fn meet(&mut self, partitions: &[Partition], leaders: Vec<Result<i32, Error>>) -> Result<(), Error> {
+    fn record_leaders(&mut self, partitions: &[KafkaPartition], leaders: Vec<Result<i32, Error>>) -> Result<(), Error> {
         let mut missing = None;
         for (partition, leader) in partitions.iter().zip(leaders) {
             match leader {
-                Ok(leader) => drop(self.landmarks.entry(leader).or_insert_with(|| partition.clone())),
+                Ok(leader) => drop(self.partition_by_broker.entry(leader).or_insert_with(|| partition.clone())),
                 Err(error) => drop(missing.get_or_insert(error)),
             }
         }
-        missing.filter(|_| self.landmarks.is_empty()).map_or(Ok(()), Err)
+        missing.filter(|_| self.partition_by_broker.is_empty()).map_or(Ok(()), Err)
     }
 
-    fn measure(&mut self, client: &Client, within: Duration) -> Result<(), Error> {
+    fn measure(&mut self, client: &ProducerClient, within: Duration) -> Result<(), Error> {
         // Without a stream there is no topic to request, and no urgency.
-        if let Some(partition) = self.landmarks.values().next() {
+        if let Some(partition) = self.partition_by_broker.values().next() {
             self.round_trip = client.round_trip(&partition.topic, within)?;
         }
         Ok(())
@@ -325,14 +331,19 @@ impl Network {
 }
 
 /// Runs the producer's thread: warm, open, write. Ends when the handle is dropped or an outcome finishes the producer.
-fn run(mut door: Door, (first, second): (Client, Client), inbox: &Receiver<Command>, connected: &AtomicBool) {
-    let mut prepared = Prepared { first, second, network: None };
+fn run(
+    mut door: ProducerFactory,
+    (first, second): (ProducerClient, ProducerClient),
+    inbox: &Receiver<Command>,
+    connected: &AtomicBool,
+) {
+    let mut prepared = WarmClients { first, second, network: None };
     let Some(reply) = stay_warm(&mut door, &mut prepared, inbox, connected) else { return };
     match open(&door, prepared) {
         // If the caller has stopped waiting, drop the producer: nothing else would close it.
         Ok(mut client) if !reply.is_closed() => {
             client.poll_in_background();
-            let cleared = client.clear(&door.places());
+            let cleared = client.clear(&door.partitions());
             let is_open = cleared.is_ok();
             if reply.send(cleared).is_ok() && is_open {
                 // This overlaps with the caller confirming the assignment and reading the tails.
@@ -345,25 +356,25 @@ fn run(mut door: Door, (first, second): (Client, Client), inbox: &Receiver<Comma
     }
 }
 
-/// Keeps both clients connected until an `Open` command arrives. Returns `None` if the handle is dropped.
+/// Keeps both clients connected until an `SessionEnd` command arrives. Returns `None` if the handle is dropped.
 fn stay_warm(
-    door: &mut Door,
-    prepared: &mut Prepared,
+    door: &mut ProducerFactory,
+    prepared: &mut WarmClients,
     inbox: &Receiver<Command>,
-    told: &AtomicBool,
+    response: &AtomicBool,
 ) -> Option<oneshot::Sender<Result<(), Error>>> {
-    let mut aim = Aim::new(&door.targets, Instant::now());
-    let mut looking: Option<Looking> = None;
+    let mut aim = LookupSchedule::new(&door.targets, Instant::now());
+    let mut looking: Option<PendingLookup> = None;
     let within = Duration::from_millis(CONNECT_MS_MAX);
     loop {
-        let wait = if looking.is_some() { LISTEN } else { aim.wait(Instant::now()) };
+        let wait = if looking.is_some() { LOOKUP_POLL_INTERVAL } else { aim.wait(Instant::now()) };
         match inbox.recv_timeout(wait) {
             Ok(Command::Open(targets, reply)) => {
                 door.targets = targets;
                 return Some(reply);
             }
-            Ok(Command::Aim(targets)) => {
-                aim.turn(&targets, Instant::now());
+            Ok(Command::SetTargets(targets)) => {
+                aim.set_targets(&targets, Instant::now());
                 door.targets = targets;
             }
             // No handle can write before it is open.
@@ -373,7 +384,7 @@ fn stay_warm(
                 let Some(look) = looking.take() else {
                     let (partitions, all) = aim.next(Instant::now());
                     prepared.network.take_if(|_| all);
-                    looking = Some(Looking::at(partitions, &door.options, within));
+                    looking = Some(PendingLookup::at(partitions, &door.options, within));
                     continue;
                 };
                 let Some(leaders) = look.answer() else {
@@ -383,12 +394,12 @@ fn stay_warm(
                 let partitions = look.partitions;
                 let connected = prepared.connect(door, &partitions, leaders, within);
                 let connected = connected.inspect_err(|error| tracing::debug!(%error, "producer is not warm yet"));
-                told.store(connected.is_ok(), Ordering::Relaxed);
+                response.store(connected.is_ok(), Ordering::Relaxed);
                 if connected.is_err() {
                     // A failure discards `network`, and with it the known leaders of the other partitions.
                     aim.forget();
                 }
-                aim.looked(partitions, connected.is_ok(), Instant::now());
+                aim.record_lookup(partitions, connected.is_ok(), Instant::now());
             }
         }
     }
@@ -406,20 +417,20 @@ fn stay_warm(
 /// An abandoned client must be destroyed before its timer fires, or its next InitProducerId would fence our own
 /// producer. If that is too late, or its first request is still in flight, the cost is a `Fenced` error and another
 /// check of the assignment, never a record.
-fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Client, Error> {
+fn open(door: &ProducerFactory, WarmClients { first, second, network }: WarmClients) -> Result<ProducerClient, Error> {
     let deadline = Instant::now() + Duration::from_millis(door.options.open_ms_max);
     let left = || deadline.saturating_duration_since(Instant::now());
     let asked = Instant::now();
-    let Network { landmarks, round_trip } = match network {
+    let KnownBrokers { partition_by_broker: landmarks, round_trip } = match network {
         Some(network) => network,
         // Not connected yet: connecting first gives a more specific error than an init that times out.
         None => {
             let lookup = door.options.topics.lookup(&door.options)?;
             let partitions = partitions_of(&door.targets);
             let leaders = lookup.readable.leaders(&partitions, deadline);
-            let mut network = Network::default();
-            network.meet(&partitions, leaders.inspect_err(|_| door.options.topics.failed(&lookup))?)?;
-            first.connect(network.landmarks.values(), left())?;
+            let mut network = KnownBrokers::default();
+            network.record_leaders(&partitions, leaders.inspect_err(|_| door.options.topics.failed(&lookup))?)?;
+            first.connect(network.partition_by_broker.values(), left())?;
             network.measure(&first, left())?;
             network
         }
@@ -429,8 +440,8 @@ fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Cl
     // connected just now, that measured the authentication time; a shorter timeout would abandon every client in
     // mid-handshake.
     let login = (began - asked).max(Duration::from_millis(HANDSHAKE_MS));
-    let handshake = if door.options.is_protected() { login } else { Duration::ZERO };
-    let mut patience = handshake + (round_trip * QUICK_INIT_ROUND_TRIPS).max(Duration::from_millis(QUICK_INIT_MS));
+    let handshake = if door.options.is_secured() { login } else { Duration::ZERO };
+    let mut timeout = handshake + (round_trip * QUICK_INIT_ROUND_TRIPS).max(Duration::from_millis(QUICK_INIT_MS));
     let mut connected = VecDeque::from([first, second]);
     let topic = landmarks.values().next().map(|landmark| landmark.topic.as_str());
     let mut objects = 0;
@@ -447,16 +458,16 @@ fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Cl
             }
         };
         // If the network is too slow for quick attempts, the first attempt is also the last.
-        let last = patience > Duration::from_millis(QUICK_INIT_MS_MAX)
+        let last = timeout > Duration::from_millis(QUICK_INIT_MS_MAX)
             || began.elapsed() >= Duration::from_millis(QUICK_INITS_MS);
-        match client.init(topic, if last { left() } else { patience.min(left()) }) {
+        match client.init(topic, if last { left() } else { timeout.min(left()) }) {
             Ok(()) => {
                 let (took, writer) = (began.elapsed(), &door.transactional_id);
                 tracing::info!(%writer, objects, ?round_trip, ?took, "producer.opened");
                 return Ok(client);
             }
-            Err(Error::Unreachable { .. }) if (!last || client.hearing.is_deaf()) && !left().is_zero() => {
-                patience = (patience * PATIENCE_GROWTH).min(Duration::from_millis(QUICK_INIT_MS_MAX));
+            Err(Error::Unreachable { .. }) if (!last || client.staleness.is_stale()) && !left().is_zero() => {
+                timeout = (timeout * TIMEOUT_GROWTH).min(Duration::from_millis(QUICK_INIT_MS_MAX));
             }
             Err(error) => return Err(error),
         }
@@ -465,10 +476,10 @@ fn open(door: &Door, Prepared { first, second, network }: Prepared) -> Result<Cl
 }
 
 /// Serves writes until the handle is dropped or an outcome finishes the producer.
-fn serve(options: &Options, mut client: Client, inbox: &Receiver<Command>) {
+fn serve(options: &Options, mut client: ProducerClient, inbox: &Receiver<Command>) {
     let commit_within = Duration::from_millis(options.commit_ms_max);
     while let Ok(command) = inbox.recv() {
-        // Opening consumes `Warm`, so no other command can arrive.
+        // Opening consumes `WarmProducer`, so no other command can arrive.
         let Command::Write(batches, reply) = command else { continue };
         let ready = converted(batches, |topic, recipe| client.partitions(topic, recipe))
             .and_then(|ready| check_sizes(&ready.batches, options).map(|()| ready));
@@ -481,7 +492,7 @@ fn serve(options: &Options, mut client: Client, inbox: &Receiver<Command>) {
             }
         };
         let result = client.write(&ready.batches, commit_within).map(|written| Committed::of(ready, written));
-        let result = result.map(|done| Committed { recycle: done.recycle || client.is_cluttered(), ..done });
+        let result = result.map(|done| Committed { recycle: done.recycle || client.has_many_unused_topics(), ..done });
         let finished = !matches!(&result, Ok(committed) if !committed.recycle);
         let unknown = |failed: &WriteError| {
             matches!(failed.error, Error::Fenced { .. } | Error::OutcomeUnknown { .. } | Error::Moved { .. })

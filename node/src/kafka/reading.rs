@@ -19,10 +19,10 @@ use rdkafka::{
 };
 
 use super::{
-    error::{Class, Error, Waited, class, refusal, rejected},
-    events::Events,
-    options::{Options, Partition, Target},
-    questions::{LATELY, Questions, left},
+    callbacks::KafkaCallbacks,
+    error::{Error, ErrorClass, RequestTimer, class, refusal, rejected},
+    metadata::{METADATA_TTL, MetadataClient, time_left},
+    options::{KafkaPartition, Options, Target},
     record::{HEADER_KEY, NO_STREAM, Stamp, cluster_tag, has_version_1_records},
     tail::{Tail, TailRecord},
 };
@@ -43,18 +43,18 @@ const LOOK_BACK_MAX: i64 = 1_000_000;
 const LOOK_BACK_SHARE: u32 = 4;
 
 /// A consumer, owned by the thread that reads with it.
-pub(super) struct Reader {
-    questions: Questions,
+pub(super) struct PartitionReader {
+    questions: MetadataClient,
     options: Options,
     cluster: u32,
 }
 
 /// The offset range to read in one partition, and the streams that need it.
-struct Section {
-    partition: Partition,
+struct ReadRange {
+    partition: KafkaPartition,
     next: i64,
     end: i64,
-    streams: HashMap<u64, Place>,
+    streams: HashMap<u64, StreamCursor>,
     foreign: usize,
     other_cluster: usize,
     /// Number of records from this cluster, of any stream.
@@ -63,7 +63,7 @@ struct Section {
 }
 
 /// The read state of one stream in one partition.
-struct Place {
+struct StreamCursor {
     /// Index of the stream in the request.
     number: usize,
     /// The partition's number in acks.
@@ -75,10 +75,10 @@ struct Place {
 
 type Tails = Vec<Result<Tail, Error>>;
 
-impl Reader {
+impl PartitionReader {
     pub(super) fn create(options: &Options) -> Result<Self, Error> {
         Ok(Self {
-            questions: Questions::create(options, options.for_reader())?,
+            questions: MetadataClient::create(options, options.for_reader())?,
             options: options.clone(),
             cluster: cluster_tag(&options.cluster),
         })
@@ -90,14 +90,14 @@ impl Reader {
 
     /// Connects to the leaders of these partitions. Returns one partition for each broker that answered, which is
     /// enough to check later that all are reachable.
-    pub(super) fn connect(&self, to: &[Partition], deadline: Instant) -> Result<Vec<Partition>, Error> {
+    pub(super) fn connect(&self, to: &[KafkaPartition], deadline: Instant) -> Result<Vec<KafkaPartition>, Error> {
         let lookup = self.options.topics.lookup(&self.options)?;
         // Use the node's shared lookup. Otherwise each writer would keep requesting all topics until its own are
         // created, and those requests would delay the creation.
-        let leaders = lookup.readable.leaders_lately(to, LATELY, deadline);
+        let leaders = lookup.readable.leaders_cached(to, METADATA_TTL, deadline);
         let leaders = leaders.inspect_err(|_| self.options.topics.failed(&lookup))?;
         let led = to.iter().zip(leaders).filter_map(|(partition, leader)| Some((partition.clone(), leader.ok()?)));
-        let (led, leaders): (Vec<Partition>, Vec<i32>) = led.unzip();
+        let (led, leaders): (Vec<KafkaPartition>, Vec<i32>) = led.unzip();
         let ends = self.questions.offsets(&led, Offset::End, deadline);
         let mut landmarks = BTreeMap::new();
         for ((partition, leader), end) in led.into_iter().zip(leaders).zip(ends) {
@@ -110,21 +110,21 @@ impl Reader {
     }
 
     /// Returns whether a broker answers for at least one of these partitions.
-    pub(super) fn reaches(&self, landmarks: &[Partition], deadline: Instant) -> bool {
+    pub(super) fn reaches(&self, landmarks: &[KafkaPartition], deadline: Instant) -> bool {
         self.questions.offsets(landmarks, Offset::End, deadline).iter().any(Result::is_ok)
     }
 
     pub(super) fn end_offsets(&self, of: &[Target]) -> Vec<Result<Vec<(i32, i64)>, Error>> {
         let deadline = self.deadline();
-        let places = self.places(of, deadline);
-        let bounds = self.bounds(places.iter().flatten().flatten().map(Target::place), deadline);
-        let end = |target: &Target| bounds[&target.place()].clone().map(|(_, end)| (target.number(), end));
+        let places = self.partitions(of, deadline);
+        let bounds = self.bounds(places.iter().flatten().flatten().map(Target::topic_partition), deadline);
+        let end = |target: &Target| bounds[&target.topic_partition()].clone().map(|(_, end)| (target.number(), end));
         places.into_iter().map(|places| places?.iter().map(end).collect()).collect()
     }
 
-    fn places(&self, of: &[Target], deadline: Instant) -> Vec<Result<Vec<Target>, Error>> {
+    fn partitions(&self, of: &[Target], deadline: Instant) -> Vec<Result<Vec<Target>, Error>> {
         match self.options.topics.lookup(&self.options) {
-            Ok(lookup) => lookup.places(of, deadline),
+            Ok(lookup) => lookup.stream_partitions(of, deadline),
             Err(error) => of.iter().map(|_| Err(error.clone())).collect(),
         }
     }
@@ -133,7 +133,9 @@ impl Reader {
         let deadline = self.deadline();
         let mut places = Vec::with_capacity(from.len());
         for (number, (target, offsets)) in from.iter().enumerate() {
-            let place = |(named, offset): &(i32, i64)| Some((number, *named, target.named(*named)?.place(), *offset));
+            let place = |(named, offset): &(i32, i64)| {
+                Some((number, *named, target.at_partition(*named)?.topic_partition(), *offset))
+            };
             places.extend(offsets.iter().filter_map(place));
         }
         let bounds = self.bounds(places.iter().map(|(_, _, partition, _)| partition.clone()), deadline);
@@ -154,9 +156,9 @@ impl Reader {
                 tail.next_offsets.push((named, end));
             }
             if next < end {
-                let section = sections.entry(partition.clone()).or_insert_with(|| Section::new(partition, next, end));
+                let section = sections.entry(partition.clone()).or_insert_with(|| ReadRange::new(partition, next, end));
                 section.next = section.next.min(next);
-                section.streams.insert(from[number].0.stream, Place { number, named, from: next, seen: 0 });
+                section.streams.insert(from[number].0.stream, StreamCursor { number, named, from: next, seen: 0 });
             }
         }
         self.read_sections(sections.into_values().collect(), &mut tails, deadline);
@@ -168,29 +170,33 @@ impl Reader {
 
     pub(super) fn read_last(&self, of: &[Target], records: usize) -> Tails {
         let (began, deadline) = (Instant::now(), self.deadline());
-        let places = self.places(of, deadline);
-        let bounds = self.bounds(places.iter().flatten().flatten().map(Target::place), deadline);
+        let places = self.partitions(of, deadline);
+        let bounds = self.bounds(places.iter().flatten().flatten().map(Target::topic_partition), deadline);
         let known = |places: &Result<Vec<Target>, Error>| {
-            places.as_ref().map_err(Clone::clone)?.iter().try_for_each(|at| bounds[&at.place()].clone().map(drop))
+            places
+                .as_ref()
+                .map_err(Clone::clone)?
+                .iter()
+                .try_for_each(|at| bounds[&at.topic_partition()].clone().map(drop))
         };
         let mut tails: Tails = places.iter().map(|places| known(places).map(|()| Tail::default())).collect();
-        let patience = Duration::from_millis(self.options.read_ms_max) / LOOK_BACK_SHARE;
+        let timeout = Duration::from_millis(self.options.read_ms_max) / LOOK_BACK_SHARE;
         let mut step = STEP_BACK;
         // All partitions go back by the same steps.
         let mut back = 0;
-        while began.elapsed() < patience {
+        while began.elapsed() < timeout {
             let mut sections = BTreeMap::new();
             for (number, target) in of.iter().enumerate() {
                 let (Ok(tail), Ok(places)) = (&tails[number], &places[number]) else { continue };
                 for at in places.iter().filter(|_| tail.records.len() < records) {
-                    let (place, named) = (at.place(), at.number());
+                    let (place, named) = (at.topic_partition(), at.number());
                     let Ok((first, end)) = &bounds[&place] else { continue };
                     let earliest = *first.max(&(end - LOOK_BACK_MAX));
                     let (next, start) = ((end - back - step).max(earliest), end - back);
                     if start > earliest {
                         let section =
-                            sections.entry(place.clone()).or_insert_with(|| Section::new(place.clone(), next, start));
-                        section.streams.insert(target.stream, Place { number, named, from: next, seen: 0 });
+                            sections.entry(place.clone()).or_insert_with(|| ReadRange::new(place.clone(), next, start));
+                        section.streams.insert(target.stream, StreamCursor { number, named, from: next, seen: 0 });
                     }
                 }
             }
@@ -206,7 +212,7 @@ impl Reader {
         }
         for ((target, places), tail) in of.iter().zip(&places).zip(&mut tails) {
             if let (Ok(tail), Ok(places)) = (tail, places) {
-                let end = |at: &Target| Some((at.number(), bounds[&at.place()].as_ref().ok()?.1));
+                let end = |at: &Target| Some((at.number(), bounds[&at.topic_partition()].as_ref().ok()?.1));
                 tail.next_offsets = places.iter().filter_map(end).collect();
                 tail.complete(target);
                 let surplus = tail.records.len().saturating_sub(records);
@@ -219,11 +225,11 @@ impl Reader {
     /// Returns the start and end offset of each partition, once the last stable offset has reached the current log end.
     fn bounds(
         &self,
-        of: impl Iterator<Item = Partition>,
+        of: impl Iterator<Item = KafkaPartition>,
         deadline: Instant,
-    ) -> BTreeMap<Partition, Result<(i64, i64), Error>> {
+    ) -> BTreeMap<KafkaPartition, Result<(i64, i64), Error>> {
         let asked = BTreeMap::from_iter(of.map(|partition| (partition, ())));
-        let of: Vec<Partition> = asked.into_keys().collect();
+        let of: Vec<KafkaPartition> = asked.into_keys().collect();
         let lookup = match self.options.topics.lookup(&self.options) {
             Ok(lookup) => lookup,
             Err(error) => return of.into_iter().map(|partition| (partition, Err(error.clone()))).collect(),
@@ -235,32 +241,32 @@ impl Reader {
             self.options.topics.failed(&lookup);
         }
         // Leave time for the response to the last check.
-        let (began, patience) = (Instant::now(), left(deadline) / 4 * 3);
+        let (began, timeout) = (Instant::now(), time_left(deadline) / 4 * 3);
         let mut pause = SETTLE_PAUSE_MIN;
         loop {
             let is_hidden = |at: &usize| matches!((&ends[*at], &logs[*at]), (Ok(end), Ok(log)) if end < log);
             let hidden: Vec<usize> = (0..of.len()).filter(is_hidden).collect();
-            let patience = if hidden.len() < of.len() { patience.min(STRAGGLERS_MAX) } else { patience };
+            let timeout = if hidden.len() < of.len() { timeout.min(STRAGGLERS_MAX) } else { timeout };
             if hidden.is_empty() {
                 break;
             }
-            if began.elapsed() >= patience {
-                hidden.iter().for_each(|at| ends[*at] = Err(hides(&of[*at], &ends[*at])));
+            if began.elapsed() >= timeout {
+                hidden.iter().for_each(|at| ends[*at] = Err(open_transaction_error(&of[*at], &ends[*at])));
                 break;
             }
             thread::sleep(pause);
             // The longer the wait, the less frequent the checks.
             pause = (pause * 2).min(SETTLE_PAUSE_MAX.max(began.elapsed() / 4));
-            let asked: Vec<Partition> = hidden.iter().map(|at| of[*at].clone()).collect();
-            let told = self.questions.offsets(&asked, Offset::End, deadline);
-            hidden.into_iter().zip(told).for_each(|(at, told)| ends[at] = told);
+            let asked: Vec<KafkaPartition> = hidden.iter().map(|at| of[*at].clone()).collect();
+            let response = self.questions.offsets(&asked, Offset::End, deadline);
+            hidden.into_iter().zip(response).for_each(|(at, response)| ends[at] = response);
         }
         let bounds = first.into_iter().zip(ends).zip(logs).map(|((first, end), log)| Ok((first?, log.and(end)?)));
         of.into_iter().zip(bounds).collect()
     }
 
     /// Reads these sections and appends their records to the tails.
-    fn read_sections(&self, mut sections: Vec<Section>, tails: &mut Tails, deadline: Instant) {
+    fn read_sections(&self, mut sections: Vec<ReadRange>, tails: &mut Tails, deadline: Instant) {
         if sections.is_empty() {
             return;
         }
@@ -287,12 +293,12 @@ impl Reader {
 
     /// Polls until every partition has reached its end. The end may be a control marker, which is never delivered, so
     /// either the last offset before it or the partition's end-of-file event completes a partition.
-    fn collect(&self, sections: &mut [Section], tails: &mut Tails, deadline: Instant) -> Result<(), Error> {
-        let waited = Waited::now(&self.options.bootstrap);
+    fn collect(&self, sections: &mut [ReadRange], tails: &mut Tails, deadline: Instant) -> Result<(), Error> {
+        let waited = RequestTimer::now(&self.options.bootstrap);
         let consumer = self.questions.consumer();
         let (filled, ready) = mpsc::channel();
         let (mut queues, mut assignment) = (Vec::with_capacity(sections.len()), TopicPartitionList::new());
-        for (at, Section { partition, next, .. }) in sections.iter().enumerate() {
+        for (at, ReadRange { partition, next, .. }) in sections.iter().enumerate() {
             // Split before assigning: anything fetched earlier would go to the shared queue.
             let queue = consumer.split_partition_queue(&partition.topic, partition.number);
             let mut queue = queue.ok_or_else(|| rejected(format!("to read {partition}"), "it has no queue"))?;
@@ -310,19 +316,20 @@ impl Reader {
         consumer.assign(&assignment).map_err(|e| rejected("to read the tail", e.to_string()))?;
         let mut open = sections.len();
         while open > 0 {
-            let patience = if open < sections.len() { left(deadline).min(STRAGGLERS_MAX) } else { left(deadline) };
-            let Some(at) = self.next_filled(&ready, &sections[0].partition.topic, Instant::now() + patience) else {
+            let timeout =
+                if open < sections.len() { time_left(deadline).min(STRAGGLERS_MAX) } else { time_left(deadline) };
+            let Some(at) = self.next_filled(&ready, &sections[0].partition.topic, Instant::now() + timeout) else {
                 self.questions.serve_events(true);
-                let trouble = consumer.context().take_trouble();
+                let trouble = consumer.context().take_last_error();
                 for section in sections.iter_mut().filter(|section| !section.is_done()) {
                     let why = format!("{} was not read to its end", section.partition);
-                    section.failed = Some(waited.or_trouble(why, trouble.clone()));
+                    section.failed = Some(waited.timeout_error(why, trouble.clone()));
                 }
                 return Ok(());
             };
             let section = &mut sections[at];
             if !section.is_done() {
-                self.empty(&queues[at], section, tails);
+                self.drain_queue(&queues[at], section, tails);
                 open -= usize::from(section.is_done());
             }
         }
@@ -331,22 +338,22 @@ impl Reader {
 
     /// Waits for a queue to become non-empty. `None` on timeout, or if the consumer was stale and has been replaced.
     fn next_filled(&self, ready: &mpsc::Receiver<usize>, topic: &str, deadline: Instant) -> Option<usize> {
-        let (consumer, patience) = (self.questions.consumer(), self.questions.patience());
+        let (consumer, timeout) = (self.questions.consumer(), self.questions.stale_after());
         loop {
-            if let Ok(at) = ready.recv_timeout(left(deadline).min(patience)) {
+            if let Ok(at) = ready.recv_timeout(time_left(deadline).min(timeout)) {
                 return Some(at);
             }
-            if left(deadline).is_zero() {
+            if time_left(deadline).is_zero() {
                 return None;
             }
-            drop(self.questions.metadata(Some(topic), deadline.min(Instant::now() + patience)));
+            drop(self.questions.metadata(Some(topic), deadline.min(Instant::now() + timeout)));
             if !Arc::ptr_eq(&consumer, &self.questions.consumer()) {
                 return None;
             }
         }
     }
 
-    fn empty(&self, queue: &PartitionQueue<Events>, section: &mut Section, tails: &mut Tails) {
+    fn drain_queue(&self, queue: &PartitionQueue<KafkaCallbacks>, section: &mut ReadRange, tails: &mut Tails) {
         while let Some(event) = queue.poll(Duration::ZERO) {
             match event {
                 Ok(message) => {
@@ -359,11 +366,11 @@ impl Reader {
                 }
                 Err(KafkaError::PartitionEOF(_)) => section.next = section.next.max(section.end),
                 Err(error) => match error.rdkafka_error_code().map(|code| (code, class(code))) {
-                    Some((_, Class::TopicMissing)) => {
+                    Some((_, ErrorClass::TopicMissing)) => {
                         let (topic, why) = (section.partition.topic.clone(), error.to_string());
                         section.failed = Some(Error::TopicMissing { topic, why });
                     }
-                    Some((code, Class::Rejected)) => {
+                    Some((code, ErrorClass::Rejected)) => {
                         let what = format!("to read topic {}", section.partition.topic);
                         section.failed = Some(refusal(what, code, error.to_string(), "READ"));
                     }
@@ -377,7 +384,7 @@ impl Reader {
     }
 }
 
-fn hides(partition: &Partition, end: &Result<i64, Error>) -> Error {
+fn open_transaction_error(partition: &KafkaPartition, end: &Result<i64, Error>) -> Error {
     let end = end.as_ref().map_or(-1, |end| *end);
     let why = format!(
         "another producer has an open transaction in {partition} at offset {end}, which hides later records; \
@@ -386,8 +393,8 @@ fn hides(partition: &Partition, end: &Result<i64, Error>) -> Error {
     Error::OutcomeUnknown { why }
 }
 
-impl Section {
-    fn new(partition: Partition, next: i64, end: i64) -> Self {
+impl ReadRange {
+    fn new(partition: KafkaPartition, next: i64, end: i64) -> Self {
         let streams = HashMap::new();
         Self { partition, next, end, streams, foreign: 0, other_cluster: 0, own: 0, failed: None }
     }

@@ -12,10 +12,10 @@ use std::{
 use tokio::sync::oneshot;
 
 use super::{
-    aim::Aim,
     error::{Error, rejected},
+    lookup_schedule::LookupSchedule,
     options::{Options, Target, partitions_of},
-    reading::Reader,
+    reading::PartitionReader,
 };
 
 const CONNECT_MS_MAX: u64 = 1_000;
@@ -58,11 +58,11 @@ pub struct Tail {
 type Reply<T> = oneshot::Sender<Vec<Result<T, Error>>>;
 
 enum Command {
-    Aim(Vec<Target>),
+    SetTargets(Vec<Target>),
     Read(Vec<(Target, Vec<(i32, i64)>)>, Reply<Tail>),
     ReadLast(Vec<Target>, usize, Reply<Tail>),
     EndOffsets(Vec<Target>, Reply<Vec<(i32, i64)>>),
-    Ask(oneshot::Sender<bool>),
+    Probe(oneshot::Sender<bool>),
 }
 
 /// A connected consumer that belongs to no group. Dropping it closes the consumer on its own thread.
@@ -78,7 +78,7 @@ impl TailReader {
     /// Creates the consumer and connects it in the background. Fails only on bad options.
     pub fn warm(options: &Options, targets: &[Target]) -> Result<Self, Error> {
         options.check()?;
-        let reader = Reader::create(options)?;
+        let reader = PartitionReader::create(options)?;
         let (commands, inbox) = mpsc::channel();
         let targets = targets.to_vec();
         thread::Builder::new()
@@ -89,9 +89,9 @@ impl TailReader {
     }
 
     /// Updates the targets to stay connected to, after streams were added or removed.
-    pub fn aim(&self, targets: Vec<Target>) {
+    pub fn set_targets(&self, targets: Vec<Target>) {
         // If the thread has ended, the next request reports it.
-        let _ = self.commands.send(Command::Aim(targets));
+        let _ = self.commands.send(Command::SetTargets(targets));
     }
 
     /// Reads all committed records of these streams, each from its own (partition, offset) pairs to the current end of
@@ -107,33 +107,33 @@ impl TailReader {
     /// the read waits for the transactions of other streams; one that does not end fails the streams that it hides.
     pub async fn read(&self, from: Vec<(Target, Vec<(i32, i64)>)>) -> Vec<Result<Tail, Error>> {
         let streams = from.len();
-        self.ask_for(streams, |reply| Command::Read(from, reply)).await
+        self.request(streams, |reply| Command::Read(from, reply)).await
     }
 
     /// Reads the last `records` records of each stream, or as many as exist. Searches backwards from the end, past the
     /// records of other streams, for at most 1,000,000 offsets and a few seconds. Otherwise like `read`.
     pub async fn read_last(&self, of: Vec<Target>, records: usize) -> Vec<Result<Tail, Error>> {
         let streams = of.len();
-        self.ask_for(streams, |reply| Command::ReadLast(of, records, reply)).await
+        self.request(streams, |reply| Command::ReadLast(of, records, reply)).await
     }
 
     /// Returns the end of each stream's partition: the offset after the last record and its marker. Like `read`, it
     /// first waits for the transactions that are open there now.
     pub async fn end_offsets(&self, of: Vec<Target>) -> Vec<Result<Vec<(i32, i64)>, Error>> {
         let streams = of.len();
-        self.ask_for(streams, |reply| Command::EndOffsets(of, reply)).await
+        self.request(streams, |reply| Command::EndOffsets(of, reply)).await
     }
 
     /// Checks whether Kafka answers for at least one of this reader's targets; a missing or leaderless partition says
     /// nothing about connectivity. Returns without waiting for the result, which does not wait for open transactions. A
     /// reader that ends drops the reply.
-    pub fn ask(&self) -> Result<oneshot::Receiver<bool>, Error> {
+    pub fn probe(&self) -> Result<oneshot::Receiver<bool>, Error> {
         let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::Ask(reply)).map_err(|_| Error::Closed)?;
+        self.commands.send(Command::Probe(reply)).map_err(|_| Error::Closed)?;
         Ok(answer)
     }
 
-    async fn ask_for<T>(&self, streams: usize, command: impl FnOnce(Reply<T>) -> Command) -> Vec<Result<T, Error>> {
+    async fn request<T>(&self, streams: usize, command: impl FnOnce(Reply<T>) -> Command) -> Vec<Result<T, Error>> {
         let (reply, answer) = oneshot::channel();
         let sent = self.commands.send(command(reply));
         let answers = if sent.is_ok() { answer.await.ok() } else { None };
@@ -142,19 +142,19 @@ impl TailReader {
 }
 
 /// Runs the reader's thread: serves commands, and stays connected in between.
-fn run(reader: Reader, mut targets: Vec<Target>, inbox: &Receiver<Command>) {
-    let mut aim = Aim::new(&targets, Instant::now());
+fn run(reader: PartitionReader, mut targets: Vec<Target>, inbox: &Receiver<Command>) {
+    let mut aim = LookupSchedule::new(&targets, Instant::now());
     let mut landmarks = Vec::new();
     loop {
         match inbox.recv_timeout(aim.wait(Instant::now())) {
-            Ok(Command::Aim(aimed)) => {
-                aim.turn(&aimed, Instant::now());
+            Ok(Command::SetTargets(aimed)) => {
+                aim.set_targets(&aimed, Instant::now());
                 targets = aimed;
             }
             Ok(Command::Read(from, reply)) => drop(reply.send(reader.read(&from))),
             Ok(Command::ReadLast(of, records, reply)) => drop(reply.send(reader.read_last(&of, records))),
             Ok(Command::EndOffsets(of, reply)) => drop(reply.send(reader.end_offsets(&of))),
-            Ok(Command::Ask(reply)) => {
+            Ok(Command::Probe(reply)) => {
                 // This is called when Kafka is slow, so query one partition per broker instead of all of them.
                 let deadline = Instant::now() + Duration::from_millis(CONNECT_MS_MAX);
                 if landmarks.is_empty() || !reader.reaches(&landmarks, deadline) {
@@ -170,7 +170,7 @@ fn run(reader: Reader, mut targets: Vec<Target>, inbox: &Receiver<Command>) {
                 if landmarks.is_empty() {
                     landmarks = met.unwrap_or_default();
                 }
-                aim.looked(partitions, is_connected, Instant::now());
+                aim.record_lookup(partitions, is_connected, Instant::now());
             }
         }
     }

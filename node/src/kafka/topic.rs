@@ -12,21 +12,21 @@ use tokio::sync::oneshot;
 use super::{
     client::spawn,
     error::{Error, rejected},
+    metadata::METADATA_TTL,
     options::Options,
-    questions::LATELY,
-    topics::{Lookup, Rules},
+    topic_clients::{TopicClient, TopicRules},
 };
 use crate::model::spec::TopicSpec;
 
 const TOPIC_BYTES_MAX: usize = 249;
 /// Extra timeout per topic. Kafka creates about a hundred a second at best, and responds only when all are created.
-const CREATION: Duration = Duration::from_millis(50);
+const CREATION_TIME_PER_TOPIC: Duration = Duration::from_millis(50);
 /// Maximum number of topics created in one request. The broker does little else until they all exist, and meanwhile the
 /// transactions of running streams wait for their markers.
-const TOGETHER_MAX: usize = 64;
+const CREATE_BATCH_MAX: usize = 64;
 /// Pause between checks whether a new topic is known everywhere, since there is no event for that; it doubles.
-const LOOK_AGAIN_MIN: Duration = Duration::from_millis(20);
-const LOOK_AGAIN_MAX: Duration = Duration::from_millis(320);
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(20);
+const POLL_PAUSE_MAX: Duration = Duration::from_millis(320);
 
 /// The settings for creating a missing topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,7 +93,7 @@ pub async fn existing_topics(options: &Options, topics: BTreeSet<String>) -> Res
     let existing = move || {
         let deadline = Instant::now() + Duration::from_millis(options.topic_ms_max);
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
-        let partitions = options.topics.lookup(&options)?.partitions(&names, LATELY, deadline)?;
+        let partitions = options.topics.lookup(&options)?.partitions(&names, METADATA_TTL, deadline)?;
         Ok(topics
             .into_iter()
             .zip(partitions)
@@ -105,10 +105,10 @@ pub async fn existing_topics(options: &Options, topics: BTreeSet<String>) -> Res
     answer.await.unwrap_or(Err(Error::Closed))
 }
 
-type Found<T> = BTreeMap<String, Result<T, Error>>;
+type TopicResults<T> = BTreeMap<String, Result<T, Error>>;
 
 /// Blocking version of `ensure_topics`.
-pub(super) fn ensure(options: &Options, topics: BTreeMap<String, TopicCreation>) -> Found<TopicInfo> {
+pub(super) fn ensure(options: &Options, topics: BTreeMap<String, TopicCreation>) -> TopicResults<TopicInfo> {
     let deadline = Instant::now() + Duration::from_millis(options.topic_ms_max);
     let all = |error: Error| topics.keys().map(|name| (name.clone(), Err(error.clone()))).collect();
     let lookup = match options.check().and_then(|()| options.topics.lookup(options)) {
@@ -123,7 +123,7 @@ pub(super) fn ensure(options: &Options, topics: BTreeMap<String, TopicCreation>)
     let deadline = Instant::now() + Duration::from_millis(options.topic_ms_max);
     let there: Vec<&str> = found.iter().filter(|(_, found)| found.is_ok()).map(|(name, _)| name.as_str()).collect();
     for (topic, rules) in lookup.rules(&there, deadline) {
-        options.topics.learn(&topic, rules.batch_bytes_max);
+        options.topics.set_batch_limit(&topic, rules.batch_bytes_max);
         if let Err(error) = check_rules(&topic, rules) {
             found.insert(topic, Err(error));
         }
@@ -136,61 +136,65 @@ pub(super) fn ensure(options: &Options, topics: BTreeMap<String, TopicCreation>)
 }
 
 /// Topics that do not exist yet, with their creation settings.
-type Absent<'a> = BTreeMap<&'a str, &'a TopicCreation>;
+type MissingTopics<'a> = BTreeMap<&'a str, &'a TopicCreation>;
 /// The topics that any writer of the node is waiting to have created.
-pub(super) type Wishes = BTreeMap<String, TopicCreation>;
+pub(super) type PendingCreations = BTreeMap<String, TopicCreation>;
 
 /// Returns the partition count of each topic, creating it first if necessary. Fails if no broker answers.
 fn find(
     options: &Options,
-    lookup: &Lookup,
+    lookup: &TopicClient,
     topics: &BTreeMap<String, TopicCreation>,
     deadline: Instant,
-) -> Result<Found<usize>, Error> {
-    let mut found: Found<usize> =
+) -> Result<TopicResults<usize>, Error> {
+    let mut found: TopicResults<usize> =
         topics.keys().filter_map(|topic| Some((topic.clone(), Err(check_name(topic).err()?)))).collect();
     let named = topics.iter().filter(|(topic, _)| !found.contains_key(*topic));
-    let mut absent: Absent<'_> = named.map(|(topic, creation)| (topic.as_str(), creation)).collect();
-    look(lookup, &mut absent, &mut found, (LATELY, deadline))?;
-    let (mut absent, refused): (Absent<'_>, Absent<'_>) = absent.into_iter().partition(|(_, creation)| creation.create);
+    let mut absent: MissingTopics<'_> = named.map(|(topic, creation)| (topic.as_str(), creation)).collect();
+    collect_existing(lookup, &mut absent, &mut found, (METADATA_TTL, deadline))?;
+    let (mut absent, refused): (MissingTopics<'_>, MissingTopics<'_>) =
+        absent.into_iter().partition(|(_, creation)| creation.create);
     found.extend(missing(refused, "does not exist and this connector may not create it"));
     if absent.is_empty() {
         return Ok(found);
     }
-    lookup.wishes().extend(absent.iter().map(|(topic, creation)| ((*topic).to_owned(), (*creation).clone())));
-    let _turn = lookup.creates();
+    lookup
+        .pending_creations()
+        .extend(absent.iter().map(|(topic, creation)| ((*topic).to_owned(), (*creation).clone())));
+    let _turn = lookup.lock_creation();
     // The previous holder of the lock may have created these along with its own.
     let deadline = Instant::now() + Duration::from_millis(options.topic_ms_max);
-    look(lookup, &mut absent, &mut found, (LATELY, deadline))?;
+    collect_existing(lookup, &mut absent, &mut found, (METADATA_TTL, deadline))?;
     if absent.is_empty() {
         return Ok(found);
     }
     let own: Vec<(String, TopicCreation)> =
         absent.iter().map(|(topic, creation)| ((*topic).to_owned(), (*creation).clone())).collect();
-    for own in own.chunks(TOGETHER_MAX) {
-        create(options, lookup, with_others(own, &mut lookup.wishes()), &mut absent, &mut found)?;
+    for own in own.chunks(CREATE_BATCH_MAX) {
+        create(options, lookup, with_others(own, &mut lookup.pending_creations()), &mut absent, &mut found)?;
     }
     found.extend(missing(absent, "was created but is not known to the brokers yet"));
     Ok(found)
 }
 
 /// Fills up a creation request with topics that other writers are waiting for.
-fn with_others(own: &[(String, TopicCreation)], wishes: &mut Wishes) -> Wishes {
+fn with_others(own: &[(String, TopicCreation)], wishes: &mut PendingCreations) -> PendingCreations {
     own.iter().for_each(|(topic, _)| drop(wishes.remove(topic)));
     let others = std::iter::from_fn(|| wishes.pop_first());
-    own.iter().cloned().chain(others.take(TOGETHER_MAX - own.len())).collect()
+    own.iter().cloned().chain(others.take(CREATE_BATCH_MAX - own.len())).collect()
 }
 
 /// Creates the `wanted` topics and waits until brokers know them. Moves those that are in `absent` to `found`.
 fn create(
     options: &Options,
-    lookup: &Lookup,
-    wanted: Wishes,
-    absent: &mut Absent<'_>,
-    found: &mut Found<usize>,
+    lookup: &TopicClient,
+    wanted: PendingCreations,
+    absent: &mut MissingTopics<'_>,
+    found: &mut TopicResults<usize>,
 ) -> Result<(), Error> {
-    let mut wanted: Absent<'_> = wanted.iter().map(|(topic, creation)| (topic.as_str(), creation)).collect();
-    let deadline = Instant::now() + Duration::from_millis(options.topic_ms_max) + CREATION * wanted.len() as u32;
+    let mut wanted: MissingTopics<'_> = wanted.iter().map(|(topic, creation)| (topic.as_str(), creation)).collect();
+    let deadline =
+        Instant::now() + Duration::from_millis(options.topic_ms_max) + CREATION_TIME_PER_TOPIC * wanted.len() as u32;
     for (topic, error) in lookup.create_topics(&wanted, deadline)? {
         wanted.remove(topic.as_str());
         // Any other writer that needs this topic gets the error when it tries itself.
@@ -198,25 +202,25 @@ fn create(
             found.insert(topic, Err(error));
         }
     }
-    let (mut created, mut age_max, mut pause) = (Found::new(), Duration::ZERO, LOOK_AGAIN_MIN);
+    let (mut created, mut age_max, mut pause) = (TopicResults::new(), Duration::ZERO, POLL_PAUSE_MIN);
     loop {
-        look(lookup, &mut wanted, &mut created, (age_max, deadline))?;
+        collect_existing(lookup, &mut wanted, &mut created, (age_max, deadline))?;
         if wanted.is_empty() || Instant::now() >= deadline {
             break;
         }
-        age_max = LATELY;
+        age_max = METADATA_TTL;
         thread::sleep(pause);
-        pause = (pause * 2).min(LOOK_AGAIN_MAX);
+        pause = (pause * 2).min(POLL_PAUSE_MAX);
     }
     found.extend(created.into_iter().filter(|(topic, _)| absent.remove(topic.as_str()).is_some()));
     Ok(())
 }
 
 /// Moves the topics that now exist from `absent` to `found`.
-fn look(
-    lookup: &Lookup,
-    absent: &mut Absent<'_>,
-    found: &mut Found<usize>,
+fn collect_existing(
+    lookup: &TopicClient,
+    absent: &mut MissingTopics<'_>,
+    found: &mut TopicResults<usize>,
     (age_max, deadline): (Duration, Instant),
 ) -> Result<(), Error> {
     let names: Vec<&str> = absent.keys().copied().collect();
@@ -229,13 +233,13 @@ fn look(
     Ok(())
 }
 
-fn missing(topics: Absent<'_>, why: &'static str) -> impl Iterator<Item = (String, Result<usize, Error>)> {
+fn missing(topics: MissingTopics<'_>, why: &'static str) -> impl Iterator<Item = (String, Result<usize, Error>)> {
     let error = |topic: &str| Error::TopicMissing { topic: topic.to_owned(), why: why.to_owned() };
     topics.into_keys().map(move |topic| (topic.to_owned(), Err(error(topic))))
 }
 
 /// Refuses a topic that does not accept records without a key. A retry would not help.
-pub(super) fn check_rules(topic: &str, rules: Rules) -> Result<(), Error> {
+pub(super) fn check_rules(topic: &str, rules: TopicRules) -> Result<(), Error> {
     if rules.compacted {
         return Err(rejected(format!("topic {topic}"), NO_KEY));
     }
@@ -266,11 +270,11 @@ mod tests {
         let creation =
             TopicCreation { create: true, partitions: 1, replication_factor: 1, properties: BTreeMap::default() };
         let named = |names: std::ops::Range<usize>| names.map(|n| (format!("t{n:03}"), creation.clone()));
-        let (own, mut wishes) = (named(90..94).collect::<Vec<_>>(), named(0..100).collect::<Wishes>());
+        let (own, mut wishes) = (named(90..94).collect::<Vec<_>>(), named(0..100).collect::<PendingCreations>());
         let first = with_others(&own, &mut wishes);
-        assert_eq!((first.len(), wishes.len()), (TOGETHER_MAX, 100 - TOGETHER_MAX));
+        assert_eq!((first.len(), wishes.len()), (CREATE_BATCH_MAX, 100 - CREATE_BATCH_MAX));
         assert!(own.iter().all(|(topic, _)| first.contains_key(topic)));
-        assert_eq!(with_others(&[], &mut wishes).len(), 100 - TOGETHER_MAX, "each of them once");
+        assert_eq!(with_others(&[], &mut wishes).len(), 100 - CREATE_BATCH_MAX, "each of them once");
     }
 
     #[test]

@@ -1,13 +1,14 @@
 //! Roles, connector patterns and the tokens that identify callers. Checked by `access`, stored by `control`. Nothing here
 //! holds a secret: only the hash of a token is kept.
 
+pub use crate::deprecated::model_access::*;
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
 /// A caller's permissions; each role includes those before it. Persisted: never rename a variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Role {
+pub enum AccessRole {
     /// Read everything except secrets.
     Read,
     /// Create, change, move and delete connectors, and drain nodes.
@@ -16,7 +17,7 @@ pub enum Role {
     Admin,
 }
 
-impl Role {
+impl AccessRole {
     /// Returns the role's name as users write it.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -27,13 +28,13 @@ impl Role {
     }
 }
 
-impl fmt::Display for Role {
+impl fmt::Display for AccessRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }
 }
 
-impl FromStr for Role {
+impl FromStr for AccessRole {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -60,8 +61,8 @@ impl Pattern {
     }
 
     /// Returns whether the pattern matches this text.
-    pub fn fits(&self, text: &str) -> bool {
-        self.is_everything() || self.0.split(',').any(|part| fits(part.trim(), text))
+    pub fn matches(&self, text: &str) -> bool {
+        self.is_everything() || self.0.split(',').any(|part| matches(part.trim(), text))
     }
 
     /// Returns the pattern as written, or an empty string if it matches everything.
@@ -71,7 +72,7 @@ impl Pattern {
 }
 
 /// Matches each part between two stars at its first occurrence, so that matching never backtracks.
-fn fits(pattern: &str, text: &str) -> bool {
+fn matches(pattern: &str, text: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else { return pattern == text };
     let Some(mut text) = text.strip_prefix(first) else { return false };
     let mut parts: Vec<&str> = rest.split('*').collect();
@@ -120,7 +121,7 @@ impl TryFrom<String> for SecretHash {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
     pub hash: SecretHash,
-    pub role: Role,
+    pub role: AccessRole,
     pub connectors: Pattern,
     /// The caller that created it.
     pub created_by: String,
@@ -156,11 +157,11 @@ mod tests {
             ("a-*, b", &["a-1", "b"], &["c", "a", "b1"]),
         ] {
             let pattern = Pattern::new(pattern);
-            assert!(fitting.iter().all(|text| pattern.fits(text)), "{pattern:?}");
-            assert!(!others.iter().any(|text| pattern.fits(text)), "{pattern:?}");
+            assert!(fitting.iter().all(|text| pattern.matches(text)), "{pattern:?}");
+            assert!(!others.iter().any(|text| pattern.matches(text)), "{pattern:?}");
         }
         let hostile = Pattern::new(&"*a".repeat(10_000));
-        assert!(!hostile.fits(&"a".repeat(9_999)) && hostile.fits(&"a".repeat(10_000)));
+        assert!(!hostile.matches(&"a".repeat(9_999)) && hostile.matches(&"a".repeat(10_000)));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The topics of a connector that routes records by timestamp (`TimestampRouter`). Their number is unbounded, so a search
 //! for records needs a time range (docs/adr/0032). Pure.
 
+pub use crate::deprecated::model_calendar::*;
 use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
 
 use twinfeed_transform::Chain;
@@ -15,7 +16,7 @@ const EARLIER_NAMES_MAX: usize = 2_000;
 
 /// Maps times to topic names.
 #[derive(Debug, Clone)]
-pub struct Calendar {
+pub struct TopicCalendar {
     chain: Chain,
     /// The topics that the transforms may receive as input.
     inputs: BTreeSet<String>,
@@ -23,7 +24,7 @@ pub struct Calendar {
     period_ms: u64,
 }
 
-impl Calendar {
+impl TopicCalendar {
     /// Returns `None` if the topic changes more than once a minute.
     pub fn new(chain: Chain, inputs: BTreeSet<String>) -> Option<Self> {
         let calendar = Self { chain, inputs, period_ms: HOUR_MS };
@@ -61,11 +62,11 @@ mod tests {
 
     const NEW_YEAR_MS: u64 = 1_767_225_600_000;
 
-    fn calendar(format: &str) -> Option<Calendar> {
+    fn calendar(format: &str) -> Option<TopicCalendar> {
         let router = "org.apache.kafka.connect.transforms.TimestampRouter";
         let config = [("transforms", "d"), ("transforms.d.type", router), ("transforms.d.timestamp.format", format)];
         let config = config.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        Calendar::new(Chain::compile(&config).expect("valid"), ["t".to_owned()].into())
+        TopicCalendar::new(Chain::compile(&config).expect("valid"), ["t".to_owned()].into())
     }
 
     #[test]

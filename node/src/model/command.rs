@@ -1,6 +1,7 @@
 //! The commands that change cluster state, and their outcomes. Commands are Raft log entries: persisted, replayed, and
-//! read by other releases. Variants and fields may only be added, under a new cluster version: see [`Command::needs`].
+//! read by other releases. Variants and fields may only be added, under a new cluster version: see [`WriterCommand::needs`].
 
+pub use crate::deprecated::model_command::*;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -8,7 +9,7 @@ use super::{
     access::Token,
     connector::{Config, NodeRecord, TargetState},
     ids::{ClusterId, Epoch, NodeId, WriterId},
-    version::SPEAKS,
+    version::SUPPORTED_VERSIONS,
 };
 
 /// A command with the data that makes it idempotent and deterministic. Persisted: never rename a field.
@@ -16,7 +17,7 @@ use super::{
 pub struct Proposal {
     /// The caller's UUID. A repeat within 24 h has no effect and returns the first outcome. Empty: no deduplication.
     pub request_id: String,
-    /// Digest of the request, see [`asked`]; reusing a request id with another digest is an error. Computed once, by the
+    /// Digest of the request, see [`request_digest`]; reusing a request id with another digest is an error. Computed once, by the
     /// proposer, since replicas of other versions might compute another. 0 if the proposer never repeats a request id.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub asked: u64,
@@ -31,7 +32,7 @@ fn is_zero(number: &u64) -> bool {
 
 /// Returns a non-zero digest of a request. Pass the command, or the caller's request if the command also depends on the
 /// state that the proposer saw, since a retry may then produce a different command.
-pub fn asked(what: &impl Serialize) -> u64 {
+pub fn request_digest(what: &impl Serialize) -> u64 {
     let text = serde_json::to_vec(what).expect("strings, numbers and maps with string keys always encode as JSON");
     xxh3_64(&text).max(1)
 }
@@ -141,8 +142,8 @@ pub enum Command {
 
 impl Command {
     /// Initialises a cluster at the newest version that this binary supports, since the first members run one release.
-    pub fn found(id: ClusterId, name: String, epoch_floor: Epoch) -> Self {
-        Self::InitCluster { id, name, version: SPEAKS.max, epoch_floor }
+    pub fn bootstrap(id: ClusterId, name: String, epoch_floor: Epoch) -> Self {
+        Self::InitCluster { id, name, version: SUPPORTED_VERSIONS.max, epoch_floor }
     }
 
     /// Returns the lowest cluster version in which this command may be proposed. An older member would fail to decode it

@@ -8,8 +8,8 @@ use serde::de::DeserializeOwned;
 
 use super::*;
 use crate::model::{
-    access::{Pattern, Role, SecretHash},
-    version::Speaks,
+    access::{AccessRole, Pattern, SecretHash},
+    version::SupportedVersions,
 };
 
 /// Asserts that each value encodes to and decodes from its JSON, and that every variant is covered.
@@ -38,11 +38,11 @@ fn commands_are_golden() {
         admin_address: "a:2".to_owned(),
         zone: "z".to_owned(),
         draining: false,
-        speaks: Speaks { min: 1, max: 2 },
+        speaks: SupportedVersions { min: 1, max: 2 },
     };
     let token = Token {
         hash: SecretHash([7; 32]),
-        role: Role::Operate,
+        role: AccessRole::Operate,
         connectors: Pattern::new("btc-*"),
         created_by: "root".to_owned(),
         created_at_ms: 1,

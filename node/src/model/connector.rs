@@ -1,5 +1,6 @@
 //! A connector as stored: the byte-exact configuration map, and the checked specification read from it.
 
+pub use crate::deprecated::model_connector::*;
 use std::{
     collections::{BTreeMap, btree_map},
     fmt,
@@ -14,7 +15,7 @@ use super::{
     spec_keys::{
         KAFKA_TOPIC, PRODUCER_OVERRIDE_PREFIX, REDUNDANCY, SUBSCRIPTION_MESSAGE, SUBSCRIPTION_MESSAGES, WRITER,
     },
-    version::Speaks,
+    version::SupportedVersions,
 };
 
 /// A configuration map exactly as submitted (Kafka Connect shape), or properties of a Kafka client. Persisted as a plain
@@ -158,20 +159,20 @@ pub struct Assignment {
     pub reserve: Option<NodeId>,
     pub epoch: Epoch,
     /// Which of the connector's two URLs the owner reads; the standby reads the other.
-    pub owner_line: Line,
+    pub owner_line: UrlSide,
     /// An operator chose this owner. Balancing does not move the writer while that node remains the owner.
     pub by_hand: bool,
 }
 
 /// One of a connector's two URLs. Without a secondary URL, both subscriptions use the primary one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub enum Line {
+pub enum UrlSide {
     #[default]
     Primary,
     Secondary,
 }
 
-impl Line {
+impl UrlSide {
     /// Returns the URL that the other subscription uses.
     pub fn other(self) -> Self {
         match self {
@@ -206,8 +207,8 @@ pub struct NodeRecord {
     pub zone: String,
     pub draining: bool,
     /// The cluster versions that its binary supported at its last start.
-    #[serde(default = "Speaks::format_0")]
-    pub speaks: Speaks,
+    #[serde(default = "SupportedVersions::format_0")]
+    pub speaks: SupportedVersions,
 }
 
 /// The number of subscriptions of a stream, each on its own node if there are enough nodes.

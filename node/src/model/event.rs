@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+pub use crate::deprecated::model_event::*;
 use serde::{Deserialize, Serialize};
 pub use twinfeed_writer::event::Event;
 
@@ -20,20 +21,20 @@ pub struct EventId {
 
 /// An event with its id. Persisted: never rename a field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Numbered {
+pub struct NumberedEvent {
     pub id: EventId,
     pub event: Event,
 }
 
-/// Maximum number of nodes in a [`Through`]. A cluster has at most 64; the rest are removed nodes.
+/// Maximum number of nodes in a [`EventWatermarks`]. A cluster has at most 64; the rest are removed nodes.
 const NODES_MAX: usize = 128;
 
 /// High-water marks of received events: the last incarnation and number per node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Through(BTreeMap<NodeId, (u64, u64)>);
+pub struct EventWatermarks(BTreeMap<NodeId, (u64, u64)>);
 
-impl Through {
+impl EventWatermarks {
     /// Returns whether this event, or a later one of the same node, has been received.
     pub fn covers(&self, id: EventId) -> bool {
         self.0.get(&id.node).is_some_and(|through| (id.life, id.number) <= *through)
@@ -73,7 +74,7 @@ mod tests {
 
     #[test]
     fn a_received_event_covers_earlier_incarnations_of_the_same_node_only() {
-        let mut through = Through::default();
+        let mut through = EventWatermarks::default();
         through.note(id(1, 5, 2));
         through.note(id(1, 4, 9));
         assert!(through.covers(id(1, 5, 1)) && through.covers(id(1, 4, 10)));

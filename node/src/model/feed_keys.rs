@@ -1,7 +1,7 @@
 //! The configuration keys for a feed server's protocol, listed with all others by `spec_keys`. They apply equally to both
 //! subscriptions of a connector.
 
-use super::spec_keys::{DAY_MS, KeyDefinition, Kind, key};
+use super::spec_keys::{DAY_MS, KeyDefinition, KeyType, key};
 
 pub const MESSAGES_PER_SECOND: &str = "twinfeed.websocket.messages.per.second";
 pub const SUBSCRIBE_AFTER: &str = "twinfeed.websocket.subscribe.after.match";
@@ -40,36 +40,36 @@ pub const SUBSCRIPTION_MESSAGES_MAX: usize = 1024;
 pub const FEED_KEYS: &[KeyDefinition] = &[
     key(
         SUBPROTOCOLS,
-        Kind::Text,
+        KeyType::Text,
         None,
         "WebSocket subprotocols to offer, in order of preference: v2.json, v1.json. The server may choose one of them, or none. May contain references.",
     ),
     key(
         AUTH_USER,
-        Kind::Password,
+        KeyType::Password,
         None,
         "User name for basic authentication. Takes precedence over user info in the URL, which is sent the same way. May contain references.",
     ),
-    key(AUTH_PASSWORD, Kind::Password, None, "Password for basic authentication. Use ${env:…} or ${file:…} instead of a literal value."),
+    key(AUTH_PASSWORD, KeyType::Password, None, "Password for basic authentication. Use ${env:…} or ${file:…} instead of a literal value."),
     key(
         OAUTH2_TOKEN_URL,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Token endpoint (https://) of an OAuth 2.0 server, called with the client credentials. The token is sent as the bearer token of \
          the upgrade request, or wherever ${oauth2:token} is written. May contain references.",
     ),
-    key(OAUTH2_CLIENT_ID, Kind::Text, None, "OAuth 2.0 client id. May contain references."),
-    key(OAUTH2_CLIENT_SECRET, Kind::Password, None, "OAuth 2.0 client secret. Use ${env:…} or ${file:…} instead of a literal value."),
+    key(OAUTH2_CLIENT_ID, KeyType::Text, None, "OAuth 2.0 client id. May contain references."),
+    key(OAUTH2_CLIENT_SECRET, KeyType::Password, None, "OAuth 2.0 client secret. Use ${env:…} or ${file:…} instead of a literal value."),
     key(
         OAUTH2_CLIENT_AUTH,
-        Kind::Choice(&["client_secret_basic", "client_secret_post"]),
+        KeyType::Choice(&["client_secret_basic", "client_secret_post"]),
         Some("client_secret_basic"),
         "How the client id and secret are sent to the token endpoint: as basic authentication, or in the request body.",
     ),
-    key(OAUTH2_SCOPE, Kind::Text, None, "OAuth 2.0 scopes to request, separated by spaces."),
+    key(OAUTH2_SCOPE, KeyType::Text, None, "OAuth 2.0 scopes to request, separated by spaces."),
     key(
         OAUTH2_PARAMETERS,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Additional parameters of the token request, as a JSON object of strings: {\"audience\":\"https://api.example.org\"}. May contain \
          references.",
@@ -77,132 +77,132 @@ pub const FEED_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         MESSAGES_PER_SECOND,
-        Kind::Int { min: 1, max: 1000 },
+        KeyType::Int { min: 1, max: 1000 },
         None,
         "The server's rate limit per connection, in messages per second. Subscription messages and pings are spread evenly below it, \
          with headroom for a pong. If unset, they are sent at once.",
     ),
     key(
         SUBSCRIBE_AFTER,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Match for a server greeting to wait for before the first subscription message is sent; * matches any message. The greeting is not \
          written to Kafka. See docs/feeds.md for the match syntax.",
     ),
     key(
         ACK_MATCH,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Match for the acknowledgement of a subscription message. Each message is sent after the previous one is acknowledged, and the last \
          acknowledgement completes the subscription. Matching messages are never written to Kafka.",
     ),
     key(
         ACK_COUNT,
-        Kind::Int { min: 1, max: SUBSCRIPTION_MESSAGES_MAX as i64 },
+        KeyType::Int { min: 1, max: SUBSCRIPTION_MESSAGES_MAX as i64 },
         None,
         "Number of subscription messages, from the first, that the server acknowledges: 1 if only a login is acknowledged. If unset, all \
          are.",
     ),
     key(
         REJECT_MATCH,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Match for a rejection by the server. Whenever it arrives, it closes the connection and is shown as the reason. It is not written to Kafka.",
     ),
     key(
         ACK_TIMEOUT_MS,
-        Kind::Long { min: 100, max: 600_000 },
+        KeyType::Long { min: 100, max: 600_000 },
         Some("10000"),
         "Timeout for the server's greeting and for each acknowledgement, in milliseconds. When it expires, the subscription \
          reconnects.",
     ),
     key(
         PING_MESSAGE,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Text message sent periodically, for servers that need a keep-alive in addition to WebSocket pings. May contain references.",
     ),
     key(
         PING_MESSAGE_INTERVAL_MS,
-        Kind::Long { min: 100, max: 3_600_000 },
+        KeyType::Long { min: 100, max: 3_600_000 },
         Some("20000"),
         "Interval between ping messages, in milliseconds.",
     ),
     key(
         PONG_MATCH,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Match for the reply to the ping message, which is not written to Kafka. If it does not arrive within twinfeed.websocket.pong.timeout.ms, the subscription reconnects.",
     ),
     key(
         REPLY_MATCH,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Match for messages to answer with twinfeed.websocket.reply.message, such as a JSON ping. They are not written to Kafka.",
     ),
     key(
         REPLY_MESSAGE,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Reply to messages that match twinfeed.websocket.reply.match. {\"pong\":{{/ping}}} copies the field ping verbatim from the message. \
          May contain references.",
     ),
     key(
         IGNORE_MATCH,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Match for messages to ignore, such as heartbeats. They are not written to Kafka and do not reset twinfeed.websocket.idle.timeout.ms.",
     ),
     key(
         IGNORE_RESETS_IDLE,
-        Kind::Flag,
+        KeyType::Flag,
         Some("false"),
         "Whether ignored messages reset the idle timeout. For servers whose heartbeats stop when the feed does.",
     ),
     key(
         IDLE_QUIET_HOURS,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Times at which twinfeed.websocket.idle.timeout.ms is suspended, in UTC: Mon-Fri 21:00-13:30, Sat, Sun. A range whose end is before \
          its start ends on the next day.",
     ),
     key(
         PAYLOAD_COMPRESSION,
-        Kind::Choice(&["none", "gzip", "zlib", "deflate"]),
+        KeyType::Choice(&["none", "gzip", "zlib", "deflate"]),
         Some("none"),
         "Compression that the server applies to messages inside binary frames. They are written decompressed, as text if they are UTF-8, and \
          twinfeed.websocket.message.bytes.max limits the decompressed size. zlib has a header, deflate has none.",
     ),
     key(
         RECEIVED_PER_SECOND_MAX,
-        Kind::Int { min: 10, max: 10_000_000 },
+        KeyType::Int { min: 10, max: 10_000_000 },
         Some("250000"),
         "Maximum number of messages read per second on one connection, including pings. Any excess waits in the socket, which slows the server \
          down. The default is about what a stream can carry on two cores; lower it to keep an untrusted feed from starving others.",
     ),
     key(
         AGE_MAX_MS,
-        Kind::Long { min: 0, max: 30 * DAY_MS },
+        KeyType::Long { min: 0, max: 30 * DAY_MS },
         Some("0"),
         "Maximum connection age in milliseconds; 0 disables it. An older connection reconnects within the next minute, one at a time and only \
          while the other subscription carries the stream. For servers that close connections after a day, use 82800000 (23 hours).",
     ),
     key(
         PROXY_URL,
-        Kind::Text,
+        KeyType::Text,
         None,
         "HTTP proxy for the feed, used with CONNECT: http://user:password@host:port. May contain references.",
     ),
     key(
         REDIRECTS_MAX,
-        Kind::Int { min: 0, max: 10 },
+        KeyType::Int { min: 0, max: 10 },
         Some("0"),
         "Maximum number of redirects to follow during the upgrade. A redirect from wss to ws is refused. A different host gets the subscription \
          messages but no credentials: no token, cookie, key or certificate.",
     ),
     key(
         CLIENT_PEM,
-        Kind::Password,
+        KeyType::Password,
         None,
         "TLS client certificate and private key in PEM format. Use ${file:/path} with a file that contains both.",
     ),

@@ -1,9 +1,10 @@
 //! Kafka Connect framework keys that Twinfeed does not implement. A key that would change the output is refused with the
 //! reason, since ignoring it could leak data. Only a key that cannot change a record is accepted, with a warning.
 
+pub use crate::deprecated::model_foreign_keys::*;
 /// How an unimplemented key is handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum KeyHandling {
     /// The records or their destination would differ from what the key requests.
     Refused,
     /// The output does not depend on the key.
@@ -17,17 +18,17 @@ pub struct ForeignKey {
     pub name: &'static str,
     /// Values, or list items, that request what Twinfeed does anyway.
     pub same: &'static [&'static str],
-    pub fate: Fate,
+    pub fate: KeyHandling,
     /// Completes "it …".
     pub why: &'static str,
 }
 
 const fn refused(name: &'static str, same: &'static [&'static str], why: &'static str) -> ForeignKey {
-    ForeignKey { name, same, fate: Fate::Refused, why }
+    ForeignKey { name, same, fate: KeyHandling::Refused, why }
 }
 
 const fn ignored(name: &'static str, same: &'static [&'static str], why: &'static str) -> ForeignKey {
-    ForeignKey { name, same, fate: Fate::Ignored, why }
+    ForeignKey { name, same, fate: KeyHandling::Ignored, why }
 }
 
 const RETRIES: &str = "has no effect: transform and converter errors are deterministic and not retried, and Kafka is retried indefinitely";
@@ -97,8 +98,8 @@ mod tests {
             assert!(FOREIGN_KEYS[..index].iter().all(|other| other.name != key.name), "{}", key.name);
         }
         let fate = |name: &str| foreign_key(name).map(|key| key.fate);
-        assert_eq!(fate("errors.log.enable"), Some(Fate::Ignored));
-        assert_eq!(fate("errors.deadletterqueue.other"), Some(Fate::Refused));
+        assert_eq!(fate("errors.log.enable"), Some(KeyHandling::Ignored));
+        assert_eq!(fate("errors.deadletterqueue.other"), Some(KeyHandling::Refused));
         assert_eq!(fate("transformers"), None);
     }
 }

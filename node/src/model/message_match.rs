@@ -22,7 +22,7 @@ pub struct MessageMatch {
 enum Condition {
     Anything,
     Contains(String),
-    Says(String),
+    Equals(String),
     Has(Pointer),
     Is(Pointer, String),
 }
@@ -100,7 +100,7 @@ impl Condition {
         }
         let value = value.to_owned();
         let condition = match pointer {
-            "" => Self::Says(value),
+            "" => Self::Equals(value),
             _ => Self::Is(Pointer::parse(pointer)?, value),
         };
         Ok((condition, rest))
@@ -110,7 +110,7 @@ impl Condition {
         match self {
             Self::Anything => true,
             Self::Contains(text) => contains(message, text.as_bytes()),
-            Self::Says(text) => message.trim_ascii() == text.as_bytes(),
+            Self::Equals(text) => message.trim_ascii() == text.as_bytes(),
             Self::Has(pointer) => pointer.find(message).is_some(),
             Self::Is(pointer, expected) => pointer.text(message).is_some_and(|text| text == expected.as_str()),
         }

@@ -40,7 +40,7 @@ impl QuietHours {
     }
 
     /// Returns whether silence is expected at this time, in milliseconds since 1970.
-    pub fn hold(&self, wall_ms: u64) -> bool {
+    pub fn contains(&self, wall_ms: u64) -> bool {
         // 1970 began on a Thursday.
         let minute = (wall_ms / 60_000 + 3 * MINUTES_OF_DAY) % MINUTES_OF_WEEK;
         self.spans.iter().any(|(from, length)| (minute + MINUTES_OF_WEEK - from) % MINUTES_OF_WEEK < *length)
@@ -95,18 +95,20 @@ mod tests {
             (5, 0, 0, true),
             (6, 23, 59, true),
         ] {
-            assert_eq!(quiet.hold(at(day, hour, minute)), expected, "{day} {hour}:{minute}");
+            assert_eq!(quiet.contains(at(day, hour, minute)), expected, "{day} {hour}:{minute}");
         }
     }
 
     #[test]
     fn hours_wrap_at_midnight_and_days_at_the_end_of_the_week() {
         let every_day = QuietHours::parse("22:00-02:00").expect("valid");
-        assert!(every_day.hold(at(6, 23, 0)) && every_day.hold(at(0, 1, 59)) && !every_day.hold(at(0, 2, 0)));
+        assert!(
+            every_day.contains(at(6, 23, 0)) && every_day.contains(at(0, 1, 59)) && !every_day.contains(at(0, 2, 0))
+        );
         let weekend = QuietHours::parse("Sat-Mon").expect("valid");
-        let held = (0..7).filter(|day| weekend.hold(at(*day, 12, 0))).collect::<Vec<_>>();
+        let held = (0..7).filter(|day| weekend.contains(at(*day, 12, 0))).collect::<Vec<_>>();
         assert_eq!(held, [0, 5, 6]);
-        assert!(!QuietHours::default().hold(at(0, 0, 0)));
+        assert!(!QuietHours::default().contains(at(0, 0, 0)));
     }
 
     #[test]

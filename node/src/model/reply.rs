@@ -3,15 +3,16 @@
 //! message, including quotes, so a server cannot inject more than one value.
 
 use super::{message_match::Pointer, secret::Secret};
+pub use crate::deprecated::model_reply::*;
 
 /// The value of a placeholder whose field is missing from the message.
 const MISSING: &str = "null";
 
 /// A reply template: literal texts, each followed by an optional placeholder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reply<T = Secret>(Vec<(T, Option<Pointer>)>);
+pub struct ReplyTemplate<T = Secret>(Vec<(T, Option<Pointer>)>);
 
-impl Reply {
+impl ReplyTemplate {
     /// Parses a reply template.
     ///
     /// # Errors
@@ -37,12 +38,12 @@ impl Reply {
     }
 
     /// Returns the template with its literal texts replaced. `texts` must have one for each.
-    pub fn with_texts(&self, texts: Vec<String>) -> Reply<String> {
-        Reply(texts.into_iter().zip(&self.0).map(|(text, (_, place))| (text, place.clone())).collect())
+    pub fn with_texts(&self, texts: Vec<String>) -> ReplyTemplate<String> {
+        ReplyTemplate(texts.into_iter().zip(&self.0).map(|(text, (_, place))| (text, place.clone())).collect())
     }
 }
 
-impl Reply<String> {
+impl ReplyTemplate<String> {
     /// Returns the reply to `message`.
     pub fn to(&self, message: &[u8]) -> String {
         let mut answer = String::new();
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     fn answered(reply: &str, message: &str) -> String {
-        let reply = Reply::parse(reply).expect("a reply");
+        let reply = ReplyTemplate::parse(reply).expect("a reply");
         let texts = reply.texts().map(|text| text.expose().to_owned()).collect();
         reply.with_texts(texts).to(message.as_bytes())
     }
@@ -83,7 +84,7 @@ mod tests {
     fn an_invalid_placeholder_is_refused() {
         for (bad, why) in [(r#"{"pong":{{/canary}"#, "not closed"), ("{{/canary~}}", "a JSON pointer in double braces")]
         {
-            let refusal = Reply::parse(bad).expect_err(bad);
+            let refusal = ReplyTemplate::parse(bad).expect_err(bad);
             assert!(refusal.contains(why) && !refusal.contains("canary"), "{refusal}");
         }
     }

@@ -6,8 +6,9 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+pub use crate::deprecated::model_report::*;
 pub use twinfeed_writer::comparison::Comparison;
-pub use twinfeed_writer::report::{Lines, Role, StandIn, SubscriptionReport, WriterReport};
+pub use twinfeed_writer::report::{LocalSecondaryReport, Role, SubscriptionReport, SubscriptionStats, WriterReport};
 
 use super::ids::NodeId;
 

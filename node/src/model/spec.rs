@@ -5,19 +5,19 @@
 mod backfill;
 mod buffer;
 mod compression;
-mod conversation;
-mod copies;
+mod dedup;
+mod handshake;
 mod headers;
 mod keep_alive;
 mod login;
 mod oauth2;
 mod records;
 mod topic;
+mod transport;
 mod unknown;
-mod way;
 
 use serde_json::value::RawValue;
-use twinfeed_dedup::{Distinct, Identity};
+use twinfeed_dedup::{Distinct, MessageIdentity};
 use twinfeed_writer::WhenFull;
 
 pub use self::buffer::spills;
@@ -26,19 +26,20 @@ use super::{
     feed_keys::{RECEIVED_PER_SECOND_MAX, SUBSCRIPTION_MESSAGES_MAX},
     feed_url::FeedUrl,
     secret::{Secret, SecretPart},
-    spec_keys::{self as keys, Kind, Outside},
+    spec_keys::{self as keys, KeyType, OutOfRange},
 };
+pub use crate::deprecated::model_spec::*;
 
 pub use super::{feed_url::public_url, redaction::redacted_config};
 pub use backfill::{BackfillSpec, CHANNEL};
 pub use compression::Compression;
-pub use conversation::ConversationSpec;
+pub use handshake::HandshakeSpec;
 pub use keep_alive::KeepAliveSpec;
 pub use login::LoginSpec;
 pub use oauth2::OAuth2Spec;
 pub use records::{RecordSpec, TopicsByValue};
 pub use topic::{TopicGroup, TopicSettings, TopicSpec, check_topic_name};
-pub use way::WaySpec;
+pub use transport::TransportSpec;
 
 /// A connector as the data plane needs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +57,7 @@ pub struct ConnectorSpec {
     /// How long a message may be matched with its copy from the other subscription.
     pub dedup_span_ms: u64,
     /// The rule by which two messages count as copies of each other.
-    pub identity: Identity,
+    pub identity: MessageIdentity,
     /// The messages that are written only once even if the feed itself repeats them.
     pub distinct: Distinct,
     /// How long a message waits for lower sequence numbers, and how long those may be missing before a gap is reported.
@@ -74,11 +75,11 @@ pub struct FeedSpec {
     pub secondary_url: Option<FeedUrl>,
     /// Text frames sent on every connection, in order.
     pub subscription_messages: Vec<Secret>,
-    pub conversation: ConversationSpec,
+    pub conversation: HandshakeSpec,
     pub keep_alive: KeepAliveSpec,
     pub headers: Vec<(String, Secret)>,
     pub login: LoginSpec,
-    pub way: WaySpec,
+    pub way: TransportSpec,
     pub tls_ca_file: Option<String>,
     pub reconnect_enabled: bool,
     pub reconnect_interval_ms: u64,
@@ -129,7 +130,7 @@ impl ConnectorSpec {
     /// # Errors
     /// Every key that is wrong, not only the first.
     pub fn parse(name: &str, config: &Config) -> Result<(Self, Vec<Warning>), Vec<FieldError>> {
-        let mut reader = Reader { config, errors: Vec::new(), warnings: Vec::new() };
+        let mut reader = ConfigReader { config, errors: Vec::new(), warnings: Vec::new() };
         reader.check_name(name);
         reader.check_framework();
         reader.check_unknown();
@@ -190,20 +191,20 @@ impl ConnectorSpec {
 
     /// Returns whether `next` needs no reconnect: it differs only in how records are built and routed, or adds
     /// subscriptions to a single one.
-    pub fn keeps_lines_for(&self, next: &Self) -> bool {
+    pub fn keeps_connections_for(&self, next: &Self) -> bool {
         let redundancy = if self.redundancy == Redundancy::Single { next.redundancy } else { self.redundancy };
         Self { records: next.records.clone(), topic: next.topic.clone(), redundancy, ..self.clone() } == *next
     }
 }
 
 /// Reads keys one by one and collects all errors and warnings.
-struct Reader<'a> {
+struct ConfigReader<'a> {
     config: &'a Config,
     errors: Vec<FieldError>,
     warnings: Vec<Warning>,
 }
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     fn error(&mut self, key: &str, message: impl Into<String>, hint: impl Into<String>) {
         self.errors.push(FieldError { key: key.into(), message: message.into(), hint: hint.into() });
     }
@@ -259,7 +260,7 @@ impl Reader<'_> {
             }
             None => definition.default?.to_owned(),
         };
-        if let Kind::Choice(choices) = definition.kind
+        if let KeyType::Choice(choices) = definition.kind
             && !choices.contains(&value.as_str())
         {
             let why = format!("String must be one of: {}", choices.join(", "));
@@ -298,7 +299,7 @@ impl Reader<'_> {
 
     /// Parses the value of `name` with the type and bounds of `definition`.
     fn number_of(&mut self, name: &str, value: &str, definition: &keys::KeyDefinition) -> i64 {
-        let (Kind::Int { min, max } | Kind::Long { min, max }) = definition.kind else {
+        let (KeyType::Int { min, max } | KeyType::Long { min, max }) = definition.kind else {
             unreachable!("{} is a number in the table", definition.name)
         };
         let Ok(number) = value.parse::<i64>() else {
@@ -310,12 +311,12 @@ impl Reader<'_> {
             return number;
         }
         match definition.outside {
-            Outside::Clamped => {
+            OutOfRange::Clamped => {
                 let taken = number.clamp(min, max);
                 self.warn(name, format!("{number} is outside {min}..={max}; {taken} is used"));
                 taken
             }
-            Outside::Refused => {
+            OutOfRange::Refused => {
                 self.invalid(name, value, &format!("Value must be in {min}..={max}"), definition.doc);
                 min
             }
@@ -347,7 +348,7 @@ impl Reader<'_> {
             keep_alive: self.keep_alive(),
             headers,
             login: self.login(has_protocol_header),
-            way: self.way(),
+            way: self.transport(),
             tls_ca_file: self.present(keys::TLS_CA_FILE),
             reconnect_enabled: self.flag(keys::RECONNECT_ENABLED),
             reconnect_interval_ms: self.unsigned(keys::RECONNECT_INTERVAL_MS),

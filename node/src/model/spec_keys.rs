@@ -3,6 +3,7 @@
 //! the keys is generated from it. It holds no logic.
 
 use super::feed_keys::FEED_KEYS;
+pub use crate::deprecated::model_spec_keys::*;
 
 /// The class name of the connector this cluster runs, and the aliases that Kafka Connect would accept for it.
 pub const CONNECTOR_CLASSES: [&str; 3] =
@@ -10,7 +11,7 @@ pub const CONNECTOR_CLASSES: [&str; 3] =
 
 /// The type of a value, named as Kafka's `ConfigDef` names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum KeyType {
     /// STRING
     Text,
     /// PASSWORD: hidden wherever it is shown.
@@ -25,7 +26,7 @@ pub enum Kind {
     Choice(&'static [&'static str]),
 }
 
-impl Kind {
+impl KeyType {
     /// Kafka's name of the type.
     pub const fn name(self) -> &'static str {
         match self {
@@ -48,7 +49,7 @@ pub enum Importance {
 
 /// The handling of a number that is out of bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outside {
+pub enum OutOfRange {
     /// An error.
     Refused,
     /// The nearest bound is used, with a warning, because the original connector accepts any number for this key.
@@ -59,11 +60,11 @@ pub enum Outside {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyDefinition {
     pub name: &'static str,
-    pub kind: Kind,
+    pub kind: KeyType,
     pub required: bool,
     pub default: Option<&'static str>,
     pub importance: Importance,
-    pub outside: Outside,
+    pub outside: OutOfRange,
     pub doc: &'static str,
 }
 
@@ -139,12 +140,12 @@ pub(super) const DAY_MS: i64 = 86_400_000;
 
 pub(super) const fn key(
     name: &'static str,
-    kind: Kind,
+    kind: KeyType,
     default: Option<&'static str>,
     doc: &'static str,
 ) -> KeyDefinition {
     let importance = Importance::Medium;
-    KeyDefinition { name, kind, required: false, default, importance, outside: Outside::Refused, doc }
+    KeyDefinition { name, kind, required: false, default, importance, outside: OutOfRange::Refused, doc }
 }
 
 impl KeyDefinition {
@@ -157,27 +158,27 @@ impl KeyDefinition {
     }
 
     const fn clamped(self) -> Self {
-        Self { outside: Outside::Clamped, ..self }
+        Self { outside: OutOfRange::Clamped, ..self }
     }
 }
 
 /// The eleven keys of the Conduktor connector, with its types and defaults.
 pub const CONNECTOR_KEYS: &[KeyDefinition] = &[
-    key(WEBSOCKET_URL, Kind::Text, None, "WebSocket endpoint, ws:// or wss://. May contain references, such as ${env:…}. User info is sent as basic authentication. The host may be internationalised, and \
+    key(WEBSOCKET_URL, KeyType::Text, None, "WebSocket endpoint, ws:// or wss://. May contain references, such as ${env:…}. User info is sent as basic authentication. The host may be internationalised, and \
          characters that a URL does not allow are percent-encoded.")
         .required(),
-    key(KAFKA_TOPIC, Kind::Text, None, "Topic to write to: 1 to 249 characters of a-z A-Z 0-9 . _ -, not starting with __.")
+    key(KAFKA_TOPIC, KeyType::Text, None, "Topic to write to: 1 to 249 characters of a-z A-Z 0-9 . _ -, not starting with __.")
         .required(),
-    key(SUBSCRIPTION_MESSAGE, Kind::Text, None, "Text frame sent first on every connection. May contain references."),
+    key(SUBSCRIPTION_MESSAGE, KeyType::Text, None, "Text frame sent first on every connection. May contain references."),
     key(
         RECONNECT_ENABLED,
-        Kind::Flag,
+        KeyType::Flag,
         Some("true"),
         "Reconnect when a connection ends. If false, a closed connection fails the connector.",
     ),
     key(
         RECONNECT_INTERVAL_MS,
-        Kind::Long { min: 1, max: DAY_MS },
+        KeyType::Long { min: 1, max: DAY_MS },
         Some("5000"),
         "Base of the reconnect backoff in milliseconds. Attempt n waits between 0 and interval x 2^(n-1), or for the server's \
          Retry-After, up to 10 min.",
@@ -185,16 +186,16 @@ pub const CONNECTOR_KEYS: &[KeyDefinition] = &[
     .clamped(),
     key(
         HEADERS,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Headers of the upgrade request: name:value,name:value. May contain references. For a value with a comma, use \
          twinfeed.websocket.headers. A header set here replaces Twinfeed's own, such as User-Agent.",
     )
     .low(),
-    key(AUTH_TOKEN, Kind::Password, None, "Token sent as Authorization: Bearer. Use ${env:…} or ${file:…} instead of a literal value."),
+    key(AUTH_TOKEN, KeyType::Password, None, "Token sent as Authorization: Bearer. Use ${env:…} or ${file:…} instead of a literal value."),
     key(
         MESSAGE_QUEUE_SIZE,
-        Kind::Int { min: 1, max: 10_000_000 },
+        KeyType::Int { min: 1, max: 10_000_000 },
         Some("10000"),
         "Maximum number of frames queued between the socket and the writer; the queue is also limited to 1 MiB or one message. \
          Reading pauses while it is full.",
@@ -203,7 +204,7 @@ pub const CONNECTOR_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         CONNECTION_TIMEOUT_MS,
-        Kind::Long { min: 100, max: 600_000 },
+        KeyType::Long { min: 100, max: 600_000 },
         Some("30000"),
         "Timeout for the TCP connect in milliseconds, including the DNS lookup.",
     )
@@ -211,7 +212,7 @@ pub const CONNECTOR_KEYS: &[KeyDefinition] = &[
     .clamped(),
     key(
         RECONNECT_MAX_ATTEMPTS,
-        Kind::Int { min: -1, max: i32::MAX as i64 },
+        KeyType::Int { min: -1, max: i32::MAX as i64 },
         Some("-1"),
         "Number of consecutive failed attempts after which the connector fails; -1 and 0 mean no limit. A connection that \
          delivered no message counts as failed, however long it lasted.",
@@ -219,7 +220,7 @@ pub const CONNECTOR_KEYS: &[KeyDefinition] = &[
     .clamped(),
     key(
         RECONNECT_BACKOFF_MAX_MS,
-        Kind::Long { min: 1, max: DAY_MS },
+        KeyType::Long { min: 1, max: DAY_MS },
         Some("60000"),
         "Upper limit of the reconnect backoff in milliseconds.",
     )
@@ -228,16 +229,16 @@ pub const CONNECTOR_KEYS: &[KeyDefinition] = &[
 
 /// The keys that Twinfeed adds.
 pub const TWINFEED_KEYS: &[KeyDefinition] = &[
-    key(SECONDARY_URL, Kind::Text, None, "Endpoint of the secondary subscription. Defaults to websocket.url."),
+    key(SECONDARY_URL, KeyType::Text, None, "Endpoint of the secondary subscription. Defaults to websocket.url."),
     key(
         SUBSCRIPTION_MESSAGES,
-        Kind::Text,
+        KeyType::Text,
         None,
         "JSON array of additional frames sent in order on every connection. Strings are sent as they are, other values as JSON.",
     ),
     key(
         HEADERS_JSON,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Additional headers of the upgrade request, as a JSON object: {\"Cookie\":\"a=b; c=d,e\"}. An array of strings repeats a \
          header. May contain references.",
@@ -245,53 +246,53 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         REDUNDANCY,
-        Kind::Choice(&["triple", "dual", "single"]),
+        KeyType::Choice(&["triple", "dual", "single"]),
         Some("dual"),
         "Number of subscriptions. dual: two, on two nodes if there are two. single: one. triple: three, on three nodes, of which any two \
          may fail without loss, in sequence or at once.",
     ),
     key(
         IDLE_TIMEOUT_MS,
-        Kind::Long { min: 0, max: DAY_MS },
+        KeyType::Long { min: 0, max: DAY_MS },
         Some("0"),
         "Reconnect after this many milliseconds without a message; 0 disables it. Pings detect dead connections regardless. Empty and \
          whitespace-only messages are keep-alives: they are not written to Kafka and do not reset this timeout.",
     ),
     key(
         BEHIND_TIMEOUT_MS,
-        Kind::Long { min: 0, max: 3_600_000 },
+        KeyType::Long { min: 0, max: 3_600_000 },
         Some("5000"),
         "Reconnect a subscription that has been behind the other one for this many milliseconds; 0 disables it.",
     ),
     key(
         PING_INTERVAL_MS,
-        Kind::Long { min: 0, max: 3_600_000 },
+        KeyType::Long { min: 0, max: 3_600_000 },
         Some("10000"),
         "Interval between WebSocket pings in milliseconds; 0 disables them.",
     ),
     key(
         PONG_TIMEOUT_MS,
-        Kind::Long { min: 100, max: 3_600_000 },
+        KeyType::Long { min: 100, max: 3_600_000 },
         Some("15000"),
         "Reconnect if neither a pong nor a message arrives within this many milliseconds after a ping.",
     ),
     key(
         MESSAGE_BYTES_MAX,
-        Kind::Long { min: 1024, max: MESSAGE_BYTES_LARGEST as i64 },
+        KeyType::Long { min: 1024, max: MESSAGE_BYTES_LARGEST as i64 },
         Some("4194304"),
         "Maximum message size in bytes. A larger message closes the connection.",
     ),
     key(
         UPGRADE_TIMEOUT_MS,
-        Kind::Long { min: 100, max: 600_000 },
+        KeyType::Long { min: 100, max: 600_000 },
         Some("10000"),
         "Timeout in milliseconds for each of: the TLS handshake, the HTTP upgrade, the token endpoint's response, and sending a subscription \
          message.",
     ),
-    key(TLS_CA_FILE, Kind::Text, None, "Path of a PEM file on the nodes with CA certificates to trust in addition to the public CAs."),
+    key(TLS_CA_FILE, KeyType::Text, None, "Path of a PEM file on the nodes with CA certificates to trust in addition to the public CAs."),
     key(
         COMMIT_INTERVAL_MS,
-        Kind::Long { min: 2, max: 1000 },
+        KeyType::Long { min: 2, max: 1000 },
         None,
         "Time between Kafka transactions in milliseconds. Lower values reduce consumer latency, higher values reduce broker load. Connectors \
          that share a producer use the lowest of their values. If unset: 2 ms, more when many share a producer, and up to 1 s while brokers \
@@ -299,13 +300,13 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     ),
     key(
         BUFFER_BYTES_MAX,
-        Kind::Long { min: 1_048_576, max: 68_719_476_736 },
+        KeyType::Long { min: 1_048_576, max: 68_719_476_736 },
         Some("268435456"),
         "Maximum bytes of unwritten messages that a node keeps in memory for this connector while Kafka is unavailable. Each message counts as its size plus 256 bytes.",
     ),
     key(
         BUFFER_FULL,
-        Kind::Choice(&["drop_oldest", "drop_newest", "block", "spill"]),
+        KeyType::Choice(&["drop_oldest", "drop_newest", "block", "spill"]),
         Some("drop_oldest"),
         "Policy when the buffer is full. Dropped messages are reported as a gap. With block, the feed is not read until there is space again; \
          the server may then close the connection, and what it sends meanwhile is lost. With spill, messages that wait for more than a \
@@ -313,27 +314,27 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     ),
     key(
         SPILL_BYTES_MAX,
-        Kind::Long { min: 16_777_216, max: 68_719_476_736 },
+        KeyType::Long { min: 16_777_216, max: 68_719_476_736 },
         Some("4294967296"),
         "With spill: maximum bytes that a node keeps on disk for this connector. Each message takes its size plus 45 bytes. Beyond the limit, \
          the disk keeps the oldest messages and memory the newest; those in between are dropped and reported as a gap.",
     ),
     key(
         DEDUP_SPAN_MS,
-        Kind::Long { min: 100, max: 3_600_000 },
+        KeyType::Long { min: 100, max: 3_600_000 },
         Some("10000"),
         "Maximum lag between the two subscriptions, in milliseconds. A stream remembers at most 262,144 messages, so at n messages per \
          second the lag is also limited to 262,144 / n seconds: 3.7 s at 70,000.",
     ),
     key(
         VALUE_FORMAT,
-        Kind::Choice(&["text", "json"]),
+        KeyType::Choice(&["text", "json"]),
         Some("text"),
         "Form in which transforms see a message: text, which has no fields, or parsed JSON.",
     ),
     key(
         DEDUP_MODE,
-        Kind::Choice(&["content", "fields", "distinct", "sequence"]),
+        KeyType::Choice(&["content", "fields", "distinct", "sequence"]),
         Some("content"),
         "How two messages are recognised as copies; the first to arrive is written unchanged. content: by all their bytes. fields: by the \
          values of JSON fields, for feeds that put connection-specific data into each message. distinct: also drops messages that the feed \
@@ -342,7 +343,7 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     ),
     key(
         DEDUP_FIELDS_EXCLUDE,
-        Kind::Text,
+        KeyType::Text,
         None,
         "With twinfeed.dedup.mode=fields or distinct: comma-separated JSON pointers (RFC 6901) to the fields that may differ between two copies, \
          such as /connection,/data/sent. All other fields must have equal values, regardless of order and notation. A message that is not \
@@ -350,7 +351,7 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     ),
     key(
         DEDUP_FIELDS_INCLUDE,
-        Kind::Text,
+        KeyType::Text,
         None,
         "The inverse of twinfeed.dedup.fields.exclude: JSON pointers to the only fields that are compared. A message that has none of them is \
          compared byte for byte.",
@@ -358,21 +359,21 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         DEDUP_SEQUENCE_FIELD,
-        Kind::Text,
+        KeyType::Text,
         None,
         "With twinfeed.dedup.mode=sequence: JSON pointer to a message's sequence number, such as /sequence or /data/u. It identifies a message \
          across connections, so it must be per feed and not per connection. A message without one is compared byte for byte.",
     ),
     key(
         DEDUP_SEQUENCE_BY,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Comma-separated JSON pointers to the fields whose values each have their own sequence, such as /product_id or /stream: a channel, a \
          symbol, or both. At most 65,536 sequences are tracked.",
     ),
     key(
         DEDUP_SEQUENCE_PREVIOUS,
-        Kind::Text,
+        KeyType::Text,
         None,
         "JSON pointer to the previous message's sequence number, for feeds that include it, such as /data/pu. If unset, numbers must increase \
          by one.",
@@ -380,14 +381,14 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         DEDUP_SEQUENCE_FIRST,
-        Kind::Text,
+        KeyType::Text,
         None,
         "JSON pointer to the first sequence number of a message that covers a range of numbers, such as /U.",
     )
     .low(),
     key(
         DEDUP_HOLDBACK_MS,
-        Kind::Long { min: 0, max: 10_000 },
+        KeyType::Long { min: 0, max: 10_000 },
         Some("0"),
         "Maximum time in milliseconds, accurate to about 50, that a message waits for lower sequence numbers so that they are written in \
          order. 0 disables waiting.",
@@ -395,14 +396,14 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         DEDUP_LOST_WAIT_MS,
-        Kind::Long { min: 100, max: 600_000 },
+        KeyType::Long { min: 100, max: 600_000 },
         Some("5000"),
         "Time in milliseconds after which a sequence number that neither subscription has delivered is reported as a gap.",
     )
     .low(),
     key(
         BACKFILL_URL,
-        Kind::Text,
+        KeyType::Text,
         None,
         "With twinfeed.dedup.mode=sequence: URL from which to fetch missing messages once they are reported as a gap: \
          https://api.example.org/trades?symbol={channel}&fromId={from}&limit={count}. {from}, {to} and {count} describe the missing numbers, \
@@ -412,14 +413,14 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         BACKFILL_LIST,
-        Kind::Text,
+        KeyType::Text,
         None,
         "JSON pointer to the list of messages in the backfill response, such as /data/trades. If unset, the response is the list.",
     )
     .low(),
     key(
         BACKFILL_MESSAGE,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Template that converts each item of the backfill list into a feed message: {\"s\":\"{channel}\",\"t\":{{/id}},\"p\":{{/price}}}. A JSON \
          pointer in double braces copies that field verbatim. If unset, items are used unchanged.",
@@ -427,7 +428,7 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         GAP_TOPIC,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Topic for gap reports. Each event about messages that are, may be, or were missing is written there as a JSON object, in the same \
          transaction as the records around it.",
@@ -435,14 +436,14 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         TOPIC_FIELD,
-        Kind::Text,
+        KeyType::Text,
         None,
         "JSON pointer to the field whose value selects a message's topic from twinfeed.topic.values, such as /s.",
     )
     .low(),
     key(
         TOPIC_VALUES,
-        Kind::Text,
+        KeyType::Text,
         None,
         "JSON object that maps values of twinfeed.topic.field to topics: {\"BTCUSDT\":\"trades-btc\",\"ETHUSDT\":\"trades-eth\"}. Other messages \
          go to kafka.topic. Transforms see the topic chosen here.",
@@ -450,17 +451,17 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         TIMESTAMP_FIELD,
-        Kind::Text,
+        KeyType::Text,
         None,
         "JSON pointer to the field used as the record timestamp, such as /E: an RFC 3339 string, or seconds, milliseconds, microseconds or \
          nanoseconds since 1970, detected by magnitude. If unset, or if a message has no such time, the receive time is used. A timestamp \
          is never later than the receive time.",
     )
     .low(),
-    key(TOPIC_CREATE, Kind::Flag, Some("true"), "Create the topic if it does not exist."),
+    key(TOPIC_CREATE, KeyType::Flag, Some("true"), "Create the topic if it does not exist."),
     key(
         WRITER,
-        Kind::Choice(&["shared", "own"]),
+        KeyType::Choice(&["shared", "own"]),
         Some("shared"),
         "Whether the connector may share its Kafka producer with others. Connectors that share one move between nodes together and \
          share transactions. A connector with producer.override.* always has its own.",
@@ -469,12 +470,12 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
 
 /// Framework keys that have an effect here.
 pub const FRAMEWORK_KEYS: &[KeyDefinition] = &[
-    key("name", Kind::Text, None, "Name of the connector.").required(),
-    key(CONNECTOR_CLASS, Kind::Text, None, "Class of the connector. All aliases refer to the same class.").required(),
-    key(TASKS_MAX, Kind::Int { min: 1, max: i32::MAX as i64 }, Some("1"), "Accepted for compatibility; a connector is always one stream."),
+    key("name", KeyType::Text, None, "Name of the connector.").required(),
+    key(CONNECTOR_CLASS, KeyType::Text, None, "Class of the connector. All aliases refer to the same class.").required(),
+    key(TASKS_MAX, KeyType::Int { min: 1, max: i32::MAX as i64 }, Some("1"), "Accepted for compatibility; a connector is always one stream."),
     key(
         TOPIC_GROUPS,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Comma-separated names of topic groups. topic.creation.GROUP.include and .exclude list regular expressions that match whole topic \
          names. A topic is created with the settings of its first matching group, or of default if none matches. .partitions and \
@@ -483,35 +484,35 @@ pub const FRAMEWORK_KEYS: &[KeyDefinition] = &[
     .low(),
     key(
         TOPIC_PARTITIONS,
-        Kind::Int { min: -1, max: 10_000 },
+        KeyType::Int { min: -1, max: 10_000 },
         Some("-1"),
         "Number of partitions of a created topic; -1 uses the broker's default. Records go to partition 0, to keep their order.",
     ),
     key(
         TOPIC_REPLICATION_FACTOR,
-        Kind::Int { min: -1, max: 32_767 },
+        KeyType::Int { min: -1, max: 32_767 },
         Some("-1"),
         "Replication factor of a created topic; -1 uses the broker's default.",
     ),
     key(
         ERRORS_TOLERANCE,
-        Kind::Choice(&["none", "all"]),
+        KeyType::Choice(&["none", "all"]),
         Some("none"),
         "Handling of a message on which a transform or converter fails. none: the connector fails, and buffers messages until its configuration \
          is fixed or its buffer is full. all: the message goes to the dead letter queue, or is skipped if there is none; it is counted and \
          reported as an event.",
     ),
-    key(ERRORS_LOG_MESSAGES, Kind::Flag, Some("false"), "Whether errors about a failed message may quote the message.").low(),
+    key(ERRORS_LOG_MESSAGES, KeyType::Flag, Some("false"), "Whether errors about a failed message may quote the message.").low(),
     key(
         DEAD_LETTER_TOPIC,
-        Kind::Text,
+        KeyType::Text,
         None,
         "Dead letter topic for failed messages, which are written unchanged in the same transaction as the other records. Needs \
          errors.tolerance=all. It is created like the connector's own topic.",
     ),
     key(
         DEAD_LETTER_HEADERS,
-        Kind::Flag,
+        KeyType::Flag,
         Some("false"),
         "Whether dead letters get headers that describe the error: __connect.errors.stage, .class.name, .exception.class.name, \
          .exception.message, .connector.name and .task.id.",
@@ -537,7 +538,7 @@ mod tests {
         let all: Vec<_> = all().collect();
         for key in &all {
             assert_eq!(all.iter().filter(|other| other.name == key.name).count(), 1, "{}", key.name);
-            if let (Kind::Int { min, max } | Kind::Long { min, max }, Some(default)) = (key.kind, key.default) {
+            if let (KeyType::Int { min, max } | KeyType::Long { min, max }, Some(default)) = (key.kind, key.default) {
                 let default: i64 = default.parse().expect("a number");
                 assert!((min..=max).contains(&default), "{}", key.name);
             }

@@ -129,13 +129,13 @@ fn the_framework_s_own_keys_are_checked() {
 
 #[test]
 fn every_key_that_has_no_effect_is_refused_or_named() {
-    use crate::model::foreign_keys::{FOREIGN_KEYS, Fate};
+    use crate::model::foreign_keys::{FOREIGN_KEYS, KeyHandling};
     for key in FOREIGN_KEYS {
         let name = if key.name.ends_with('.') { format!("{}any", key.name) } else { key.name.to_owned() };
         let config = config(&[(&name, "a value that nothing stands for")]);
         match (ConnectorSpec::parse("c1", &config), key.fate) {
-            (Err(errors), Fate::Refused) => assert_eq!((errors.len(), &errors[0].key), (1, &name), "{errors:?}"),
-            (Ok((_, warnings)), Fate::Ignored) => assert_eq!(warnings[0].key, name),
+            (Err(errors), KeyHandling::Refused) => assert_eq!((errors.len(), &errors[0].key), (1, &name), "{errors:?}"),
+            (Ok((_, warnings)), KeyHandling::Ignored) => assert_eq!(warnings[0].key, name),
             (other, fate) => panic!("{name} should be {fate:?}: {other:?}"),
         }
         for same in key.same.iter().filter(|_| !key.name.ends_with('.')) {
@@ -416,15 +416,16 @@ fn references_stay_visible_and_are_not_warned_about() {
 fn copies_are_recognised_by_all_bytes_or_by_fields() {
     let mode = ("twinfeed.dedup.mode", "fields");
     let of = |pairs: &[(&str, &str)]| parsed(pairs).0.identity;
-    assert_eq!(of(&[]), Identity::Content);
-    assert_ne!(of(&[mode]), Identity::Content, "the order of members and white space do not count");
+    assert_eq!(of(&[]), MessageIdentity::Content);
+    assert_ne!(of(&[mode]), MessageIdentity::Content, "the order of members and white space do not count");
     let only = of(&[mode, ("twinfeed.dedup.fields.include", " /id, /data/seq ,")]);
     let but = of(&[mode, ("twinfeed.dedup.fields.exclude", "/id,/data/seq")]);
-    let regarded = |identity: &Identity| ["/id", "/data/seq", "/data/at"].map(|place| identity.regards(place));
+    let regarded =
+        |identity: &MessageIdentity| ["/id", "/data/seq", "/data/at"].map(|place| identity.compares_field(place));
     assert_eq!((regarded(&only), regarded(&but)), ([true, true, false], [false, false, true]));
     let distinct = ("twinfeed.dedup.mode", "distinct");
     let once = |pairs: &[(&str, &str)]| (parsed(pairs).0.identity, parsed(pairs).0.distinct);
-    assert_eq!(once(&[distinct]), (Identity::Content, Distinct::All));
+    assert_eq!(once(&[distinct]), (MessageIdentity::Content, Distinct::All));
     assert_eq!(once(&[distinct, ("twinfeed.dedup.fields.include", "/id,/data/seq")]), (only, Distinct::All));
     assert_eq!([once(&[mode]).1, once(&[]).1], [Distinct::None; 2]);
 }
@@ -466,13 +467,13 @@ fn numbers_of_messages_are_asked_for_as_a_whole() {
     let key = |name: &str| format!("twinfeed.dedup.{name}");
     let (by, previous, first) = (key("sequence.by"), key("sequence.previous"), key("sequence.first"));
     let (spec, _) = parsed(&[mode, field, (&by, "/stream, /data/s"), (&previous, "/data/pu")]);
-    let Identity::Numbered(numbered) = &spec.identity else { panic!("{:?}", spec.identity) };
-    let place = numbered.place(br#"{"stream":"x","data":{"u":9,"pu":5}}"#).expect("a number");
+    let MessageIdentity::Numbered(numbered) = &spec.identity else { panic!("{:?}", spec.identity) };
+    let place = numbered.range(br#"{"stream":"x","data":{"u":9,"pu":5}}"#).expect("a number");
     assert_eq!((place.from, place.to, numbered.by().len(), spec.distinct), (6, 9, 2, Distinct::Numbered));
     assert_eq!((spec.holdback_ms, spec.lost_wait_ms), (0, 5_000));
     let (ranged, _) = parsed(&[mode, field, (&first, "/U")]);
-    let Identity::Numbered(ranged) = &ranged.identity else { panic!("{:?}", ranged.identity) };
-    assert_eq!(ranged.place(br#"{"U":7,"data":{"u":9}}"#).map(|place| (place.from, place.to)), Some((7, 9)));
+    let MessageIdentity::Numbered(ranged) = &ranged.identity else { panic!("{:?}", ranged.identity) };
+    assert_eq!(ranged.range(br#"{"U":7,"data":{"u":9}}"#).map(|place| (place.from, place.to)), Some((7, 9)));
     let one = |pairs: &[(&str, &str)]| {
         let errors = errors(pairs);
         assert_eq!(errors.len(), 1, "{errors:?}");

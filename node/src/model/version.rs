@@ -4,17 +4,18 @@
 //! `wsctl cluster upgrade` raises the version, which is allowed once every member supports the next one (docs/adr/0018).
 //! The Kafka record format has other readers too, and so its own version: `kafka::record`.
 
+pub use crate::deprecated::model_version::*;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 /// The cluster versions that this binary supports. Raise `max` with the first command, message or field that an older
 /// binary would misread. Raise `min` when an old version is no longer needed, but keep at least the last release's.
-pub const SPEAKS: Speaks = Speaks { min: 1, max: 1 };
+pub const SUPPORTED_VERSIONS: SupportedVersions = SupportedVersions { min: 1, max: 1 };
 
 /// The inclusive range of cluster versions that a binary supports. Persisted: never rename a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Speaks {
+pub struct SupportedVersions {
     pub min: u32,
     pub max: u32,
 }
@@ -23,16 +24,16 @@ pub struct Speaks {
 /// is part of refusals in the replicated state, so it must not change within a cluster version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("speaks {speaks}, and the cluster has version {version}: {}", remedy(*speaks, *version))]
-pub struct Unspoken {
-    pub speaks: Speaks,
+pub struct UnsupportedVersion {
+    pub speaks: SupportedVersions,
     pub version: u32,
 }
 
-fn remedy(speaks: Speaks, version: u32) -> &'static str {
+fn remedy(speaks: SupportedVersions, version: u32) -> &'static str {
     if version > speaks.max { "upgrade it" } else { "run a release in between, then `wsctl cluster upgrade`" }
 }
 
-impl Speaks {
+impl SupportedVersions {
     /// The range of a binary that predates cluster versions.
     pub(crate) const fn format_0() -> Self {
         Self { min: 0, max: 0 }
@@ -41,28 +42,32 @@ impl Speaks {
     /// Checks that this cluster version is supported.
     ///
     /// # Errors
-    /// [`Unspoken`], which states what to upgrade.
-    pub fn check(self, version: u32) -> Result<(), Unspoken> {
-        if (self.min..=self.max).contains(&version) { Ok(()) } else { Err(Unspoken { speaks: self, version }) }
+    /// [`UnsupportedVersion`], which states what to upgrade.
+    pub fn check(self, version: u32) -> Result<(), UnsupportedVersion> {
+        if (self.min..=self.max).contains(&version) {
+            Ok(())
+        } else {
+            Err(UnsupportedVersion { speaks: self, version })
+        }
     }
 
     /// Checks the version of a log or snapshot. Old versions stay readable: a node may have been down during an upgrade.
     ///
     /// # Errors
-    /// [`Unspoken`] if a later release wrote it.
-    pub fn check_stored(self, version: u32) -> Result<(), Unspoken> {
+    /// [`UnsupportedVersion`] if a later release wrote it.
+    pub fn check_stored(self, version: u32) -> Result<(), UnsupportedVersion> {
         self.check(version.max(self.min))
     }
 }
 
 /// The range of this binary: a record without one is of this node, or of a node that was started with it.
-impl Default for Speaks {
+impl Default for SupportedVersions {
     fn default() -> Self {
-        SPEAKS
+        SUPPORTED_VERSIONS
     }
 }
 
-impl fmt::Display for Speaks {
+impl fmt::Display for SupportedVersions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.min == self.max {
             write!(f, "version {}", self.max)
@@ -78,7 +83,7 @@ mod tests {
 
     #[test]
     fn a_mismatch_in_either_direction_names_the_remedy() {
-        let speaks = Speaks { min: 2, max: 3 };
+        let speaks = SupportedVersions { min: 2, max: 3 };
         assert_eq!((speaks.check(2), speaks.check(3)), (Ok(()), Ok(())));
         let text = |version| speaks.check(version).expect_err("not supported").to_string();
         assert_eq!(text(4), "speaks versions 2 to 3, and the cluster has version 4: upgrade it");

@@ -10,18 +10,18 @@ use twinfeed_wire::Credentials;
 
 use crate::{clock::wall_ms, coordinator::Emit, model::event::Event};
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Expiry is reported once a day from this long before it. The `CertificateExpires` alert has the same threshold.
-const TELL_BEFORE: Duration = Duration::from_secs(14 * 24 * 60 * 60);
+const WARN_BEFORE: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
 /// Runs until it is dropped.
-pub(super) async fn keep(credentials: Credentials, node: String, emit: Emit) {
+pub(super) async fn watch(credentials: Credentials, node: String, emit: Emit) {
     let event = |kind: &str, message: String| {
         let (kind, node, attributes) = (kind.to_owned(), node.clone(), BTreeMap::new());
         emit(Event { at_ms: wall_ms(), kind, node, connector: String::new(), epoch: 0, message, attributes });
     };
-    let (mut notices, mut tick) = (Notices::default(), tokio::time::interval(LOOK_EVERY));
+    let (mut notices, mut tick) = (Notices::default(), tokio::time::interval(POLL_INTERVAL));
     loop {
         tick.tick().await;
         let reading = credentials.clone();
@@ -40,7 +40,7 @@ pub(super) async fn keep(credentials: Credentials, node: String, emit: Emit) {
             }
         }
         let ends = credentials.certificate().map(|certificate| certificate.not_after);
-        if let Some(left) = ends.and_then(|ends| notices.ends_soon(ends, SystemTime::now())) {
+        if let Some(left) = ends.and_then(|ends| notices.expiry_warning(ends, SystemTime::now())) {
             let days = left.as_secs() / DAY.as_secs();
             let what = "renew it with `twinfeed tls renew`, or other nodes will refuse new connections";
             event("certificate.expires", format!("this node's certificate expires in {days} days: {what}"));
@@ -57,7 +57,7 @@ fn chain(error: &dyn std::error::Error) -> String {
 struct Notices {
     /// The last reload error, and whether it was reported.
     refused: Option<(String, bool)>,
-    ends_told_at: Option<SystemTime>,
+    expiry_reported_at: Option<SystemTime>,
 }
 
 impl Notices {
@@ -65,7 +65,7 @@ impl Notices {
     /// do not match between the two writes of a rotation.
     fn is_new(&mut self, why: &str) -> bool {
         match &mut self.refused {
-            Some((before, told)) if before == why => !std::mem::replace(told, true),
+            Some((before, reported)) if before == why => !std::mem::replace(reported, true),
             refused => {
                 *refused = Some((why.to_owned(), false));
                 false
@@ -74,13 +74,13 @@ impl Notices {
     }
 
     /// Returns the remaining validity if an expiry warning is due.
-    fn ends_soon(&mut self, ends: SystemTime, now: SystemTime) -> Option<Duration> {
+    fn expiry_warning(&mut self, ends: SystemTime, now: SystemTime) -> Option<Duration> {
         let left = ends.duration_since(now).unwrap_or_default();
-        let told = self.ends_told_at.is_some_and(|at| now.duration_since(at).unwrap_or_default() < DAY);
-        if left > TELL_BEFORE || told {
+        let reported = self.expiry_reported_at.is_some_and(|at| now.duration_since(at).unwrap_or_default() < DAY);
+        if left > WARN_BEFORE || reported {
             return None;
         }
-        self.ends_told_at = Some(now);
+        self.expiry_reported_at = Some(now);
         Some(left)
     }
 }
@@ -92,19 +92,19 @@ mod tests {
     #[test]
     fn a_reload_error_is_reported_once_and_not_between_two_writes() {
         let mut notices = Notices::default();
-        let told = ["a", "a", "a", "b", "a", "a"].map(|why| notices.is_new(why));
-        assert_eq!(told, [false, true, false, false, false, true]);
+        let reported = ["a", "a", "a", "b", "a", "a"].map(|why| notices.is_new(why));
+        assert_eq!(reported, [false, true, false, false, false, true]);
     }
 
     #[test]
     fn expiry_is_reported_daily_in_the_last_two_weeks() {
         let mut notices = Notices::default();
         let ends = SystemTime::UNIX_EPOCH + 100 * DAY;
-        let mut told = |at: Duration| notices.ends_soon(ends, SystemTime::UNIX_EPOCH + at);
-        assert_eq!(told(80 * DAY), None);
-        assert_eq!(told(90 * DAY), Some(10 * DAY));
-        assert_eq!(told(90 * DAY + LOOK_EVERY), None);
-        assert_eq!(told(91 * DAY), Some(9 * DAY));
-        assert_eq!(told(101 * DAY), Some(Duration::ZERO), "also after expiry");
+        let mut reported = |at: Duration| notices.expiry_warning(ends, SystemTime::UNIX_EPOCH + at);
+        assert_eq!(reported(80 * DAY), None);
+        assert_eq!(reported(90 * DAY), Some(10 * DAY));
+        assert_eq!(reported(90 * DAY + POLL_INTERVAL), None);
+        assert_eq!(reported(91 * DAY), Some(9 * DAY));
+        assert_eq!(reported(101 * DAY), Some(Duration::ZERO), "also after expiry");
     }
 }

@@ -5,19 +5,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use crate::{access::IssuerKeys, config::IssuerAt, feed};
+use crate::{access::IssuerKeys, config::IssuerConfig, feed};
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Refresh interval for a URL: providers publish new keys before they sign with them. A token with an unknown key
 /// shortens it to `FETCH_SOONEST`.
 const FETCH_EVERY: Duration = Duration::from_secs(10 * 60);
 const FETCH_SOONEST: Duration = Duration::from_secs(30);
 
 /// Runs until it is dropped. The keys are in a file or at an `https` URL.
-pub(super) async fn keep(keys: IssuerKeys, at: IssuerAt, options: feed::DialOptions) {
-    let IssuerAt { keys: source, authority, .. } = at;
+pub(super) async fn refresh(keys: IssuerKeys, at: IssuerConfig, options: feed::DialOptions) {
+    let IssuerConfig { keys: source, authority, .. } = at;
     let is_url = source.starts_with("https://");
-    let (mut tick, mut last, mut told) = (tokio::time::interval(LOOK_EVERY), Bytes::new(), String::new());
+    let (mut tick, mut last, mut reported) = (tokio::time::interval(POLL_INTERVAL), Bytes::new(), String::new());
     let (mut read_at, mut is_one_missing): (Option<Instant>, bool) = (None, false);
     loop {
         tick.tick().await;
@@ -40,12 +40,12 @@ pub(super) async fn keep(keys: IssuerKeys, at: IssuerAt, options: feed::DialOpti
         };
         match taken {
             Ok(count) => {
-                told.clear();
+                reported.clear();
                 tracing::info!(%source, count, "issuer.keys_taken");
             }
-            Err(why) if why != told => {
+            Err(why) if why != reported => {
                 tracing::warn!(%source, "issuer.keys_unusable: the source {why}; the previous keys stay in use");
-                told = why;
+                reported = why;
             }
             Err(_) => {}
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use twinfeed_wire::{Clients, Credentials, Listener, Protection, Terms};
+use twinfeed_wire::{ClientAuth, Credentials, Listener, ListenerConfig, Protection};
 
 use crate::{
     config::{NodeConfig, TlsMode},
@@ -47,10 +47,13 @@ impl Listeners {
             })?;
             let protocols: &[&str] = if matches!(name, "http" | "connect") { &["http/1.1"] } else { &["h2"] };
             let protection = protection(mode, credentials);
-            Ok::<_, TaskError>(Listener::new(tcp, Terms { name, protection, clients, protocols, connections_max }))
+            Ok::<_, TaskError>(Listener::new(
+                tcp,
+                ListenerConfig { name, protection, clients, protocols, connections_max },
+            ))
         };
         let connect =
-            async |address: &str| bind("connect", address, tls.admin, Clients::Anybody, CONNECTIONS_MAX).await;
+            async |address: &str| bind("connect", address, tls.admin, ClientAuth::Anybody, CONNECTIONS_MAX).await;
         let http_max = config.limits.http_connections_max;
         let connect = match listen.connect.as_str() {
             // The default port is optional: it was not requested, and only one node per machine can have it.
@@ -58,9 +61,9 @@ impl Listeners {
             address => Some(connect(address).await?),
         };
         Ok(Self {
-            internal: bind("internal", &listen.internal, tls.internal, Clients::Certified, CONNECTIONS_MAX).await?,
-            admin: bind("admin", &listen.admin, tls.admin, Clients::Anybody, CONNECTIONS_MAX).await?,
-            http: bind("http", &listen.http, tls.http, Clients::Anybody, http_max).await?,
+            internal: bind("internal", &listen.internal, tls.internal, ClientAuth::Certified, CONNECTIONS_MAX).await?,
+            admin: bind("admin", &listen.admin, tls.admin, ClientAuth::Anybody, CONNECTIONS_MAX).await?,
+            http: bind("http", &listen.http, tls.http, ClientAuth::Anybody, http_max).await?,
             page: connect.as_ref().and_then(|listener| page(config, listener)).unwrap_or_default(),
             connect,
         })
@@ -108,7 +111,7 @@ pub(super) async fn serve(
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use twinfeed_wire::authority::Authority;
+    use twinfeed_wire::ca::ClusterCa;
 
     use super::*;
     use crate::config;
@@ -155,9 +158,9 @@ mod tests {
     async fn each_listener_uses_tls_as_configured() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = |name: &str| directory.path().join(name);
-        let own = Authority::make("twinfeed").expect("a CA");
+        let own = ClusterCa::generate("twinfeed").expect("a CA");
         let node = "twinfeed://twinfeed/node/n1".parse().expect("an identity");
-        let issued = Authority::load(&own).expect("a valid CA").issue(&node, &[], 1).expect("a certificate");
+        let issued = ClusterCa::load(&own).expect("a valid CA").issue(&node, &[], 1).expect("a certificate");
         for (name, text) in
             [("certificate.pem", issued.certificate), ("key.pem", issued.key), ("authority.pem", own.certificate)]
         {

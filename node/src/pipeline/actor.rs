@@ -13,20 +13,22 @@ use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnord
 use tokio::{sync::mpsc, time::MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use twinfeed_dedup::ToStandby;
-use twinfeed_writer::{Assigned, Committed, Input, Now, Opened, Output, Plan, Sight, StreamPlan, Writer};
+use twinfeed_writer::{
+    AssignedRole, CommittedBatch, InitPlan, Input, LookupPlan, Now, Output, TickSnapshot, TopicLookups, Writer,
+};
 
 use super::{
+    connections::{ConnectionSlot, FeedConnections},
     failure,
-    handle::Command,
-    junction::{Junction, Traffic},
-    lines::{Lines, Place},
-    members::Members,
-    opening::{self, Warm},
-    options::{Options, StreamOptions},
+    handle::WriterCommand,
+    members::StreamTable,
+    options::{StreamOptions, WriterOptions},
     pending::{Alarm, Pending, poll},
-    relayed::{Relay, Relayed, hear, speak},
-    spilled::Spilled,
-    tails::{self, Tails},
+    producer_init::{self, TakeoverClients},
+    relay_end::{RelayEnd, RelayEvent, receive, send_pending},
+    scheduler::{Traffic, TrafficScheduler},
+    spills::WriterSpills,
+    tails::{self, SharedTailReader},
 };
 use crate::{
     clock::wall_ns,
@@ -38,186 +40,186 @@ use crate::{
         ids::StreamId,
         relay::{OwnerMessage, StandbyMessage},
     },
-    relay_session::{Of, Offer},
+    relay_session::{SessionOffer, StreamMessage},
     telemetry::traces::Span,
 };
 
 /// Interval of the tick that updates reports, flushes quiet streams and checks limits.
-const LOOK: Duration = Duration::from_millis(50);
+const TICK_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of events handled before control is polled again. That poll costs more than a small event; a large
 /// event takes about 0.1 ms.
-const CARRIED_MAX: usize = 8;
+const EVENTS_PER_TURN_MAX: usize = 8;
 /// Idle time after which the tail reader is closed.
-const TAILS_KEPT: Duration = Duration::from_secs(10);
+const TAIL_READER_IDLE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent topic lookups, each with its own reader. One may block on another producer's
 /// transaction; more are not needed, as streams that join together share a lookup.
-const FINDINGS_MAX: usize = 2;
+const LOOKUPS_MAX: usize = 2;
 /// Timeout for a stopping owner to commit its pending messages.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 
 /// A topic lookup in progress. Yields the reader that it used and the result.
-type Finding = BoxFuture<'static, (Option<Tails>, Opened)>;
+type PendingTopicLookup = BoxFuture<'static, (Option<SharedTailReader>, TopicLookups)>;
 /// The result of a backfill request for a stream's missing messages.
-type Backfilled = (StreamId, Result<Vec<Frame>, String>);
+type BackfillResult = (StreamId, Result<Vec<Frame>, String>);
 type WriteResult = (FencedProducer, Result<kafka::Committed, kafka::WriteError>);
 
-pub(super) struct Actor {
-    options: Options,
+pub(super) struct WriterActor {
+    options: WriterOptions,
     writer: Writer,
-    members: Members,
-    lines: Lines,
-    junction: Junction,
-    spilled: Spilled,
-    commands: mpsc::Receiver<Command>,
-    offers: mpsc::Receiver<Offer>,
+    members: StreamTable,
+    lines: FeedConnections,
+    junction: TrafficScheduler,
+    spilled: WriterSpills,
+    commands: mpsc::Receiver<WriterCommand>,
+    offers: mpsc::Receiver<SessionOffer>,
     cancel: CancellationToken,
-    relay: Option<Relay>,
+    relay: Option<RelayEnd>,
     /// An owner's relay session with its second standby.
-    reserve: Option<Relay>,
+    second_standby: Option<RelayEnd>,
     /// When a standby next sends its pending frames to the owner, if it has any.
-    speak_at: Option<Instant>,
+    relay_send_at: Option<Instant>,
     /// A standby's session that arrived before this owner's producer was ready. Held, so that the standby need not redial.
-    early: Option<Offer>,
-    warm: Option<Warm>,
+    early_offer: Option<SessionOffer>,
+    warm: Option<TakeoverClients>,
     producer: Option<FencedProducer>,
     /// An owner's tail reader and when it was last used. Kept because streams usually join in groups.
-    tails: Option<(Tails, Instant)>,
+    tails: Option<(SharedTailReader, Instant)>,
     /// The Kafka client options have changed since this producer was created.
     is_producer_outdated: bool,
-    opening: Pending<Result<opening::Opened, opening::Error>>,
-    finding: FuturesUnordered<Finding>,
-    to_find: Vec<StreamPlan>,
-    backfilling: FuturesUnordered<BoxFuture<'static, Backfilled>>,
+    opening: Pending<Result<producer_init::ReadyProducer, producer_init::TakeoverError>>,
+    lookups: FuturesUnordered<PendingTopicLookup>,
+    to_look_up: Vec<LookupPlan>,
+    backfilling: FuturesUnordered<BoxFuture<'static, BackfillResult>>,
     writing: Pending<WriteResult>,
-    asking: Pending<bool>,
-    born: Instant,
+    kafka_probe: Pending<bool>,
+    started_at: Instant,
 }
 
-impl Actor {
+impl WriterActor {
     pub(super) fn new(
-        options: Options,
-        role: Assigned,
-        (commands, offers): (mpsc::Receiver<Command>, mpsc::Receiver<Offer>),
+        options: WriterOptions,
+        role: AssignedRole,
+        (commands, offers): (mpsc::Receiver<WriterCommand>, mpsc::Receiver<SessionOffer>),
         cancel: CancellationToken,
     ) -> Self {
         Self {
             writer: Writer::new([], rand::random()),
-            members: Members::new(role),
-            lines: Lines::new(options.spawner.clone()),
-            junction: Junction::default(),
-            spilled: Spilled::new(options.spills.clone()),
+            members: StreamTable::new(role),
+            lines: FeedConnections::new(options.spawner.clone()),
+            junction: TrafficScheduler::default(),
+            spilled: WriterSpills::new(options.spills.clone()),
             options,
             commands,
             offers,
             cancel,
             relay: None,
-            reserve: None,
-            speak_at: None,
-            early: None,
+            second_standby: None,
+            relay_send_at: None,
+            early_offer: None,
             warm: None,
             producer: None,
             tails: None,
             is_producer_outdated: false,
             opening: None,
-            finding: FuturesUnordered::new(),
-            to_find: Vec::new(),
+            lookups: FuturesUnordered::new(),
+            to_look_up: Vec::new(),
             backfilling: FuturesUnordered::new(),
             writing: None,
-            asking: None,
-            born: Instant::now(),
+            kafka_probe: None,
+            started_at: Instant::now(),
         }
     }
 
     pub(super) async fn run(mut self, streams: Vec<StreamOptions>) {
         streams.into_iter().for_each(|stream| self.join(stream));
         // The role comes last, so that one producer initialisation covers all initial streams.
-        self.obey(Command::Assume(self.members.role));
-        let mut look = tokio::time::interval(LOOK);
+        self.handle_command(WriterCommand::Assume(self.members.role));
+        let mut look = tokio::time::interval(TICK_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let cancel = self.cancel.clone();
         let mut cancelled = pin!(cancel.cancelled());
         let (mut cut, mut speech) = (Alarm::new(), Alarm::new());
         loop {
-            let cut_at = self.cut_at();
+            let cut_at = self.flush_at();
             tokio::select! {
                 biased;
                 () = &mut cancelled => break,
-                Some(command) = self.commands.recv() => self.obey(command),
-                Some(offer) = self.offers.recv() => self.offered(offer),
+                Some(command) = self.commands.recv() => self.handle_command(command),
+                Some(offer) = self.offers.recv() => self.handle_offer(offer),
                 result = poll(&mut self.opening) => self.opened(result),
-                Some((tails, found)) = self.finding.next() => {
+                Some((tails, found)) = self.lookups.next() => {
                     self.tails = tails.map(|tails| (tails, Instant::now()));
                     self.members.looked_up(&found);
                     self.step(Input::Found(found));
-                    self.find();
+                    self.start_lookup();
                 }
                 Some((stream, found)) = self.backfilling.next() => self.step(Input::Backfilled { stream, found }),
                 (producer, result) = poll(&mut self.writing) => self.written(producer, result),
                 Some(news) = self.spilled.next() => self.step(news),
-                reached = poll(&mut self.asking) => self.step(Input::KafkaAnswered(reached)),
+                reached = poll(&mut self.kafka_probe) => self.step(Input::KafkaAnswered(reached)),
                 () = cut.at(cut_at) => self.step(Input::Cut),
-                _ = look.tick() => self.look(),
-                () = speech.at(self.speak_at) => {}
-                traffic = self.junction.next(&mut self.lines, &mut self.relay) => self.carry_all(traffic),
-                relayed = hear(&mut self.reserve) => {
-                    self.reserve.take_if(|_| matches!(relayed, Relayed::Ended));
+                _ = look.tick() => self.tick(),
+                () = speech.at(self.relay_send_at) => {}
+                traffic = self.junction.next(&mut self.lines, &mut self.relay) => self.handle_ready_traffic(traffic),
+                relayed = receive(&mut self.second_standby) => {
+                    self.second_standby.take_if(|_| matches!(relayed, RelayEvent::Ended));
                 }
             }
             self.retarget();
             let now = self.now();
-            speak(&mut self.reserve, &mut self.writer, now);
-            if self.speak_at.is_none_or(|at| at <= Instant::now()) {
-                self.speak_at = None;
-                speak(&mut self.relay, &mut self.writer, now);
+            send_pending(&mut self.second_standby, &mut self.writer, now);
+            if self.relay_send_at.is_none_or(|at| at <= Instant::now()) {
+                self.relay_send_at = None;
+                send_pending(&mut self.relay, &mut self.writer, now);
             }
         }
         // Close handshakes take as long as the feed servers need; the batch in flight must not wait for them.
-        let lines = std::mem::replace(&mut self.lines, Lines::new(self.options.spawner.clone()));
+        let lines = std::mem::replace(&mut self.lines, FeedConnections::new(self.options.spawner.clone()));
         tokio::join!(lines.stop(), self.drain());
     }
 
     fn now(&self) -> Now {
-        Now { us: self.born.elapsed().as_micros() as u64, wall_ns: wall_ns() }
+        Now { us: self.started_at.elapsed().as_micros() as u64, wall_ns: wall_ns() }
     }
 
-    fn cut_at(&self) -> Option<Instant> {
-        self.writer.cut_at_us().map(|at_us| self.born + Duration::from_micros(at_us))
+    fn flush_at(&self) -> Option<Instant> {
+        self.writer.flush_at_us().map(|at_us| self.started_at + Duration::from_micros(at_us))
     }
 
     fn step(&mut self, input: Input) {
         let outputs = self.writer.step(input, self.now());
-        outputs.into_iter().for_each(|output| self.act(output));
+        outputs.into_iter().for_each(|output| self.execute(output));
     }
 
     // --- commands --------------------------------------------------------------------------------------------------
 
-    fn obey(&mut self, command: Command) {
+    fn handle_command(&mut self, command: WriterCommand) {
         match command {
-            Command::Assume(role) => {
+            WriterCommand::Assume(role) => {
                 self.members.role = role;
                 self.step(Input::Assume(role));
                 self.stage_changed();
             }
-            Command::Join(stream) => {
+            WriterCommand::Join(stream) => {
                 if let Some(stream) = self.members.arrives(*stream) {
                     self.join(stream);
                 }
             }
-            Command::Resumes { stream, since_ms } => {
+            WriterCommand::Resumes { stream, since_ms } => {
                 if self.members.resumes(stream, since_ms) {
                     self.step(Input::Resumes { stream, since_ms });
                 }
             }
-            Command::Resubscribes(stream) => self.step(Input::Resubscribes(stream)),
-            Command::Configure(stream) => self.configure(*stream),
-            Command::Convert(stream) => self.convert(*stream),
-            Command::Leave(stream) => {
+            WriterCommand::Resubscribes(stream) => self.step(Input::Resubscribes(stream)),
+            WriterCommand::Configure(stream) => self.configure(*stream),
+            WriterCommand::Convert(stream) => self.convert(*stream),
+            WriterCommand::Leave(stream) => {
                 self.lines.disconnect(stream);
                 if self.members.leaves(stream, Instant::now() + DRAIN_MAX) {
                     self.step(Input::Leave { stream, at_once: false });
                 }
             }
-            Command::Reach(kafka) => {
+            WriterCommand::Reach(kafka) => {
                 self.options.kafka = *kafka;
                 self.is_producer_outdated = true;
                 if self.warm.is_some() {
@@ -229,18 +231,18 @@ impl Actor {
 
     fn join(&mut self, stream: StreamOptions) {
         let (id, settings) = (stream.settings.stream, stream.settings.clone());
-        self.lines.connect((id, Place::Own), &settings.connector, stream.feed.clone());
+        self.lines.connect((id, ConnectionSlot::Primary), &settings.connector, stream.feed.clone());
         self.members.joined(stream);
         self.step(Input::Join(Box::new(settings)));
         self.spilled.joined(id).into_iter().for_each(|found| self.step(found));
         self.members.publish_one(id, &self.writer);
-        self.aim();
+        self.update_warm_targets();
     }
 
     fn configure(&mut self, stream: StreamOptions) {
         let Some(stream) = self.members.reconfigured(stream) else { return };
         let (id, settings) = (stream.settings.stream, stream.settings.clone());
-        self.lines.connect((id, Place::Own), &settings.connector, stream.feed.clone());
+        self.lines.connect((id, ConnectionSlot::Primary), &settings.connector, stream.feed.clone());
         self.members.joined(stream);
         self.step(Input::Configure(Box::new(settings)));
         self.members.publish_one(id, &self.writer);
@@ -261,31 +263,31 @@ impl Actor {
             && let Some((stream, topic)) = self.members.next_retargeted()
         {
             self.step(Input::Retarget { stream, topic });
-            self.aim();
+            self.update_warm_targets();
         }
     }
 
     /// Points the pre-connected takeover clients at the streams' current topics.
-    fn aim(&self) {
+    fn update_warm_targets(&self) {
         if let Some(warm) = &self.warm {
-            warm.aim(self.members.targets());
+            warm.set_targets(self.members.targets());
         }
     }
 
     fn warm_up(&mut self) {
         // Pre-connected clients make a takeover tens of milliseconds shorter; without them it still works.
-        let warm = Warm::connect(&self.options, self.members.targets());
+        let warm = TakeoverClients::connect(&self.options, self.members.targets());
         self.warm = warm.inspect_err(|error| tracing::warn!(writer = %self.options.id, %error, "writer.not_warm")).ok();
     }
 
     // --- outputs of the writer -------------------------------------------------------------------------------------
 
-    fn act(&mut self, output: Output) {
+    fn execute(&mut self, output: Output) {
         match output {
             Output::Open(plan) => self.open(plan),
             Output::Find(plans) => {
-                self.to_find.extend(plans);
-                self.find();
+                self.to_look_up.extend(plans);
+                self.start_lookup();
             }
             Output::Left(stream) => {
                 self.lines.disconnect(stream);
@@ -294,7 +296,7 @@ impl Actor {
                     self.join(next);
                     since_ms.into_iter().for_each(|since_ms| self.step(Input::Resumes { stream, since_ms }));
                 }
-                self.aim();
+                self.update_warm_targets();
             }
             Output::WarmUp => self.warm_up(),
             Output::Write(batches) => {
@@ -311,22 +313,22 @@ impl Actor {
             }
             Output::Close => {
                 (self.opening, self.writing, self.tails) = (None, None, None);
-                self.finding.clear();
-                self.to_find.clear();
+                self.lookups.clear();
+                self.to_look_up.clear();
                 if let Some(producer) = self.producer.take() {
                     producer.close();
                 }
             }
-            Output::EndRelay => (self.relay, self.reserve) = (None, None),
+            Output::EndRelay => (self.relay, self.second_standby) = (None, None),
             Output::Reconnect { stream, reason } => self.lines.reconnect(stream, &reason),
             Output::ConnectStandIn(stream) => {
                 if let Some((connector, feed)) = self.members.feed(stream) {
-                    self.lines.connect((stream, Place::StandIn), connector, feed.twin());
+                    self.lines.connect((stream, ConnectionSlot::LocalSecondary), connector, feed.other_subscription());
                 }
             }
             Output::Block { stream, is_blocked } => self.lines.block(stream, is_blocked),
-            Output::DisconnectStandIn(stream) => self.lines.disconnect_stand_in(stream),
-            Output::StayAway { stream, for_ms } => self.lines.stay_away(stream, Duration::from_millis(for_ms)),
+            Output::DisconnectStandIn(stream) => self.lines.disconnect_local_secondary(stream),
+            Output::StayAway { stream, for_ms } => self.lines.suspend_reconnects(stream, Duration::from_millis(for_ms)),
             Output::Backfill { stream, numbers } => {
                 let feed = self.members.feed(stream).map(|(_, feed)| feed.clone());
                 self.backfilling.push(Box::pin(async move {
@@ -337,7 +339,7 @@ impl Actor {
             Output::Spill { stream, order } => self.spilled.order(stream, order),
             Output::AskKafka => {
                 let tails = self.warm.as_ref().map(|warm| warm.tails.clone());
-                self.asking = Some(Box::pin(async move {
+                self.kafka_probe = Some(Box::pin(async move {
                     match tails {
                         Some(tails) => tails.reaches_kafka().await,
                         None => false,
@@ -349,29 +351,29 @@ impl Actor {
     }
 
     /// Starts one topic lookup for all streams that are waiting for one.
-    fn find(&mut self) {
-        if self.to_find.is_empty() || self.finding.len() >= FINDINGS_MAX {
+    fn start_lookup(&mut self) {
+        if self.to_look_up.is_empty() || self.lookups.len() >= LOOKUPS_MAX {
             return;
         }
-        let plans = std::mem::take(&mut self.to_find);
+        let plans = std::mem::take(&mut self.to_look_up);
         let wanted: Vec<StreamId> = plans.iter().map(|plan| plan.stream).collect();
-        let asked = self.members.asked(plans);
+        let asked = self.members.lookup_requests(plans);
         let is_there = |id: &StreamId| asked.iter().any(|asked| asked.plan.stream == *id);
         let gone: Vec<StreamId> = wanted.into_iter().filter(|id| !is_there(id)).collect();
         let tails = self.tails.take().map(|(tails, _)| tails);
         let kafka = self.options.kafka.clone();
-        self.finding.push(Box::pin(async move {
+        self.lookups.push(Box::pin(async move {
             let asked = tails::create(&kafka, asked).await;
             let targets = || asked.0.iter().map(|asked| asked.target.clone()).collect();
-            let (tails, mut found) = match tails.map_or_else(|| Tails::connect(&kafka, targets()), Ok) {
+            let (tails, mut found) = match tails.map_or_else(|| SharedTailReader::connect(&kafka, targets()), Ok) {
                 Ok(tails) => {
-                    let found = tails.look(&kafka, asked).await.facts;
+                    let found = tails.look_up(&kafka, asked).await.facts;
                     (Some(tails), found)
                 }
                 Err(error) => {
                     let failure = failure::of(&error);
                     let failed = asked.0.iter().map(|asked| (asked.plan.stream, Err(failure.clone())));
-                    (None, Opened { streams: failed.collect() })
+                    (None, TopicLookups { streams: failed.collect() })
                 }
             };
             // The writer needs a result for every stream, or it would never look up one that joins again.
@@ -380,17 +382,17 @@ impl Actor {
         }));
     }
 
-    fn open(&mut self, plan: Plan) {
+    fn open(&mut self, plan: InitPlan) {
         let warm = self.warm.take().filter(|_| plan.warm);
-        let asked = self.members.asked(plan.streams.clone());
+        let asked = self.members.lookup_requests(plan.streams.clone());
         self.is_producer_outdated = false;
-        self.opening = Some(Box::pin(opening::start(self.options.clone(), plan, asked, warm)));
+        self.opening = Some(Box::pin(producer_init::start(self.options.clone(), plan, asked, warm)));
     }
 
     // --- results and traffic ---------------------------------------------------------------------------------------
 
-    fn opened(&mut self, result: Result<opening::Opened, opening::Error>) {
-        let result = result.map_err(|error| error.into_writers()).map(|opened| {
+    fn opened(&mut self, result: Result<producer_init::ReadyProducer, producer_init::TakeoverError>) {
+        let result = result.map_err(|error| error.into_open_error()).map(|opened| {
             (self.producer, self.tails) = (Some(opened.producer), Some((opened.tails, Instant::now())));
             self.members.looked_up(&opened.facts);
             opened.facts
@@ -400,8 +402,8 @@ impl Actor {
     }
 
     fn stage_changed(&mut self) {
-        if let Some(offer) = self.early.take() {
-            self.offered(offer);
+        if let Some(offer) = self.early_offer.take() {
+            self.handle_offer(offer);
         }
         self.members.publish(&self.writer);
     }
@@ -411,7 +413,7 @@ impl Actor {
         self.producer = Some(producer);
         let result = result.map_err(|error| failure::of_write(&error, undone)).map(|committed| {
             faults::point(Point::OwnerAfterCommit);
-            Committed {
+            CommittedBatch {
                 took_us: committed.took.as_micros() as u64,
                 settled_us: committed.settled.as_micros() as u64,
                 timestamp_ms_max: committed.timestamp_ms_max,
@@ -424,51 +426,53 @@ impl Actor {
     }
 
     /// Accepts a relay session. One for another epoch or role is dropped, which ends it.
-    fn offered(&mut self, offer: Offer) {
+    fn handle_offer(&mut self, offer: SessionOffer) {
         match offer {
-            Offer::Standby { session, epoch, is_reserve: true, .. } => {
-                if self.writer.welcomes_standby(epoch) {
-                    self.reserve = Some(Relay::with_reserve(session));
+            SessionOffer::Standby { session, epoch, is_reserve: true, .. } => {
+                if self.writer.accepts_standby(epoch) {
+                    self.second_standby = Some(RelayEnd::with_second_standby(session));
                     self.step(Input::ReserveConnected);
                 }
             }
-            Offer::Standby { session, epoch, node, .. } if self.writer.welcomes_standby(epoch) => {
-                self.relay = Some(Relay::with_standby(session));
+            SessionOffer::Standby { session, epoch, node, .. } if self.writer.accepts_standby(epoch) => {
+                self.relay = Some(RelayEnd::with_standby(session));
                 self.step(Input::StandbyConnected { node });
             }
-            Offer::Owner { session, epoch, in_reserve } if self.writer.welcomes_owner(epoch) => {
-                self.relay = Some(Relay::with_owner(session));
+            SessionOffer::Owner { session, epoch, in_reserve } if self.writer.accepts_owner(epoch) => {
+                self.relay = Some(RelayEnd::with_owner(session));
                 self.step(Input::OwnerConnected { in_reserve });
             }
-            early @ Offer::Standby { epoch, .. } if self.writer.expects_standby(epoch) => self.early = Some(early),
-            Offer::Standby { .. } | Offer::Owner { .. } => {}
+            early @ SessionOffer::Standby { epoch, .. } if self.writer.expects_standby(epoch) => {
+                self.early_offer = Some(early)
+            }
+            SessionOffer::Standby { .. } | SessionOffer::Owner { .. } => {}
         }
     }
 
-    /// Handles `first` and any further traffic that is ready, up to [`CARRIED_MAX`] events.
-    fn carry_all(&mut self, first: Traffic) {
-        self.carry(first);
-        for _ in 1..CARRIED_MAX {
+    /// Handles `first` and any further traffic that is ready, up to [`EVENTS_PER_TURN_MAX`] events.
+    fn handle_ready_traffic(&mut self, first: Traffic) {
+        self.handle_traffic(first);
+        for _ in 1..EVENTS_PER_TURN_MAX {
             match self.junction.next(&mut self.lines, &mut self.relay).now_or_never() {
                 // The next loop iteration sends more and then polls again.
-                None | Some(Traffic::Relayed(Relayed::Room)) => return,
-                Some(more) => self.carry(more),
+                None | Some(Traffic::Relayed(RelayEvent::Writable)) => return,
+                Some(more) => self.handle_traffic(more),
             }
         }
     }
 
-    fn carry(&mut self, traffic: Traffic) {
+    fn handle_traffic(&mut self, traffic: Traffic) {
         if self.options.taps.is_any_open() {
-            self.show(&traffic);
+            self.copy_to_taps(&traffic);
         }
         match traffic {
-            Traffic::Fed((stream, Place::StandIn), event) => {
+            Traffic::Fed((stream, ConnectionSlot::LocalSecondary), event) => {
                 self.members.touched(stream);
                 self.step(Input::StandInFed { stream, event });
             }
-            Traffic::Fed((stream, Place::Own), event) => {
+            Traffic::Fed((stream, ConnectionSlot::Primary), event) => {
                 self.members.touched(stream);
-                let stands_by = matches!(self.members.role, Assigned::Standby { .. });
+                let stands_by = matches!(self.members.role, AssignedRole::Standby { .. });
                 let retains = stands_by && matches!(event, FeedEvent::Frames { .. });
                 if retains {
                     faults::point(Point::StandbyBeforeRetain);
@@ -476,58 +480,58 @@ impl Actor {
                 self.step(Input::Fed { stream, event });
                 if retains {
                     faults::point(Point::StandbyBeforeSend);
-                    self.speak_at.get_or_insert_with(|| Instant::now() + self.members.sent_together());
+                    self.relay_send_at.get_or_insert_with(|| Instant::now() + self.members.relay_linger());
                 }
             }
-            Traffic::Relayed(Relayed::FromStandby(Of { stream, message })) => {
+            Traffic::Relayed(RelayEvent::FromStandby(StreamMessage { stream, message })) => {
                 if brings_frames(&message) {
                     self.members.touched(stream);
                 }
                 self.step(Input::FromStandby { stream, message });
             }
-            Traffic::Relayed(Relayed::FromOwner(Of { stream, message })) => {
+            Traffic::Relayed(RelayEvent::FromOwner(StreamMessage { stream, message })) => {
                 if releases(&message) {
                     faults::point(Point::StandbyBeforeRelease);
                 }
                 if matches!(message, OwnerMessage::Want { .. }) {
-                    self.speak_at = None;
+                    self.relay_send_at = None;
                 }
                 self.members.touched(stream);
                 self.step(Input::FromOwner { stream, message });
             }
-            // Send the held message now, or `Room` would fire on every iteration until it is sent.
-            Traffic::Relayed(Relayed::Room) => self.speak_at = None,
-            Traffic::Relayed(Relayed::Ended) => {
-                let stood = matches!(self.relay.take(), Some(Relay::Owner { stood: true, .. }));
+            // Send the held message now, or `Writable` would fire on every iteration until it is sent.
+            Traffic::Relayed(RelayEvent::Writable) => self.relay_send_at = None,
+            Traffic::Relayed(RelayEvent::Ended) => {
+                let stood = matches!(self.relay.take(), Some(RelayEnd::Owner { stood: true, .. }));
                 self.step(Input::RelayEnded);
-                if let Assigned::Standby { epoch } = self.members.role
+                if let AssignedRole::Standby { epoch } = self.members.role
                     && stood
                     && faults::bug(Bug::SelfPromotion)
                 {
-                    self.step(Input::Assume(Assigned::Owner { epoch }));
+                    self.step(Input::Assume(AssignedRole::Owner { epoch }));
                 }
             }
         }
     }
 
     /// Copies frames to the open taps.
-    fn show(&self, traffic: &Traffic) {
+    fn copy_to_taps(&self, traffic: &Traffic) {
         if let Traffic::Fed((stream, place), FeedEvent::Frames { frames, .. }) = traffic
             && let Some((connector, _)) = self.members.feed(*stream)
         {
-            self.options.taps.show(connector, frames, *place == Place::StandIn);
+            self.options.taps.publish(connector, frames, *place == ConnectionSlot::LocalSecondary);
         }
     }
 
-    fn look(&mut self) {
+    fn tick(&mut self) {
         for stream in self.members.overdue(Instant::now()) {
             self.step(Input::Leave { stream, at_once: true });
         }
-        self.tails.take_if(|(_, used)| used.elapsed() >= TAILS_KEPT);
+        self.tails.take_if(|(_, used)| used.elapsed() >= TAIL_READER_IDLE_MAX);
         let due = self.members.due();
-        let lines = due.iter().filter_map(|id| Some((*id, self.lines.sight(*id)?))).collect();
-        let kafka_connected = self.warm.as_ref().is_some_and(Warm::is_connected);
-        self.step(Input::Look(Sight { kafka_connected, lines }));
+        let lines = due.iter().filter_map(|id| Some((*id, self.lines.snapshot(*id)?))).collect();
+        let kafka_connected = self.warm.as_ref().is_some_and(TakeoverClients::is_connected);
+        self.step(Input::Look(TickSnapshot { kafka_connected, lines }));
         due.into_iter().for_each(|id| self.members.publish_one(id, &self.writer));
     }
 
@@ -536,7 +540,7 @@ impl Actor {
         self.step(Input::Drain);
         let (deadline, mut cut) = (Instant::now() + DRAIN_MAX, Alarm::new());
         while !self.writer.is_drained() {
-            let cut_at = self.cut_at();
+            let cut_at = self.flush_at();
             tokio::select! {
                 (producer, result) = poll(&mut self.writing) => self.written(producer, result),
                 () = cut.at(cut_at) => self.step(Input::Cut),
@@ -544,7 +548,7 @@ impl Actor {
             }
             self.retarget();
         }
-        self.act(Output::Close);
+        self.execute(Output::Close);
     }
 }
 

@@ -1,11 +1,11 @@
 //! The one mapping from Kafka errors to the writer's remedies.
 
-use twinfeed_writer::{Failure, Remedy, StreamId};
+use twinfeed_writer::{Remedy, StreamId, WriterFailure};
 
 use crate::kafka::{Error, Retry, WriteError};
 
-/// Converts the error of a producer initialisation or a topic lookup into a writer [`Failure`].
-pub(super) fn of(error: &Error) -> Failure {
+/// Converts the error of a producer initialisation or a topic lookup into a writer [`WriterFailure`].
+pub(super) fn of(error: &Error) -> WriterFailure {
     let remedy = match error {
         Error::Rejected { record: Some((stream, sequence)), .. } => {
             Remedy::LeaveOut { stream: StreamId(*stream), sequence: *sequence }
@@ -20,13 +20,13 @@ pub(super) fn of(error: &Error) -> Failure {
             Retry::Backoff => Remedy::Wait,
         },
     };
-    Failure { text: error.to_string(), remedy, at_fault: Vec::new(), undone: false }
+    WriterFailure { text: error.to_string(), remedy, at_fault: Vec::new(), undone: false }
 }
 
 /// Converts the error of a write. `undone`: the transaction was aborted and the producer is still usable.
-pub(super) fn of_write(failed: &WriteError, undone: bool) -> Failure {
+pub(super) fn of_write(failed: &WriteError, undone: bool) -> WriterFailure {
     let at_fault = failed.at_fault.iter().map(|(stream, error)| (StreamId(*stream), of(error))).collect();
-    Failure { at_fault, undone, ..of(&failed.error) }
+    WriterFailure { at_fault, undone, ..of(&failed.error) }
 }
 
 #[cfg(test)]

@@ -7,16 +7,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Role,
-    actor::Actor,
-    options::{Options, StreamOptions},
+    actor::WriterActor,
+    options::{StreamOptions, WriterOptions},
 };
-use crate::{kafka, model::ids::StreamId, relay_session::Offer};
+use crate::{kafka, model::ids::StreamId, relay_session::SessionOffer};
 
 /// Commands and relay sessions waiting for the actor.
 const COMMANDS_MAX: usize = 64;
 
 /// A command for a writer. Commands are applied in order.
-pub(super) enum Command {
+pub(super) enum WriterCommand {
     Assume(Role),
     Join(Box<StreamOptions>),
     Resumes { stream: StreamId, since_ms: u64 },
@@ -30,58 +30,58 @@ pub(super) enum Command {
 /// A cheap handle to a running writer. Calls are ignored once the writer has ended; the worker detects that separately.
 #[derive(Clone)]
 pub struct WriterHandle {
-    commands: mpsc::Sender<Command>,
-    offers: mpsc::Sender<Offer>,
+    commands: mpsc::Sender<WriterCommand>,
+    offers: mpsc::Sender<SessionOffer>,
     cancel: CancellationToken,
 }
 
 impl WriterHandle {
     /// Gives the writer another role.
     pub async fn assume(&self, role: Role) {
-        self.tell(Command::Assume(role)).await;
+        self.send(WriterCommand::Assume(role)).await;
     }
 
     /// Adds a stream to the writer. If a stream with the same id is still leaving, the new one joins after it has left.
     pub async fn join(&self, stream: StreamOptions) {
-        self.tell(Command::Join(Box::new(stream))).await;
+        self.send(WriterCommand::Join(Box::new(stream))).await;
     }
 
     /// Notes that the stream that last joined under this id may have been read before, since `since_ms` (Unix time).
     pub async fn resumes(&self, stream: StreamId, since_ms: u64) {
-        self.tell(Command::Resumes { stream, since_ms }).await;
+        self.send(WriterCommand::Resumes { stream, since_ms }).await;
     }
 
     /// Notes that the stream's standby is changing its subscription messages, and that this owner will follow.
     pub async fn resubscribes(&self, stream: StreamId) {
-        self.tell(Command::Resubscribes(stream)).await;
+        self.send(WriterCommand::Resubscribes(stream)).await;
     }
 
     /// Applies new options to a stream and reconnects it.
     pub async fn configure(&self, stream: StreamOptions) {
-        self.tell(Command::Configure(Box::new(stream))).await;
+        self.send(WriterCommand::Configure(Box::new(stream))).await;
     }
 
     /// Applies new options in which only the recipe or the topic differs. The connection stays open.
     pub async fn convert(&self, stream: StreamOptions) {
-        self.tell(Command::Convert(Box::new(stream))).await;
+        self.send(WriterCommand::Convert(Box::new(stream))).await;
     }
 
     /// Removes a stream from the writer. An owner first commits the stream's pending messages.
     pub async fn leave(&self, stream: StreamId) {
-        self.tell(Command::Leave(stream)).await;
+        self.send(WriterCommand::Leave(stream)).await;
     }
 
     /// Replaces the Kafka client options. Work in flight is finished first.
-    pub async fn reach(&self, kafka: kafka::Options) {
-        self.tell(Command::Reach(Box::new(kafka))).await;
+    pub async fn set_kafka_options(&self, kafka: kafka::Options) {
+        self.send(WriterCommand::Reach(Box::new(kafka))).await;
     }
 
-    async fn tell(&self, command: Command) {
+    async fn send(&self, command: WriterCommand) {
         let _ = self.commands.send(command).await;
     }
 
     /// Returns the channel on which relay sessions are offered to the writer.
-    pub fn offers(&self) -> mpsc::Sender<Offer> {
+    pub fn offers(&self) -> mpsc::Sender<SessionOffer> {
         self.offers.clone()
     }
 
@@ -94,13 +94,13 @@ impl WriterHandle {
 /// Creates a writer. The returned future runs it and belongs in a supervised task. The role and the first streams are
 /// passed together: a writer without a role discards frames, and a feed may deliver before the next command arrives.
 pub fn start(
-    options: Options,
+    options: WriterOptions,
     role: Role,
     streams: Vec<StreamOptions>,
 ) -> (WriterHandle, impl Future<Output = ()> + Send) {
     let (commands_in, commands) = mpsc::channel(COMMANDS_MAX);
     let (offers_in, offers) = mpsc::channel(COMMANDS_MAX);
     let cancel = CancellationToken::new();
-    let actor = Actor::new(options, role, (commands, offers), cancel.clone());
+    let actor = WriterActor::new(options, role, (commands, offers), cancel.clone());
     (WriterHandle { commands: commands_in, offers: offers_in, cancel }, actor.run(streams))
 }

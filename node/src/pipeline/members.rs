@@ -7,50 +7,50 @@ use std::{
     time::{Duration, Instant},
 };
 
-use twinfeed_writer::{Assigned, Opened, Remedy, StreamPlan, Writer, record::OutRecord};
+use twinfeed_writer::{AssignedRole, LookupPlan, Remedy, TopicLookups, Writer, record::OutRecord};
 
-use super::{options::StreamOptions, tails::Asked, topic_change};
+use super::{options::StreamOptions, tails::LookupRequest, topic_change};
 use crate::{
     feed,
-    kafka::{Accounts, Batch, Conversion, Target},
+    kafka::{Batch, Conversion, SequenceCoverage, Target},
     model::ids::StreamId,
 };
 
 /// An idle stream is checked only once in this many ticks, as its report changes slowly. The same applies to every
-/// stream above [`OFTEN_LOOKED_AT_MAX`] streams: a check costs as much as about ten messages, and each stream has few.
-const QUIET_LOOKS: u32 = 4;
-const OFTEN_LOOKED_AT_MAX: usize = 8;
+/// stream above [`STREAMS_CHECKED_EVERY_TICK_MAX`] streams: a check costs as much as about ten messages, and each stream has few.
+const IDLE_CHECK_TICKS: u32 = 4;
+const STREAMS_CHECKED_EVERY_TICK_MAX: usize = 8;
 /// Minimum and maximum time for which a standby batches frames before it sends them. The delay is harmless: the owner
 /// reads the same feeds and only needs frames that its own subscription lacks, and the standby keeps them until they
 /// are written. Each send costs one message per stream, so the delay grows with the number of streams.
-const TOGETHER_MS: (u64, u64) = (10, 100);
-const TOGETHER_MS_PER_STREAM: u64 = 2;
+const RELAY_LINGER_MS: (u64, u64) = (10, 100);
+const RELAY_LINGER_MS_PER_STREAM: u64 = 2;
 
-pub(super) struct Members {
-    pub(super) role: Assigned,
-    streams: BTreeMap<StreamId, Box<Member>>,
+pub(super) struct StreamTable {
+    pub(super) role: AssignedRole,
+    streams: BTreeMap<StreamId, Box<StreamEntry>>,
     /// Streams waiting for one with the same id to leave, each with the time since which it may have been read.
     arriving: BTreeMap<StreamId, (StreamOptions, Option<u64>)>,
     /// Streams whose topic has changed and has not been looked up since.
     retargeted: BTreeSet<StreamId>,
-    looks: u32,
+    ticks: u32,
 }
 
-struct Member {
+struct StreamEntry {
     options: StreamOptions,
     target: Arc<Target>,
     /// The target before the last topic change.
     former_target: Option<Arc<Target>>,
-    accounts: Accounts,
+    accounts: SequenceCoverage,
     /// Set while the stream is leaving: the deadline for committing its pending messages.
     leaves_by: Option<Instant>,
     /// Traffic has arrived since the last tick.
     is_touched: bool,
 }
 
-impl Members {
-    pub(super) fn new(role: Assigned) -> Self {
-        Self { role, streams: BTreeMap::new(), arriving: BTreeMap::new(), retargeted: BTreeSet::new(), looks: 0 }
+impl StreamTable {
+    pub(super) fn new(role: AssignedRole) -> Self {
+        Self { role, streams: BTreeMap::new(), arriving: BTreeMap::new(), retargeted: BTreeSet::new(), ticks: 0 }
     }
 
     // --- joining and leaving ---------------------------------------------------------------------------------------
@@ -75,7 +75,7 @@ impl Members {
             Some(before) => (before.accounts, before.former_target),
             None => Default::default(),
         };
-        let member = Member { target, former_target, accounts, options, leaves_by: None, is_touched: true };
+        let member = StreamEntry { target, former_target, accounts, options, leaves_by: None, is_touched: true };
         self.streams.insert(id, Box::new(member));
     }
 
@@ -103,7 +103,7 @@ impl Members {
 
     /// Returns the leaving streams that have missed their commit deadline.
     pub(super) fn overdue(&self, now: Instant) -> Vec<StreamId> {
-        let is_overdue = |member: &Member| member.leaves_by.is_some_and(|by| by <= now);
+        let is_overdue = |member: &StreamEntry| member.leaves_by.is_some_and(|by| by <= now);
         self.streams.iter().filter(|(_, member)| is_overdue(member)).map(|(id, _)| *id).collect()
     }
 
@@ -128,15 +128,15 @@ impl Members {
         targets.map(|target| Target::clone(target)).collect()
     }
 
-    pub(super) fn asked(&self, plans: Vec<StreamPlan>) -> Vec<Asked> {
-        let asked = |mut plan: StreamPlan| {
-            let Member { options, former_target, .. } = self.streams.get(&plan.stream)?.as_ref();
+    pub(super) fn lookup_requests(&self, plans: Vec<LookupPlan>) -> Vec<LookupRequest> {
+        let asked = |mut plan: LookupPlan| {
+            let StreamEntry { options, former_target, .. } = self.streams.get(&plan.stream)?.as_ref();
             let both = topic_change::translate(&mut plan.tail_from, &options.target, former_target.as_deref());
             let new_target = both.is_some().then(|| options.target.clone());
             let mut target = both.unwrap_or_else(|| options.target.clone());
             // Until recently the stream's records may have had keys, so they may be in any partition.
             target.by_key |= plan.tail_from.offsets().is_some_and(|known| known.len() > 1);
-            Some(Asked {
+            Some(LookupRequest {
                 plan,
                 target,
                 new_target,
@@ -149,7 +149,7 @@ impl Members {
     }
 
     /// Notes the results of a lookup, which may have begun before a topic changed.
-    pub(super) fn looked_up(&mut self, found: &Opened) {
+    pub(super) fn looked_up(&mut self, found: &TopicLookups) {
         for (id, result) in &found.streams {
             let Some(member) = self.streams.get_mut(id) else { continue };
             match result {
@@ -171,7 +171,7 @@ impl Members {
 
     pub(super) fn batches(&self, records: Vec<Arc<Vec<OutRecord>>>) -> Vec<Batch> {
         let batch = |records: Arc<Vec<OutRecord>>| {
-            let Member { target, accounts, options, .. } =
+            let StreamEntry { target, accounts, options, .. } =
                 self.streams.get(&StreamId(records.first()?.stream))?.as_ref();
             let recipe = options.recipe.clone();
             let conversion = recipe.map(|recipe| Conversion::new(recipe, accounts.clone()));
@@ -182,8 +182,10 @@ impl Members {
 
     // --- relay batching and reports --------------------------------------------------------------------------------
 
-    pub(super) fn sent_together(&self) -> Duration {
-        Duration::from_millis((TOGETHER_MS_PER_STREAM * self.streams.len() as u64).clamp(TOGETHER_MS.0, TOGETHER_MS.1))
+    pub(super) fn relay_linger(&self) -> Duration {
+        Duration::from_millis(
+            (RELAY_LINGER_MS_PER_STREAM * self.streams.len() as u64).clamp(RELAY_LINGER_MS.0, RELAY_LINGER_MS.1),
+        )
     }
 
     pub(super) fn touched(&mut self, id: StreamId) {
@@ -194,11 +196,11 @@ impl Members {
 
     /// Returns the streams to check in this tick.
     pub(super) fn due(&mut self) -> Vec<StreamId> {
-        self.looks = self.looks.wrapping_add(1);
-        let (looks, are_few) = (self.looks, self.streams.len() <= OFTEN_LOOKED_AT_MAX);
-        let is_due = |(position, (id, member)): (u32, (&StreamId, &mut Box<Member>))| {
+        self.ticks = self.ticks.wrapping_add(1);
+        let (looks, are_few) = (self.ticks, self.streams.len() <= STREAMS_CHECKED_EVERY_TICK_MAX);
+        let is_due = |(position, (id, member)): (u32, (&StreamId, &mut Box<StreamEntry>))| {
             let is_touched = std::mem::take(&mut member.is_touched);
-            (is_touched && are_few || position.wrapping_add(looks).is_multiple_of(QUIET_LOOKS)).then_some(*id)
+            (is_touched && are_few || position.wrapping_add(looks).is_multiple_of(IDLE_CHECK_TICKS)).then_some(*id)
         };
         (0..).zip(self.streams.iter_mut()).filter_map(is_due).collect()
     }

@@ -8,21 +8,22 @@
 //! a closure whether it is still the assigned owner, and passes both to the writer.
 
 mod actor;
-mod dated;
+mod connections;
+mod dated_topics;
 mod failure;
 mod handle;
-mod junction;
-mod lines;
 mod members;
-mod opening;
 mod options;
 mod pending;
-mod relayed;
-mod spilled;
+mod producer_init;
+mod relay_end;
+mod scheduler;
+mod spills;
 mod tails;
 mod topic_change;
 
+pub use crate::deprecated::pipeline::*;
 pub use handle::{WriterHandle, start};
-pub use opening::{Confirm, ConfirmError};
-pub use options::{Emit, Options, StreamOptions};
-pub use twinfeed_writer::Assigned as Role;
+pub use options::{EventSink, StreamOptions, WriterOptions};
+pub use producer_init::{Confirm, ConfirmError};
+pub use twinfeed_writer::AssignedRole as Role;

@@ -3,46 +3,46 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use twinfeed_writer::Settings;
+use twinfeed_writer::StreamSettings;
 
-use super::opening::Confirm;
+use super::producer_init::Confirm;
 use crate::{
     feed, kafka,
-    model::{calendar::Calendar, event::Event, ids::WriterId, report::WriterReport},
-    spill::Spills,
+    model::{calendar::TopicCalendar, event::Event, ids::WriterId, report::WriterReport},
+    spill::SpillStore,
     supervise::Spawner,
     taps::Taps,
 };
 
 /// Sink for the cluster's event log.
-pub type Emit = Arc<dyn Fn(Event) + Send + Sync>;
+pub type EventSink = Arc<dyn Fn(Event) + Send + Sync>;
 
 /// Options shared by all streams of a writer.
 #[derive(Clone)]
-pub struct Options {
+pub struct WriterOptions {
     pub id: WriterId,
     pub kafka: kafka::Options,
     pub transactional_id: String,
-    pub openings: kafka::Openings,
+    pub openings: kafka::InitPermits,
     pub confirm: Confirm,
-    pub emit: Emit,
+    pub emit: EventSink,
     pub spawner: Spawner,
     /// Observers that receive copies of incoming frames.
     pub taps: Taps,
-    pub spills: Spills,
+    pub spills: SpillStore,
 }
 
 /// Options of one stream.
 pub struct StreamOptions {
     /// Settings for the pure writer.
-    pub settings: Settings,
+    pub settings: StreamSettings,
     pub feed: feed::Subscription,
     pub target: kafka::Target,
     /// Set if the stream's topic names are time-based.
-    pub calendar: Option<Arc<Calendar>>,
+    pub calendar: Option<Arc<TopicCalendar>>,
     pub creation: kafka::TopicCreation,
     /// Transforms and converters that turn messages into records. `None`: messages are written unchanged.
-    pub recipe: Option<Arc<kafka::Recipe>>,
+    pub recipe: Option<Arc<kafka::ConversionConfig>>,
     /// Channel on which the stream's status is published.
     pub report: watch::Sender<Arc<WriterReport>>,
 }

@@ -4,14 +4,14 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
-use twinfeed_writer::{Failure, InTopic, Offsets, Opened, Remedy, StreamPlan, TailFrom};
+use twinfeed_writer::{LookupPlan, Offsets, Remedy, StreamTopicState, TailFrom, TopicLookups, WriterFailure};
 
-use super::{dated::Dated, failure, topic_change};
+use super::{dated_topics::DatedTopics, failure, topic_change};
 use crate::{
     clock::wall_ms,
     faults::{self, Bug},
     kafka,
-    model::{calendar::Calendar, ids::Epoch},
+    model::{calendar::TopicCalendar, ids::Epoch},
 };
 
 /// Number of records read back when a takeover holds frames that the acked offsets do not cover. This is best effort,
@@ -19,22 +19,22 @@ use crate::{
 const RECENT_RECORDS: usize = 10_000;
 
 /// A request to look up a stream's topic.
-pub(super) struct Asked {
-    pub(super) plan: StreamPlan,
+pub(super) struct LookupRequest {
+    pub(super) plan: LookupPlan,
     /// The topics to read.
     pub(super) target: kafka::Target,
     /// Where the stream writes from now on, if `target` also includes the topics from before a change of `kafka.topic`.
     pub(super) new_target: Option<kafka::Target>,
     pub(super) creation: kafka::TopicCreation,
-    pub(super) calendar: Option<Arc<Calendar>>,
-    /// [`Dated::read`], filled in by [`create`].
+    pub(super) calendar: Option<Arc<TopicCalendar>>,
+    /// [`DatedTopics::read`], filled in by [`create`].
     pub(super) dated_to_read: BTreeSet<String>,
 }
 
-impl Asked {
-    async fn name_dated_topics(&mut self, kafka: &kafka::Options) -> Found<()> {
+impl LookupRequest {
+    async fn name_dated_topics(&mut self, kafka: &kafka::Options) -> KafkaResult<()> {
         if let Some(calendar) = &self.calendar {
-            let Dated { read, known } = Dated::of(calendar, &self.plan, kafka, wall_ms()).await?;
+            let DatedTopics { read, known } = DatedTopics::of(calendar, &self.plan, kafka, wall_ms()).await?;
             (self.dated_to_read, self.target.dated) = (read, Some(Arc::new(known)));
         }
         Ok(())
@@ -52,8 +52,8 @@ impl Asked {
 }
 
 /// The result of a topic lookup.
-pub(super) struct Looked {
-    pub(super) facts: Opened,
+pub(super) struct LookupResult {
+    pub(super) facts: TopicLookups,
     /// A topic holds records of an epoch that this node has not begun: another node has taken the stream over since, or
     /// the cluster has lost track of that epoch.
     pub(super) is_outrun: bool,
@@ -61,37 +61,37 @@ pub(super) struct Looked {
 
 /// A connected reader of the writer's topics. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Tails(Arc<kafka::TailReader>);
+pub(super) struct SharedTailReader(Arc<kafka::TailReader>);
 
-pub(super) type Found<T> = Result<T, kafka::Error>;
+pub(super) type KafkaResult<T> = Result<T, kafka::Error>;
 
-impl Tails {
-    pub(super) fn connect(kafka: &kafka::Options, targets: Vec<kafka::Target>) -> Found<Self> {
+impl SharedTailReader {
+    pub(super) fn connect(kafka: &kafka::Options, targets: Vec<kafka::Target>) -> KafkaResult<Self> {
         Ok(Self(Arc::new(kafka::TailReader::warm(kafka, &targets)?)))
     }
 
-    pub(super) fn aim(&self, targets: Vec<kafka::Target>) {
-        self.0.aim(targets);
+    pub(super) fn set_targets(&self, targets: Vec<kafka::Target>) {
+        self.0.set_targets(targets);
     }
 
     /// Returns whether Kafka answers a metadata request for the topics.
     pub(super) async fn reaches_kafka(&self) -> bool {
-        match self.0.ask() {
+        match self.0.probe() {
             Ok(answer) => answer.await.unwrap_or(false),
             Err(_) => false,
         }
     }
 
     /// Looks up the topics of these streams. Takes the result of [`create`].
-    pub(super) async fn look(
+    pub(super) async fn look_up(
         &self,
         kafka: &kafka::Options,
-        (streams, created): (Vec<Asked>, Vec<Found<()>>),
-    ) -> Looked {
-        let mut found: Vec<Found<Read>> = Vec::with_capacity(streams.len());
+        (streams, created): (Vec<LookupRequest>, Vec<KafkaResult<()>>),
+    ) -> LookupResult {
+        let mut found: Vec<KafkaResult<TailProgress>> = Vec::with_capacity(streams.len());
         let ends = self.0.end_offsets(streams.iter().map(|asked| asked.target.clone()).collect()).await;
         for ((asked, created), ends) in streams.iter().zip(created).zip(ends) {
-            found.push(created.and(ends).map(|ends| Read::new(asked, ends.into_iter().collect())));
+            found.push(created.and(ends).map(|ends| TailProgress::new(asked, ends.into_iter().collect())));
         }
         self.read(&streams, &mut found).await;
         self.bound_gaps(&streams, &mut found).await;
@@ -99,27 +99,27 @@ impl Tails {
         let results = streams.iter().zip(found).map(|(asked, found)| {
             let topic = &asked.target.topic;
             let found = match found {
-                Ok(read) if read.outruns(&asked.plan) => {
+                Ok(read) if read.is_ahead_of(&asked.plan) => {
                     is_outrun = true;
-                    Err(outrun(topic, read.epoch_max))
+                    Err(topic_ahead_failure(topic, read.epoch_max))
                 }
-                Ok(read) => Ok(read.into_facts(asked, kafka.record_bytes_max(topic))),
-                Err(error) => Err(failure::of(&gone(asked, error))),
+                Ok(read) => Ok(read.into_topic_state(asked, kafka.record_bytes_max(topic))),
+                Err(error) => Err(failure::of(&explain_missing_topic(asked, error))),
             };
             (asked.plan.stream, found)
         });
-        let facts = Opened { streams: results.collect() };
-        Looked { facts, is_outrun }
+        let facts = TopicLookups { streams: results.collect() };
+        LookupResult { facts, is_outrun }
     }
 
     /// Reads the records that may be copies of frames on this node.
-    async fn read(&self, streams: &[Asked], found: &mut [Found<Read>]) {
+    async fn read(&self, streams: &[LookupRequest], found: &mut [KafkaResult<TailProgress>]) {
         let (mut from, mut last) = (Vec::new(), Vec::new());
         for (position, (asked, found)) in streams.iter().zip(found.iter()).enumerate() {
             match found.as_ref().map(|read| &read.unknown) {
-                Ok(Unknown::From(offsets)) => from.push((position, (asked.target.clone(), offsets.clone()))),
-                Ok(Unknown::Last) => last.push((position, asked.target.clone())),
-                Ok(Unknown::Nothing) | Err(_) => {}
+                Ok(TailRange::From(offsets)) => from.push((position, (asked.target.clone(), offsets.clone()))),
+                Ok(TailRange::Last) => last.push((position, asked.target.clone())),
+                Ok(TailRange::Nothing) | Err(_) => {}
             }
         }
         let (from_of, from): (Vec<usize>, Vec<_>) = from.into_iter().unzip();
@@ -133,7 +133,7 @@ impl Tails {
         }
         for (position, tail) in tails {
             match tail {
-                Ok(tail) => found[position].iter_mut().for_each(|read| read.has(tail.clone())),
+                Ok(tail) => found[position].iter_mut().for_each(|read| read.set_tail(tail.clone())),
                 Err(error) => found[position] = Err(error),
             }
         }
@@ -141,8 +141,8 @@ impl Tails {
 
     /// Reads the last record of each stream that may have a gap: its time bounds the gap, however long ago it was.
     /// Redundant streams skip this, as it delays their first write.
-    async fn bound_gaps(&self, streams: &[Asked], found: &mut [Found<Read>]) {
-        let is_unbounded = |asked: &Asked, found: &Found<Read>| {
+    async fn bound_gaps(&self, streams: &[LookupRequest], found: &mut [KafkaResult<TailProgress>]) {
+        let is_unbounded = |asked: &LookupRequest, found: &KafkaResult<TailProgress>| {
             found.as_ref().is_ok_and(|read| read.received_at_ns == 0 && !asked.plan.redundant)
         };
         let positions: Vec<usize> =
@@ -167,22 +167,25 @@ impl Tails {
 
 /// Creates missing topics, where allowed, for streams that have never written. A topic that disappears later was
 /// deleted, and the operator should be notified. Also resolves time-based topic names.
-pub(super) async fn create(kafka: &kafka::Options, mut streams: Vec<Asked>) -> (Vec<Asked>, Vec<Found<()>>) {
+pub(super) async fn create(
+    kafka: &kafka::Options,
+    mut streams: Vec<LookupRequest>,
+) -> (Vec<LookupRequest>, Vec<KafkaResult<()>>) {
     let new = streams.iter().filter(|asked| !asked.has_written());
     let wanted = new.map(|asked| (asked.target.topic.clone(), asked.creation.clone())).collect();
     let topics = kafka::ensure_topics(kafka, wanted).await;
-    let created = |asked: &Asked| match topics.get(&asked.target.topic) {
+    let created = |asked: &LookupRequest| match topics.get(&asked.target.topic) {
         Some(topic) if !asked.has_written() => topic.clone().map(drop),
         _ => Ok(()),
     };
-    let mut created: Vec<Found<()>> = streams.iter().map(created).collect();
+    let mut created: Vec<KafkaResult<()>> = streams.iter().map(created).collect();
     for (asked, created) in streams.iter_mut().zip(&mut created).filter(|(_, created)| created.is_ok()) {
         *created = asked.name_dated_topics(kafka).await;
     }
     (streams, created)
 }
 
-fn gone(asked: &Asked, error: kafka::Error) -> kafka::Error {
+fn explain_missing_topic(asked: &LookupRequest, error: kafka::Error) -> kafka::Error {
     match error {
         kafka::Error::TopicMissing { topic, .. } if asked.has_written() => kafka::Error::TopicMissing {
             topic,
@@ -194,45 +197,45 @@ fn gone(asked: &Asked, error: kafka::Error) -> kafka::Error {
 
 /// Builds the failure for a topic that is ahead of the cluster. The stream must not write: it would reuse an epoch, and
 /// with it the ids that identify records in the topic.
-fn outrun(topic: &str, found: Epoch) -> Failure {
+fn topic_ahead_failure(topic: &str, found: Epoch) -> WriterFailure {
     let text = format!(
         "topic {topic} holds this stream's records of epoch {found}, which is unknown to the cluster because its state was \
          rolled back; set cluster.epoch_floor to {found} or more on a node, restart that node, then the connector"
     );
-    Failure { text, remedy: Remedy::Operator, at_fault: Vec::new(), undone: false }
+    WriterFailure { text, remedy: Remedy::Operator, at_fault: Vec::new(), undone: false }
 }
 
 /// What has been read of a stream's topic so far.
-struct Read {
+struct TailProgress {
     offsets: Offsets,
-    unknown: Unknown,
+    unknown: TailRange,
     tail: kafka::Tail,
     /// Receive time of the stream's newest record, if one was read.
     received_at_ns: u64,
     epoch_max: Epoch,
 }
 
-impl Read {
-    fn new(asked: &Asked, ends: Offsets) -> Self {
+impl TailProgress {
+    fn new(asked: &LookupRequest, ends: Offsets) -> Self {
         let mut read = ends.clone();
         read.retain(|number, _| asked.reads(*number));
-        let unknown = Unknown::of(&asked.plan.tail_from, &read);
+        let unknown = TailRange::of(&asked.plan.tail_from, &read);
         Self { offsets: ends, unknown, tail: kafka::Tail::default(), received_at_ns: 0, epoch_max: Epoch(0) }
     }
 
-    fn has(&mut self, tail: kafka::Tail) {
+    fn set_tail(&mut self, tail: kafka::Tail) {
         self.offsets.extend(tail.next_offsets.iter().copied());
         (self.received_at_ns, self.epoch_max) = (tail.received_at_ns_max, Epoch(tail.epoch_max));
         self.tail = tail;
     }
 
     /// Returns whether the topic holds an epoch that this node has not begun yet.
-    fn outruns(&self, plan: &StreamPlan) -> bool {
+    fn is_ahead_of(&self, plan: &LookupPlan) -> bool {
         // Disabled under the injected bug, which this check would otherwise mask.
         self.epoch_max >= plan.unwritten_from && !faults::bug(Bug::CheckBeforeInit)
     }
 
-    fn into_facts(self, asked: &Asked, payload_bytes_max: usize) -> InTopic {
+    fn into_topic_state(self, asked: &LookupRequest, payload_bytes_max: usize) -> StreamTopicState {
         let (tail, topic) = (self.tail, &asked.target.topic);
         if tail.truncated {
             tracing::error!(%topic, stream = asked.target.stream, "writer.tail_incomplete");
@@ -244,7 +247,7 @@ impl Read {
             offsets.retain(|number, _| new.renumbered(new, *number).is_some());
         }
         topic_change::label(&mut offsets, topic);
-        InTopic {
+        StreamTopicState {
             tail,
             offsets,
             last_received_at_ms: (self.received_at_ns > 0).then_some(self.received_at_ns / 1_000_000),
@@ -256,7 +259,7 @@ impl Read {
 /// The stream's records that may be copies of frames on this node. Earlier records must not be matched: a repeated
 /// message would be mistaken for one of them.
 #[derive(Debug, PartialEq, Eq)]
-enum Unknown {
+enum TailRange {
     Nothing,
     /// The records from these offsets on.
     From(Vec<(i32, i64)>),
@@ -264,7 +267,7 @@ enum Unknown {
     Last,
 }
 
-impl Unknown {
+impl TailRange {
     fn of(tail_from: &TailFrom, ends: &Offsets) -> Self {
         let acked = match tail_from {
             TailFrom::End => return Self::Nothing,
@@ -302,31 +305,37 @@ mod tests {
     #[test]
     fn a_takeover_reads_only_the_records_it_does_not_know() {
         let ends = Offsets::from([(0, 50_000), (1, 7)]);
-        let acked = |first, second| Unknown::of(&TailFrom::Offsets(Offsets::from([(0, first), (1, second)])), &ends);
-        assert_eq!(acked(49_990, 7), Unknown::From(vec![(0, 49_990)]), "nothing was written to the other since");
-        assert_eq!(acked(50_000, 7), Unknown::Nothing);
-        assert_eq!(acked(60_000, 7), Unknown::From(vec![(0, 60_000)]), "the topic was recreated: all of it is newer");
+        let acked = |first, second| TailRange::of(&TailFrom::Offsets(Offsets::from([(0, first), (1, second)])), &ends);
+        assert_eq!(acked(49_990, 7), TailRange::From(vec![(0, 49_990)]), "nothing was written to the other since");
+        assert_eq!(acked(50_000, 7), TailRange::Nothing);
+        assert_eq!(acked(60_000, 7), TailRange::From(vec![(0, 60_000)]), "the topic was recreated: all of it is newer");
         let half = TailFrom::Offsets(Offsets::from([(0, 50_000)]));
-        assert_eq!(Unknown::of(&half, &ends), Unknown::From(vec![(1, 0)]), "the other is new");
+        assert_eq!(TailRange::of(&half, &ends), TailRange::From(vec![(1, 0)]), "the other is new");
         let ends_later = Offsets::from([(0, 50_000), (1, 70_000)]);
-        assert_eq!(Unknown::of(&half, &ends_later), Unknown::From(vec![(1, 60_000)]));
+        assert_eq!(TailRange::of(&half, &ends_later), TailRange::From(vec![(1, 60_000)]));
         let other = TailFrom::Offsets(Offsets::from([(2, 7)]));
-        assert_eq!(Unknown::of(&other, &ends), Unknown::Last, "no ack covers these partitions");
-        assert_eq!(Unknown::of(&TailFrom::Recent(Offsets::from([(0, 50_000), (1, 7)])), &ends), Unknown::Last);
-        assert_eq!(Unknown::of(&TailFrom::End, &ends), Unknown::Nothing);
+        assert_eq!(TailRange::of(&other, &ends), TailRange::Last, "no ack covers these partitions");
+        assert_eq!(TailRange::of(&TailFrom::Recent(Offsets::from([(0, 50_000), (1, 7)])), &ends), TailRange::Last);
+        assert_eq!(TailRange::of(&TailFrom::End, &ends), TailRange::Nothing);
     }
 
     #[test]
     fn a_topic_ahead_of_the_cluster_fails_with_the_epoch_floor_that_fixes_it() {
         let (offsets, tail, received_at_ns, epoch_max) = (Offsets::new(), kafka::Tail::default(), 0, Epoch(0));
-        let mut read = Read { offsets, unknown: Unknown::Last, tail, received_at_ns, epoch_max };
-        read.has(kafka::Tail { epoch_max: 900, ..kafka::Tail::default() });
+        let mut read = TailProgress { offsets, unknown: TailRange::Last, tail, received_at_ns, epoch_max };
+        read.set_tail(kafka::Tail { epoch_max: 900, ..kafka::Tail::default() });
         let outruns = |epoch| {
             let (stream, tail_from, redundant) = (twinfeed_writer::StreamId(1), TailFrom::End, false);
-            read.outruns(&StreamPlan { stream, unwritten_from: Epoch(epoch), tail_from, redundant, held_from_ms: None })
+            read.is_ahead_of(&LookupPlan {
+                stream,
+                unwritten_from: Epoch(epoch),
+                tail_from,
+                redundant,
+                held_from_ms: None,
+            })
         };
         assert_eq!([899, 900, 901].map(outruns), [true, true, false]);
-        let failure = outrun("trades", Epoch(900));
+        let failure = topic_ahead_failure("trades", Epoch(900));
         assert_eq!(failure.remedy, Remedy::Operator, "a retry under the same epoch would fail again");
         assert!(failure.text.contains("of epoch 900") && failure.text.contains("cluster.epoch_floor to 900 or more"));
     }

@@ -2,7 +2,7 @@
 //! service on the internal listener uses this one check.
 
 use tonic::Status;
-use twinfeed_wire::{Certificate, Node, Peer, Protection};
+use twinfeed_wire::{Certificate, ConnectionPeer, ExpectedNode, Protection};
 
 use super::member::Member;
 use crate::model::{connector::NodeRecord, ids::NodeId};
@@ -22,9 +22,9 @@ impl Member {
     ///
     /// # Errors
     /// `PERMISSION_DENIED`, naming the subject of the certificate.
-    pub(super) fn check_caller(&self, peer: Option<&Peer>, caller: Caller<'_>) -> Result<(), Status> {
+    pub(super) fn check_caller(&self, peer: Option<&ConnectionPeer>, caller: Caller<'_>) -> Result<(), Status> {
         let why = match (peer.and_then(|peer| peer.certificate.as_ref()), &self.options.protection) {
-            (Some(certificate), _) => match self.speaks_for(certificate, peer, caller) {
+            (Some(certificate), _) => match self.check_certificate(certificate, peer, caller) {
                 Ok(()) => return Ok(()),
                 Err(why) => format!("the certificate {why}"),
             },
@@ -32,20 +32,27 @@ impl Member {
             (None, Protection::Off | Protection::Optional(_)) => return Ok(()),
         };
         let from = peer.map_or_else(|| "an unknown peer".to_owned(), |peer| peer.address.to_string());
-        self.refusals.tell("internal", &format!("{from} calls as {caller:?}: {why}"));
+        self.refusals.log("internal", &format!("{from} calls as {caller:?}: {why}"));
         Err(Status::permission_denied(format!("node `{}` refuses the call: {why}", self.options.name)))
     }
 
-    fn speaks_for(&self, certificate: &Certificate, peer: Option<&Peer>, caller: Caller<'_>) -> Result<(), String> {
+    fn check_certificate(
+        &self,
+        certificate: &Certificate,
+        peer: Option<&ConnectionPeer>,
+        caller: Caller<'_>,
+    ) -> Result<(), String> {
         let cluster = self.options.cluster_name.as_str();
-        let node = |name, address| Node { cluster, name, host: host(address) };
+        let node = |name, address| ExpectedNode { cluster, name, host: host(address) };
         let state = self.state();
         match caller {
             Caller::Joining(node_record) => {
-                certificate.speaks_for(&node(Some(node_record.name.as_str()), &node_record.internal_address))
+                certificate.verify_identifies(&node(Some(node_record.name.as_str()), &node_record.internal_address))
             }
             Caller::Member(id) => match state.nodes().get(&id) {
-                Some(member) => certificate.speaks_for(&node(Some(member.name.as_str()), &member.internal_address)),
+                Some(member) => {
+                    certificate.verify_identifies(&node(Some(member.name.as_str()), &member.internal_address))
+                }
                 // A node with a leader knows all members. A node without one may lag behind, and may need to accept an
                 // unknown node in order to catch up.
                 None if !self.is_in_raft(id)
@@ -53,18 +60,18 @@ impl Member {
                 {
                     Err(format!("is for {certificate}, and node {id} is not a member of this cluster"))
                 }
-                None => self.speaks_for(certificate, peer, Caller::Unnamed),
+                None => self.check_certificate(certificate, peer, Caller::Unnamed),
             },
-            Caller::Unnamed if certificate.identity.is_some() => certificate.speaks_for(&node(None, "")),
+            Caller::Unnamed if certificate.identity.is_some() => certificate.verify_identifies(&node(None, "")),
             Caller::Unnamed => {
                 let members = state.nodes().values().map(|member| (member.name.as_str(), &member.internal_address));
                 let listed = self.options.initial_members.iter().map(|(name, address)| (name.as_str(), address));
                 let known = members.chain(listed).map(|(name, address)| node(Some(name), address));
-                if known.into_iter().any(|node| certificate.speaks_for(&node).is_ok()) {
+                if known.into_iter().any(|node| certificate.verify_identifies(&node).is_ok()) {
                     return Ok(());
                 }
                 let ip = peer.map(|peer| peer.address.ip().to_canonical().to_string()).unwrap_or_default();
-                certificate.speaks_for(&Node { cluster, name: None, host: &ip })
+                certificate.verify_identifies(&ExpectedNode { cluster, name: None, host: &ip })
             }
         }
     }

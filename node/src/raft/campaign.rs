@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, time::Duration};
 use openraft::{RaftMetrics, ServerState};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{handle::RaftHandle, peers::Probed};
+use super::{handle::RaftHandle, peers::ProbeResult};
 use crate::model::ids::NodeId;
 
 /// Timeout for the probe. If the leader is merely slow, the voters still honour its lease.
@@ -19,7 +19,7 @@ const PROBE_MS_MAX: u64 = 200;
 /// Margin after the lease: another voter may have received the last heartbeat slightly later.
 const SLACK_MS: u64 = 20;
 /// Delay between candidates: two fsyncs and a round trip, so that the second sees the votes for the first.
-const APART_MS: u64 = 60;
+const CANDIDATE_INTERVAL_MS: u64 = 60;
 
 impl RaftHandle {
     /// Replaces a leader that has just become unreachable: probes it, waits for its lease to end, and stands for election
@@ -33,15 +33,15 @@ impl RaftHandle {
         let Some(wait) = wait(&voters, leader, me, self.member.options.election_ms.1) else { return };
         let mut metrics = self.member.raft.metrics();
         let broken_at = Instant::now();
-        if self.member.peers.probe(leader, address, PROBE_MS_MAX).await == Probed::Alive {
+        if self.member.peers.probe(leader, address, PROBE_MS_MAX).await == ProbeResult::Alive {
             return;
         }
         // The lease starts at the leader's last message. If that is older than a heartbeat, others may have a later one.
-        let heard_at = timeout(wait, self.member.raft.with_raft_state(|state| state.vote_last_modified())).await;
-        let heard_at = heard_at.ok().and_then(Result::ok).flatten();
+        let received_at = timeout(wait, self.member.raft.with_raft_state(|state| state.vote_last_modified())).await;
+        let received_at = received_at.ok().and_then(Result::ok).flatten();
         // openraft checks for a due heartbeat every one and a half intervals.
         let beat = Duration::from_millis(self.member.options.heartbeat_ms * 3 / 2);
-        let lease_from = heard_at.filter(|at| broken_at.duration_since(*at) <= beat).unwrap_or(broken_at);
+        let lease_from = received_at.filter(|at| broken_at.duration_since(*at) <= beat).unwrap_or(broken_at);
         let changed = async {
             // A candidate retries by itself, and yields to others if a voter's log was ahead of its own. An error means
             // that Raft has stopped on this node.
@@ -62,7 +62,7 @@ impl RaftHandle {
 /// Returns how long this node waits, or None if it must not stand. The highest id goes first, as it wins ties.
 fn wait(voters: &BTreeSet<NodeId>, leader: NodeId, me: NodeId, lease_ms: u64) -> Option<Duration> {
     let rank = voters.iter().rev().filter(|id| **id != leader).position(|id| *id == me)?;
-    Some(Duration::from_millis(lease_ms + SLACK_MS + APART_MS * rank as u64))
+    Some(Duration::from_millis(lease_ms + SLACK_MS + CANDIDATE_INTERVAL_MS * rank as u64))
 }
 
 #[cfg(test)]
@@ -74,7 +74,7 @@ mod tests {
         let voters = BTreeSet::from([1, 2, 3]);
         let ms = |me| wait(&voters, 2, me, 400).map(|wait| wait.as_millis() as u64);
         assert_eq!(ms(3), Some(400 + SLACK_MS));
-        assert_eq!(ms(1), Some(400 + SLACK_MS + APART_MS));
+        assert_eq!(ms(1), Some(400 + SLACK_MS + CANDIDATE_INTERVAL_MS));
         assert_eq!(ms(2), None, "the leader itself");
         assert_eq!(ms(9), None, "not a voter");
     }

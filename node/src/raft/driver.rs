@@ -28,7 +28,7 @@ use crate::{
         command::{Command, Outcome, Proposal},
         connector::NodeRecord,
         ids::{ClusterId, NodeId},
-        version::{SPEAKS, Speaks},
+        version::{SUPPORTED_VERSIONS, SupportedVersions},
     },
 };
 
@@ -112,7 +112,7 @@ impl Driver {
             return self.announce(&me).await;
         }
         if me.founder && !self.initialized().await {
-            return self.found(&me).await;
+            return self.bootstrap(&me).await;
         }
         self.join(&me.cluster_id).await
     }
@@ -128,7 +128,7 @@ impl Driver {
 
     async fn without_data(&self, me: &Identity) -> Progress {
         let others = self.greetings().await;
-        match first_step(&me.name, &self.member.options.member_list(), SPEAKS, &others) {
+        match first_step(&me.name, &self.member.options.member_list(), SUPPORTED_VERSIONS, &others) {
             FirstStep::Wait(reason) => Progress::Blocked(reason),
             FirstStep::Join(cluster) => self.join(&cluster).await,
             FirstStep::Found => {
@@ -154,7 +154,7 @@ impl Driver {
                 name: hello.name,
                 cluster_id: ClusterId(hello.cluster_id),
                 member_list: hello.initial_members,
-                speaks: Speaks { min: hello.speaks_min, max: hello.speaks_max },
+                speaks: SupportedVersions { min: hello.speaks_min, max: hello.speaks_max },
             });
             greetings.insert(name, greeting);
         }
@@ -167,7 +167,7 @@ impl Driver {
     }
 
     /// Bootstraps the cluster. Every member first stores the cluster id durably; only then is Raft initialised.
-    async fn found(&self, me: &Identity) -> Progress {
+    async fn bootstrap(&self, me: &Identity) -> Progress {
         let member = &self.member;
         let mut nodes = BTreeMap::from([(me.node_id, BasicNode::new(&member.options.internal_address))]);
         let mut records = Vec::new();
@@ -183,7 +183,10 @@ impl Driver {
                     records.push(NodeRecord { id, name, internal_address: address, ..NodeRecord::default() });
                 }
                 Err(status) => {
-                    return Progress::Blocked(format!("`{name}` has not accepted the cluster id: {}", status.message()));
+                    return Progress::Blocked(format!(
+                        "`{name}` has not accepted the cluster id: {}",
+                        status.message()
+                    ));
                 }
             }
         }
@@ -246,8 +249,8 @@ impl Driver {
         }
         let record = self.member.record();
         let known = state.nodes().get(&me.node_id);
-        let told = known.is_some_and(|known| NodeRecord { draining: false, ..known.clone() } == record);
-        if told || state.is_removed(me.node_id) {
+        let reported = known.is_some_and(|known| NodeRecord { draining: false, ..known.clone() } == record);
+        if reported || state.is_removed(me.node_id) {
             return Progress::Settled;
         }
         match self.propose(Command::PutNode { node: record }).await {
@@ -259,7 +262,7 @@ impl Driver {
 
     async fn init_cluster(&self, me: &Identity) {
         let floor = self.member.options.epoch_floor;
-        self.propose(Command::found(me.cluster_id.clone(), me.cluster_name.clone(), floor)).await;
+        self.propose(Command::bootstrap(me.cluster_id.clone(), me.cluster_name.clone(), floor)).await;
     }
 
     async fn propose(&self, command: Command) -> Option<Outcome> {

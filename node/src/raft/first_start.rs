@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::model::{
     ids::{ClusterId, NodeId},
-    version::Speaks,
+    version::SupportedVersions,
 };
 
 /// A member's response to a hello request.
@@ -18,7 +18,7 @@ pub(super) struct Greeting {
     /// Empty if the member has no data.
     pub(super) cluster_id: ClusterId,
     pub(super) member_list: String,
-    pub(super) speaks: Speaks,
+    pub(super) speaks: SupportedVersions,
 }
 
 /// The next step of a node without data.
@@ -36,7 +36,7 @@ pub(super) enum FirstStep {
 pub(super) fn first_step(
     me: &str,
     member_list: &str,
-    speaks: Speaks,
+    speaks: SupportedVersions,
     others: &BTreeMap<String, Option<Greeting>>,
 ) -> FirstStep {
     let greetings = || others.values().flatten();
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     const LIST: &str = "a=1,b=2,c=3";
-    const SPEAKS: Speaks = Speaks { min: 1, max: 2 };
+    const SPEAKS: SupportedVersions = SupportedVersions { min: 1, max: 2 };
 
     fn greeting(name: &str, cluster: &str) -> Option<Greeting> {
         let (name, cluster_id) = (name.to_owned(), ClusterId(cluster.to_owned()));
@@ -131,7 +131,10 @@ mod tests {
 
     #[test]
     fn nodes_of_different_releases_can_join_but_not_bootstrap_together() {
-        let newer = |cluster| Greeting { speaks: Speaks { min: 1, max: 3 }, ..greeting("b", cluster).expect("some") };
+        let newer = |cluster| Greeting {
+            speaks: SupportedVersions { min: 1, max: 3 },
+            ..greeting("b", cluster).expect("some")
+        };
         let founds = step("a", [("b", Some(newer(""))), ("c", greeting("c", ""))]);
         assert!(waits_for(&founds, "`b` supports cluster versions 1 to 3, but this node supports versions 1 to 2"));
         let joins = step("a", [("b", Some(newer("x"))), ("c", None)]);

@@ -17,14 +17,14 @@ use tokio::{
 };
 use tonic::Status;
 use twinfeed_proto::internal::Envelope;
-use twinfeed_wire::{Peer, Refusals};
+use twinfeed_wire::{ConnectionPeer, RejectionLog};
 use uuid::Uuid;
 
 use super::{
     driver::Driver,
     error::Error,
     identity::IdentityStore,
-    leader::{Answer, Ask},
+    leader::{LeaderRequest, LeaderResponse},
     log_store::{Closed, Expected, LogStore},
     member::Member,
     network::Network,
@@ -39,7 +39,7 @@ use crate::{
     clock::wall_ms,
     control::State,
     model::{
-        command::{Command, Outcome, Proposal, asked},
+        command::{Command, Outcome, Proposal, request_digest},
         ids::{Epoch, NodeId, WriterId},
     },
 };
@@ -87,7 +87,7 @@ impl RaftHandle {
         let me = identity.get().node_id;
         let network = Network { me, peers: peers.clone(), state: state.clone(), retry_ms: options.heartbeat_ms };
         let raft = Raft::new(me, config, network, stores.log, stores.machine).await.map_err(|e| Error::fatal(&e))?;
-        let (joining, refusals) = (Mutex::default(), Refusals::default());
+        let (joining, refusals) = (Mutex::default(), RejectionLog::default());
         let member = Arc::new(Member { raft, identity, peers, state, options, joining, refusals });
         let (status_sender, status) = watch::channel(RaftStatus::of(&member));
         let closed = Arc::new(Mutex::new(Some(stores.closed)));
@@ -96,7 +96,7 @@ impl RaftHandle {
         Ok(Started { handle, routes: service::routes(member), driver })
     }
 
-    /// Proposes a command and returns its outcome. An empty `request_id` and an `asked` of 0 are filled in. A command that
+    /// Proposes a command and returns its outcome. An empty `request_id` and an `request_digest` of 0 are filled in. A command that
     /// needs a higher cluster version is refused and never enters the log.
     ///
     /// # Errors
@@ -107,7 +107,7 @@ impl RaftHandle {
             proposal.request_id = Uuid::new_v4().to_string();
         }
         if proposal.asked == 0 {
-            proposal.asked = asked(&proposal.command);
+            proposal.asked = request_digest(&proposal.command);
         }
         let needs = proposal.command.needs();
         // This node may lag behind an upgrade.
@@ -118,7 +118,7 @@ impl RaftHandle {
         }
         let request_id = proposal.request_id.clone();
         let limit_ms = self.member.options.propose_timeout_ms;
-        self.outcome(Ask::Propose(proposal), request_id, limit_ms).await
+        self.outcome(LeaderRequest::Propose(proposal), request_id, limit_ms).await
     }
 
     /// Proposes a command only if this node is the leader, and never forwards it. For decisions based on the leader's view:
@@ -135,10 +135,10 @@ impl RaftHandle {
         if let Err(refusal) = self.member.state().admits(proposal.command.needs()) {
             return Ok(refusal);
         }
-        match self.member.answer(Ask::Propose(proposal)).await {
-            Answer::Outcome(outcome) => Ok(outcome),
-            Answer::NotLeader { .. } => Err(Error::NoLeader { waited_ms: 0 }),
-            Answer::ReadIndex(_) | Answer::Unknown { .. } => Err(Error::Unknown { request_id }),
+        match self.member.answer(LeaderRequest::Propose(proposal)).await {
+            LeaderResponse::Outcome(outcome) => Ok(outcome),
+            LeaderResponse::NotLeader { .. } => Err(Error::NoLeader { waited_ms: 0 }),
+            LeaderResponse::ReadIndex(_) | LeaderResponse::Unknown { .. } => Err(Error::Unknown { request_id }),
         }
     }
 
@@ -156,7 +156,7 @@ impl RaftHandle {
         };
         // Two membership entries come before the command.
         let limit_ms = self.member.options.propose_timeout_ms.saturating_mul(3);
-        self.outcome(Ask::RemoveNode { id, proposal }, request_id, limit_ms).await
+        self.outcome(LeaderRequest::RemoveNode { id, proposal }, request_id, limit_ms).await
     }
 
     /// Returns a state that contains everything acknowledged before the call, anywhere in the cluster.
@@ -166,9 +166,11 @@ impl RaftHandle {
     pub async fn read(&self) -> Result<Arc<State>, Error> {
         let limit_ms = self.member.options.read_timeout_ms;
         let deadline = Instant::now() + Duration::from_millis(limit_ms);
-        let index = match self.ask(&Ask::ReadIndex, deadline).await? {
-            Asked::Answered(Answer::ReadIndex(index)) => index,
-            Asked::Answered(_) | Asked::Nobody | Asked::Maybe => return Err(Error::NoLeader { waited_ms: limit_ms }),
+        let index = match self.ask(&LeaderRequest::ReadIndex, deadline).await? {
+            LeaderRequestResult::Answered(LeaderResponse::ReadIndex(index)) => index,
+            LeaderRequestResult::Answered(_) | LeaderRequestResult::NotDelivered | LeaderRequestResult::Maybe => {
+                return Err(Error::NoLeader { waited_ms: limit_ms });
+            }
         };
         let mut metrics = self.member.raft.metrics();
         let applied =
@@ -218,7 +220,7 @@ impl RaftHandle {
     ///
     /// # Errors
     /// `PERMISSION_DENIED` and `FAILED_PRECONDITION`.
-    pub fn check(&self, peer: Option<&Peer>, envelope: Option<&Envelope>) -> Result<(), Status> {
+    pub fn check(&self, peer: Option<&ConnectionPeer>, envelope: Option<&Envelope>) -> Result<(), Status> {
         self.member.check(peer, envelope)
     }
 
@@ -262,17 +264,17 @@ impl RaftHandle {
         self.member.identity.release();
     }
 
-    async fn outcome(&self, ask: Ask, request_id: String, limit_ms: u64) -> Result<Outcome, Error> {
+    async fn outcome(&self, ask: LeaderRequest, request_id: String, limit_ms: u64) -> Result<Outcome, Error> {
         let deadline = Instant::now() + Duration::from_millis(limit_ms);
         match self.ask(&ask, deadline).await? {
-            Asked::Answered(Answer::Outcome(outcome)) => Ok(outcome),
-            Asked::Answered(_) | Asked::Maybe => Err(Error::Unknown { request_id }),
-            Asked::Nobody => Err(Error::NoLeader { waited_ms: limit_ms }),
+            LeaderRequestResult::Answered(LeaderResponse::Outcome(outcome)) => Ok(outcome),
+            LeaderRequestResult::Answered(_) | LeaderRequestResult::Maybe => Err(Error::Unknown { request_id }),
+            LeaderRequestResult::NotDelivered => Err(Error::NoLeader { waited_ms: limit_ms }),
         }
     }
 
     /// Sends a request to the current leader, retrying until there is an answer or the deadline passes.
-    pub(super) async fn ask(&self, ask: &Ask, deadline: Instant) -> Result<Asked, Error> {
+    pub(super) async fn ask(&self, ask: &LeaderRequest, deadline: Instant) -> Result<LeaderRequestResult, Error> {
         let mut maybe_done = false;
         let mut hint = None;
         for turn in 0.. {
@@ -288,12 +290,12 @@ impl RaftHandle {
                 () = self.other_leader() => Ok(Attempt::Failed { never_sent: false }),
             };
             match attempt {
-                Ok(Attempt::Answer(Answer::NotLeader { leader })) => hint = leader,
-                Ok(Attempt::Answer(Answer::Unknown { why })) => {
+                Ok(Attempt::Answer(LeaderResponse::NotLeader { leader })) => hint = leader,
+                Ok(Attempt::Answer(LeaderResponse::Unknown { why })) => {
                     tracing::debug!(why, "the leader could not answer");
                     maybe_done = true;
                 }
-                Ok(Attempt::Answer(answer)) => return Ok(Asked::Answered(answer)),
+                Ok(Attempt::Answer(answer)) => return Ok(LeaderRequestResult::Answered(answer)),
                 Ok(Attempt::Failed { never_sent }) => maybe_done |= !never_sent,
                 Err(_) => maybe_done = true,
             }
@@ -303,10 +305,10 @@ impl RaftHandle {
             }
             sleep_until(pause_end).await;
         }
-        Ok(if maybe_done { Asked::Maybe } else { Asked::Nobody })
+        Ok(if maybe_done { LeaderRequestResult::Maybe } else { LeaderRequestResult::NotDelivered })
     }
 
-    async fn ask_once(&self, ask: &Ask, hint: Option<NodeId>, turn: usize) -> Attempt {
+    async fn ask_once(&self, ask: &LeaderRequest, hint: Option<NodeId>, turn: usize) -> Attempt {
         let leader = hint.or_else(|| self.member.leader());
         if leader == Some(self.member.me().node_id) {
             return Attempt::Answer(self.member.answer(ask.clone()).await);
@@ -342,16 +344,16 @@ impl RaftHandle {
     }
 }
 
-pub(super) enum Asked {
-    Answered(Answer),
+pub(super) enum LeaderRequestResult {
+    Answered(LeaderResponse),
     /// Nothing was done, with certainty.
-    Nobody,
+    NotDelivered,
     /// No answer, but some leader may have acted.
     Maybe,
 }
 
 enum Attempt {
-    Answer(Answer),
+    Answer(LeaderResponse),
     Failed { never_sent: bool },
 }
 

@@ -15,7 +15,7 @@ use twinfeed_proto::internal::{AdoptRequest, JoinResponse};
 
 use super::{
     member::Member,
-    peers::Probed,
+    peers::ProbeResult,
     transfer::keep_silent,
     type_config::{LogId, Raft, TypeConfig},
 };
@@ -38,7 +38,7 @@ const PROBE_TIMEOUT_MS: u64 = 1_000;
 
 /// A request to the leader. Sent between releases: variants may only be added.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) enum Ask {
+pub(super) enum LeaderRequest {
     Propose(Proposal),
     /// Returns the index that a follower must have applied for a linearizable read.
     ReadIndex,
@@ -50,9 +50,9 @@ pub(super) enum Ask {
     Yield,
 }
 
-/// The answer to an [`Ask`].
+/// The answer to an [`LeaderRequest`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) enum Answer {
+pub(super) enum LeaderResponse {
     Outcome(Outcome),
     ReadIndex(u64),
     /// Nothing was done here.
@@ -73,7 +73,7 @@ pub(super) struct Joiner {
     pub(super) cluster_name: String,
 }
 
-impl Ask {
+impl LeaderRequest {
     /// Returns the timeout of one attempt, in milliseconds. A removal writes two membership entries before its command.
     pub(super) fn attempt_timeout_ms(&self) -> u64 {
         match self {
@@ -85,19 +85,19 @@ impl Ask {
 
 impl Member {
     /// Answers as the leader, within [`ATTEMPT_TIMEOUT_MS`] for everything but a removal.
-    pub(super) async fn answer(self: &Arc<Self>, ask: Ask) -> Answer {
+    pub(super) async fn answer(self: &Arc<Self>, ask: LeaderRequest) -> LeaderResponse {
         match ask {
-            Ask::Propose(proposal) => write(&self.raft, proposal).await,
-            Ask::ReadIndex => self.read_index().await,
-            Ask::RemoveNode { id, proposal } => match self.drop_member(id).await {
+            LeaderRequest::Propose(proposal) => write(&self.raft, proposal).await,
+            LeaderRequest::ReadIndex => self.read_index().await,
+            LeaderRequest::RemoveNode { id, proposal } => match self.drop_member(id).await {
                 Ok(()) => write(&self.raft, proposal).await,
                 Err(answer) => answer,
             },
-            Ask::Yield if self.leads() => {
+            LeaderRequest::Yield if self.leads() => {
                 keep_silent(Arc::clone(self)).await;
-                Answer::Unknown { why: "no other node was elected in time".to_owned() }
+                LeaderResponse::Unknown { why: "no other node was elected in time".to_owned() }
             }
-            Ask::Yield => not_leader(self.leader()),
+            LeaderRequest::Yield => not_leader(self.leader()),
         }
     }
 
@@ -107,22 +107,26 @@ impl Member {
         metrics.state == ServerState::Leader && metrics.running_state.is_ok()
     }
 
-    async fn read_index(&self) -> Answer {
+    async fn read_index(&self) -> LeaderResponse {
         match attempt(ATTEMPT_TIMEOUT_MS, self.raft.get_read_log_id()).await {
-            None => Answer::Unknown { why: "no quorum answered in time".to_owned() },
-            Some(Ok((read, _))) => Answer::ReadIndex(read.map_or(0, |id| id.index)),
+            None => LeaderResponse::Unknown { why: "no quorum answered in time".to_owned() },
+            Some(Ok((read, _))) => LeaderResponse::ReadIndex(read.map_or(0, |id| id.index)),
             Some(Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(to)))) => {
-                Answer::NotLeader { leader: to.leader_id }
+                LeaderResponse::NotLeader { leader: to.leader_id }
             }
-            Some(Err(e)) => Answer::Unknown { why: e.to_string() },
+            Some(Err(e)) => LeaderResponse::Unknown { why: e.to_string() },
         }
     }
 
     /// Removes the node from the quorum. That precedes removal from the state, so a retry after a crash still finds it.
-    async fn drop_member(&self, id: NodeId) -> Result<(), Answer> {
+    async fn drop_member(&self, id: NodeId) -> Result<(), LeaderResponse> {
         if id == self.me().node_id {
             let why = "this node leads the cluster now: stop it first, then remove it".to_owned();
-            return Err(if self.leads() { Answer::Outcome(Outcome::Refused { why }) } else { not_leader(None) });
+            return Err(if self.leads() {
+                LeaderResponse::Outcome(Outcome::Refused { why })
+            } else {
+                not_leader(None)
+            });
         }
         let membership = self.raft.metrics().borrow().membership_config.clone();
         if membership.membership().get_node(&id).is_none() {
@@ -152,7 +156,7 @@ impl Member {
             )));
         }
         match self.read_index().await {
-            Answer::ReadIndex(_) => {}
+            LeaderResponse::ReadIndex(_) => {}
             _ => return Err(Status::unavailable("this node is not the leader")),
         }
         if let Err(why) = check_member(self.state().cluster_version(), &joiner.node) {
@@ -160,7 +164,7 @@ impl Member {
             return Err(Status::failed_precondition(why));
         }
         self.check_name(&joiner.node).await?;
-        self.make_belong(&joiner.node).await?;
+        self.request_adoption(&joiner.node).await?;
         let proposal = Proposal {
             request_id: String::new(),
             asked: 0,
@@ -169,8 +173,10 @@ impl Member {
             command: Command::PutNode { node: joiner.node.clone() },
         };
         match write(&self.raft, proposal).await {
-            Answer::Outcome(Outcome::Done { .. }) => {}
-            Answer::Outcome(refusal) => return Err(Status::failed_precondition(format!("refused: {refusal:?}"))),
+            LeaderResponse::Outcome(Outcome::Done { .. }) => {}
+            LeaderResponse::Outcome(refusal) => {
+                return Err(Status::failed_precondition(format!("refused: {refusal:?}")));
+            }
             other => return Err(Status::unavailable(format!("not written: {other:?}"))),
         }
         self.make_voter(&joiner.node).await?;
@@ -190,7 +196,7 @@ impl Member {
         };
         let (name, address) = (&holder.name, &holder.internal_address);
         let probe = self.peers.probe(holder.id, address, PROBE_TIMEOUT_MS);
-        if holder.id == self.me().node_id || probe.await == Probed::Alive {
+        if holder.id == self.me().node_id || probe.await == ProbeResult::Alive {
             let text = format!("node name `{name}` is taken by a running node at {address}: choose another name");
             return Err(Status::already_exists(text));
         }
@@ -216,7 +222,7 @@ impl Member {
     }
 
     /// Has the joining node adopt the cluster id. This also proves that its advertised address leads to that node.
-    async fn make_belong(&self, joiner: &NodeRecord) -> Result<(), Status> {
+    async fn request_adoption(&self, joiner: &NodeRecord) -> Result<(), Status> {
         let me = self.me();
         let request =
             AdoptRequest { cluster_id: me.cluster_id.0, cluster_name: me.cluster_name, initial_members: String::new() };
@@ -237,7 +243,7 @@ impl Member {
         if membership.voter_ids().any(|id| id == joiner.id) && membership.membership().get_joint_config().len() == 1 {
             return Ok(());
         }
-        let unavailable = |answer: Answer| Status::unavailable(format!("membership not changed: {answer:?}"));
+        let unavailable = |answer: LeaderResponse| Status::unavailable(format!("membership not changed: {answer:?}"));
         let node = BasicNode::new(&joiner.internal_address);
         match attempt(CATCH_UP_TIMEOUT_MS, self.raft.add_learner(joiner.id, node, true)).await {
             Some(Ok(_)) => {}
@@ -253,24 +259,24 @@ impl Member {
 
 type WriteResult = Result<ClientWriteResponse<TypeConfig>, RaftError<NodeId, ClientWriteError<NodeId, BasicNode>>>;
 
-async fn write(raft: &Raft, proposal: Proposal) -> Answer {
+async fn write(raft: &Raft, proposal: Proposal) -> LeaderResponse {
     match attempt(ATTEMPT_TIMEOUT_MS, raft.client_write(proposal)).await {
-        Some(Ok(response)) => Answer::Outcome(response.data),
+        Some(Ok(response)) => LeaderResponse::Outcome(response.data),
         other => unwritten(other),
     }
 }
 
-fn unwritten(result: Option<WriteResult>) -> Answer {
+fn unwritten(result: Option<WriteResult>) -> LeaderResponse {
     match result {
-        None => Answer::Unknown { why: "not committed in time".to_owned() },
+        None => LeaderResponse::Unknown { why: "not committed in time".to_owned() },
         Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => not_leader(to.leader_id),
-        Some(Err(e)) => Answer::Unknown { why: e.to_string() },
-        Some(Ok(_)) => Answer::Unknown { why: "written".to_owned() },
+        Some(Err(e)) => LeaderResponse::Unknown { why: e.to_string() },
+        Some(Ok(_)) => LeaderResponse::Unknown { why: "written".to_owned() },
     }
 }
 
-fn not_leader(leader: Option<NodeId>) -> Answer {
-    Answer::NotLeader { leader }
+fn not_leader(leader: Option<NodeId>) -> LeaderResponse {
+    LeaderResponse::NotLeader { leader }
 }
 
 async fn attempt<T>(limit_ms: u64, work: impl Future<Output = T>) -> Option<T> {

@@ -12,7 +12,7 @@
 //! Persisted: never change what a key or a value means; a new layout gets a new number.
 
 use super::{
-    seal::{Opened, Seal, Unopened},
+    seal::{Seal, UnsealError, Unsealed},
     type_config::Entry,
 };
 
@@ -69,8 +69,8 @@ impl<'a> Decoder<'a> {
     ///
     /// # Errors
     /// When the rows are damaged, or sealed with an unknown key.
-    pub(super) fn push(&mut self, key: &[u8], value: &[u8]) -> Result<Option<Entry>, Unopened> {
-        let damaged = |why: String| Unopened::Damaged(why);
+    pub(super) fn push(&mut self, key: &[u8], value: &[u8]) -> Result<Option<Entry>, UnsealError> {
+        let damaged = |why: String| UnsealError::Damaged(why);
         let (index, part) = split_key(key).map_err(damaged)?;
         if self.parts_missing == 0 {
             let first = value.split_first_chunk();
@@ -89,7 +89,7 @@ impl<'a> Decoder<'a> {
         if self.parts_missing > 0 {
             return Ok(None);
         }
-        let Opened { plain, is_outdated } = self.seal.open(&index.to_be_bytes(), std::mem::take(&mut self.stored))?;
+        let Unsealed { plain, is_outdated } = self.seal.open(&index.to_be_bytes(), std::mem::take(&mut self.stored))?;
         self.is_outdated = is_outdated;
         let entry = serde_json::from_slice::<Entry>(&plain);
         let entry = entry.map_err(|e| damaged(format!("log entry {index} cannot be decoded: {e}")))?;

@@ -26,14 +26,14 @@ use super::{
     error::{Error, newer_layout},
     log_rows::{self, COMMITTED_KEY, Decoder, LAYOUT, LAYOUT_KEY, NODE_ID_KEY, PURGED_KEY, VOTE_KEY},
     open_sled,
-    seal::{Seal, Unopened},
+    seal::{Seal, UnsealError},
     type_config::{Entry, LogId, StorageError, TypeConfig, Vote},
 };
 use crate::{
     faults::{self, Bug, Point},
     model::{
         ids::NodeId,
-        version::{SPEAKS, Unspoken},
+        version::{SUPPORTED_VERSIONS, UnsupportedVersion},
     },
 };
 
@@ -80,17 +80,17 @@ struct Write {
 }
 
 /// The reason why a store cannot be used.
-enum Unfit {
+enum StoreCheckError {
     Damaged(String),
     /// It was written by a later release.
-    Later(Unspoken),
+    Later(UnsupportedVersion),
     /// It has a row layout of a later release, which this binary does not know.
     Layout(String),
     /// It is sealed with a key that this node does not have.
     Locked,
 }
 
-impl From<String> for Unfit {
+impl From<String> for StoreCheckError {
     fn from(why: String) -> Self {
         Self::Damaged(why)
     }
@@ -134,10 +134,10 @@ impl LogStore {
         };
         if expected.exists {
             trees.check(expected).map_err(|unfit| match unfit {
-                Unfit::Damaged(why) => damaged(why),
-                Unfit::Later(why) => Error::refused(format!("this binary {why}")),
-                Unfit::Layout(layout) => Error::refused(newer_layout("Raft log", &layout)),
-                Unfit::Locked => Error::refused(Unopened::Locked.to_string()),
+                StoreCheckError::Damaged(why) => damaged(why),
+                StoreCheckError::Later(why) => Error::refused(format!("this binary {why}")),
+                StoreCheckError::Layout(layout) => Error::refused(newer_layout("Raft log", &layout)),
+                StoreCheckError::Locked => Error::refused(UnsealError::Locked.to_string()),
             })?;
         } else {
             trees.initialise(expected).map_err(|e| damaged(e.to_string()))?;
@@ -213,12 +213,12 @@ impl Trees {
         self.make_durable()
     }
 
-    fn check(&self, expected: &Expected) -> Result<(), Unfit> {
+    fn check(&self, expected: &Expected) -> Result<(), StoreCheckError> {
         let meta = |key: &str| self.meta.get(key).map_err(|e| e.to_string());
         match meta(LAYOUT_KEY)? {
             None => return Err("the log is empty, but this node has taken part in votes".to_owned().into()),
             Some(layout) if layout != LAYOUT => {
-                return Err(Unfit::Layout(String::from_utf8_lossy(&layout).into_owned()));
+                return Err(StoreCheckError::Layout(String::from_utf8_lossy(&layout).into_owned()));
             }
             Some(_) => {}
         }
@@ -230,19 +230,19 @@ impl Trees {
         self.check_entries(purged.transpose()?)
     }
 
-    fn check_entries(&self, purged: Option<LogId>) -> Result<(), Unfit> {
+    fn check_entries(&self, purged: Option<LogId>) -> Result<(), StoreCheckError> {
         let mut next = purged.map_or(0, |id| id.index + 1);
         // An interrupted purge leaves whole entries behind, which are already marked as purged.
         self.remove_entries(0, next).map_err(|e| e.to_string())?;
         let mut decoder = Decoder::new(&self.seal);
         let mut outdated = Vec::new();
-        let mut allowed = SPEAKS.max;
+        let mut allowed = SUPPORTED_VERSIONS.max;
         for row in &self.log {
             let (key, value) = row.map_err(|e| e.to_string())?;
-            let unfit = |unopened| match (unopened, SPEAKS.check_stored(allowed)) {
-                (Unopened::Locked, _) => Unfit::Locked,
-                (Unopened::Damaged(why), Ok(())) => Unfit::Damaged(why),
-                (Unopened::Damaged(_), Err(later)) => Unfit::Later(later),
+            let unfit = |unopened| match (unopened, SUPPORTED_VERSIONS.check_stored(allowed)) {
+                (UnsealError::Locked, _) => StoreCheckError::Locked,
+                (UnsealError::Damaged(why), Ok(())) => StoreCheckError::Damaged(why),
+                (UnsealError::Damaged(_), Err(later)) => StoreCheckError::Later(later),
             };
             if let Some(entry) = decoder.push(&key, &value).map_err(unfit)? {
                 if entry.log_id.index != next {
@@ -259,11 +259,11 @@ impl Trees {
             }
         }
         decoder.finish()?;
-        self.seal_anew(&outdated)
+        self.reseal(&outdated)
     }
 
     /// Rewrites each entry atomically with the current key. No entry gets fewer rows, since none is ever unsealed.
-    fn seal_anew(&self, entries: &[Entry]) -> Result<(), Unfit> {
+    fn reseal(&self, entries: &[Entry]) -> Result<(), StoreCheckError> {
         if entries.is_empty() {
             return Ok(());
         }

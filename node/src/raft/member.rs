@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, Once, PoisonError};
 use tokio::sync::watch;
 use tonic::Status;
 use twinfeed_proto::internal::Envelope;
-use twinfeed_wire::{Peer, Refusals};
+use twinfeed_wire::{ConnectionPeer, RejectionLog};
 
 use super::{
     caller::Caller,
@@ -19,7 +19,7 @@ use crate::{
     model::{
         connector::NodeRecord,
         ids::{ClusterId, NodeId},
-        version::SPEAKS,
+        version::SUPPORTED_VERSIONS,
     },
 };
 
@@ -32,7 +32,7 @@ pub(super) struct Member {
     pub(super) options: Options,
     /// The cluster that this node is asking to join. It accepts an adopt request from that cluster's leader only.
     pub(super) joining: Mutex<Option<ClusterId>>,
-    pub(super) refusals: Refusals,
+    pub(super) refusals: RejectionLog,
 }
 
 impl Member {
@@ -49,7 +49,7 @@ impl Member {
             admin_address: self.options.admin_address.clone(),
             zone: self.options.zone.clone(),
             draining: false,
-            speaks: SPEAKS,
+            speaks: SUPPORTED_VERSIONS,
         }
     }
 
@@ -86,7 +86,7 @@ impl Member {
     ///
     /// # Errors
     /// `PERMISSION_DENIED` and `FAILED_PRECONDITION`.
-    pub(super) fn check(&self, peer: Option<&Peer>, envelope: Option<&Envelope>) -> Result<(), Status> {
+    pub(super) fn check(&self, peer: Option<&ConnectionPeer>, envelope: Option<&Envelope>) -> Result<(), Status> {
         let from_node = envelope.map(|envelope| envelope.from_node);
         self.check_caller(peer, from_node.map_or(Caller::Unnamed, Caller::Member))?;
         self.check_envelope(envelope).map_err(Status::failed_precondition)
@@ -108,7 +108,7 @@ impl Member {
             return Err(format!("node {} was removed from this cluster", envelope.from_node));
         }
         // Happens only if a node was downgraded while the version was raised: start, join and apply refuse all other cases.
-        SPEAKS.check(envelope.version).map_err(|why| {
+        SUPPORTED_VERSIONS.check(envelope.version).map_err(|why| {
             static TOLD: Once = Once::new();
             TOLD.call_once(|| tracing::error!("the cluster's messages are refused: this binary {why}"));
             format!("node `{}` {why}", me.name)

@@ -27,11 +27,12 @@ mod status;
 mod transfer;
 mod type_config;
 
+pub use crate::deprecated::raft::*;
 pub use driver::Driver;
 pub use error::Error;
 pub use handle::{RaftHandle, Started};
 pub use options::Options;
-pub use peers::{Peers, Probed};
+pub use peers::{Peers, ProbeResult};
 pub use seal::Seal;
 #[doc(hidden)]
 pub use service::is_message;

@@ -19,11 +19,11 @@ use twinfeed_proto::internal::{
     AdoptRequest, Envelope, ForwardRequest, HelloRequest, HelloResponse, JoinRequest, JoinResponse,
     membership_service_client::MembershipServiceClient, raft_service_client::RaftServiceClient,
 };
-use twinfeed_wire::{Dialer, NamesAt, Whom};
+use twinfeed_wire::{Dialer, ExpectedPeer, NamesAt};
 
 use super::{
     identity::IdentityStore,
-    leader::{Answer, Ask},
+    leader::{LeaderRequest, LeaderResponse},
     options::Options,
 };
 use crate::{control::State, model::ids::NodeId};
@@ -35,7 +35,7 @@ const KEEP_ALIVE_MS: (u64, u64) = (5_000, 3_000);
 /// Maximum number of cached connections. A cluster has at most 64 nodes; the rest are addresses no longer in use.
 const CHANNELS_MAX: usize = 128;
 /// Maximum number of remembered joining nodes. All are forgotten when it is reached.
-const GUESTS_MAX: usize = 64;
+const JOINING_NODES_MAX: usize = 64;
 
 /// A client for other nodes by address; clones share connections.
 #[derive(Clone)]
@@ -43,19 +43,19 @@ pub struct Peers {
     identity: Arc<IdentityStore>,
     state: watch::Receiver<Arc<State>>,
     channels: Arc<Mutex<HashMap<String, Channel>>>,
-    guests: Guests,
+    guests: JoiningNodes,
     dialer: Dialer,
     message_bytes_max: usize,
 }
 
 /// Names of joining nodes, by address.
-type Guests = Arc<Mutex<HashMap<String, String>>>;
+type JoiningNodes = Arc<Mutex<HashMap<String, String>>>;
 
 impl Peers {
     pub(super) fn new(identity: Arc<IdentityStore>, state: watch::Receiver<Arc<State>>, options: &Options) -> Self {
-        let guests = Guests::default();
+        let guests = JoiningNodes::default();
         let names_at = names_at(state.clone(), options.initial_members.clone(), guests.clone());
-        let whom = Whom::Node { cluster: options.cluster_name.clone(), names_at };
+        let whom = ExpectedPeer::Node { cluster: options.cluster_name.clone(), names_at };
         let dialer = Dialer::new(options.protection.clone(), whom);
         let message_bytes_max = options.message_bytes_max;
         Self { identity, state, channels: Arc::default(), guests, dialer, message_bytes_max }
@@ -69,7 +69,7 @@ impl Peers {
     /// Accepts a node of this name at this address from now on.
     pub(super) fn expect(&self, address: &str, name: &str) {
         let mut guests = self.guests.lock().unwrap_or_else(PoisonError::into_inner);
-        if guests.len() >= GUESTS_MAX {
+        if guests.len() >= JOINING_NODES_MAX {
             guests.clear();
         }
         guests.insert(address.to_owned(), name.to_owned());
@@ -107,18 +107,18 @@ impl Peers {
 
     /// Checks whether the node with this id is running at this address. Each of up to two requests gets the full deadline:
     /// the first may fail on a stale connection to a process that is gone.
-    pub async fn probe(&self, id: NodeId, address: &str, deadline_ms: u64) -> Probed {
+    pub async fn probe(&self, id: NodeId, address: &str, deadline_ms: u64) -> ProbeResult {
         for _ in 0..2 {
             match self.hello(address, deadline_ms).await {
-                Ok(hello) if hello.node_id == id => return Probed::Alive,
-                Ok(_) => return Probed::Refused,
-                Err(status) if is_refused(&status) => return Probed::Refused,
-                Err(status) if status.code() == Code::DeadlineExceeded => return Probed::Unanswered,
+                Ok(hello) if hello.node_id == id => return ProbeResult::Alive,
+                Ok(_) => return ProbeResult::Refused,
+                Err(status) if is_refused(&status) => return ProbeResult::Refused,
+                Err(status) if status.code() == Code::DeadlineExceeded => return ProbeResult::Unanswered,
                 // The channel may not have noticed yet that its connection is broken, and would use it again.
                 Err(_) => drop(self.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(address)),
             }
         }
-        Probed::Unanswered
+        ProbeResult::Unanswered
     }
 
     pub(super) async fn hello(&self, address: &str, deadline_ms: u64) -> Result<HelloResponse, Status> {
@@ -142,7 +142,12 @@ impl Peers {
         within(deadline_ms, async move { client.join(request).await }).await
     }
 
-    pub(super) async fn forward(&self, to: (NodeId, &str), ask: &Ask, deadline_ms: u64) -> Result<Answer, Status> {
+    pub(super) async fn forward(
+        &self,
+        to: (NodeId, &str),
+        ask: &LeaderRequest,
+        deadline_ms: u64,
+    ) -> Result<LeaderResponse, Status> {
         let mut client = self.membership(to.1)?;
         let body = serde_json::to_vec(ask).map_err(|e| Status::internal(e.to_string()))?;
         let request = ForwardRequest { envelope: Some(self.envelope(to.0)), body: body.into() };
@@ -164,7 +169,7 @@ impl Peers {
 }
 
 /// Returns a lookup of the node names expected at an address: current members, initial members and joining nodes.
-fn names_at(state: watch::Receiver<Arc<State>>, listed: Vec<(String, String)>, guests: Guests) -> NamesAt {
+fn names_at(state: watch::Receiver<Arc<State>>, listed: Vec<(String, String)>, guests: JoiningNodes) -> NamesAt {
     Arc::new(move |address| {
         let state = state.borrow().clone();
         let members = state.nodes().values().filter(|node| node.internal_address == address).map(|node| &node.name);
@@ -187,7 +192,7 @@ async fn within<T>(
 
 /// The result of probing a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Probed {
+pub enum ProbeResult {
     Alive,
     /// The process is gone: its address refuses connections, or another node answers there.
     Refused,

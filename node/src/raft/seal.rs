@@ -26,7 +26,7 @@ struct Key {
 
 /// The reason why stored data cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Unopened {
+pub(super) enum UnsealError {
     #[error(
         "the store is encrypted with a key that this node does not have: set secrets.store_key to the key that was used; it may list \
          several keys, one per line, of which the first encrypts"
@@ -38,7 +38,7 @@ pub(super) enum Unopened {
 
 /// Decrypted data.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Opened {
+pub(super) struct Unsealed {
     pub(super) plain: Vec<u8>,
     /// It was not sealed with the current key: with an older one, or not at all.
     pub(super) is_outdated: bool,
@@ -67,19 +67,19 @@ impl Seal {
     ///
     /// # Errors
     /// When it is sealed with an unknown key, or fails authentication.
-    pub(super) fn open(&self, place: &[u8], stored: Vec<u8>) -> Result<Opened, Unopened> {
+    pub(super) fn open(&self, place: &[u8], stored: Vec<u8>) -> Result<Unsealed, UnsealError> {
         let Some((&SEALED, rest)) = stored.split_first() else {
-            return Ok(Opened { plain: stored, is_outdated: self.has_keys() });
+            return Ok(Unsealed { plain: stored, is_outdated: self.has_keys() });
         };
-        let damaged = || Unopened::Damaged("encrypted data failed its integrity check".to_owned());
+        let damaged = || UnsealError::Damaged("encrypted data failed its integrity check".to_owned());
         let (name, rest) = rest.split_first_chunk::<NAME_BYTES>().ok_or_else(damaged)?;
         let (nonce, text) = rest.split_first_chunk::<NONCE_LEN>().ok_or_else(damaged)?;
-        let at = self.keys.iter().position(|key| key.name == *name).ok_or(Unopened::Locked)?;
+        let at = self.keys.iter().position(|key| key.name == *name).ok_or(UnsealError::Locked)?;
         let mut text = text.to_vec();
         let opened = self.keys[at].cipher.open_in_place(nonce.into(), Aad::from(place), &mut text);
         let bytes = opened.map_err(|_| damaged())?.len();
         text.truncate(bytes);
-        Ok(Opened { plain: text, is_outdated: at > 0 })
+        Ok(Unsealed { plain: text, is_outdated: at > 0 })
     }
 }
 
@@ -107,15 +107,15 @@ mod tests {
     #[test]
     fn sealed_data_opens_only_with_its_key_and_its_location() {
         let (old, new) = (Seal::new(["old"]), Seal::new(["new", "old"]));
-        let opened = |plain: &str, is_outdated| Ok(Opened { plain: plain.into(), is_outdated });
+        let opened = |plain: &str, is_outdated| Ok(Unsealed { plain: plain.into(), is_outdated });
         let sealed = old.seal(b"1", b"{secret}").into_owned();
         assert!(!sealed.windows(6).any(|window| window == b"secret"), "{sealed:?}");
         assert_ne!(sealed, *old.seal(b"1", b"{secret}"), "equal plaintexts give different ciphertexts");
         assert_eq!(old.open(b"1", sealed.clone()), opened("{secret}", false));
         assert_eq!(new.open(b"1", sealed.clone()), opened("{secret}", true));
-        assert_eq!(Seal::new(["new"]).open(b"1", sealed.clone()), Err(Unopened::Locked));
-        assert_eq!(Seal::default().open(b"1", sealed.clone()), Err(Unopened::Locked));
-        assert!(matches!(old.open(b"2", sealed.clone()), Err(Unopened::Damaged(_))));
+        assert_eq!(Seal::new(["new"]).open(b"1", sealed.clone()), Err(UnsealError::Locked));
+        assert_eq!(Seal::default().open(b"1", sealed.clone()), Err(UnsealError::Locked));
+        assert!(matches!(old.open(b"2", sealed.clone()), Err(UnsealError::Damaged(_))));
         for cut in 1..sealed.len() {
             assert!(old.open(b"1", sealed[..cut].to_vec()).is_err(), "{cut}");
         }
@@ -125,7 +125,7 @@ mod tests {
     fn data_is_unchanged_without_a_key_and_outdated_once_there_is_one() {
         let open = Seal::default();
         assert_eq!(*open.seal(b"", b"{}"), *b"{}");
-        assert_eq!(open.open(b"", b"{}".to_vec()), Ok(Opened { plain: b"{}".to_vec(), is_outdated: false }));
+        assert_eq!(open.open(b"", b"{}".to_vec()), Ok(Unsealed { plain: b"{}".to_vec(), is_outdated: false }));
         assert!(Seal::new(["a"]).open(b"", b"{}".to_vec()).unwrap().is_outdated);
     }
 }

@@ -17,13 +17,13 @@ use twinfeed_proto::internal::{
 
 use super::{
     caller::Caller,
-    leader::{Answer, Ask, Joiner},
+    leader::{Joiner, LeaderRequest, LeaderResponse},
     member::Member,
     type_config::TypeConfig,
 };
 use crate::model::{
     ids::{ClusterId, NodeId},
-    version::SPEAKS,
+    version::SUPPORTED_VERSIONS,
 };
 
 /// Marks a join that a follower forwarded, so that two nodes that each take the other for the leader do not loop.
@@ -95,8 +95,8 @@ impl MembershipService for MembershipRpc {
             cluster_id: me.cluster_id.0,
             initial_members: self.0.options.member_list(),
             release: env!("CARGO_PKG_VERSION").to_owned(),
-            speaks_min: SPEAKS.min,
-            speaks_max: SPEAKS.max,
+            speaks_min: SUPPORTED_VERSIONS.min,
+            speaks_max: SUPPORTED_VERSIONS.max,
         }))
     }
 
@@ -145,8 +145,8 @@ impl MembershipService for MembershipRpc {
     async fn forward(&self, request: Request<ForwardRequest>) -> Result<Response<ForwardResponse>, Status> {
         self.0.check(request.extensions().get(), request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
-        let ask: Ask = decode(&request.body)?;
-        let answer: Answer = self.0.answer(ask).await;
+        let ask: LeaderRequest = decode(&request.body)?;
+        let answer: LeaderResponse = self.0.answer(ask).await;
         Ok(Response::new(ForwardResponse { body: encode(&answer)? }))
     }
 }
@@ -162,7 +162,7 @@ pub fn is_message(body: &[u8]) -> bool {
     decode::<AppendEntriesRequest<TypeConfig>>(body).is_ok()
         || decode::<VoteRequest<NodeId>>(body).is_ok()
         || decode::<InstallSnapshotRequest<TypeConfig>>(body).is_ok()
-        || decode::<Ask>(body).is_ok()
+        || decode::<LeaderRequest>(body).is_ok()
 }
 
 fn encode<T: Serialize>(answer: &T) -> Result<bytes::Bytes, Status> {

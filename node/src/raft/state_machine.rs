@@ -1,4 +1,4 @@
-//! Applies committed entries to [`State`] and publishes it; keeps snapshots in one file.
+//! Applies committed entries to [`ClientHealth`] and publishes it; keeps snapshots in one file.
 //!
 //! The applied state is not written on every entry: after a start it is the snapshot plus a replay of the log from
 //! there. `control` decides what an entry means; this file only passes it on.
@@ -20,19 +20,19 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{
     durable_file,
     error::{Error, newer_layout},
-    seal::{Seal, Unopened},
+    seal::{Seal, UnsealError},
     type_config::{Entry, LogId, StorageError, StoredMembership, TypeConfig},
 };
 use crate::{
     control::{State, StateError},
-    model::{command::Outcome, ids::NodeId, version::SPEAKS},
+    model::{command::Outcome, ids::NodeId, version::SUPPORTED_VERSIONS},
 };
 
 type Meta = SnapshotMeta<NodeId, openraft::BasicNode>;
 
 const LAYOUT: u32 = 1;
 /// The location that `seal` binds the snapshot to.
-const PLACE: &[u8] = b"snapshot";
+const SEAL_CONTEXT: &[u8] = b"snapshot";
 
 /// First line of the snapshot file, followed by the state's JSON, optionally sealed. Persisted: never rename a field.
 #[derive(Serialize, Deserialize)]
@@ -159,7 +159,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         let outcomes = entries.into_iter().map(|entry| self.apply_one(&entry)).collect();
         // A node downgraded after the upgrade would ignore what it does not know, and its state would diverge.
-        SPEAKS.check_stored(self.state.cluster_version()).map_err(|why| {
+        SUPPORTED_VERSIONS.check_stored(self.state.cluster_version()).map_err(|why| {
             let why = AnyError::error(format!("this binary {why}"));
             StorageIOError::write_state_machine(why)
         })?;
@@ -216,7 +216,7 @@ async fn write_snapshot(
 }
 
 fn put_snapshot(path: &Path, seal: &Seal, meta: Meta, body: &[u8]) -> io::Result<()> {
-    let stored = seal.seal(PLACE, body);
+    let stored = seal.seal(SEAL_CONTEXT, body);
     let header = Header { layout: LAYOUT, checksum: xxh3_64(&stored), meta };
     let header = serde_json::to_vec(&header).map_err(io::Error::other)?;
     durable_file::replace(path, &[&header, b"\n", &stored])
@@ -237,9 +237,9 @@ fn read_snapshot(path: &Path, seal: &Seal) -> io::Result<Option<(Meta, Vec<u8>)>
     if xxh3_64(&body) != header.checksum {
         return Err(invalid("does not match its checksum"));
     }
-    let opened = seal.open(PLACE, body).map_err(|unopened| match unopened {
-        Unopened::Locked => io::Error::new(io::ErrorKind::PermissionDenied, unopened),
-        Unopened::Damaged(why) => invalid(&format!("cannot be decrypted: {why}")),
+    let opened = seal.open(SEAL_CONTEXT, body).map_err(|unopened| match unopened {
+        UnsealError::Locked => io::Error::new(io::ErrorKind::PermissionDenied, unopened),
+        UnsealError::Damaged(why) => invalid(&format!("cannot be decrypted: {why}")),
     })?;
     if opened.is_outdated {
         put_snapshot(path, seal, header.meta.clone(), &opened.plain)?;

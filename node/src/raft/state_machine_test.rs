@@ -17,7 +17,7 @@ fn open(path: &Path) -> Result<StateMachine, Error> {
 }
 
 fn init(index: u64, name: &str) -> Entry {
-    let command = Command::found(ClusterId(format!("id-{name}")), name.to_owned(), Epoch::default());
+    let command = Command::bootstrap(ClusterId(format!("id-{name}")), name.to_owned(), Epoch::default());
     let proposal = Proposal { request_id: String::new(), asked: 0, proposed_at_ms: 1, command };
     Entry { log_id: LogId::new(CommittedLeaderId::new(1, 7), index), payload: EntryPayload::Normal(proposal) }
 }

@@ -2,14 +2,14 @@
 //!
 //! openraft 0.9 cannot transfer leadership: voters refuse a candidate while the leader's lease lasts. So the leader stays
 //! silent until its lease expires, and the target node stands for election before any other would. A leader that serves
-//! `Ask::Yield` stops its heartbeats only while that request is open, whatever happens to the requesting node. No data
+//! `LeaderRequest::Yield` stops its heartbeats only while that request is open, whatever happens to the requesting node. No data
 //! path waits for a leader.
 
 use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{error::Error, handle::RaftHandle, leader::Ask, member::Member};
+use super::{error::Error, handle::RaftHandle, leader::LeaderRequest, member::Member};
 
 /// Margin after the lease: the last heartbeat may have been in flight.
 const SLACK_MS: u64 = 40;
@@ -65,7 +65,7 @@ impl RaftHandle {
             };
             // The request is dropped when the election ends, which also resumes the leader's heartbeats.
             tokio::select! {
-                asked = self.ask(&Ask::Yield, Instant::now() + lease + elected_max) => drop(asked?),
+                asked = self.ask(&LeaderRequest::Yield, Instant::now() + lease + elected_max) => drop(asked?),
                 () = standing => {}
             }
         }

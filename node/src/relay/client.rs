@@ -8,10 +8,10 @@ use twinfeed_proto::internal::{
     self as wire, Envelope, relay_service_client::RelayServiceClient, standby_message::Kind,
 };
 
-use super::{convert, links::Links};
+use super::{convert, links::RelayConnections};
 use crate::{
     model::ids::{ClusterId, Epoch, NodeId, WriterId},
-    relay_session::{Offer, Session, Weigh, direction},
+    relay_session::{RelaySession, SessionOffer, Weigh, direction},
 };
 
 /// Backoff between attempts: short, because the stream is at risk until the session is established.
@@ -22,7 +22,7 @@ const WRITER_ENDED: &str = "closed by this node's writer";
 
 /// The identity and destination of a relay session.
 #[derive(Debug, Clone)]
-pub struct Target {
+pub struct RelayTarget {
     pub cluster: ClusterId,
     /// The cluster version, which the session uses.
     pub version: u32,
@@ -31,7 +31,7 @@ pub struct Target {
     pub owner_address: String,
     pub writer: WriterId,
     pub epoch: Epoch,
-    pub links: Links,
+    pub links: RelayConnections,
     /// This node is the second standby, which relays nothing.
     pub is_reserve: bool,
     /// Maximum message size in either direction.
@@ -40,7 +40,7 @@ pub struct Target {
 
 /// Connects to the owner and offers every session to the writer, for as long as it is polled. `lost` is called when
 /// an established session has ended: the owner may be dead.
-pub async fn keep_connected(target: Target, offers: mpsc::Sender<Offer>, lost: impl Fn(NodeId) + Send) {
+pub async fn keep_connected(target: RelayTarget, offers: mpsc::Sender<SessionOffer>, lost: impl Fn(NodeId) + Send) {
     let mut pause = RETRY_MIN;
     loop {
         match session(&target, &offers).await {
@@ -62,15 +62,15 @@ pub async fn keep_connected(target: Target, offers: mpsc::Sender<Offer>, lost: i
 }
 
 /// Runs one session and returns why it ended. Fails if it was never established.
-async fn session(target: &Target, offers: &mpsc::Sender<Offer>) -> Result<String, tonic::Status> {
+async fn session(target: &RelayTarget, offers: &mpsc::Sender<SessionOffer>) -> Result<String, tonic::Status> {
     let link = target.links.to(&target.owner_address);
     let mut client = RelayServiceClient::new(link.channel().await?)
         .max_decoding_message_size(target.message_bytes_max)
         .max_encoding_message_size(target.message_bytes_max);
     let (outgoing, from_writer) = direction();
     let (to_writer, incoming) = direction();
-    let session = Session { incoming, outgoing };
-    let offer = Offer::Owner { session, epoch: target.epoch, in_reserve: target.is_reserve };
+    let session = RelaySession { incoming, outgoing };
+    let offer = SessionOffer::Owner { session, epoch: target.epoch, in_reserve: target.is_reserve };
     if offers.send(offer).await.is_err() {
         return Ok(WRITER_ENDED.to_owned());
     }
@@ -98,8 +98,8 @@ async fn session(target: &Target, offers: &mpsc::Sender<Offer>) -> Result<String
 }
 
 /// Builds the first message of a session.
-fn opening(target: &Target) -> wire::StandbyMessage {
-    let Target { cluster, version, me, owner, writer, epoch, is_reserve, .. } = target;
+fn opening(target: &RelayTarget) -> wire::StandbyMessage {
+    let RelayTarget { cluster, version, me, owner, writer, epoch, is_reserve, .. } = target;
     let envelope = Envelope { cluster_id: cluster.0.clone(), to_node: *owner, from_node: *me, version: *version };
     let (writer, epoch, reserve) = (writer.0.clone(), epoch.0, *is_reserve);
     let opening = wire::StandbyOpening { envelope: Some(envelope), writer, epoch, reserve };
@@ -109,14 +109,14 @@ fn opening(target: &Target) -> wire::StandbyMessage {
 #[cfg(test)]
 mod tests {
     use prost::Message as _;
-    use twinfeed_wire::{Dialer, Protection, Whom};
+    use twinfeed_wire::{Dialer, ExpectedPeer, Protection};
 
     use super::*;
 
     /// Different releases exchange this message before they know each other's version.
     #[test]
     fn the_opening_message_matches_its_golden_bytes() {
-        let target = Target {
+        let target = RelayTarget {
             cluster: ClusterId("c".to_owned()),
             version: 1,
             me: 0x0102_0304_0506_0708,
@@ -124,7 +124,7 @@ mod tests {
             owner_address: String::new(),
             writer: WriterId("w".to_owned()),
             epoch: Epoch(3),
-            links: Links::new(Dialer::new(Protection::Off, Whom::Host)),
+            links: RelayConnections::new(Dialer::new(Protection::Off, ExpectedPeer::Host)),
             is_reserve: false,
             message_bytes_max: 0,
         };

@@ -15,14 +15,16 @@ use crate::{
         ids::StreamId,
         relay::{OwnerMessage, StandbyMessage},
     },
-    relay_session::Of,
+    relay_session::StreamMessage,
 };
 
 /// Maximum number of frames that one message may resolve. Larger than any batch; bounds the memory that a peer can make
 /// this node allocate.
 const RESOLVED_MAX: u64 = 1_000_000;
 
-pub(super) fn standby_to_wire(Of { stream, message }: Of<StandbyMessage>) -> wire::StandbyMessage {
+pub(super) fn standby_to_wire(
+    StreamMessage { stream, message }: StreamMessage<StandbyMessage>,
+) -> wire::StandbyMessage {
     use standby_message::Kind;
     let kind = match message {
         StandbyMessage::Hello { incarnation } => Kind::Hello(StandbyHello { incarnation }),
@@ -72,7 +74,7 @@ fn frames_from_wire(frames: Vec<RelayedFrame>) -> Vec<Frame> {
 }
 
 /// Decodes a standby's message. Returns `None` if it is malformed or of an unknown kind.
-pub(super) fn standby_from_wire(message: wire::StandbyMessage) -> Option<Of<StandbyMessage>> {
+pub(super) fn standby_from_wire(message: wire::StandbyMessage) -> Option<StreamMessage<StandbyMessage>> {
     use standby_message::Kind;
     let stream = StreamId(message.stream);
     let message = match message.kind? {
@@ -99,10 +101,10 @@ pub(super) fn standby_from_wire(message: wire::StandbyMessage) -> Option<Of<Stan
             StandbyMessage::Digests { subscription, first_index, received_at_ns, fingerprints }
         }
     };
-    Some(Of { stream, message })
+    Some(StreamMessage { stream, message })
 }
 
-pub(super) fn owner_to_wire(Of { stream, message }: Of<OwnerMessage>) -> wire::OwnerMessage {
+pub(super) fn owner_to_wire(StreamMessage { stream, message }: StreamMessage<OwnerMessage>) -> wire::OwnerMessage {
     use owner_message::Kind;
     let (number, kind) = match message {
         OwnerMessage::Welcome { next } => {
@@ -181,7 +183,7 @@ fn ack_to_wire(ack: Ack, committed: Vec<PartitionOffset>) -> wire::Ack {
 }
 
 /// Decodes an owner's message. Returns `None` if it is malformed or of an unknown kind.
-pub(super) fn owner_from_wire(message: wire::OwnerMessage) -> Option<Of<OwnerMessage>> {
+pub(super) fn owner_from_wire(message: wire::OwnerMessage) -> Option<StreamMessage<OwnerMessage>> {
     use owner_message::Kind;
     let (stream, number) = (StreamId(message.stream), message.number);
     let offsets = |list: Vec<PartitionOffset>| list.into_iter().map(|p| (p.partition, p.offset)).collect();
@@ -221,7 +223,7 @@ pub(super) fn owner_from_wire(message: wire::OwnerMessage) -> Option<Of<OwnerMes
             }),
         },
     };
-    Some(Of { stream, message })
+    Some(StreamMessage { stream, message })
 }
 
 fn unseen_from_wire(unseen: UnseenRecord) -> (RecordId, Fingerprint) {
@@ -287,10 +289,10 @@ mod tests {
         let frame = |received_at_ns| Frame { kind: FrameKind::Text, payload: "x".into(), received_at_ns };
         let frames: Vec<Frame> = [5, 5, 9, 5].map(frame).into();
         let message = StandbyMessage::Frames { subscription: 1, first_index: 1, frames: frames.clone() };
-        let wire = standby_to_wire(Of { stream: StreamId(3), message });
+        let wire = standby_to_wire(StreamMessage { stream: StreamId(3), message });
         let Some(standby_message::Kind::Frames(batch)) = &wire.kind else { panic!("{wire:?}") };
         assert_eq!(batch.frames.iter().map(|frame| frame.received_at_ns).collect::<Vec<_>>(), [5, 0, 9, 5]);
-        let Some(Of { stream: StreamId(3), message: StandbyMessage::Frames { frames: back, .. } }) =
+        let Some(StreamMessage { stream: StreamId(3), message: StandbyMessage::Frames { frames: back, .. } }) =
             standby_from_wire(wire)
         else {
             panic!("frames")

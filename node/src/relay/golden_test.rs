@@ -13,7 +13,7 @@ use crate::{
         ids::StreamId,
         relay::{OwnerMessage, StandbyMessage},
     },
-    relay_session::Of,
+    relay_session::StreamMessage,
 };
 
 /// One message per line: its name and its bytes.
@@ -72,21 +72,21 @@ fn relay_messages_match_their_golden_bytes() {
     let stream = StreamId(1);
     let standbys = standbys()
         .into_iter()
-        .map(|(name, message)| (name, standby_to_wire(Of { stream, message }).encode_to_vec(), true));
+        .map(|(name, message)| (name, standby_to_wire(StreamMessage { stream, message }).encode_to_vec(), true));
     let owners = owners()
         .into_iter()
-        .map(|(name, message)| (name, owner_to_wire(Of { stream, message }).encode_to_vec(), false));
+        .map(|(name, message)| (name, owner_to_wire(StreamMessage { stream, message }).encode_to_vec(), false));
     let said: Vec<(&str, Vec<u8>, bool)> = standbys.chain(owners).collect();
     let text: String = said.iter().map(|(name, bytes, _)| format!("{name}: {}\n", hex(bytes))).collect();
     assert_eq!(text, GOLDEN, "\n{text}");
     for ((name, _, is_standbys), line) in said.iter().zip(GOLDEN.lines()) {
         let golden = bytes(line.rsplit(' ').next().unwrap());
         let again = if *is_standbys {
-            let heard = standby_from_wire(wire::StandbyMessage::decode(golden.as_slice()).unwrap()).unwrap();
-            standby_to_wire(heard).encode_to_vec()
+            let received = standby_from_wire(wire::StandbyMessage::decode(golden.as_slice()).unwrap()).unwrap();
+            standby_to_wire(received).encode_to_vec()
         } else {
-            let heard = owner_from_wire(wire::OwnerMessage::decode(golden.as_slice()).unwrap()).unwrap();
-            owner_to_wire(heard).encode_to_vec()
+            let received = owner_from_wire(wire::OwnerMessage::decode(golden.as_slice()).unwrap()).unwrap();
+            owner_to_wire(received).encode_to_vec()
         };
         assert_eq!(again, golden, "{name}");
     }

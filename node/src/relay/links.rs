@@ -24,38 +24,41 @@ const KEEP_ALIVE: Duration = Duration::from_millis(1_000);
 
 /// The links of a node, by address. Clones share them.
 #[derive(Debug, Clone)]
-pub struct Links {
+pub struct RelayConnections {
     dialer: Dialer,
-    open: Arc<Mutex<HashMap<String, Weak<Link>>>>,
+    open: Arc<Mutex<HashMap<String, Weak<RelayConnection>>>>,
 }
 
 /// A connection to one owner. Closed when its last session ends.
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct RelayConnection {
     address: String,
     dialer: Dialer,
     channel: OnceCell<Channel>,
 }
 
-impl Links {
+impl RelayConnections {
     pub fn new(dialer: Dialer) -> Self {
         Self { dialer, open: Arc::default() }
     }
 
-    pub(super) fn to(&self, address: &str) -> Arc<Link> {
+    pub(super) fn to(&self, address: &str) -> Arc<RelayConnection> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(link) = open.get(address).and_then(Weak::upgrade) {
             return link;
         }
         open.retain(|_, link| link.strong_count() > 0);
-        let link =
-            Arc::new(Link { address: address.to_owned(), dialer: self.dialer.clone(), channel: OnceCell::new() });
+        let link = Arc::new(RelayConnection {
+            address: address.to_owned(),
+            dialer: self.dialer.clone(),
+            channel: OnceCell::new(),
+        });
         open.insert(address.to_owned(), Arc::downgrade(&link));
         link
     }
 }
 
-impl Link {
+impl RelayConnection {
     /// Returns the channel, connecting if necessary. One session connects while the others wait.
     pub(super) async fn channel(&self) -> Result<Channel, Status> {
         self.channel.get_or_try_init(|| self.connect()).await.cloned()

@@ -12,11 +12,12 @@ mod golden_test;
 mod links;
 mod server;
 
-pub use client::{Target, keep_connected};
+pub use crate::deprecated::relay::*;
+pub use client::{RelayTarget, keep_connected};
 #[doc(hidden)]
 pub use convert::is_message;
-pub use links::{LINK_WINDOW_BYTES, Links, SESSION_WINDOW_BYTES};
-pub use server::{Accepts, Owned, Registry, RelayServer};
+pub use links::{LINK_WINDOW_BYTES, RelayConnections, SESSION_WINDOW_BYTES};
+pub use server::{EnvelopeCheck, OwnedWriter, OwnerRegistry, RelayServer};
 
 /// End of the error text for a message from a later version.
 const UNKNOWN_KIND: &str = "of a kind that this version does not support: run the same version on all nodes";

@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status, Streaming};
 use twinfeed_proto::internal::{
     self as wire, Envelope, StandbyOpening, relay_service_server::RelayService, standby_message::Kind,
 };
-use twinfeed_wire::Peer;
+use twinfeed_wire::ConnectionPeer;
 
 use super::convert;
 use crate::{
@@ -21,7 +21,7 @@ use crate::{
         relay::StandbyMessage,
     },
     queue,
-    relay_session::{Of, Offer, Session, Weigh, direction},
+    relay_session::{RelaySession, SessionOffer, StreamMessage, Weigh, direction},
     supervise::{Spawner, TaskKind},
 };
 
@@ -30,27 +30,27 @@ const OPENING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The writers that this node owns, and how to reach them. Maintained by the worker.
 #[derive(Debug, Clone, Default)]
-pub struct Registry {
+pub struct OwnerRegistry {
     owners: Arc<Mutex<Owners>>,
 }
 
-type Owners = HashMap<WriterId, Owned>;
+type Owners = HashMap<WriterId, OwnedWriter>;
 
 /// A writer that this node owns.
 #[derive(Debug, Clone)]
-pub struct Owned {
+pub struct OwnedWriter {
     pub epoch: Epoch,
     /// The assigned standby. A change of standby does not change the epoch, so a former standby that is unaware of its
     /// removal must be recognised by its id: otherwise the two would displace each other for ever.
     pub standby: Option<NodeId>,
     /// The assigned second standby, checked in the same way.
     pub reserve: Option<NodeId>,
-    pub offers: mpsc::Sender<Offer>,
+    pub offers: mpsc::Sender<SessionOffer>,
 }
 
-impl Registry {
+impl OwnerRegistry {
     /// Registers `writer`, so that its sessions are offered to it.
-    pub fn put(&self, writer: WriterId, owned: Owned) {
+    pub fn put(&self, writer: WriterId, owned: OwnedWriter) {
         self.lock().insert(writer, owned);
     }
 
@@ -59,9 +59,14 @@ impl Registry {
         self.lock().remove(writer);
     }
 
-    fn find(&self, writer: &WriterId, epoch: Epoch, (node, is_reserve): (NodeId, bool)) -> Option<mpsc::Sender<Offer>> {
+    fn find(
+        &self,
+        writer: &WriterId,
+        epoch: Epoch,
+        (node, is_reserve): (NodeId, bool),
+    ) -> Option<mpsc::Sender<SessionOffer>> {
         let owners = self.lock();
-        let place = |owned: &Owned| if is_reserve { owned.reserve } else { owned.standby };
+        let place = |owned: &OwnedWriter| if is_reserve { owned.reserve } else { owned.standby };
         let owned = owners.get(writer).filter(|owned| owned.epoch == epoch && place(owned) == Some(node))?;
         Some(owned.offers.clone())
     }
@@ -72,14 +77,14 @@ impl Registry {
 }
 
 /// Checks that an envelope is addressed to this node and comes from the node that it names.
-pub type Accepts = Arc<dyn Fn(Option<&Peer>, &Envelope) -> Result<(), Status> + Send + Sync>;
+pub type EnvelopeCheck = Arc<dyn Fn(Option<&ConnectionPeer>, &Envelope) -> Result<(), Status> + Send + Sync>;
 
 /// The gRPC service.
 #[derive(Clone)]
 pub struct RelayServer {
     /// Checks that a session is meant for this node of this cluster.
-    pub accepts: Accepts,
-    pub registry: Registry,
+    pub accepts: EnvelopeCheck,
+    pub registry: OwnerRegistry,
     pub spawner: Spawner,
 }
 
@@ -93,7 +98,7 @@ impl RelayService for RelayServer {
         &self,
         request: Request<Streaming<wire::StandbyMessage>>,
     ) -> Result<Response<Self::RelayStream>, Status> {
-        let peer = request.extensions().get::<Peer>().cloned();
+        let peer = request.extensions().get::<ConnectionPeer>().cloned();
         let mut inbound = request.into_inner();
         let opening = opening(&mut inbound).await?;
         let node = self.check(peer.as_ref(), opening.envelope.as_ref())?;
@@ -105,9 +110,9 @@ impl RelayService for RelayServer {
         })?;
         let (to_writer, incoming) = direction();
         let (outgoing, from_writer) = direction();
-        let session = Session { incoming, outgoing };
+        let session = RelaySession { incoming, outgoing };
         offers
-            .send(Offer::Standby { session, epoch, node, is_reserve })
+            .send(SessionOffer::Standby { session, epoch, node, is_reserve })
             .await
             .map_err(|_| Status::unavailable(format!("writer `{writer}` is stopping")))?;
         let name = format!("relay from standby of {writer}");
@@ -137,7 +142,7 @@ impl RelayService for RelayServer {
 }
 
 impl RelayServer {
-    fn check(&self, peer: Option<&Peer>, envelope: Option<&Envelope>) -> Result<NodeId, Status> {
+    fn check(&self, peer: Option<&ConnectionPeer>, envelope: Option<&Envelope>) -> Result<NodeId, Status> {
         let envelope = envelope.ok_or_else(|| {
             Status::invalid_argument("a relay session must begin with an opening message that names its cluster")
         })?;
@@ -160,7 +165,7 @@ async fn opening(inbound: &mut Streaming<wire::StandbyMessage>) -> Result<Standb
 /// session ended. An error is also sent to the standby.
 async fn pump(
     mut inbound: Streaming<wire::StandbyMessage>,
-    to_writer: queue::Sender<Of<StandbyMessage>>,
+    to_writer: queue::Sender<StreamMessage<StandbyMessage>>,
 ) -> Result<&'static str, Status> {
     loop {
         let message = tokio::select! {

@@ -16,18 +16,18 @@ use std::{
 
 use bytes::Bytes;
 use tokio::sync::{mpsc::UnboundedSender, oneshot};
-use twinfeed_writer::SpillNews;
+use twinfeed_writer::SpillResult;
 
 use crate::model::ids::StreamId;
 
-const SETTLE_EVERY: Duration = Duration::from_secs(1);
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
-type Segment = (StreamId, u64);
+type SegmentId = (StreamId, u64);
 
-pub(super) enum Job {
-    Append(Segment, Append),
-    Read(Segment, UnboundedSender<SpillNews>),
-    Remove(Segment),
+pub(super) enum DiskJob {
+    Append(SegmentId, Append),
+    Read(SegmentId, UnboundedSender<SpillResult>),
+    Remove(SegmentId),
     Settle(oneshot::Sender<()>),
 }
 
@@ -35,18 +35,18 @@ pub(super) struct Append {
     /// Offset in the file, so that a retry overwrites a partial write.
     pub(super) at: u64,
     pub(super) chunk: Bytes,
-    pub(super) news: UnboundedSender<SpillNews>,
+    pub(super) news: UnboundedSender<SpillResult>,
 }
 
-pub(super) struct Disk {
+pub(super) struct SpillDisk {
     dir: PathBuf,
     free_bytes_min: u64,
-    unwritten: BTreeMap<Segment, VecDeque<Append>>,
+    unwritten: BTreeMap<SegmentId, VecDeque<Append>>,
     /// Files and directories that still need a sync.
     unsynced: BTreeSet<PathBuf>,
 }
 
-impl Disk {
+impl SpillDisk {
     pub(super) fn new(dir: PathBuf, free_bytes_min: u64) -> Self {
         Self { dir, free_bytes_min, unwritten: BTreeMap::new(), unsynced: BTreeSet::new() }
     }
@@ -54,7 +54,7 @@ impl Disk {
     /// Returns the size of every segment of every stream.
     pub(super) fn list(&self) -> io::Result<BTreeMap<StreamId, BTreeMap<u64, u64>>> {
         let mut streams: BTreeMap<StreamId, BTreeMap<u64, u64>> = BTreeMap::new();
-        for (stream, dir) in unless_gone(numbered(&self.dir))? {
+        for (stream, dir) in default_if_not_found(numbered(&self.dir))? {
             for (segment, file) in numbered(&dir)? {
                 streams.entry(StreamId(stream)).or_default().insert(segment, fs::metadata(file)?.len());
             }
@@ -63,39 +63,39 @@ impl Disk {
     }
 
     /// Runs jobs until all senders are dropped.
-    pub(super) fn run(mut self, jobs: &Receiver<Job>) {
+    pub(super) fn run(mut self, jobs: &Receiver<DiskJob>) {
         let mut settled = Instant::now();
         loop {
             let is_settled = self.unwritten.is_empty() && self.unsynced.is_empty();
-            let wait = if is_settled { Duration::MAX } else { SETTLE_EVERY.saturating_sub(settled.elapsed()) };
+            let wait = if is_settled { Duration::MAX } else { SYNC_INTERVAL.saturating_sub(settled.elapsed()) };
             match jobs.recv_timeout(wait) {
                 Ok(job) => self.work(job),
                 Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return self.settle(),
+                Err(RecvTimeoutError::Disconnected) => return self.flush_and_sync(),
             }
-            if settled.elapsed() >= SETTLE_EVERY {
-                self.settle();
+            if settled.elapsed() >= SYNC_INTERVAL {
+                self.flush_and_sync();
                 settled = Instant::now();
             }
         }
     }
 
-    fn work(&mut self, job: Job) {
+    fn work(&mut self, job: DiskJob) {
         match job {
-            Job::Append(segment, append) => {
+            DiskJob::Append(segment, append) => {
                 self.unwritten.entry(segment).or_default().push_back(append);
                 self.write(segment);
             }
-            Job::Read(segment, news) => tell(&news, SpillNews::Read(self.read(segment))),
-            Job::Remove(segment) => self.remove(segment),
-            Job::Settle(done) => {
-                self.settle();
+            DiskJob::Read(segment, news) => send_result(&news, SpillResult::Read(self.read(segment))),
+            DiskJob::Remove(segment) => self.remove(segment),
+            DiskJob::Settle(done) => {
+                self.flush_and_sync();
                 let _ = done.send(());
             }
         }
     }
 
-    fn write(&mut self, segment: Segment) {
+    fn write(&mut self, segment: SegmentId) {
         let (path, mut appends) = (self.path(segment), self.unwritten.remove(&segment).unwrap_or_default());
         while let Some(append) = appends.pop_front() {
             if let Err(error) = self.append(&path, append.at, &append.chunk) {
@@ -103,12 +103,12 @@ impl Disk {
                     "cannot write {}: {error}; messages wait in memory and are dropped when the buffer is full: make room on the disk",
                     path.display()
                 );
-                tell(&append.news, SpillNews::Refused(why));
+                send_result(&append.news, SpillResult::Refused(why));
                 appends.push_front(append);
                 self.unwritten.insert(segment, appends);
                 return;
             }
-            tell(&append.news, SpillNews::Written(append.chunk.len()));
+            send_result(&append.news, SpillResult::Written(append.chunk.len()));
         }
     }
 
@@ -127,10 +127,10 @@ impl Disk {
         Ok(())
     }
 
-    fn read(&self, segment: Segment) -> Result<Bytes, String> {
+    fn read(&self, segment: SegmentId) -> Result<Bytes, String> {
         let (path, unwritten) = (self.path(segment), self.unwritten.get(&segment));
         let is_in_memory = unwritten.and_then(VecDeque::front).is_some_and(|first| first.at == 0);
-        let read = if is_in_memory { Ok(Vec::new()) } else { unless_gone(fs::read(&path)) };
+        let read = if is_in_memory { Ok(Vec::new()) } else { default_if_not_found(fs::read(&path)) };
         let mut bytes = read.map_err(|error| {
             format!(
                 "cannot read {}: {error}; the stream waits until you fix the cause, or remove the file to continue with a gap",
@@ -144,31 +144,31 @@ impl Disk {
         Ok(bytes.into())
     }
 
-    fn remove(&mut self, segment: Segment) {
+    fn remove(&mut self, segment: SegmentId) {
         for append in self.unwritten.remove(&segment).into_iter().flatten() {
-            tell(&append.news, SpillNews::Written(append.chunk.len()));
+            send_result(&append.news, SpillResult::Written(append.chunk.len()));
         }
         let path = self.path(segment);
-        if let Err(error) = unless_gone(fs::remove_file(&path)) {
+        if let Err(error) = default_if_not_found(fs::remove_file(&path)) {
             tracing::warn!(path = %path.display(), %error, "spill.not_removed");
         }
         // Fails while the directory holds other segments.
         let _ = path.parent().map(fs::remove_dir);
     }
 
-    fn settle(&mut self) {
+    fn flush_and_sync(&mut self) {
         for segment in self.unwritten.keys().copied().collect::<Vec<_>>() {
             self.write(segment);
         }
         for path in std::mem::take(&mut self.unsynced) {
             // Checksums detect any data that a failed sync loses.
-            if let Err(error) = unless_gone(File::open(&path).and_then(|file| file.sync_data())) {
+            if let Err(error) = default_if_not_found(File::open(&path).and_then(|file| file.sync_data())) {
                 tracing::error!(path = %path.display(), %error, "spill.not_synced");
             }
         }
     }
 
-    fn path(&self, (stream, segment): Segment) -> PathBuf {
+    fn path(&self, (stream, segment): SegmentId) -> PathBuf {
         self.dir.join(name(stream.0)).join(name(segment))
     }
 }
@@ -185,11 +185,11 @@ fn numbered(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(paths.into_iter().filter_map(|path| Some((number(path.file_name()?.to_str()?)?, path))).collect())
 }
 
-fn unless_gone<T: Default>(result: io::Result<T>) -> io::Result<T> {
+fn default_if_not_found<T: Default>(result: io::Result<T>) -> io::Result<T> {
     result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(T::default()) } else { Err(error) })
 }
 
-fn tell(stream: &UnboundedSender<SpillNews>, news: SpillNews) {
+fn send_result(stream: &UnboundedSender<SpillResult>, news: SpillResult) {
     // The send fails only if the stream has left.
     let _ = stream.send(news);
 }
@@ -201,26 +201,26 @@ mod tests {
     #[test]
     fn a_chunk_refused_by_a_full_disk_is_read_from_memory_and_written_when_there_is_space() {
         let (dir, (tell, mut news)) = (tempfile::tempdir().unwrap(), tokio::sync::mpsc::unbounded_channel());
-        let (mut disk, segment) = (Disk::new(dir.path().to_owned(), 0), (StreamId(1), 0));
+        let (mut disk, segment) = (SpillDisk::new(dir.path().to_owned(), 0), (StreamId(1), 0));
         let append =
-            |at, chunk: &'static str| Job::Append(segment, Append { at, chunk: chunk.into(), news: tell.clone() });
+            |at, chunk: &'static str| DiskJob::Append(segment, Append { at, chunk: chunk.into(), news: tell.clone() });
         disk.work(append(0, "one "));
-        assert_eq!(news.try_recv(), Ok(SpillNews::Written(4)));
+        assert_eq!(news.try_recv(), Ok(SpillResult::Written(4)));
         disk.free_bytes_min = u64::MAX;
         disk.work(append(4, "two"));
-        assert!(matches!(news.try_recv(), Ok(SpillNews::Refused(why)) if why.contains("make room")));
+        assert!(matches!(news.try_recv(), Ok(SpillResult::Refused(why)) if why.contains("make room")));
         assert_eq!(fs::read(disk.path(segment)).unwrap(), b"one ");
         assert_eq!(disk.read(segment), Ok("one two".into()));
         disk.free_bytes_min = 0;
-        disk.settle();
-        assert_eq!(news.try_recv(), Ok(SpillNews::Written(3)));
+        disk.flush_and_sync();
+        assert_eq!(news.try_recv(), Ok(SpillResult::Written(3)));
         assert_eq!(fs::read(disk.path(segment)).unwrap(), b"one two");
     }
 
     #[test]
     fn a_missing_file_reads_as_empty_and_an_unreadable_one_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
-        let (disk, segment) = (Disk::new(dir.path().to_owned(), 0), (StreamId(1), 0));
+        let (disk, segment) = (SpillDisk::new(dir.path().to_owned(), 0), (StreamId(1), 0));
         assert_eq!(disk.read(segment), Ok(Bytes::new()));
         fs::create_dir_all(disk.path(segment)).unwrap();
         assert!(disk.read(segment).is_err_and(|why| why.contains("remove the file")));

@@ -6,6 +6,7 @@
 
 mod disk;
 
+pub use crate::deprecated::spill::*;
 use std::{
     collections::BTreeMap,
     io,
@@ -16,9 +17,9 @@ use std::{
 };
 
 use tokio::sync::{mpsc::UnboundedSender, oneshot};
-use twinfeed_writer::{SpillNews, SpillOrder};
+use twinfeed_writer::{SpillRequest, SpillResult};
 
-use self::disk::{Disk, Job};
+use self::disk::{DiskJob, SpillDisk};
 use crate::model::ids::StreamId;
 
 /// Disk space that spills leave free: the Raft log is on the same disk, and a node exits if it cannot write that.
@@ -27,21 +28,21 @@ const FREE_BYTES_MIN: u64 = 256 * 1024 * 1024;
 /// The spill directory could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot read the spill directory {}: fix its permissions, or move it away and lose the messages in it", dir.display())]
-pub struct Error {
+pub struct SpillOpenError {
     dir: PathBuf,
     source: io::Error,
 }
 
 /// The spills of a node. Cheap to clone.
 #[derive(Clone)]
-pub struct Spills {
+pub struct SpillStore {
     /// Bounded by the senders: a stream has at most one read and 16 MiB of appends in flight.
-    jobs: mpsc::Sender<Job>,
-    known: Arc<Mutex<BTreeMap<StreamId, Known>>>,
+    jobs: mpsc::Sender<DiskJob>,
+    known: Arc<Mutex<BTreeMap<StreamId, StreamFiles>>>,
 }
 
 /// A stream's files, as they will be once all queued jobs are done.
-struct Known {
+struct StreamFiles {
     /// Size in bytes, by segment number.
     segments: BTreeMap<u64, u64>,
     /// Since when no writer has used the files.
@@ -49,22 +50,22 @@ struct Known {
 }
 
 /// A stream's handle to its files, held while the stream belongs to a writer.
-pub struct Spill {
+pub struct SpillHandle {
     stream: StreamId,
-    spills: Spills,
-    news: UnboundedSender<SpillNews>,
+    spills: SpillStore,
+    news: UnboundedSender<SpillResult>,
 }
 
-impl Spills {
+impl SpillStore {
     /// Lists the files left by an earlier process and starts the I/O thread. Blocks.
     ///
     /// # Errors
     /// If the spill directory cannot be listed.
-    pub fn open(data_dir: &Path) -> Result<Self, Error> {
+    pub fn open(data_dir: &Path) -> Result<Self, SpillOpenError> {
         let dir = data_dir.join("spill");
-        let failed = |source| Error { dir: dir.clone(), source };
-        let disk = Disk::new(dir.clone(), FREE_BYTES_MIN);
-        let unused = |(stream, segments)| (stream, Known { segments, unused_since: Some(Instant::now()) });
+        let failed = |source| SpillOpenError { dir: dir.clone(), source };
+        let disk = SpillDisk::new(dir.clone(), FREE_BYTES_MIN);
+        let unused = |(stream, segments)| (stream, StreamFiles { segments, unused_since: Some(Instant::now()) });
         let known = disk.list().map_err(failed)?.into_iter().map(unused).collect();
         let (jobs, inbox) = mpsc::channel();
         thread::Builder::new().name("spill".to_owned()).spawn(move || disk.run(&inbox)).map_err(failed)?;
@@ -72,12 +73,12 @@ impl Spills {
     }
 
     /// Returns a stream's handle and its existing segments. The results of its requests are sent to `news`.
-    pub fn take(&self, stream: StreamId, news: UnboundedSender<SpillNews>) -> (Spill, SpillNews) {
+    pub fn take(&self, stream: StreamId, news: UnboundedSender<SpillResult>) -> (SpillHandle, SpillResult) {
         let found = self.known().get_mut(&stream).map(|known| {
             known.unused_since = None;
             known.segments.clone().into_iter().collect()
         });
-        (Spill { stream, spills: self.clone(), news }, SpillNews::Found(found.unwrap_or_default()))
+        (SpillHandle { stream, spills: self.clone(), news }, SpillResult::Found(found.unwrap_or_default()))
     }
 
     pub fn bytes(&self, stream: StreamId) -> u64 {
@@ -87,7 +88,7 @@ impl Spills {
     /// Removes the files that have been unused for the time that `kept_for` returns for their stream. `None` restarts
     /// that time.
     pub fn sweep(&self, kept_for: impl Fn(StreamId) -> Option<Duration>) {
-        let is_over = |stream: &StreamId, known: &mut Known| {
+        let is_over = |stream: &StreamId, known: &mut StreamFiles| {
             let Some(since) = &mut known.unused_since else { return false };
             let Some(kept_for) = kept_for(*stream) else {
                 *since = Instant::now();
@@ -98,44 +99,44 @@ impl Spills {
         for (stream, known) in self.known().extract_if(.., is_over) {
             let bytes: u64 = known.segments.values().sum();
             tracing::info!(stream = %disk::name(stream.0), bytes, "spill.swept");
-            known.segments.into_keys().for_each(|segment| self.send(Job::Remove((stream, segment))));
+            known.segments.into_keys().for_each(|segment| self.send(DiskJob::Remove((stream, segment))));
         }
     }
 
     /// Waits until all earlier requests are durable, except for writes that the disk refuses.
-    pub async fn settled(&self) {
+    pub async fn sync(&self) {
         let (done, settled) = oneshot::channel();
-        self.send(Job::Settle(done));
+        self.send(DiskJob::Settle(done));
         // A thread that has exited has nothing left to do.
         let _ = settled.await;
     }
 
-    fn send(&self, job: Job) {
+    fn send(&self, job: DiskJob) {
         if self.jobs.send(job).is_err() {
             tracing::error!("spill.thread_gone");
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<StreamId, Known>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<StreamId, StreamFiles>> {
         // No critical section can panic half-way through a change.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Spill {
-    pub fn order(&self, order: SpillOrder) {
+impl SpillHandle {
+    pub fn submit(&self, order: SpillRequest) {
         let (stream, mut all) = (self.stream, self.spills.known());
-        let known = all.entry(stream).or_insert(Known { segments: BTreeMap::new(), unused_since: None });
+        let known = all.entry(stream).or_insert(StreamFiles { segments: BTreeMap::new(), unused_since: None });
         self.spills.send(match order {
-            SpillOrder::Append(segment, chunk) => {
+            SpillRequest::Append(segment, chunk) => {
                 let bytes = known.segments.entry(segment).or_default();
                 let at = std::mem::replace(bytes, *bytes + chunk.len() as u64);
-                Job::Append((stream, segment), disk::Append { at, chunk, news: self.news.clone() })
+                DiskJob::Append((stream, segment), disk::Append { at, chunk, news: self.news.clone() })
             }
-            SpillOrder::Read(segment) => Job::Read((stream, segment), self.news.clone()),
-            SpillOrder::Remove(segment) => {
+            SpillRequest::Read(segment) => DiskJob::Read((stream, segment), self.news.clone()),
+            SpillRequest::Remove(segment) => {
                 known.segments.remove(&segment);
-                Job::Remove((stream, segment))
+                DiskJob::Remove((stream, segment))
             }
         });
         if known.segments.is_empty() {
@@ -144,7 +145,7 @@ impl Spill {
     }
 }
 
-impl Drop for Spill {
+impl Drop for SpillHandle {
     fn drop(&mut self) {
         if let Some(known) = self.spills.known().get_mut(&self.stream) {
             known.unused_since = Some(Instant::now());
@@ -165,27 +166,27 @@ mod tests {
     #[tokio::test]
     async fn the_next_process_finds_leftover_segments_until_they_are_swept() {
         let (dir, (tell, mut news)) = (tempfile::tempdir().unwrap(), unbounded_channel());
-        let first = Spills::open(dir.path()).unwrap();
+        let first = SpillStore::open(dir.path()).unwrap();
         let (spill, _) = first.take(STREAM, unbounded_channel().0);
         for (segment, chunk) in [(9, "gone"), (10, "one "), (10, "two")] {
-            spill.order(SpillOrder::Append(segment, chunk.into()));
+            spill.submit(SpillRequest::Append(segment, chunk.into()));
         }
-        spill.order(SpillOrder::Remove(9));
-        first.settled().await;
+        spill.submit(SpillRequest::Remove(9));
+        first.sync().await;
         let file = dir.path().join("spill/00000000000000ab/000000000000000a");
         assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
         fs::create_dir(dir.path().join("spill/lost+found")).unwrap();
 
-        let second = Spills::open(dir.path()).unwrap();
+        let second = SpillStore::open(dir.path()).unwrap();
         second.sweep(|_| None);
         let (spill, found) = second.take(STREAM, tell);
-        assert_eq!(found, SpillNews::Found(vec![(10, 7)]));
+        assert_eq!(found, SpillResult::Found(vec![(10, 7)]));
         second.sweep(|_| Some(Duration::ZERO));
-        spill.order(SpillOrder::Read(10));
-        assert_eq!(news.recv().await, Some(SpillNews::Read(Ok("one two".into()))), "files in use are never swept");
+        spill.submit(SpillRequest::Read(10));
+        assert_eq!(news.recv().await, Some(SpillResult::Read(Ok("one two".into()))), "files in use are never swept");
         drop(spill);
         second.sweep(|_| Some(Duration::ZERO));
-        second.settled().await;
+        second.sync().await;
         assert_eq!((second.bytes(STREAM), file.parent().unwrap().exists()), (0, false));
     }
 }

@@ -11,7 +11,7 @@ use prometheus_client::{
 use twinfeed_writer::{
     BATCH_RECORDS, Histogram, LATENCY_SECONDS,
     frame::EndKind,
-    report::{DropReason, Lines, Role, SubscriptionReport, WriterReport},
+    report::{DropReason, Role, SubscriptionReport, SubscriptionStats, WriterReport},
 };
 
 use super::facts::{Facts, StateLabel};
@@ -78,17 +78,17 @@ const FAMILIES: &[Family] = &[
         |report| one(Value::Gauge(f64::from(report.tally.feeds))),
     ),
     family("messages_received", "Frames read from the subscription", MetricType::Counter, |report| {
-        each_line(report, Value::Count(report.tally.received), |_| Value::Count(report.tally.stand_in.received))
+        each_subscription(report, Value::Count(report.tally.received), |_| Value::Count(report.tally.stand_in.received))
     }),
     family("received_bytes", "Payload bytes read from the subscription", MetricType::Counter, |report| {
         let bytes = report.tally.stand_in.received_bytes;
-        each_line(report, Value::Count(report.tally.received_bytes), |_| Value::Count(bytes))
+        each_subscription(report, Value::Count(report.tally.received_bytes), |_| Value::Count(bytes))
     }),
     family("messages_dropped", "Frames that will never be written, by reason", MetricType::Counter, |report| {
         DropReason::ALL.map(|why| (reason(report, dropped(why)), count(&report.tally.dropped, why as usize))).into()
     }),
     family("feed_connected", "1 while the subscription is connected", MetricType::Gauge, |report| {
-        each_line(report, flag(report.subscription.connected), |stand_in| flag(stand_in.connected))
+        each_subscription(report, flag(report.subscription.connected), |stand_in| flag(stand_in.connected))
     }),
     family(
         "feed_last_message_timestamp_seconds",
@@ -96,7 +96,7 @@ const FAMILIES: &[Family] = &[
         MetricType::Gauge,
         |report| {
             let stand_in = |subscription: &SubscriptionReport| Value::Gauge(subscription.last_message_ms as f64 / 1e3);
-            after_zero(each_line(report, Value::Gauge(last_message_seconds(report)), stand_in))
+            after_zero(each_subscription(report, Value::Gauge(last_message_seconds(report)), stand_in))
         },
     ),
     family(
@@ -108,7 +108,7 @@ const FAMILIES: &[Family] = &[
                 let is_there = f64::from(u8::from(subscription.connected));
                 Value::Gauge(subscription.connected_since_ms as f64 / 1e3 * is_there)
             };
-            after_zero(each_line(report, since(&report.subscription), since))
+            after_zero(each_subscription(report, since(&report.subscription), since))
         },
     ),
     family(
@@ -119,7 +119,7 @@ const FAMILIES: &[Family] = &[
             let series = |why: EndKind| {
                 let at = why as usize;
                 let stand_in = |_: &SubscriptionReport| count(&report.tally.stand_in.reconnects, at);
-                let mut lines = each_line(report, count(&report.tally.reconnects, at), stand_in);
+                let mut lines = each_subscription(report, count(&report.tally.reconnects, at), stand_in);
                 lines.iter_mut().for_each(|(labels, _)| labels.push(("reason", ended(why))));
                 lines
             };
@@ -189,9 +189,9 @@ const FAMILIES: &[Family] = &[
         "How long the subscription has been behind the other; 0 while it keeps up",
         MetricType::Gauge,
         |report| {
-            let Lines { own_behind_ms, standby_behind_ms, .. } = report.lines;
+            let SubscriptionStats { own_behind_ms, standby_behind_ms, .. } = report.lines;
             let seconds = [own_behind_ms, standby_behind_ms].map(|ms| ms as f64 / 1e3);
-            owner(report, || dual(report, || lines(seconds)))
+            owner(report, || dual(report, || both_subscriptions(seconds)))
         },
     ),
     family(
@@ -200,7 +200,7 @@ const FAMILIES: &[Family] = &[
         MetricType::Gauge,
         |report| {
             let alone = [report.lines.own_alone, report.lines.standby_alone].map(|alone| report.lines.part(alone));
-            owner(report, || dual(report, || lines(alone)))
+            owner(report, || dual(report, || both_subscriptions(alone)))
         },
     ),
     family("gap_events", "Possible losses reported", MetricType::Counter, |report| {
@@ -356,7 +356,7 @@ fn spilling<'a>(report: &WriterReport, series: impl FnOnce() -> Series<'a>) -> S
 }
 
 /// Emits a series for the node's own subscription and, as `secondary`, one for an owner's local secondary.
-fn each_line<'a>(
+fn each_subscription<'a>(
     report: &WriterReport,
     own: Value<'a>,
     stand_in: impl FnOnce(&SubscriptionReport) -> Value<'a>,
@@ -372,7 +372,7 @@ fn after_zero(mut series: Series<'_>) -> Series<'_> {
 }
 
 /// Emits the owner's values for the primary and the secondary subscription.
-fn lines(values: [f64; 2]) -> Series<'static> {
+fn both_subscriptions(values: [f64; 2]) -> Series<'static> {
     let [primary, secondary] = values.map(Value::Gauge);
     vec![(vec![("feed", "primary")], primary), (vec![("feed", "secondary")], secondary)]
 }

@@ -34,12 +34,12 @@ const LOGGERS: [&str; 14] = [
 pub struct Levels {
     /// The configured directives.
     configured: Arc<str>,
-    changed: Arc<Mutex<BTreeMap<&'static str, Change>>>,
+    changed: Arc<Mutex<BTreeMap<&'static str, LevelChange>>>,
     filter: Handle<EnvFilter, Registry>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Change {
+struct LevelChange {
     level: LevelFilter,
     at_ms: u64,
 }
@@ -77,7 +77,7 @@ impl Levels {
         };
         let meant: Vec<&'static str> = LOGGERS.into_iter().filter(is_meant).collect();
         let mut changed = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
-        changed.extend(meant.iter().map(|logger| (*logger, Change { level, at_ms: now_ms })));
+        changed.extend(meant.iter().map(|logger| (*logger, LevelChange { level, at_ms: now_ms })));
         let filter = EnvFilter::builder().parse_lossy(directives(&self.configured, &changed));
         // Fails only if the subscriber is gone, and then nothing is logged anyway.
         let _ = self.filter.reload(filter);
@@ -92,8 +92,8 @@ impl fmt::Debug for Levels {
 }
 
 /// Appends the changes to the configured directives: for the same target, the later directive wins.
-fn directives(configured: &str, changed: &BTreeMap<&'static str, Change>) -> String {
-    let directive = |(name, change): (&&'static str, &Change)| match *name {
+fn directives(configured: &str, changed: &BTreeMap<&'static str, LevelChange>) -> String {
+    let directive = |(name, change): (&&'static str, &LevelChange)| match *name {
         ROOT => format!(",{}", change.level),
         name => format!(",{name}={}", change.level),
     };

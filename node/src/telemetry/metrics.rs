@@ -14,21 +14,21 @@ use prometheus_client::{
 };
 
 use super::{
+    compat::{CompatCollector, CompatNames},
     derived::Derived,
     exposition::{self, Exposition},
     facts::Facts,
-    foreign::{Dialect, Foreign},
     process::Process,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfPath {
+struct HttpLabels {
     path: &'static str,
     code: u16,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfTask {
+struct TaskLabels {
     kind: &'static str,
     outcome: &'static str,
 }
@@ -45,8 +45,8 @@ struct Inner {
     foreign: Registry,
     derived: Arc<Derived>,
     leader_changes: Counter,
-    http_requests: Family<OfPath, Counter>,
-    tasks_ended: Family<OfTask, Counter>,
+    http_requests: Family<HttpLabels, Counter>,
+    tasks_ended: Family<TaskLabels, Counter>,
 }
 
 impl fmt::Debug for Metrics {
@@ -68,11 +68,11 @@ impl Collector for Shared {
 impl Metrics {
     /// Creates the metrics of the node `node_name`, which runs build `version`.
     pub fn new(node_name: &str, version: &str) -> Self {
-        Self::speaking(node_name, version, &[])
+        Self::with_compat(node_name, version, &[])
     }
 
     /// Like [`Self::new`], with compatibility metrics in addition.
-    pub fn speaking(node_name: &str, version: &str, dialects: &[Dialect]) -> Self {
+    pub fn with_compat(node_name: &str, version: &str, dialects: &[CompatNames]) -> Self {
         let mut registry = Registry::with_prefix("twinfeed");
         let build = Info::new([("version".to_owned(), version.to_owned())]);
         registry.register("build", "The running build", build);
@@ -86,7 +86,7 @@ impl Metrics {
         let mut foreign = Registry::default();
         if !dialects.is_empty() {
             let dialects = dialects.to_vec();
-            foreign.register_collector(Box::new(Foreign { derived: Arc::clone(&derived), dialects }));
+            foreign.register_collector(Box::new(CompatCollector { derived: Arc::clone(&derived), dialects }));
         }
         let inner = Inner { registry, process, foreign, derived, leader_changes, http_requests, tasks_ended };
         Self { inner: Arc::new(inner) }
@@ -109,12 +109,12 @@ impl Metrics {
 
     /// Counts a served HTTP request. `path` is the route, never client input.
     pub fn http_handled(&self, path: &'static str, code: u16) {
-        self.inner.http_requests.get_or_create(&OfPath { path, code }).inc();
+        self.inner.http_requests.get_or_create(&HttpLabels { path, code }).inc();
     }
 
     /// Counts an ended task.
     pub fn task_ended(&self, kind: &'static str, outcome: &'static str) {
-        self.inner.tasks_ended.get_or_create(&OfTask { kind, outcome }).inc();
+        self.inner.tasks_ended.get_or_create(&TaskLabels { kind, outcome }).inc();
     }
 
     /// Renders all metrics in the requested format.

@@ -8,23 +8,26 @@ use std::{
 use twinfeed_writer::{
     BATCH_RECORDS, Epoch, Histogram, LATENCY_SECONDS,
     frame::EndKind,
-    report::{Discarded, FailoverReason, Lines, Role, StandIn, SubscriptionReport, Takeover, Tally, WriterReport},
+    report::{
+        Discarded, FailoverReason, LocalSecondaryReport, Role, StreamCounters, SubscriptionReport, SubscriptionStats,
+        TakeoverReport, WriterReport,
+    },
 };
 
 use super::*;
 use crate::telemetry::{RaftFacts, RelayFacts, StateLabel};
 
 fn report(connector: &str, role: Role) -> WriterReport {
-    let tally = Tally {
+    let tally = StreamCounters {
         connector: connector.into(),
         topic: "topic-a".into(),
         feeds: 2,
         received: 2,
         last_received_at_ns: 1_700_000_000_500_000_000,
         last_gap_at_ms: 1_700_000_001_000,
-        takeover: Some(Takeover { reason: FailoverReason::OwnerDead, seconds: 0.04 }),
+        takeover: Some(TakeoverReport { reason: FailoverReason::OwnerDead, seconds: 0.04 }),
         spilled_bytes_max: 1 << 30,
-        ..Tally::default()
+        ..StreamCounters::default()
     };
     let connected_since_ms = 1_700_000_000_000;
     let subscription = SubscriptionReport { connected: true, connected_since_ms, ..SubscriptionReport::default() };
@@ -130,7 +133,8 @@ fn the_owner_reports_the_state_of_both_subscriptions() {
     assert!(says(r#"twinfeed_idle{connector="trades"} 1.0"#));
     change(|owner| {
         owner.redundant = true;
-        owner.lines = Lines { own_behind_ms: 2_500, standby_alone: 3, of: 12, ..Lines::default() };
+        owner.lines =
+            SubscriptionStats { own_behind_ms: 2_500, standby_alone: 3, of: 12, ..SubscriptionStats::default() };
     });
     for series in [
         r#"twinfeed_at_risk{connector="trades"} 1.0"#,
@@ -159,7 +163,7 @@ fn an_owner_with_a_local_secondary_reports_it_and_is_at_risk() {
     change_first(&facts, |owner| {
         let subscription =
             SubscriptionReport { connected: true, last_message_ms: 1_500, ..SubscriptionReport::default() };
-        owner.stand_in = Some(StandIn { subscription, aligned: true, covers: true });
+        owner.stand_in = Some(LocalSecondaryReport { subscription, aligned: true, covers: true });
         (owner.tally.stand_in.received, owner.tally.stand_in.reconnects[EndKind::Idle as usize]) = (7, 2);
     });
     let text = metrics.render(Exposition::OpenMetrics);

@@ -4,10 +4,10 @@
 
 #[cfg(test)]
 mod captured;
+mod compat;
 mod derived;
 mod exposition;
 mod facts;
-mod foreign;
 pub mod levels;
 pub mod logging;
 mod metrics;
@@ -17,7 +17,8 @@ pub mod repeats;
 pub mod summary;
 pub mod traces;
 
+pub use crate::deprecated::telemetry::*;
+pub use compat::CompatNames;
 pub use exposition::Exposition;
 pub use facts::{Facts, RaftFacts, RelayFacts, StateLabel};
-pub use foreign::Dialect;
 pub use metrics::Metrics;

@@ -19,7 +19,7 @@ use opentelemetry_sdk::{
 };
 use tokio::runtime::Handle;
 use tonic::transport::Endpoint;
-use twinfeed_wire::{Credentials, Dialer, Files, Protection, Whom};
+use twinfeed_wire::{Credentials, Dialer, ExpectedPeer, Protection, TlsFiles};
 
 use super::traces;
 
@@ -33,7 +33,7 @@ pub struct Options {
     /// Always `http://host:port`, even with TLS, which the dialer adds.
     pub address: Uri,
     /// `None` for plain text.
-    pub tls: Option<Files>,
+    pub tls: Option<TlsFiles>,
     /// Timeout for connecting, and for a response.
     pub timeout: Duration,
     pub service: Option<String>,
@@ -60,7 +60,7 @@ impl Export {
     pub fn start(options: &Options, node: &str, runtime: &Handle) -> Result<Self, Error> {
         let _inside = runtime.enter();
         let credentials = options.tls.clone().map(Credentials::load).transpose()?;
-        let dialer = Dialer::new(credentials.clone().map_or(Protection::Off, Protection::Required), Whom::Host);
+        let dialer = Dialer::new(credentials.clone().map_or(Protection::Off, Protection::Required), ExpectedPeer::Host);
         let endpoint =
             Endpoint::from(options.address.clone()).connect_timeout(options.timeout).timeout(options.timeout);
         let channel = endpoint.connect_with_connector_lazy(dialer.connector());

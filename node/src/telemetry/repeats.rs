@@ -3,6 +3,7 @@
 //! Events always pass, because the log is their record and they are limited at their source. So do lines below `info`,
 //! which an operator has asked for explicitly.
 
+pub use crate::deprecated::telemetry_repeats::*;
 use std::{
     collections::HashMap,
     sync::{LazyLock, Mutex, MutexGuard, PoisonError},
@@ -16,9 +17,9 @@ const LINES_MAX: u32 = 100;
 const PERIOD: Duration = Duration::from_secs(10);
 
 /// Global, because a process has one log. Bounded by the number of call sites.
-static PLACES: LazyLock<Mutex<HashMap<Identifier, Place>>> = LazyLock::new(Mutex::default);
+static CALL_SITES: LazyLock<Mutex<HashMap<Identifier, CallSiteQuota>>> = LazyLock::new(Mutex::default);
 
-struct Place {
+struct CallSiteQuota {
     target: String,
     since: Instant,
     lines: u32,
@@ -31,8 +32,8 @@ pub(super) fn passes(line: &Metadata<'_>) -> bool {
     if *line.level() > Level::INFO || line.fields().field("event").is_some() {
         return true;
     }
-    let (mut places, now) = (places(), Instant::now());
-    let first = || Place { target: line.target().to_owned(), since: now, lines: 0, left_out: 0 };
+    let (mut places, now) = (call_sites(), Instant::now());
+    let first = || CallSiteQuota { target: line.target().to_owned(), since: now, lines: 0, left_out: 0 };
     let place = places.entry(line.callsite()).or_insert_with(first);
     if now - place.since >= PERIOD {
         (place.since, place.lines) = (now, 0);
@@ -43,24 +44,24 @@ pub(super) fn passes(line: &Metadata<'_>) -> bool {
 }
 
 /// Periodically logs how many lines were suppressed since the last report.
-pub async fn keep(every: Duration) {
+pub async fn report_periodically(every: Duration) {
     loop {
         tokio::time::sleep(every).await;
-        tell();
+        log_suppressed();
     }
 }
 
-fn tell() {
+fn log_suppressed() {
     let left_out: Vec<_> =
-        places().values_mut().map(|place| (place.target.clone(), std::mem::take(&mut place.left_out))).collect();
+        call_sites().values_mut().map(|place| (place.target.clone(), std::mem::take(&mut place.left_out))).collect();
     for (of, lines) in left_out.into_iter().filter(|(_, lines)| *lines > 0) {
         tracing::warn!(event = "log.repeats", of, lines, "{lines} further lines from {of} were suppressed");
     }
 }
 
-fn places() -> MutexGuard<'static, HashMap<Identifier, Place>> {
+fn call_sites() -> MutexGuard<'static, HashMap<Identifier, CallSiteQuota>> {
     // Nothing in here can panic half-way through a change.
-    PLACES.lock().unwrap_or_else(PoisonError::into_inner)
+    CALL_SITES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -78,7 +79,7 @@ mod tests {
             tracing::info!(event = "gap", "lost");
             tracing::debug!("wanted");
         }
-        tell();
+        log_suppressed();
         assert_eq!(
             ["flood", "lost", "wanted", "50 further"].map(|word| log.text().matches(word).count()),
             [100, 150, 150, 1]

@@ -1,6 +1,7 @@
 //! A periodic summary of the node's streams in the log, for operators without metrics. Its size is bounded: one line for
 //! all streams, and one each for a few of them, those with problems first.
 
+pub use crate::deprecated::telemetry_summary::*;
 use std::{
     collections::HashMap,
     fmt::{Display, Formatter},
@@ -23,7 +24,7 @@ const STALLED_MS_MAX: u64 = 2_000;
 
 /// A stream's problem, ordered from the most severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Trouble {
+enum StreamProblem {
     Failed,
     Drops,
     Disconnected,
@@ -33,7 +34,7 @@ enum Trouble {
     None,
 }
 
-impl Display for Trouble {
+impl Display for StreamProblem {
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Failed => "failed",
@@ -86,8 +87,8 @@ impl Counts {
 
 /// One stream's activity since the last summary.
 #[derive(Debug)]
-struct Line {
-    trouble: Trouble,
+struct StreamSummary {
+    trouble: StreamProblem,
     counts: Counts,
     report: Arc<WriterReport>,
 }
@@ -103,7 +104,7 @@ type Tenure = (Role, Epoch);
 
 impl Summary {
     /// Summarises all streams, the worst first.
-    fn look(&mut self, streams: Vec<Arc<WriterReport>>) -> Vec<Line> {
+    fn summarise(&mut self, streams: Vec<Arc<WriterReport>>) -> Vec<StreamSummary> {
         let mut now = HashMap::with_capacity(streams.len());
         let line = |report: Arc<WriterReport>| {
             let (connector, tenure, counts) =
@@ -111,57 +112,58 @@ impl Summary {
             let before = self.before.get(&connector).filter(|(before, _)| *before == tenure);
             let since = before.map_or(counts, |(_, before)| counts.since(*before));
             now.insert(connector, (tenure, counts));
-            Line { trouble: trouble(&report, since), counts: since, report }
+            StreamSummary { trouble: trouble(&report, since), counts: since, report }
         };
-        let mut lines: Vec<Line> = streams.into_iter().map(line).collect();
+        let mut lines: Vec<StreamSummary> = streams.into_iter().map(line).collect();
         self.before = now;
         lines.sort_by_key(|line| line.trouble);
         lines
     }
 }
 
-fn trouble(report: &WriterReport, since: Counts) -> Trouble {
+fn trouble(report: &WriterReport, since: Counts) -> StreamProblem {
     let is_owner = report.role == Role::Owner;
     if report.failed.is_some() || report.subscription.gave_up.is_some() {
-        Trouble::Failed
+        StreamProblem::Failed
     } else if since.dropped > 0 {
-        Trouble::Drops
+        StreamProblem::Drops
     } else if !report.subscription.connected {
-        Trouble::Disconnected
+        StreamProblem::Disconnected
     } else if is_owner && report.stalled_ms > STALLED_MS_MAX {
-        Trouble::Stalled
+        StreamProblem::Stalled
     } else if is_owner && report.tally.feeds > 1 && !report.covered && !report.lines.idle {
-        Trouble::AtRisk
+        StreamProblem::AtRisk
     } else if since.reconnects > 0 {
-        Trouble::Reconnected
+        StreamProblem::Reconnected
     } else {
-        Trouble::None
+        StreamProblem::None
     }
 }
 
 /// Selects the streams that get a line: those with problems and, if there are few streams, all owned ones.
-fn told(lines: &[Line]) -> impl Iterator<Item = &Line> {
+fn selected(lines: &[StreamSummary]) -> impl Iterator<Item = &StreamSummary> {
     let are_few = lines.len() <= STREAMS_MAX;
-    let is_told = move |line: &&Line| line.trouble != Trouble::None || are_few && line.report.role == Role::Owner;
-    lines.iter().filter(is_told).take(STREAMS_MAX)
+    let is_reported =
+        move |line: &&StreamSummary| line.trouble != StreamProblem::None || are_few && line.report.role == Role::Owner;
+    lines.iter().filter(is_reported).take(STREAMS_MAX)
 }
 
 /// Logs a summary at the interval `every`, until it is dropped.
-pub async fn keep(metrics: Metrics, every: Duration) {
+pub async fn log_periodically(metrics: Metrics, every: Duration) {
     let (mut summary, mut tick) = (Summary::default(), tokio::time::interval(every));
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // Skip the first tick, which fires immediately.
     tick.tick().await;
     loop {
         tick.tick().await;
-        let lines = summary.look(metrics.facts().streams);
-        told(&lines).for_each(log);
+        let lines = summary.summarise(metrics.facts().streams);
+        selected(&lines).for_each(log);
         log_all(&lines);
     }
 }
 
-fn log(line: &Line) {
-    let Line { trouble, counts: Counts { received, written, dropped, reconnects }, report } = line;
+fn log(line: &StreamSummary) {
+    let StreamSummary { trouble, counts: Counts { received, written, dropped, reconnects }, report } = line;
     let (connector, connected) = (&*report.tally.connector, report.subscription.connected);
     let role = if report.role == Role::Owner { "owner" } else { "standby" };
     let waiting = report.unacked_records + report.retained_frames;
@@ -181,12 +183,12 @@ fn log(line: &Line) {
     );
 }
 
-fn log_all(lines: &[Line]) {
+fn log_all(lines: &[StreamSummary]) {
     let mut all = Counts::default();
     lines.iter().for_each(|line| all.add(line.counts));
     let Counts { received, written, dropped, reconnects } = all;
     let (streams, owned) = (lines.len(), lines.iter().filter(|line| line.report.role == Role::Owner).count());
-    let in_trouble = lines.iter().filter(|line| line.trouble != Trouble::None).count();
+    let in_trouble = lines.iter().filter(|line| line.trouble != StreamProblem::None).count();
     let text = match lines.first() {
         None => "no streams on this node".to_owned(),
         Some(worst) if in_trouble > 0 => {
@@ -219,8 +221,8 @@ mod tests {
         Arc::new(report)
     }
 
-    fn connectors(lines: &[Line]) -> Vec<&str> {
-        told(lines).map(|line| &*line.report.tally.connector).collect()
+    fn connectors(lines: &[StreamSummary]) -> Vec<&str> {
+        selected(lines).map(|line| &*line.report.tally.connector).collect()
     }
 
     #[test]
@@ -228,16 +230,16 @@ mod tests {
         let many = |change: fn(&mut WriterReport)| -> Vec<Arc<WriterReport>> {
             (0..1_000).map(|n| stream(&format!("c{n}"), Role::Owner, change)).collect()
         };
-        assert!(connectors(&Summary::default().look(many(|_| ()))).is_empty(), "all are healthy");
+        assert!(connectors(&Summary::default().summarise(many(|_| ()))).is_empty(), "all are healthy");
         let mut streams = many(|report| report.subscription.connected = false);
         streams.push(stream("failed", Role::Owner, |report| report.failed = Some("no topic".to_owned())));
-        let lines = Summary::default().look(streams);
+        let lines = Summary::default().summarise(streams);
         assert_eq!((connectors(&lines).len(), connectors(&lines)[0]), (STREAMS_MAX, "failed"));
     }
 
     #[test]
     fn with_few_streams_owners_get_a_line_and_standbys_only_with_a_problem() {
-        let lines = Summary::default().look(vec![
+        let lines = Summary::default().summarise(vec![
             stream("well", Role::Owner, |_| ()),
             stream("kept", Role::Standby, |_| ()),
             stream("lost", Role::Standby, |report| report.subscription.connected = false),
@@ -249,7 +251,7 @@ mod tests {
     fn counts_are_since_the_last_summary_and_restart_with_a_new_epoch() {
         let received = |change: fn(&mut WriterReport)| vec![stream("trades", Role::Owner, change)];
         let mut summary = Summary::default();
-        let mut seen = |streams| summary.look(streams)[0].counts.received;
+        let mut seen = |streams| summary.summarise(streams)[0].counts.received;
         assert_eq!(seen(received(|report| report.tally.received = 5)), 5);
         assert_eq!(seen(received(|report| report.tally.received = 12)), 7);
         assert_eq!(seen(received(|report| (report.epoch, report.tally.received) = (Epoch(2), 20))), 20);
@@ -259,8 +261,8 @@ mod tests {
     fn a_past_problem_is_not_reported_again() {
         let dropped = || vec![stream("trades", Role::Owner, |report| report.tally.dropped = [1, 0, 0])];
         let mut summary = Summary::default();
-        assert_eq!(summary.look(dropped())[0].trouble, Trouble::Drops);
-        assert_eq!(summary.look(dropped())[0].trouble, Trouble::None);
+        assert_eq!(summary.summarise(dropped())[0].trouble, StreamProblem::Drops);
+        assert_eq!(summary.summarise(dropped())[0].trouble, StreamProblem::None);
     }
 
     const EVERY: Duration = Duration::from_secs(30);
@@ -273,7 +275,7 @@ mod tests {
             Facts { streams: vec![well, stream("quotes", Role::Standby, |_| ())], ..Facts::default() }
         });
         let (log, _here) = Captured::begin("info", Format::Json);
-        let over = tokio::time::timeout(2 * EVERY + EVERY / 2, keep(metrics, EVERY)).await;
+        let over = tokio::time::timeout(2 * EVERY + EVERY / 2, log_periodically(metrics, EVERY)).await;
         assert!(over.is_err(), "it does not end by itself");
         let text = log.text();
         let lines: Vec<serde_json::Value> = text.lines().map(|line| serde_json::from_str(line).expect(line)).collect();

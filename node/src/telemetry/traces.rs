@@ -64,7 +64,7 @@ impl Span {
     }
 
     /// Starts the span of a takeover or, with `is_again`, of a new producer for a writer that the node already owns.
-    pub fn opening(writer: &impl ToString, epoch: u64, streams: usize, is_again: bool) -> Self {
+    pub fn producer_init(writer: &impl ToString, epoch: u64, streams: usize, is_again: bool) -> Self {
         let Some(tracing) = TRACING.get() else { return Self::none() };
         let span = SpanBuilder::from_name(if is_again { "reopening" } else { "takeover" }).with_attributes([
             KeyValue::new("twinfeed.writer", writer.to_string()),

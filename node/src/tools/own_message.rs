@@ -2,6 +2,7 @@
 //! connection's number, so it has no copy on another connection. The verifier distinguishes them from feed messages and
 //! does not require them in the topic. Pure.
 
+pub use crate::deprecated::tools_own_message::*;
 use serde::{Deserialize, Serialize};
 
 /// Every per-connection message starts with these bytes, and no pattern message does.
@@ -10,7 +11,7 @@ const PREFIX: &[u8] = b"{\"own\":";
 /// The kind of a per-connection message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Occasion {
+pub enum OwnMessageKind {
     Greeting,
     Answer,
     Heartbeat,
@@ -20,7 +21,7 @@ pub enum Occasion {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OwnMessage {
-    pub own: Occasion,
+    pub own: OwnMessageKind,
     /// The connection's ID in the ledger.
     pub connection: u64,
     /// Counts from 1 on each connection, across all kinds.
@@ -67,7 +68,7 @@ mod tests {
 
     #[test]
     fn an_own_message_is_recognised_by_its_feed_only() {
-        let own = OwnMessage { own: Occasion::Heartbeat, connection: 7, number: 3, seed: 1 };
+        let own = OwnMessage { own: OwnMessageKind::Heartbeat, connection: 7, number: 3, seed: 1 };
         let payload = own.payload();
         assert_eq!(payload, r#"{"own":"heartbeat","connection":7,"number":3,"seed":1}"#);
         assert_eq!(OwnMessage::recognise(payload.as_bytes(), 1), Some(own));

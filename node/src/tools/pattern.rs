@@ -289,8 +289,8 @@ impl Pattern {
             }
         }
         payload.extend_from_slice(b",\"pad\":\"");
-        let room = self.args.size.saturating_sub(payload.len() + 2);
-        payload.extend_from_slice(&self.filler[..room]);
+        let space = self.args.size.saturating_sub(payload.len() + 2);
+        payload.extend_from_slice(&self.filler[..space]);
         payload.extend_from_slice(b"\"}");
         Bytes::from(payload)
     }

@@ -22,7 +22,7 @@ enum FirstStart {
 }
 
 #[derive(Debug)]
-struct Known {
+struct ConnectorHistory {
     /// The connector as last seen.
     connector: Arc<Connector>,
     first_start: FirstStart,
@@ -32,7 +32,7 @@ struct Known {
 
 /// The history of each connector, by name.
 #[derive(Debug, Default)]
-pub(super) struct History(BTreeMap<String, Known>);
+pub(super) struct History(BTreeMap<String, ConnectorHistory>);
 
 impl History {
     /// Updates the history from `state`. `epoch_at_start` is the epoch of the last log entry before this process
@@ -44,7 +44,7 @@ impl History {
         for (name, connector) in state.connectors() {
             let known = match self.0.get_mut(name) {
                 Some(known) => known,
-                None => self.0.entry(name.clone()).or_insert(Known::new(connector, epoch_at_start)),
+                None => self.0.entry(name.clone()).or_insert(ConnectorHistory::new(connector, epoch_at_start)),
             };
             if known.connector.revision != connector.revision {
                 if !known.connector.config.subscribes_like(&connector.config) {
@@ -79,7 +79,7 @@ impl History {
     }
 }
 
-impl Known {
+impl ConnectorHistory {
     fn new(connector: &Arc<Connector>, epoch_at_start: Epoch) -> Self {
         let Connector { created, reopened, target, .. } = **connector;
         let is_new = reopened == created && (target != TargetState::Running || created > epoch_at_start);

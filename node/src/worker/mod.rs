@@ -5,7 +5,7 @@
 
 mod gather;
 mod history;
-mod rest;
+mod restart_backoff;
 mod running;
 mod spills;
 mod start;
@@ -18,10 +18,10 @@ use std::{
 
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use twinfeed_wire::Traffic;
+use twinfeed_wire::TrafficCounters;
 
 pub use self::start::Settings;
-use self::{history::History, rest::Rests, running::Running};
+use self::{history::History, restart_backoff::RestartBackoff, running::RunningWriter};
 use crate::{
     control::{self, RoleChange, RoleSpec},
     model::{
@@ -34,7 +34,7 @@ use crate::{
 };
 
 /// Interval for checking for writers whose task ended unexpectedly, and for those whose restart delay is over.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The worker of this node.
 pub struct Worker {
@@ -42,18 +42,18 @@ pub struct Worker {
     me: NodeId,
     settings: Settings,
     spawner: Spawner,
-    registry: relay::Registry,
+    registry: relay::OwnerRegistry,
     suspects: mpsc::Sender<NodeId>,
     reports: watch::Sender<StreamReports>,
-    running: BTreeMap<WriterId, Running>,
+    running: BTreeMap<WriterId, RunningWriter>,
     /// Writers that are draining. A writer with the same `transactional.id` waits until its predecessor has ended.
     /// Nothing else waits, because a drain must not delay the takeover of another stream.
     stopping: BTreeMap<WriterId, TaskHandle>,
-    rests: Rests,
+    rests: RestartBackoff,
     history: History,
     /// Traffic of the relay sessions that this node has opened.
-    relayed: Arc<Traffic>,
-    links: relay::Links,
+    relayed: Arc<TrafficCounters>,
+    links: relay::RelayConnections,
     /// Epoch of the last log entry stored when this process started. Roles assigned up to it belonged to an earlier
     /// process, whose memory is lost. `None` until that log has been replayed, during which the state shows outdated
     /// roles.
@@ -66,12 +66,12 @@ impl Worker {
         raft: RaftHandle,
         settings: Settings,
         spawner: Spawner,
-        registry: relay::Registry,
+        registry: relay::OwnerRegistry,
         suspects: mpsc::Sender<NodeId>,
     ) -> Self {
         let relayed = Arc::default();
         Self {
-            links: relay::Links::new(raft.peers().dialer().clone().counted_in(Arc::clone(&relayed))),
+            links: relay::RelayConnections::new(raft.peers().dialer().clone().counted_in(Arc::clone(&relayed))),
             me: raft.node_id(),
             raft,
             settings,
@@ -81,7 +81,7 @@ impl Worker {
             reports: watch::Sender::new(StreamReports::new()),
             running: BTreeMap::new(),
             stopping: BTreeMap::new(),
-            rests: Rests::default(),
+            rests: RestartBackoff::default(),
             history: History::default(),
             relayed,
             epoch_at_start: None,
@@ -95,7 +95,7 @@ impl Worker {
     }
 
     /// Returns the traffic of the relay sessions that this node has opened as a standby.
-    pub fn relayed(&self) -> Arc<Traffic> {
+    pub fn relayed(&self) -> Arc<TrafficCounters> {
         self.relayed.clone()
     }
 
@@ -106,7 +106,7 @@ impl Worker {
     pub async fn run(mut self, stop: CancellationToken) -> Result<(), TaskError> {
         let mut state = self.raft.state();
         let mut status = self.raft.status();
-        let mut check = tokio::time::interval(LOOK_EVERY);
+        let mut check = tokio::time::interval(CHECK_INTERVAL);
         loop {
             let before = state.borrow_and_update().clone();
             self.reconcile().await;
@@ -119,7 +119,7 @@ impl Worker {
                 changed = status.changed(), if self.epoch_at_start.is_none() => changed?,
                 writer = drained(&self.stopping) => drop(self.stopping.remove(&writer)),
                 _ = check.tick() => {
-                    self.look_after_ended().await;
+                    self.restart_ended().await;
                     // During log replay, the state lacks some connectors that exist.
                     if self.epoch_at_start.is_some() {
                         spills::sweep(&self.settings.spills, &state.borrow());
@@ -133,7 +133,7 @@ impl Worker {
         for task in self.stopping.values() {
             task.ended().await;
         }
-        self.settings.spills.settled().await;
+        self.settings.spills.sync().await;
         Ok(())
     }
 
@@ -166,19 +166,19 @@ impl Worker {
         }
         let state = self.raft.state().borrow().clone();
         let Some(spec) = control::role(&state, self.me, writer) else { return };
-        let running = if self.has_forgotten(&spec) {
-            Running::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, &state))
-        } else if self.rests.rests(writer, self.now_ms()) {
-            Running::resting(spec)
+        let running = if self.is_owner_from_earlier_process(&spec) {
+            RunningWriter::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, &state))
+        } else if self.rests.is_backing_off(writer, self.now_ms()) {
+            RunningWriter::backing_off(spec)
         } else {
             match start::writer(&self.settings, &self.raft, &self.spawner, &state, writer).await {
                 Ok(options) => {
                     let make = start::streams(&self.settings, &state, &spec);
-                    let running = Running::start(options, spec.clone(), make, &self.spawner);
+                    let running = RunningWriter::start(options, spec.clone(), make, &self.spawner);
                     running.resume_all(&self.history).await;
                     running
                 }
-                Err(why) => Running::failed(writer, spec, &why),
+                Err(why) => RunningWriter::failed(writer, spec, &why),
             }
         };
         self.running.insert(writer.clone(), running);
@@ -186,16 +186,16 @@ impl Worker {
     }
 
     /// Returns whether this is an owner role that was assigned to an earlier process of this node.
-    fn has_forgotten(&self, spec: &RoleSpec) -> bool {
+    fn is_owner_from_earlier_process(&self, spec: &RoleSpec) -> bool {
         spec.role == Role::Owner && self.epoch_at_start.is_none_or(|epoch| spec.epoch <= epoch)
     }
 
     async fn change(&mut self, writer: &WriterId, spec: RoleSpec) {
-        let has_forgotten = self.has_forgotten(&spec);
+        let has_forgotten = self.is_owner_from_earlier_process(&spec);
         let Some(running) = self.running.get_mut(writer) else { return };
         let state = self.raft.state().borrow().clone();
         if running.awaits_epoch(&spec) {
-            *running = Running::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, &state));
+            *running = RunningWriter::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, &state));
             return;
         }
         let session = |spec: &RoleSpec| (spec.role, spec.epoch, spec.peer, spec.reserve);
@@ -210,7 +210,7 @@ impl Worker {
         }
         // Only a dedicated writer has its own Kafka properties, and they may have changed with its configuration.
         match start::kafka(&self.settings, &state, writer).await {
-            Ok(kafka) => running.reach(kafka).await,
+            Ok(kafka) => running.set_kafka_options(kafka).await,
             Err(why) => tracing::error!(%writer, %why, "worker.not_taken_up"),
         }
         if is_other_session {
@@ -230,12 +230,12 @@ impl Worker {
         match (running.spec.role, running.spec.peer) {
             (Role::Owner, standby) => {
                 let (epoch, reserve) = (running.spec.epoch, running.spec.reserve);
-                self.registry.put(writer.clone(), relay::Owned { epoch, standby, reserve, offers });
+                self.registry.put(writer.clone(), relay::OwnedWriter { epoch, standby, reserve, offers });
             }
             (Role::Standby, owner) => {
                 self.registry.remove(writer);
                 let Some(owner) = owner.and_then(|id| state.nodes().get(&id)) else { return };
-                let target = relay::Target {
+                let target = relay::RelayTarget {
                     links: self.links.clone(),
                     cluster: state.cluster_id().clone(),
                     version: state.cluster_version(),
@@ -259,14 +259,14 @@ impl Worker {
 
     fn stop(&mut self, writer: &WriterId) {
         self.registry.remove(writer);
-        if let Some(draining) = self.running.remove(writer).and_then(Running::stop) {
+        if let Some(draining) = self.running.remove(writer).and_then(RunningWriter::stop) {
             self.stopping.insert(writer.clone(), draining);
         }
     }
 
     /// Restarts writers whose task ended unexpectedly (a panic), after a growing delay. An owner reports at once that
     /// it has lost its state, so that its standby can take over, and it restarts only under a new epoch.
-    async fn look_after_ended(&mut self) {
+    async fn restart_ended(&mut self) {
         let (now_ms, state) = (self.now_ms(), self.raft.state().borrow().clone());
         let ended = self.running.iter().filter(|(_, running)| running.has_ended());
         for (writer, spec) in ended.map(|(id, running)| (id.clone(), running.spec.clone())).collect::<Vec<_>>() {
@@ -276,12 +276,15 @@ impl Worker {
             // There is nothing left to drain.
             self.stopping.remove(&writer);
             let idle = match spec.role {
-                Role::Owner => Running::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, &state)),
-                Role::Standby => Running::resting(spec),
+                Role::Owner => RunningWriter::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, &state)),
+                Role::Standby => RunningWriter::backing_off(spec),
             };
             self.running.insert(writer, idle);
         }
-        let rested = self.running.iter().filter(|(id, running)| running.is_resting() && !self.rests.rests(id, now_ms));
+        let rested = self
+            .running
+            .iter()
+            .filter(|(id, running)| running.is_backing_off() && !self.rests.is_backing_off(id, now_ms));
         for writer in rested.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
             self.stop(&writer);
             self.start(&writer).await;
@@ -293,7 +296,7 @@ impl Worker {
     }
 
     fn publish(&self) {
-        let reports: StreamReports = self.running.values().flat_map(Running::reports).collect();
+        let reports: StreamReports = self.running.values().flat_map(RunningWriter::reports).collect();
         self.reports.send_replace(reports);
     }
 }

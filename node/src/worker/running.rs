@@ -14,19 +14,19 @@ use crate::{
     },
     pipeline::{self, StreamOptions, WriterHandle},
     relay,
-    relay_session::Offer,
+    relay_session::SessionOffer,
     supervise::{Spawner, TaskHandle, TaskKind},
 };
 
 /// A role of this node, and the tasks that carry it out.
-pub(super) struct Running {
+pub(super) struct RunningWriter {
     pub(super) spec: RoleSpec,
-    life: Life,
+    life: WriterRunState,
     streams: BTreeMap<String, Stream>,
     relay: Option<TaskHandle>,
 }
 
-enum Life {
+enum WriterRunState {
     Writer { handle: WriterHandle, task: TaskHandle, kafka: kafka::Options },
     Idle(Idle),
 }
@@ -37,7 +37,7 @@ enum Idle {
     /// The owner has lost its state, and may start only under a new epoch from the coordinator.
     AwaitsEpoch,
     /// Its task ended unexpectedly, and it restarts after the backoff.
-    Rests,
+    BackingOff,
     Failed,
 }
 
@@ -52,10 +52,10 @@ enum Stream {
 }
 
 /// The options of a stream, or why it cannot run here.
-pub(super) type Made = Result<StreamOptions, String>;
+pub(super) type StreamOptionsResult = Result<StreamOptions, String>;
 
 impl Stream {
-    fn of(name: &str, (role, spec): (&RoleSpec, &StreamSpec), made: &Made) -> Self {
+    fn of(name: &str, (role, spec): (&RoleSpec, &StreamSpec), made: &StreamOptionsResult) -> Self {
         match made {
             Ok(options) => Self::Runs { id: options.settings.stream, report: options.report.subscribe() },
             Err(why) => {
@@ -67,12 +67,12 @@ impl Stream {
     }
 }
 
-impl Running {
+impl RunningWriter {
     /// Starts the writer with all its streams.
     pub(super) fn start(
-        options: pipeline::Options,
+        options: pipeline::WriterOptions,
         spec: RoleSpec,
-        make: impl Fn(&str, &StreamSpec) -> Made,
+        make: impl Fn(&str, &StreamSpec) -> StreamOptionsResult,
         spawner: &Spawner,
     ) -> Self {
         let (name, kafka) = (format!("writer {}", options.id), options.kafka.clone());
@@ -93,7 +93,7 @@ impl Running {
             life.await;
             Ok(())
         });
-        Self { spec, life: Life::Writer { handle, task, kafka }, streams, relay: None }
+        Self { spec, life: WriterRunState::Writer { handle, task, kafka }, streams, relay: None }
     }
 
     pub(super) fn waiting_for_epoch(spec: RoleSpec, spilled_bytes: impl Fn(&str) -> u64) -> Self {
@@ -108,8 +108,8 @@ impl Running {
         Self::idle(spec, Idle::Failed, |_, report| report.failed = Some(why.to_owned()))
     }
 
-    pub(super) fn resting(spec: RoleSpec) -> Self {
-        Self::idle(spec, Idle::Rests, |_, report| {
+    pub(super) fn backing_off(spec: RoleSpec) -> Self {
+        Self::idle(spec, Idle::BackingOff, |_, report| {
             report.trouble =
                 Some("the writer task ended unexpectedly and restarts within a minute; see the node's log".to_owned());
         })
@@ -122,18 +122,20 @@ impl Running {
             (name.clone(), Stream::Idle(watch::Sender::new(Arc::new(report))))
         };
         let streams = spec.streams.iter().map(stream).collect();
-        Self { spec, life: Life::Idle(why), streams, relay: None }
+        Self { spec, life: WriterRunState::Idle(why), streams, relay: None }
     }
 
     /// Returns whether the writer is waiting to be restarted.
-    pub(super) fn is_resting(&self) -> bool {
-        matches!(self.life, Life::Idle(Idle::Rests))
+    pub(super) fn is_backing_off(&self) -> bool {
+        matches!(self.life, WriterRunState::Idle(Idle::BackingOff))
     }
 
     /// Returns whether, under `spec`, this is still an owner that has lost its state. Sequences are dense within an
     /// epoch, and it does not know how far they got in this one.
     pub(super) fn awaits_epoch(&self, spec: &RoleSpec) -> bool {
-        matches!(self.life, Life::Idle(Idle::AwaitsEpoch)) && spec.role == Role::Owner && spec.epoch == self.spec.epoch
+        matches!(self.life, WriterRunState::Idle(Idle::AwaitsEpoch))
+            && spec.role == Role::Owner
+            && spec.epoch == self.spec.epoch
     }
 
     // --- changes ---------------------------------------------------------------------------------------------------
@@ -143,10 +145,10 @@ impl Running {
     pub(super) async fn change(
         &mut self,
         to: RoleSpec,
-        make: impl Fn(&str, &StreamSpec) -> Made,
+        make: impl Fn(&str, &StreamSpec) -> StreamOptionsResult,
         history: &History,
     ) -> bool {
-        let Life::Writer { handle, .. } = &self.life else { return false };
+        let WriterRunState::Writer { handle, .. } = &self.life else { return false };
         let handle = handle.clone();
         let from = std::mem::replace(&mut self.spec, to.clone());
         let keeps_line = |before: &StreamSpec, now: &StreamSpec| (before.since, before.lines) == (now.since, now.lines);
@@ -190,7 +192,7 @@ impl Running {
 
     /// Notifies an owner which of its streams use older subscription messages than their standby. Idempotent.
     pub(super) async fn announce_resubscriptions(&self, history: &History) {
-        let (Role::Owner, Life::Writer { handle, .. }) = (self.spec.role, &self.life) else { return };
+        let (Role::Owner, WriterRunState::Writer { handle, .. }) = (self.spec.role, &self.life) else { return };
         for (name, spec) in &self.spec.streams {
             if history.has_resubscribed(name, spec.revision)
                 && let Some(Stream::Runs { id, .. }) = self.streams.get(name)
@@ -201,7 +203,8 @@ impl Running {
     }
 
     async fn resume(&self, name: &str, history: &History) {
-        if let (Some(Stream::Runs { id, .. }), Life::Writer { handle, .. }) = (self.streams.get(name), &self.life)
+        if let (Some(Stream::Runs { id, .. }), WriterRunState::Writer { handle, .. }) =
+            (self.streams.get(name), &self.life)
             && let Some(stream) = self.spec.streams.get(name)
             && let Some(since_ms) = history.read_since_ms(name, self.spec.epoch.max(stream.since))
         {
@@ -209,8 +212,8 @@ impl Running {
         }
     }
 
-    async fn join(&mut self, name: &str, spec: &StreamSpec, made: Made) {
-        let Life::Writer { handle, .. } = &self.life else { return };
+    async fn join(&mut self, name: &str, spec: &StreamSpec, made: StreamOptionsResult) {
+        let WriterRunState::Writer { handle, .. } = &self.life else { return };
         self.streams.insert(name.to_owned(), Stream::of(name, (&self.spec, spec), &made));
         if let Ok(options) = made {
             handle.join(options).await;
@@ -218,15 +221,17 @@ impl Running {
     }
 
     async fn leave(&mut self, name: &str) {
-        if let (Some(Stream::Runs { id, .. }), Life::Writer { handle, .. }) = (self.streams.remove(name), &self.life) {
+        if let (Some(Stream::Runs { id, .. }), WriterRunState::Writer { handle, .. }) =
+            (self.streams.remove(name), &self.life)
+        {
             handle.leave(id).await;
         }
     }
 
     /// Moves a stream to another revision, keeping its connection if `keeps_line`. An owner that cannot apply the
     /// revision continues unchanged, and keeps reporting the old one.
-    async fn configure(&mut self, name: &str, spec: &StreamSpec, (made, keeps_line): (Made, bool)) {
-        let Life::Writer { handle, .. } = &self.life else { return };
+    async fn configure(&mut self, name: &str, spec: &StreamSpec, (made, keeps_line): (StreamOptionsResult, bool)) {
+        let WriterRunState::Writer { handle, .. } = &self.life else { return };
         match (self.streams.get(name), made) {
             (Some(Stream::Runs { id, .. }), Ok(options)) => {
                 let (id, report) = (*id, options.report.subscribe());
@@ -248,20 +253,20 @@ impl Running {
     }
 
     /// Switches the writer to new Kafka options if their properties differ.
-    pub(super) async fn reach(&mut self, next: kafka::Options) {
-        let Life::Writer { handle, kafka, .. } = &mut self.life else { return };
+    pub(super) async fn set_kafka_options(&mut self, next: kafka::Options) {
+        let WriterRunState::Writer { handle, kafka, .. } = &mut self.life else { return };
         if kafka.properties != next.properties {
             kafka.clone_from(&next);
-            handle.reach(next).await;
+            handle.set_kafka_options(next).await;
         }
     }
 
     // --- relay -----------------------------------------------------------------------------------------------------
 
-    pub(super) fn offers(&self) -> Option<mpsc::Sender<Offer>> {
+    pub(super) fn offers(&self) -> Option<mpsc::Sender<SessionOffer>> {
         match &self.life {
-            Life::Writer { handle, .. } => Some(handle.offers()),
-            Life::Idle(_) => None,
+            WriterRunState::Writer { handle, .. } => Some(handle.offers()),
+            WriterRunState::Idle(_) => None,
         }
     }
 
@@ -269,8 +274,8 @@ impl Running {
     pub(super) fn dial(
         &mut self,
         spawner: &Spawner,
-        target: relay::Target,
-        offers: mpsc::Sender<Offer>,
+        target: relay::RelayTarget,
+        offers: mpsc::Sender<SessionOffer>,
         lost: impl Fn(NodeId) + Send + Sync + 'static,
     ) {
         let name = format!("relay of {} to its owner", target.writer);
@@ -304,7 +309,7 @@ impl Running {
 
     /// Returns whether the writer's task has ended unexpectedly.
     pub(super) fn has_ended(&self) -> bool {
-        matches!(&self.life, Life::Writer { task, .. } if task.is_ended())
+        matches!(&self.life, WriterRunState::Writer { task, .. } if task.is_ended())
     }
 
     /// Asks the writer to drain. Returns the task to wait for before another with the same `transactional.id` may
@@ -312,20 +317,20 @@ impl Running {
     pub(super) fn stop(mut self) -> Option<TaskHandle> {
         self.disconnect();
         match self.life {
-            Life::Writer { handle, task, .. } => {
+            WriterRunState::Writer { handle, task, .. } => {
                 handle.stop();
                 Some(task)
             }
-            Life::Idle(_) => None,
+            WriterRunState::Idle(_) => None,
         }
     }
 }
 
 #[cfg(test)]
-impl Running {
+impl RunningWriter {
     /// Replaces the writer's task with another.
     pub(super) fn replace_task(&mut self, by: TaskHandle) {
-        let Life::Writer { task, .. } = &mut self.life else { panic!("nothing runs") };
+        let WriterRunState::Writer { task, .. } = &mut self.life else { panic!("nothing runs") };
         std::mem::replace(task, by).cancel();
     }
 }

@@ -4,21 +4,21 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::sync::watch;
 
-use super::running::{Made, blank};
+use super::running::{StreamOptionsResult, blank};
 use crate::{
     control::{RoleSpec, State, StreamSpec},
     faults::{self, Bug},
     feed, kafka,
     model::{
-        connector::{Config, Connector, Line, Redundancy},
+        connector::{Config, Connector, Redundancy, UrlSide},
         ids::{StreamId, WriterId},
         spec::ConnectorSpec,
         spec_keys::MESSAGE_BYTES_LARGEST,
     },
-    pipeline::{self, Confirm, ConfirmError, Emit, StreamOptions},
+    pipeline::{self, Confirm, ConfirmError, EventSink, StreamOptions},
     raft::RaftHandle,
     relay,
-    spill::Spills,
+    spill::SpillStore,
     supervise::Spawner,
     taps::Taps,
 };
@@ -33,13 +33,13 @@ pub struct Settings {
     /// Largest message between nodes.
     pub message_bytes_max: usize,
     /// The Kafka metadata clients that all writers share.
-    pub topics: kafka::Topics,
+    pub topics: kafka::SharedTopicClients,
     /// This node's permits for producer initialisation.
-    pub openings: kafka::Openings,
+    pub openings: kafka::InitPermits,
     pub dial: feed::DialOptions,
-    pub emit: Emit,
+    pub emit: EventSink,
     pub taps: Taps,
-    pub spills: Spills,
+    pub spills: SpillStore,
 }
 
 /// Timeout for resolving references: a file may be on an unresponsive network file system.
@@ -52,10 +52,10 @@ pub(super) async fn writer(
     spawner: &Spawner,
     state: &State,
     writer: &WriterId,
-) -> Result<pipeline::Options, String> {
+) -> Result<pipeline::WriterOptions, String> {
     let kafka = kafka(settings, state, writer).await?;
     kafka.check().map_err(|error| error.to_string())?;
-    Ok(pipeline::Options {
+    Ok(pipeline::WriterOptions {
         id: writer.clone(),
         kafka,
         transactional_id: transactional_id(settings, state, writer),
@@ -69,12 +69,21 @@ pub(super) async fn writer(
 }
 
 /// Returns a function that builds the options of a stream under this role.
-pub(super) fn streams(settings: &Settings, state: &State, role: &RoleSpec) -> impl Fn(&str, &StreamSpec) -> Made {
+pub(super) fn streams(
+    settings: &Settings,
+    state: &State,
+    role: &RoleSpec,
+) -> impl Fn(&str, &StreamSpec) -> StreamOptionsResult {
     let role = role.clone();
     move |name, spec| stream(settings, state, &role, (name, spec))
 }
 
-fn stream(settings: &Settings, state: &State, role: &RoleSpec, (name, spec): (&str, &StreamSpec)) -> Made {
+fn stream(
+    settings: &Settings,
+    state: &State,
+    role: &RoleSpec,
+    (name, spec): (&str, &StreamSpec),
+) -> StreamOptionsResult {
     let connector = state.connectors().get(name).ok_or_else(|| format!("there is no connector `{name}`"))?;
     let report = blank(role, spec);
     let (revision, since) = (spec.revision, spec.since);
@@ -91,11 +100,11 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, (name, spec): (&s
     target.check()?;
     let feed = Arc::new(spec.feed);
     let url = match (role.line, &feed.secondary_url) {
-        (Line::Secondary, Some(url)) => url.clone(),
-        (Line::Primary | Line::Secondary, _) => feed.primary_url.clone(),
+        (UrlSide::Secondary, Some(url)) => url.clone(),
+        (UrlSide::Primary | UrlSide::Secondary, _) => feed.primary_url.clone(),
     };
     Ok(StreamOptions {
-        settings: twinfeed_writer::Settings {
+        settings: twinfeed_writer::StreamSettings {
             connector: connector.name.clone(),
             topic: spec.topic.name.clone(),
             feeds: spec.redundancy.feeds(),
@@ -104,7 +113,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, (name, spec): (&s
             node: settings.node.clone(),
             revision,
             identity: spec.identity,
-            merge: faults::seeded(twinfeed_dedup::Options {
+            merge: faults::seeded(twinfeed_dedup::MergeOptions {
                 span_ms: spec.dedup_span_ms,
                 distinct: spec.distinct,
                 ..Default::default()
@@ -185,9 +194,9 @@ fn check_relay(settings: &Settings, spec: &ConnectorSpec) -> Result<(), String> 
     ))
 }
 
-fn recipe(spec: &ConnectorSpec) -> Option<Arc<kafka::Recipe>> {
+fn recipe(spec: &ConnectorSpec) -> Option<Arc<kafka::ConversionConfig>> {
     let records = &spec.records;
-    Some(Arc::new(kafka::Recipe {
+    Some(Arc::new(kafka::ConversionConfig {
         chain: records.chain()?,
         connector: spec.name.as_str().into(),
         topic: records.input_topic.as_str().into(),
@@ -240,8 +249,8 @@ mod tests {
             node: "n".to_owned(),
             bootstrap: "127.0.0.1:1".to_owned(),
             kafka_properties: Config::from([("client.id".to_owned(), "node".to_owned())]),
-            topics: kafka::Topics::default(),
-            openings: kafka::Openings::default(),
+            topics: kafka::SharedTopicClients::default(),
+            openings: kafka::InitPermits::default(),
             message_bytes_max: 16 << 20,
             dial: feed::DialOptions {
                 secrets: feed::SecretSources { env_prefix: "CARGO_PKG_N".to_owned(), ..Default::default() },
@@ -249,7 +258,7 @@ mod tests {
             },
             emit: Arc::new(drop),
             taps: Taps::default(),
-            spills: Spills::open(tempfile::tempdir().expect("a directory").path()).expect("empty"),
+            spills: SpillStore::open(tempfile::tempdir().expect("a directory").path()).expect("empty"),
         }
     }
 
@@ -265,7 +274,7 @@ mod tests {
         let node = NodeRecord { id: node, name: "n".to_owned(), ..NodeRecord::default() };
         let config = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let commands = [
-            Command::found(ClusterId("k".to_owned()), "k".to_owned(), Epoch::default()),
+            Command::bootstrap(ClusterId("k".to_owned()), "k".to_owned(), Epoch::default()),
             Command::PutNode { node },
             Command::CreateConnector { name: "c".to_owned(), config, target: TargetState::Running },
         ];
@@ -303,12 +312,12 @@ mod tests {
                 RoleSpec { role: Role::Standby, epoch: Epoch(4), peer: None, reserve: None, line, streams: streams_of };
             streams(&settings(), &state, &role)("c", &spec)
         };
-        let first = made(Line::Primary).expect("valid");
+        let first = made(UrlSide::Primary).expect("valid");
         assert_eq!((first.feed.url.public.as_str(), first.target.topic.as_str()), ("ws://one/x", "ticks"));
         assert_eq!((first.settings.commit_interval_us, first.settings.buffer_bytes_max), (Some(7_000), 2 << 20));
         assert_eq!((first.settings.merge.span_ms, first.settings.feeds), (12_345, 2));
         assert_eq!(
-            (first.settings.identity.regards("/connection"), first.settings.merge.distinct),
+            (first.settings.identity.compares_field("/connection"), first.settings.merge.distinct),
             (false, twinfeed_dedup::Distinct::Numbered)
         );
         let order = twinfeed_writer::OrderSettings { holdback_ms: 50, lost_wait_ms: 700, backfills: true };
@@ -318,7 +327,7 @@ mod tests {
             (82_800_000, twinfeed_writer::WhenFull::Spill { bytes_max: 32 << 20 })
         );
         assert_eq!((first.settings.since, first.report.borrow().epoch), (Epoch(3), Epoch(4)));
-        let second = made(Line::Secondary).expect("valid");
+        let second = made(UrlSide::Secondary).expect("valid");
         assert_eq!(second.feed.url.public, "ws://two/x");
     }
 

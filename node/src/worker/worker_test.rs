@@ -17,7 +17,7 @@ use crate::{
     supervise::{Supervisor, TaskKind},
 };
 
-struct Scene {
+struct WorkerFixture {
     worker: Worker,
     writer: WriterId,
     supervisor: Supervisor,
@@ -25,7 +25,7 @@ struct Scene {
 }
 
 /// Starts a worker whose node has this role for one running connector. Neither its feed nor its Kafka exists.
-async fn scene(role: Role) -> Scene {
+async fn fixture(role: Role) -> WorkerFixture {
     let directory = tempfile::tempdir().unwrap();
     let supervisor = Supervisor::default();
     let handle = start(&directory, &supervisor).await;
@@ -52,7 +52,7 @@ async fn scene(role: Role) -> Scene {
     })
     .await;
     let worker = work(handle, &supervisor).await;
-    Scene { worker, writer, supervisor, directory }
+    WorkerFixture { worker, writer, supervisor, directory }
 }
 
 /// Starts Raft on a single node, with an epoch floor so that no epoch equals a log index.
@@ -69,26 +69,26 @@ async fn work(handle: RaftHandle, supervisor: &Supervisor) -> Worker {
         node: "n1".into(),
         bootstrap: "127.0.0.1:1".into(),
         kafka_properties: [].into_iter().collect(),
-        topics: crate::kafka::Topics::default(),
-        openings: crate::kafka::Openings::default(),
+        topics: crate::kafka::SharedTopicClients::default(),
+        openings: crate::kafka::InitPermits::default(),
         message_bytes_max: 68 << 20,
         dial: feed::DialOptions::default(),
         emit: std::sync::Arc::new(|_| {}),
         taps: crate::taps::Taps::default(),
-        spills: crate::spill::Spills::open(tempfile::tempdir().expect("a directory").path()).expect("empty"),
+        spills: crate::spill::SpillStore::open(tempfile::tempdir().expect("a directory").path()).expect("empty"),
     };
     let (suspects, _) = mpsc::channel(1);
-    let mut worker = Worker::new(handle, settings, supervisor.spawner(), relay::Registry::default(), suspects);
+    let mut worker = Worker::new(handle, settings, supervisor.spawner(), relay::OwnerRegistry::default(), suspects);
     worker.reconcile().await;
     worker
 }
 
-impl Scene {
+impl WorkerFixture {
     async fn panic(&mut self) {
         let task = self.supervisor.spawner().spawn(TaskKind::Writer, "broken", |_| async { panic!("broken") });
         task.ended().await;
         self.worker.running.get_mut(&self.writer).unwrap().replace_task(task);
-        self.worker.look_after_ended().await;
+        self.worker.restart_ended().await;
     }
 
     fn runs(&self) -> bool {
@@ -102,7 +102,7 @@ impl Scene {
 
 #[tokio::test]
 async fn a_standby_whose_task_panics_restarts_at_once_and_then_with_backoff() {
-    let mut scene = scene(Role::Standby).await;
+    let mut scene = fixture(Role::Standby).await;
     assert!(scene.runs());
     scene.panic().await;
     assert!(scene.runs(), "at once, the first time: {:?}", scene.report());
@@ -111,17 +111,17 @@ async fn a_standby_whose_task_panics_restarts_at_once_and_then_with_backoff() {
     assert!(!scene.runs() && report.failed.is_none(), "{report:?}");
     assert!(report.trouble.unwrap().contains("restarts within a minute"));
     // Neither the periodic check nor a reconciliation starts it before the backoff is over.
-    scene.worker.look_after_ended().await;
+    scene.worker.restart_ended().await;
     scene.worker.reconcile().await;
     assert!(!scene.runs());
-    scene.worker.rests = Rests::default();
-    scene.worker.look_after_ended().await;
+    scene.worker.rests = RestartBackoff::default();
+    scene.worker.restart_ended().await;
     assert!(scene.runs());
 }
 
 #[tokio::test]
 async fn an_owner_whose_task_panics_requests_a_new_epoch_at_once() {
-    let mut scene = scene(Role::Owner).await;
+    let mut scene = fixture(Role::Owner).await;
     assert!(scene.runs());
     scene.panic().await;
     let report = scene.report();
@@ -130,7 +130,7 @@ async fn an_owner_whose_task_panics_requests_a_new_epoch_at_once() {
 
 #[tokio::test]
 async fn an_owner_from_an_earlier_process_starts_only_under_a_new_epoch() {
-    let mut scene = scene(Role::Owner).await;
+    let mut scene = fixture(Role::Owner).await;
     scene.worker.raft.clone().shutdown().await;
     let raft = start(&scene.directory, &scene.supervisor).await;
     let replayed = raft.log_index_at_start();

@@ -22,7 +22,7 @@ use tonic::{
 };
 use tonic_types::StatusExt as _;
 use twinfeed_node::{
-    access::{Gate, hash_of},
+    access::{Authenticator, hash_of},
     api::Limits,
 };
 use twinfeed_proto::admin::{
@@ -129,7 +129,13 @@ fn needed(path: &str) -> Option<(Role, bool)> {
 }
 
 /// Creates a token through the API, as `wsctl` does, and returns its secret.
-pub(crate) async fn make(node: &Node, name: &str, role: Role, connectors: &str, lives: Option<Duration>) -> String {
+pub(crate) async fn create_token(
+    node: &Node,
+    name: &str,
+    role: Role,
+    connectors: &str,
+    lives: Option<Duration>,
+) -> String {
     let secret = format!("tf_{name}_{}", uuid());
     let create = CreateTokenRequest {
         name: name.into(),
@@ -154,22 +160,22 @@ fn reason(status: &Status) -> String {
 }
 
 pub(crate) async fn protected() -> Node {
-    let gate = Gate { root: Some(hash_of(ROOT)), ..Gate::default() };
-    Node::start_behind(gate, Limits::default()).await
+    let gate = Authenticator { root: Some(hash_of(ROOT)), ..Authenticator::default() };
+    Node::start_with_gate(gate, Limits::default()).await
 }
 
 #[tokio::test]
 async fn every_method_lets_in_whom_it_should_and_nobody_else() {
     let node = protected().await;
-    let lived = make(&node, "lived", Role::Admin, "", Some(Duration::from_millis(300))).await;
-    let revoked = make(&node, "revoked", Role::Admin, "", None).await;
+    let lived = create_token(&node, "lived", Role::Admin, "", Some(Duration::from_millis(300))).await;
+    let revoked = create_token(&node, "revoked", Role::Admin, "", None).await;
     let revoke = RevokeTokenRequest { name: "revoked".into(), request_id: uuid() };
     AccessServiceClient::new(node.channel.clone()).revoke_token(with(ROOT, revoke)).await.unwrap();
     let mut known = BTreeMap::new();
     for role in [Role::Read, Role::Operate, Role::Admin] {
         for connectors in ["", "btc", "eth-*"] {
             let name = format!("{}-{}", role as i32, connectors.trim_end_matches("-*"));
-            known.insert((role as i32, connectors), make(&node, &name, role, connectors, None).await);
+            known.insert((role as i32, connectors), create_token(&node, &name, role, connectors, None).await);
         }
     }
     tokio::time::sleep(Duration::from_millis(300)).await;
@@ -223,7 +229,7 @@ async fn lists_watches_and_events_show_only_permitted_connectors() {
     for name in ["btc", "eth-1", "eth-2"] {
         connectors.create_connector(with(ROOT, request(name))).await.unwrap();
     }
-    let eth = make(&node, "eth", Role::Operate, "eth-*", None).await;
+    let eth = create_token(&node, "eth", Role::Operate, "eth-*", None).await;
     let listed = connectors.list_connectors(with(&eth, ListConnectorsRequest::default())).await.unwrap().into_inner();
     let names: Vec<_> = listed.connectors.iter().map(|connector| connector.name.as_str()).collect();
     assert_eq!((names, listed.next_page_token.as_str()), (vec!["eth-1", "eth-2"], ""));
@@ -308,8 +314,8 @@ pub(crate) async fn http(node: SocketAddr, method: &str, page: &str, headers: &s
 #[tokio::test]
 async fn the_rest_api_requires_the_same_roles() {
     let node = protected().await;
-    let reader = make(&node, "reader", Role::Read, "", None).await;
-    let worker = make(&node, "worker", Role::Operate, "btc-*", None).await;
+    let reader = create_token(&node, "reader", Role::Read, "", None).await;
+    let worker = create_token(&node, "worker", Role::Operate, "btc-*", None).await;
     let basic = |name: &str, secret: &str| {
         format!("authorization: Basic {}\r\n", BASE64_STANDARD.encode(format!("{name}:{secret}")))
     };
@@ -344,18 +350,18 @@ async fn the_rest_api_requires_the_same_roles() {
     let seen = http(node.connect, "GET", "/connectors", &worker, "").await;
     assert!(seen.ends_with(r#"["btc-1"]"#), "{seen}");
     let (trail, _) = node.events.follow();
-    let told = |kind: &str, who: &str| {
-        trail
-            .iter()
-            .any(|told| told.event.kind == kind && told.event.attributes.get("who").is_some_and(|name| name == who))
+    let reported = |kind: &str, who: &str| {
+        trail.iter().any(|reported| {
+            reported.event.kind == kind && reported.event.attributes.get("who").is_some_and(|name| name == who)
+        })
     };
-    assert!(told("audit.change", "worker") && told("audit.denied", "reader"), "{trail:?}");
+    assert!(reported("audit.change", "worker") && reported("audit.denied", "reader"), "{trail:?}");
 }
 
 #[tokio::test]
 async fn metrics_require_the_read_role_and_probes_are_public() {
     let node = protected().await;
-    let reader = make(&node, "prometheus", Role::Read, "", None).await;
+    let reader = create_token(&node, "prometheus", Role::Read, "", None).await;
     let get = async |page: &str, authorization: &str| http(node.http, "GET", page, authorization, "").await;
     for probe in ["/livez", "/readyz"] {
         assert!(get(probe, "").await.starts_with("HTTP/1.1 200 "), "{probe}");
@@ -372,8 +378,8 @@ async fn metrics_require_the_read_role_and_probes_are_public() {
 async fn the_audit_log_records_changes_and_denials_with_the_caller() {
     let node = protected().await;
     let mut connectors = ConnectorServiceClient::new(node.channel.clone());
-    let ann = make(&node, "ann", Role::Operate, "", None).await;
-    let bob = make(&node, "bob", Role::Read, "", None).await;
+    let ann = create_token(&node, "ann", Role::Operate, "", None).await;
+    let bob = create_token(&node, "bob", Role::Read, "", None).await;
     let mut secretive = request("btc");
     secretive.config.insert("websocket.auth.token".into(), "CANARY".into());
     connectors.create_connector(with(&ann, secretive)).await.unwrap();
@@ -389,13 +395,13 @@ async fn the_audit_log_records_changes_and_denials_with_the_caller() {
     let trail = StreamEventsRequest { last: 1_000, no_follow: true, audit: true, ..Default::default() };
     let mut stream =
         ClusterServiceClient::new(node.channel.clone()).stream_events(with(ROOT, trail)).await.unwrap().into_inner();
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     while let Some(event) = stream.message().await.unwrap().and_then(|answer| answer.event) {
         let text = format!("{event:?}");
         assert!(![ROOT, &ann, &bob, "CANARY"].iter().any(|secret| text.contains(*secret)), "{text}");
         let get = |key: &str| event.attributes.get(key).cloned().unwrap_or_default();
         assert!(get("from").starts_with("127.0.0.1:"), "{text}");
-        told.push((
+        reported.push((
             event.kind.clone(),
             get("who"),
             get("method"),
@@ -406,7 +412,7 @@ async fn the_audit_log_records_changes_and_denials_with_the_caller() {
         ));
     }
     let line = |at: usize| {
-        let (kind, who, method, on, before, after, outcome) = &told[at];
+        let (kind, who, method, on, before, after, outcome) = &reported[at];
         format!("{kind} {who} {method} {on}: {before} -> {after}: {outcome}")
     };
     assert_eq!(line(0), "audit.change root CreateToken token ann:  -> operate for all connectors: done");
@@ -420,5 +426,5 @@ async fn the_audit_log_records_changes_and_denials_with_the_caller() {
     assert_eq!(line(3), "audit.change ann PauseConnector connector btc: running -> paused: done");
     assert!(line(4).contains("PauseConnector connector none") && line(4).ends_with("does not exist"), "{}", line(4));
     assert!(line(5).starts_with("audit.denied bob PauseConnector"), "{}", line(5));
-    assert!(told.len() < 15, "a flood of denied calls is logged in few lines: {}", told.len());
+    assert!(reported.len() < 15, "a flood of denied calls is logged in few lines: {}", reported.len());
 }

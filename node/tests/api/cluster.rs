@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tonic::Code;
-use twinfeed_node::model::{event::Event, version::Speaks};
+use twinfeed_node::model::{event::Event, version::SupportedVersions};
 use twinfeed_proto::admin::{
     GetServerInfoRequest, GetStatusRequest, ListLoggersRequest, ListMembersRequest, ListPluginsRequest,
     SetLogLevelRequest, StreamEventsRequest, UpgradeClusterRequest,
@@ -28,7 +28,7 @@ async fn status_and_members_show_the_cluster() {
     let node = Node::start().await;
     let me = node.raft.node_id();
     node.add_member(2, "n2").await;
-    node.hear(&[(me, true), (2, false)]);
+    node.set_nodes_up(&[(me, true), (2, false)]);
     node.create("btc").await;
     node.assign("btc", me, None).await;
     let status = node.cluster().get_status(GetStatusRequest {}).await.unwrap().into_inner();
@@ -59,7 +59,7 @@ async fn the_version_is_raised_once_every_member_supports_the_next() {
     let idle = upgrade(false).await.unwrap();
     assert_eq!((idle.from_version, idle.to_version, idle.members.len()), (1, 1, 1), "nothing to do is no error");
 
-    node.add_member_that_speaks(2, "n2", Speaks { min: 1, max: 2 }).await;
+    node.add_member_with_versions(2, "n2", SupportedVersions { min: 1, max: 2 }).await;
     let details = refused(upgrade(true).await, Code::FailedPrecondition, "HELD_BACK");
     let text = &details.precondition_failure().unwrap().violations[0].description;
     assert!(text.contains("no newer version is supported by n1"), "{text}");

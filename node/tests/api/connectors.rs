@@ -66,7 +66,7 @@ async fn a_connector_lives_from_create_to_delete() {
 async fn a_connector_that_no_node_can_run_reports_the_reason() {
     let node = Node::start().await;
     node.create("btc").await;
-    node.hear(&[(node.raft.node_id(), false)]);
+    node.set_nodes_up(&[(node.raft.node_id(), false)]);
     let connector = node.connectors().get_connector(get("btc")).await.unwrap().into_inner().connector.unwrap();
     let status = connector.status.unwrap();
     assert_eq!(status.state(), ConnectorState::Unassigned);
@@ -292,10 +292,10 @@ async fn a_dry_run_warns_of_a_change_that_interrupts_the_stream() {
     let older = would("kafka.topic", "other").await;
     assert!(older.effect() == Effect::Gap && older.warnings[0].contains("older release"), "{older:?}");
     // As after an election: the node's first report arrives while the request is in progress.
-    node.hear(&[]);
+    node.set_nodes_up(&[]);
     let reports = async {
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-        node.hear(&[(me, true)]);
+        node.set_nodes_up(&[(me, true)]);
         node.view.send_modify(|view| {
             std::sync::Arc::make_mut(&mut view.nodes.get_mut(&me).unwrap().report).make_before_break = true;
         });
@@ -306,7 +306,7 @@ async fn a_dry_run_warns_of_a_change_that_interrupts_the_stream() {
 
     node.add_member(2, "n2").await;
     let epoch = node.assign("btc", me, Some(2)).await;
-    node.hear(&[(me, true), (2, true)]);
+    node.set_nodes_up(&[(me, true), (2, true)]);
     node.report(2, "btc", healthy(Role::Standby, epoch));
     let mut owner = healthy(Role::Owner, epoch);
     for (is_connected, effect) in [(true, Effect::InTurn), (false, Effect::Gap)] {
@@ -459,7 +459,7 @@ async fn pair() -> (Node, NodeId, Epoch) {
     let me = node.raft.node_id();
     node.create("btc").await;
     node.add_member(2, "n2").await;
-    node.hear(&[(me, true), (2, true)]);
+    node.set_nodes_up(&[(me, true), (2, true)]);
     let epoch = node.assign("btc", me, Some(2)).await;
     (node, me, epoch)
 }
@@ -505,9 +505,9 @@ async fn the_state_is_what_the_nodes_report() {
     node.report(me, "btc", old);
     assert_eq!(status().await.state(), ConnectorState::Starting, "a report for an old epoch is ignored");
 
-    node.hear(&[(me, false), (2, true)]);
+    node.set_nodes_up(&[(me, false), (2, true)]);
     assert_eq!(status().await.message, "owner n1 is not responding; n2 is taking over");
-    node.hear(&[(me, false), (2, false)]);
+    node.set_nodes_up(&[(me, false), (2, false)]);
     assert_eq!(status().await.state(), ConnectorState::Unassigned);
 }
 
@@ -526,7 +526,7 @@ async fn a_restart_interrupts_nothing_unless_it_is_forced() {
     assert!(forced > epoch.0);
     assert_eq!(epoch_after(false).await, forced, "the stream is starting and holds nothing yet");
 
-    node.hear(&[(me, false), (2, true)]);
+    node.set_nodes_up(&[(me, false), (2, true)]);
     let request = RestartConnectorRequest { name: "btc".into(), request_id: uuid(), force: false };
     let error = refused(node.connectors().restart_connector(request).await, Code::FailedPrecondition, "WOULD_LOSE");
     let text = error.precondition_failure().unwrap().violations[0].description.clone();

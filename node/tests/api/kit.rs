@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, transport::Channel};
 use tonic_types::{ErrorDetails, StatusExt};
 use twinfeed_node::{
-    access::Gate,
+    access::Authenticator,
     api::{Admin, Limits, connect::Connect, http},
     events::EventLog,
     model::{
@@ -21,7 +21,7 @@ use twinfeed_node::{
         connector::NodeRecord,
         ids::{Epoch, NodeId, WriterId},
         report::{ClusterView, NodeReport, NodeView, Role, SubscriptionReport, WriterReport},
-        version::Speaks,
+        version::SupportedVersions,
     },
     raft::{Options, RaftHandle},
     supervise::{StopReport, Supervisor, TaskKind},
@@ -42,7 +42,7 @@ use twinfeed_wire::Listener;
 static LEVELS: LazyLock<Levels> =
     LazyLock::new(|| logging::init_with("warn", Format::Text, std::io::sink, false).expect("the first log"));
 /// Long enough for a loaded machine. Only a failing test reaches it.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Node {
     pub(crate) raft: RaftHandle,
@@ -65,11 +65,11 @@ impl Node {
     }
 
     pub(crate) async fn start_with(limits: Limits) -> Self {
-        Self::start_behind(Gate::default(), limits).await
+        Self::start_with_gate(Authenticator::default(), limits).await
     }
 
     /// Starts a node that authenticates callers with the keys in `gate`.
-    pub(crate) async fn start_behind(gate: Gate, limits: Limits) -> Self {
+    pub(crate) async fn start_with_gate(gate: Authenticator, limits: Limits) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -89,7 +89,8 @@ impl Node {
         let spawner = supervisor.spawner();
         let driver = started.driver;
         spawner.spawn(TaskKind::Membership, "driver", |_| async move { Ok(driver.run().await?) });
-        let admin = Admin::new(raft.clone(), view.subscribe(), events.clone(), LEVELS.clone(), limits).behind(gate);
+        let admin =
+            Admin::new(raft.clone(), view.subscribe(), events.clone(), LEVELS.clone(), limits).with_authenticator(gate);
         let taps = admin.taps.clone();
         let pages = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let http = pages.local_addr().unwrap();
@@ -116,11 +117,11 @@ impl Node {
             let mut state = raft.state();
             state.wait_for(|state| state.node_named("n1").is_some()).await.unwrap();
         };
-        tokio::time::timeout(PATIENCE, joined).await.expect("a single node bootstraps its cluster");
+        tokio::time::timeout(TIMEOUT, joined).await.expect("a single node bootstraps its cluster");
         let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
         let node =
             Self { raft, view, events, taps, channel, address, http, connect, supervisor, _directory: directory };
-        node.hear(&[(node.raft.node_id(), true)]);
+        node.set_nodes_up(&[(node.raft.node_id(), true)]);
         node
     }
 
@@ -139,10 +140,10 @@ impl Node {
 
     /// Adds a member that exists only in the state.
     pub(crate) async fn add_member(&self, id: NodeId, name: &str) {
-        self.add_member_that_speaks(id, name, Speaks::default()).await;
+        self.add_member_with_versions(id, name, SupportedVersions::default()).await;
     }
 
-    pub(crate) async fn add_member_that_speaks(&self, id: NodeId, name: &str, speaks: Speaks) {
+    pub(crate) async fn add_member_with_versions(&self, id: NodeId, name: &str, speaks: SupportedVersions) {
         let node = NodeRecord { id, name: name.into(), speaks, ..NodeRecord::default() };
         self.command(Command::PutNode { node }).await;
     }
@@ -169,7 +170,7 @@ impl Node {
     }
 
     /// Replaces the view: which nodes are up.
-    pub(crate) fn hear(&self, nodes: &[(NodeId, bool)]) {
+    pub(crate) fn set_nodes_up(&self, nodes: &[(NodeId, bool)]) {
         let node = |(id, up): &(NodeId, bool)| {
             let report = NodeReport { id: *id, version: "0.1.0".into(), term: 1, ..NodeReport::default() };
             (*id, NodeView { report: report.into(), up: *up, last_contact_ms: 12 })

@@ -22,7 +22,7 @@ async fn pair() -> Node {
     let me = node.raft.node_id();
     node.create("btc").await;
     node.add_member(OTHER, "n2").await;
-    node.hear(&[(me, true), (OTHER, true)]);
+    node.set_nodes_up(&[(me, true), (OTHER, true)]);
     let epoch = node.assign("btc", me, Some(OTHER)).await;
     node.report(me, "btc", healthy(Role::Owner, epoch));
     node.report(OTHER, "btc", healthy(Role::Standby, epoch));
@@ -82,9 +82,9 @@ async fn impossible_failovers_are_refused_at_once() {
     refused(api.failover_connector(failover("n1")).await, precondition, "ALREADY_OWNER");
     let missing = refused(api.failover_connector(failover("n9")).await, Code::NotFound, "NOT_FOUND");
     assert_eq!(missing.resource_info().unwrap().resource_type, "node");
-    node.hear(&[(me, true), (OTHER, false)]);
+    node.set_nodes_up(&[(me, true), (OTHER, false)]);
     refused(api.failover_connector(failover("n2")).await, precondition, "NODE_DOWN");
-    node.hear(&[(me, true), (OTHER, true)]);
+    node.set_nodes_up(&[(me, true), (OTHER, true)]);
 
     let mut single = request("solo");
     single.config.extend(config(&[("twinfeed.redundancy", "single")]));
@@ -118,7 +118,7 @@ async fn a_drain_answers_when_the_node_is_empty() {
         early = &mut answer => panic!("answered while the writer still closes: {early:?}"),
         () = coordinator => {}
     }
-    node.hear(&[(me, true), (OTHER, true)]);
+    node.set_nodes_up(&[(me, true), (OTHER, true)]);
     assert_eq!(answer.await.unwrap().into_inner().moved, ["btc"]);
 
     let refused_to_draining = node.connectors().failover_connector(failover("n2")).await;
@@ -153,7 +153,7 @@ async fn only_dead_nodes_are_removed() {
     let remove = |name: &str| RemoveNodeRequest { node: name.into(), request_id: String::new() };
     let mut api = node.cluster();
     refused(api.remove_node(remove("n2")).await, Code::FailedPrecondition, "NODE_ALIVE");
-    node.hear(&[(me, true), (OTHER, false)]);
+    node.set_nodes_up(&[(me, true), (OTHER, false)]);
     api.remove_node(remove("n2")).await.unwrap();
     assert!(node.raft.read().await.unwrap().node_named("n2").is_none());
     refused(api.remove_node(remove("n2")).await, Code::NotFound, "NOT_FOUND");

@@ -5,7 +5,7 @@ use twinfeed_node::model::report::{Role as Place, WriterReport};
 use twinfeed_proto::admin::Role;
 
 use crate::{
-    access::{ROOT, http, make, protected},
+    access::{ROOT, create_token, http, protected},
     kit::{Node, healthy, request},
 };
 
@@ -58,8 +58,8 @@ async fn each_role_has_the_same_permissions_as_in_the_admin_api() {
     for name in ["btc", "eth"] {
         node.connectors().create_connector(with_root(request(name))).await.unwrap();
     }
-    let reader = make(&node, "reader", Role::Read, "", None).await;
-    let of_eth = make(&node, "of-eth", Role::Operate, "eth", None).await;
+    let reader = create_token(&node, "reader", Role::Read, "", None).await;
+    let of_eth = create_token(&node, "of-eth", Role::Operate, "eth", None).await;
     for (who, method, path, expected) in [
         ("a-stranger", "GET", "/ui/api/status", 401),
         ("a-stranger", "GET", "/ui/api/events", 401),

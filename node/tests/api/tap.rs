@@ -24,7 +24,7 @@ async fn a_tap_shows_what_a_node_reads_for_as_long_as_it_does() {
     node.assign("btc", me, Some(2)).await;
 
     let mut shown = api.tap_connector(tap()).await.unwrap().into_inner();
-    node.taps.show("btc", &[frame("a"), frame(vec![b'x'; 100_000])], false);
+    node.taps.publish("btc", &[frame("a"), frame(vec![b'x'; 100_000])], false);
     let answer = shown.message().await.unwrap().unwrap();
     let [first, second] = answer.messages.as_slice() else { panic!("{answer:?}") };
     assert_eq!((first.payload.as_slice(), first.receive_time.unwrap().nanos), (&b"a"[..], 7));
@@ -32,7 +32,7 @@ async fn a_tap_shows_what_a_node_reads_for_as_long_as_it_does() {
 
     // More than fits in one response.
     let many: Vec<Frame> = (0..100).map(|_| frame(vec![b'x'; 60_000])).collect();
-    node.taps.show("btc", &many, false);
+    node.taps.publish("btc", &many, false);
     let mut received = 0;
     while received < many.len() {
         let answer = shown.message().await.unwrap().unwrap();

@@ -2,9 +2,11 @@
 
 use proptest::{collection::vec, option, prelude::*};
 use twinfeed_node::{
-    control::{Liveness, NodeFacts, Placement, Reserve, WriterFacts, even_out, reserves, solve},
+    control::{
+        Liveness, NodeFacts, Placement, SecondStandbyChange, WriterFacts, even_out, second_standby_changes, solve,
+    },
     model::{
-        connector::{Assignment, Line, Redundancy},
+        connector::{Assignment, Redundancy, UrlSide},
         ids::{Epoch, WriterId},
     },
 };
@@ -24,7 +26,7 @@ fn writer() -> impl Strategy<Value = WriterFacts> {
         standby: standby.filter(|s| *s != owner),
         reserve: None,
         epoch: Epoch(3),
-        owner_line: Line::Primary,
+        owner_line: UrlSide::Primary,
         by_hand,
     });
     let flags = (prop::bool::weighted(0.9), any::<[bool; 5]>());
@@ -83,7 +85,7 @@ fn in_effect(writers: &[WriterFacts], placements: &[Placement]) -> Vec<WriterFac
                     .and_then(|a| a.reserve)
                     .filter(|id| ![placement.owner, placement.standby].contains(&Some(*id))),
                 epoch: Epoch(9),
-                owner_line: Line::Primary,
+                owner_line: UrlSide::Primary,
                 by_hand: before.is_some_and(|a| a.by_hand && same_owner),
             }),
             wanted_owner: writer.wanted_owner.filter(|w| placement.owner != Some(*w)),
@@ -101,7 +103,7 @@ fn in_effect(writers: &[WriterFacts], placements: &[Placement]) -> Vec<WriterFac
 }
 
 /// Generates writers with triple redundancy, whose second standby may or may not have reported.
-fn reserved() -> impl Strategy<Value = Vec<WriterFacts>> {
+fn writers_with_second_standby() -> impl Strategy<Value = Vec<WriterFacts>> {
     let said = (1..6u64, option::of(any::<bool>()), prop::bool::weighted(0.2));
     (writers(), vec(said, 8)).prop_map(|(mut writers, said)| {
         for (writer, (reserve, holds, forgot)) in writers.iter_mut().zip(said) {
@@ -169,14 +171,14 @@ proptest! {
     }
 
     #[test]
-    fn a_second_standby_settles_and_has_no_other_role(nodes in nodes(), mut writers in reserved()) {
+    fn a_second_standby_settles_and_has_no_other_role(nodes in nodes(), mut writers in writers_with_second_standby()) {
         // Enough rounds to choose a new owner, a new standby and a new second standby.
         for _ in 0..4 {
             writers = in_effect(&writers, &solve(&nodes, &writers));
             fill(&nodes, &mut writers);
         }
         prop_assert_eq!(&in_effect(&writers, &solve(&nodes, &writers)), &writers);
-        prop_assert_eq!(reserves(&nodes, &writers), vec![]);
+        prop_assert_eq!(second_standby_changes(&nodes, &writers), vec![]);
         let takes_work = |id: u64| nodes.iter().any(|n| n.id == id && n.liveness == Liveness::Up && !n.draining);
         for (writer, now) in writers.iter().filter_map(|w| Some((w, w.assignment.as_ref()?))) {
             let others = [Some(now.owner), now.standby];
@@ -203,7 +205,7 @@ proptest! {
         // As many rounds as a planned move takes.
         for _ in 0..3 {
             writers = in_effect(&writers, &solve(&nodes, &writers));
-            writers.iter_mut().zip(&free).filter(|(_, free)| **free).for_each(|(writer, _)| make_well(writer));
+            writers.iter_mut().zip(&free).filter(|(_, free)| **free).for_each(|(writer, _)| make_healthy(writer));
         }
         let Some(step) = even_out(&nodes, &writers) else { return Ok(()) };
         let writer = writers.iter().find(|writer| writer.id == step.writer).unwrap();
@@ -216,20 +218,20 @@ proptest! {
         *moved.unwrap() = step;
         let mut after = in_effect(&writers, &placements);
         prop_assert_eq!(&solve(&nodes, &after), &placements, "moved back at once");
-        after.iter_mut().zip(&free).filter(|(_, free)| **free).for_each(|(writer, _)| make_well(writer));
+        after.iter_mut().zip(&free).filter(|(_, free)| **free).for_each(|(writer, _)| make_healthy(writer));
         prop_assert_eq!(&solve(&nodes, &after), &placements, "moved back once it is redundant");
     }
 }
 
 fn fill(nodes: &[NodeFacts], writers: &mut [WriterFacts]) {
-    for Reserve { writer, node, .. } in reserves(nodes, writers) {
+    for SecondStandbyChange { writer, node, .. } in second_standby_changes(nodes, writers) {
         let writer = writers.iter_mut().find(|known| known.id == writer).unwrap();
         writer.assignment.as_mut().unwrap().reserve = node;
         writer.reserve_holds = None;
     }
 }
 
-fn make_well(writer: &mut WriterFacts) {
+fn make_healthy(writer: &mut WriterFacts) {
     (writer.redundant, writer.harmless) = (true, true);
     (writer.owner_delivers, writer.standby_holds) = (Some(true), Some(true));
 }
@@ -285,7 +287,7 @@ fn on(owner: u64, standby: Option<u64>) -> WriterFacts {
             standby,
             reserve: None,
             epoch: Epoch(1),
-            owner_line: Line::Primary,
+            owner_line: UrlSide::Primary,
             by_hand: false,
         }),
         wanted_owner: None,
@@ -471,7 +473,7 @@ fn balancing_skips_manual_placements_and_disruptive_moves() {
 }
 
 /// Node 1 is the owner, node 2 the standby and node 3 the second standby.
-fn with_reserve(standby_holds: Option<bool>, reserve_holds: Option<bool>) -> WriterFacts {
+fn with_second_standby(standby_holds: Option<bool>, reserve_holds: Option<bool>) -> WriterFacts {
     let mut writer = WriterFacts { standby_holds, reserve_holds, redundancy: Redundancy::Triple, ..on(1, Some(2)) };
     writer.assignment.as_mut().unwrap().reserve = Some(3);
     writer
@@ -481,18 +483,26 @@ fn with_reserve(standby_holds: Option<bool>, reserve_holds: Option<bool>) -> Wri
 fn the_node_that_holds_everything_takes_over_and_the_other_becomes_standby() {
     let mut nodes = [node(1, ""), node(2, ""), node(3, ""), node(4, ""), node(5, "")];
     nodes[0].liveness = Liveness::Dead;
-    assert_eq!(place(&nodes, with_reserve(Some(true), Some(true))), (Some(2), Some(3)));
-    assert_eq!(place(&nodes, with_reserve(Some(false), Some(true))), (Some(3), Some(2)), "the standby has restarted");
+    assert_eq!(place(&nodes, with_second_standby(Some(true), Some(true))), (Some(2), Some(3)));
     assert_eq!(
-        place(&nodes, with_reserve(Some(false), None)),
+        place(&nodes, with_second_standby(Some(false), Some(true))),
+        (Some(3), Some(2)),
+        "the standby has restarted"
+    );
+    assert_eq!(
+        place(&nodes, with_second_standby(Some(false), None)),
         (Some(1), Some(2)),
         "the second standby has not reported yet"
     );
-    assert_eq!(place(&nodes, with_reserve(None, Some(true))), (Some(1), Some(2)), "the standby has not reported yet");
+    assert_eq!(
+        place(&nodes, with_second_standby(None, Some(true))),
+        (Some(1), Some(2)),
+        "the standby has not reported yet"
+    );
     nodes[1].liveness = Liveness::Dead;
-    assert_eq!(place(&nodes, with_reserve(None, Some(true))).0, Some(3), "both are gone at once");
+    assert_eq!(place(&nodes, with_second_standby(None, Some(true))).0, Some(3), "both are gone at once");
     nodes[0].liveness = Liveness::Up;
-    assert_eq!(place(&nodes, with_reserve(None, Some(true))), (Some(1), Some(3)), "the standby is gone");
+    assert_eq!(place(&nodes, with_second_standby(None, Some(true))), (Some(1), Some(3)), "the standby is gone");
 }
 
 #[test]
@@ -500,7 +510,7 @@ fn an_owner_that_lost_its_state_is_replaced_by_the_second_standby() {
     let nodes = [node(1, ""), node(2, ""), node(3, "")];
     let forgot = |reserve_holds| {
         let owner_delivers = Some(false);
-        WriterFacts { owner_forgot: true, owner_delivers, ..with_reserve(Some(false), reserve_holds) }
+        WriterFacts { owner_forgot: true, owner_delivers, ..with_second_standby(Some(false), reserve_holds) }
     };
     assert_eq!(place(&nodes, forgot(Some(true))).0, Some(3));
     assert_eq!(place(&nodes, forgot(None)), (Some(1), Some(2)), "it may hold more than the standby");

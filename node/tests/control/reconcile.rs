@@ -7,7 +7,7 @@ use twinfeed_node::{
     control::{RoleChange, RoleSpec, State, StreamSpec, diff},
     model::{
         command::{Command, Proposal},
-        connector::Line,
+        connector::UrlSide,
         connector::{Config, NodeRecord, TargetState},
         ids::{Epoch, WriterId},
         report::Role,
@@ -96,7 +96,7 @@ fn a_new_epoch_a_new_peer_and_a_restart_are_changes_and_a_pause_stops() {
         epoch: Epoch(5),
         peer: Some(1),
         reserve: None,
-        line: Line::Secondary,
+        line: UrlSide::Secondary,
         streams: BTreeMap::from([("a".to_owned(), StreamSpec { since: Epoch(4), revision: 4, lines: 4 })]),
     };
     assert_eq!(running[&writer], standby);
@@ -148,7 +148,7 @@ fn change(state: &State, me: u64, before: &BTreeMap<WriterId, RoleSpec>) -> Opti
     }
 }
 
-fn take_up(state: &mut State, index: u64, revision: u64, anew: bool) {
+fn apply_revision(state: &mut State, index: u64, revision: u64, anew: bool) {
     run(state, index, Command::TakeUp { name: "a".to_owned(), revision, anew });
 }
 
@@ -160,9 +160,9 @@ fn a_new_configuration_reaches_the_standby_first_and_the_owner_on_command() {
     assert_eq!(change(&state, 1, &owner), None, "the owner is unaffected");
     let newer = StreamSpec { since: Epoch(4), revision: 6, lines: 6 };
     assert_eq!(change(&state, 2, &standby).map(|(_, stream)| stream), Some(newer), "in place");
-    take_up(&mut state, 7, 4, false);
+    apply_revision(&mut state, 7, 4, false);
     assert_eq!(change(&state, 1, &owner), None, "the command was for an older revision");
-    take_up(&mut state, 8, 6, false);
+    apply_revision(&mut state, 8, 6, false);
     let (role, stream) = change(&state, 1, &owner).unwrap();
     assert_eq!((role.role, role.epoch, stream), (Role::Owner, Epoch(5), newer), "no role has moved");
 }
@@ -193,7 +193,7 @@ fn subscriptions_that_cannot_be_aligned_both_reopen_at_once() {
     let mut state = pair();
     let owner = running(&state, 1);
     configure(&mut state, 6, 4);
-    take_up(&mut state, 7, 6, true);
+    apply_revision(&mut state, 7, 6, true);
     for me in [1, 2] {
         let (role, stream) = change(&state, me, &if me == 1 { owner.clone() } else { running(&pair(), 2) }).unwrap();
         assert_eq!((role.epoch, stream), (Epoch(5), StreamSpec { since: Epoch(7), revision: 6, lines: 6 }));

@@ -6,8 +6,8 @@ use proptest::{collection::vec, option, prelude::*};
 use twinfeed_node::{
     control::State,
     model::{
-        command::{Command, Outcome, Proposal, asked},
-        connector::{Assignment, Config, Line, NodeRecord, Redundancy, TargetState, Writer},
+        command::{Command, Outcome, Proposal, request_digest},
+        connector::{Assignment, Config, NodeRecord, Redundancy, TargetState, UrlSide, Writer},
         ids::{ClusterId, Epoch, WriterId},
     },
 };
@@ -44,7 +44,7 @@ fn command() -> impl Strategy<Value = Command> {
     });
     prop_oneof![
         1 => (name(), name(), number())
-            .prop_map(|(id, name, floor)| Command::found(ClusterId(id), name, Epoch(floor))),
+            .prop_map(|(id, name, floor)| Command::bootstrap(ClusterId(id), name, Epoch(floor))),
         1 => (0..3u32).prop_map(|to| Command::RaiseVersion { to }),
         4 => record.prop_map(|node| Command::PutNode { node }),
         1 => node_id().prop_map(|id| Command::RemoveNode { id }),
@@ -76,7 +76,7 @@ fn command() -> impl Strategy<Value = Command> {
 fn proposal() -> impl Strategy<Value = Proposal> {
     (prop_oneof!["[abcd]{0,2}", any::<String>()], any::<u64>(), command()).prop_map(
         |(request_id, proposed_at_ms, command)| Proposal {
-            asked: asked(&command),
+            asked: request_digest(&command),
             request_id,
             proposed_at_ms,
             command,
@@ -126,7 +126,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn any_commands_keep_the_state_sound_and_replicas_equal(proposals in vec(proposal(), 0..60)) {
-        let (mut one, mut other) = (peopled(), peopled());
+        let (mut one, mut other) = (populated(), populated());
         for (index, proposal) in proposals.into_iter().enumerate() {
             let proposal = informed(&one, proposal);
             let index = index as u64 + 100;
@@ -172,7 +172,7 @@ proptest! {
 }
 
 /// Three nodes and a connector, so that random commands find something to change.
-fn peopled() -> State {
+fn populated() -> State {
     let mut state = State::default();
     for id in 1..=3 {
         run(&mut state, id, node(id, &format!("n{id}")));
@@ -254,7 +254,7 @@ fn a_decision_based_on_an_old_epoch_or_standby_is_refused() {
             standby: Some(3),
             reserve: None,
             epoch: Epoch(5),
-            owner_line: Line::Primary,
+            owner_line: UrlSide::Primary,
             by_hand: false
         })
     );
@@ -286,7 +286,7 @@ fn removing_the_owner_promotes_the_standby_at_a_new_epoch() {
             standby: None,
             reserve: None,
             epoch: Epoch(9),
-            owner_line: Line::Secondary,
+            owner_line: UrlSide::Secondary,
             by_hand: false
         })
     );
@@ -387,7 +387,11 @@ fn connectors_share_writers_evenly_once_there_are_a_few_per_node() {
     let lone = create(&mut state, 201, "compressed", &[("producer.override.compression.type", "zstd")]);
     assert_eq!(state.writers()[&lone].connectors, ["compressed"]);
     let single = create(&mut state, 202, "cheap", &[("twinfeed.redundancy", "single")]);
-    assert_eq!(state.reads(&state.writers()[&single]), Redundancy::Single, "a standby would subscribe needlessly");
+    assert_eq!(
+        state.writer_redundancy(&state.writers()[&single]),
+        Redundancy::Single,
+        "a standby would subscribe needlessly"
+    );
 }
 
 /// The cost of a transaction grows with its number of partitions.
@@ -398,7 +402,7 @@ fn connectors_of_one_topic_share_writers_while_these_stay_balanced() {
         topics.collect::<BTreeSet<_>>().len()
     };
     let filled = |topic_of: fn(u64) -> u64| {
-        let mut state = peopled();
+        let mut state = populated();
         for n in 0..400 {
             let topic = format!("t{}", topic_of(n));
             create(&mut state, 100 + n, &format!("c{n}"), &[("kafka.topic", &topic)]);
@@ -416,7 +420,7 @@ fn connectors_of_one_topic_share_writers_while_these_stay_balanced() {
 
 #[test]
 fn a_topic_gets_a_writer_for_each_node_and_more_when_these_are_full() {
-    let mut state = peopled();
+    let mut state = populated();
     let mut writers = Vec::new();
     for n in 0..200 {
         create(&mut state, 100 + n, &format!("c{n}"), &[("kafka.topic", "all")]);

@@ -266,7 +266,7 @@ impl Cluster {
         (self.entries, self.bytes) = (0, 0);
         play(self, hit);
         assert!(self.entries <= roles, "{name}: {} entries for {roles} roles", self.entries);
-        self.tell(name, hit.len(), roles)
+        self.print_row(name, hit.len(), roles)
     }
 
     /// Rebalances after a storm.
@@ -276,11 +276,11 @@ impl Cluster {
         }
         (self.entries, self.bytes) = (0, 0);
         self.even_out();
-        let even = self.tell("evened out", 0, 0);
+        let even = self.print_row("evened out", 0, 0);
         assert!(even.owned < 1.15 && even.all < 1.15 && even.idle == 0);
     }
 
-    fn tell(&self, name: &str, nodes: usize, roles: usize) -> Evenness {
+    fn print_row(&self, name: &str, nodes: usize, roles: usize) -> Evenness {
         let (kib, even) = (self.bytes.div_ceil(1024), self.evenness());
         let (entries, Evenness { owned, all, idle }) = (self.entries, &even);
         println!("| {name} | {nodes} | {roles} | {entries} | {kib} KiB | {owned:.2} | {all:.2} | {idle} |");
@@ -297,7 +297,7 @@ fn storms(nodes: u64, streams: usize) {
     println!("{nodes} nodes, {streams} streams, {} writers", cluster.state.writers().len());
     println!("| storm | nodes | their roles | entries | log | owned: max/mean | all: max/mean | idle nodes |");
     cluster.settle();
-    let even = cluster.tell("all are placed", 0, 0);
+    let even = cluster.print_row("all are placed", 0, 0);
     assert!(even.owned < 1.15 && even.all < 1.15);
 
     let even = cluster.storm("a node dies", &[2], Cluster::fail);
@@ -337,7 +337,7 @@ fn storms(nodes: u64, streams: usize) {
     cluster.create(joining.len(), streams / 10);
     (cluster.entries, cluster.bytes) = (0, 0);
     cluster.settle();
-    let after = cluster.tell("a tenth more streams", 0, 0);
+    let after = cluster.print_row("a tenth more streams", 0, 0);
     assert!(after.idle < before.idle, "new streams go to the least loaded nodes");
 }
 

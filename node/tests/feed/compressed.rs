@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use crate::kit::{Feed, QUICK, listen, say, texts};
+use crate::kit::{Feed, QUICK, listen, send_text, texts};
 use flate2::{Compression, write::GzEncoder};
 use futures_util::SinkExt;
 use tokio_tungstenite::tungstenite::Message;
@@ -26,7 +26,7 @@ async fn compressed_messages_are_decompressed_before_matching() {
     let mut feed = Feed::start(&server.url, &pairs);
     let (mut socket, _) = server.websocket().await;
     feed.opened().await;
-    say(&mut socket, "plain").await;
+    send_text(&mut socket, "plain").await;
     for content in [r#"{"ping":1}"#, "", r#"{"tick":1}"#] {
         socket.send(gzip(content.as_bytes())).await.expect("sent");
     }

@@ -3,14 +3,14 @@
 
 use std::time::{Duration, Instant};
 
-use crate::kit::{Feed, QUICK, Server, heard, listen, say, texts};
+use crate::kit::{Feed, QUICK, Server, listen, receive_text, send_text, texts};
 use twinfeed_node::model::frame::{EndKind, FeedEvent};
 
 /// How long to wait for a message that must not arrive.
 const QUIET: Duration = Duration::from_millis(150);
 
-async fn says_nothing(socket: &mut Server) {
-    let said = tokio::time::timeout(QUIET, heard(socket)).await;
+async fn assert_silent(socket: &mut Server) {
+    let said = tokio::time::timeout(QUIET, receive_text(socket)).await;
     assert!(said.is_err(), "sent {said:?} too early");
 }
 
@@ -31,11 +31,11 @@ async fn subscription_messages_respect_the_rate_limit() {
     ];
     let mut feed = Feed::start(&server.url, &pairs);
     let (mut socket, _) = server.websocket().await;
-    let (first, mut last) = (heard(&mut socket).await, Instant::now());
+    let (first, mut last) = (receive_text(&mut socket).await, Instant::now());
     let began = last;
     assert_eq!(first, "1");
     for n in 2..=8 {
-        assert_eq!(heard(&mut socket).await, n.to_string());
+        assert_eq!(receive_text(&mut socket).await, n.to_string());
         last = Instant::now();
     }
     // Seven intervals of 57 ms; the first message may have been in transit for a moment.
@@ -55,14 +55,14 @@ async fn data_received_while_subscribing_is_delivered_at_once() {
     ];
     let mut feed = Feed::start(&server.url, &pairs);
     let (mut socket, _) = server.websocket().await;
-    assert_eq!(heard(&mut socket).await, "1");
-    say(&mut socket, "data of 1").await;
+    assert_eq!(receive_text(&mut socket).await, "1");
+    send_text(&mut socket, "data of 1").await;
     feed.opened().await;
     assert_eq!(texts(&feed.frames(1).await), ["data of 1"]);
     // A partial subscription lacks messages that the other one has. That is no reason to reconnect.
     feed.handle.reconnect("behind its twin");
-    assert_eq!(heard(&mut socket).await, "2");
-    say(&mut socket, "data of 2").await;
+    assert_eq!(receive_text(&mut socket).await, "2");
+    send_text(&mut socket, "data of 2").await;
     assert_eq!(texts(&feed.frames(1).await), ["data of 2"]);
     feed.stop().await;
 }
@@ -75,13 +75,13 @@ async fn subscribing_waits_for_the_server_greeting() {
             [("websocket.subscription.message", "subscribe"), ("twinfeed.websocket.subscribe.after.match", wanted)];
         let mut feed = Feed::start(&server.url, &pairs);
         let (mut socket, _) = server.websocket().await;
-        says_nothing(&mut socket).await;
+        assert_silent(&mut socket).await;
         assert!(!feed.handle.status().borrow().connected);
-        say(&mut socket, greeting).await;
-        assert_eq!(heard(&mut socket).await, "subscribe");
+        send_text(&mut socket, greeting).await;
+        assert_eq!(receive_text(&mut socket).await, "subscribe");
         feed.opened().await;
         // Only the awaited greeting is dropped; a repeat is data.
-        say(&mut socket, greeting).await;
+        send_text(&mut socket, greeting).await;
         assert_eq!(texts(&feed.frames(1).await), [greeting]);
         feed.stop().await;
     }
@@ -97,17 +97,17 @@ async fn each_message_waits_for_the_acknowledgement_of_the_one_before() {
     ];
     let mut feed = Feed::start(&server.url, &pairs);
     let (mut socket, _) = server.websocket().await;
-    assert_eq!(heard(&mut socket).await, "login");
-    says_nothing(&mut socket).await;
-    say(&mut socket, r#"{"ok":true}"#).await;
-    assert_eq!(heard(&mut socket).await, "a");
-    says_nothing(&mut socket).await;
+    assert_eq!(receive_text(&mut socket).await, "login");
+    assert_silent(&mut socket).await;
+    send_text(&mut socket, r#"{"ok":true}"#).await;
+    assert_eq!(receive_text(&mut socket).await, "a");
+    assert_silent(&mut socket).await;
     assert!(feed.events.is_empty(), "the subscription is not established yet");
-    say(&mut socket, r#"{"ok":true}"#).await;
-    assert_eq!(heard(&mut socket).await, "b", "the last one is not acknowledged");
+    send_text(&mut socket, r#"{"ok":true}"#).await;
+    assert_eq!(receive_text(&mut socket).await, "b", "the last one is not acknowledged");
     feed.opened().await;
     for text in [r#"{"ok":true}"#, r#"{"ok":false}"#] {
-        say(&mut socket, text).await;
+        send_text(&mut socket, text).await;
     }
     assert_eq!(texts(&feed.frames(1).await), [r#"{"ok":false}"#], "an acknowledgement is never data, however late");
     feed.stop().await;
@@ -125,8 +125,8 @@ async fn a_rejected_subscription_is_the_reason_and_no_data() {
     let mut feed = Feed::start(&server.url, &pairs);
     for n in 1..=2 {
         let (mut socket, _) = server.websocket().await;
-        heard(&mut socket).await;
-        say(&mut socket, r#"{"error":"no such channel","request":{"args":["canary\/key"]}}"#).await;
+        receive_text(&mut socket).await;
+        send_text(&mut socket, r#"{"error":"no such channel","request":{"args":["canary\/key"]}}"#).await;
         let (kind, reason) = refused(&mut feed).await;
         assert_eq!(kind, EndKind::Rejected, "attempt {n}");
         let expected =
@@ -145,8 +145,8 @@ async fn a_rejection_after_data_ends_the_subscription() {
     let mut feed = Feed::start(&server.url, &pairs);
     let (mut socket, _) = server.websocket().await;
     feed.opened().await;
-    say(&mut socket, "data").await;
-    say(&mut socket, r#"{"type":"error"}"#).await;
+    send_text(&mut socket, "data").await;
+    send_text(&mut socket, r#"{"type":"error"}"#).await;
     assert_eq!(texts(&feed.frames(1).await), ["data"]);
     match feed.event().await {
         FeedEvent::Closed { kind: EndKind::Rejected, reason, .. } => assert!(reason.ends_with(r#"{"type":"error"}"#)),

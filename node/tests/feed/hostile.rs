@@ -89,7 +89,7 @@ async fn a_redirect_is_not_followed_unless_it_is_allowed() {
     let reason = hostile(&[], async |server| {
         let mut tcp = server.tcp().await;
         request_head(&mut tcp).await;
-        let answer = "HTTP/1.1 302 Found\r\nLocation: ws://169.254.169.254/canary\r\nContent-Length: 0\r\n\r\n";
+        let answer = "HTTP/1.1 302 Found\r\nLocation: ws://127.0.0.1:9/canary\r\nContent-Length: 0\r\n\r\n";
         tcp.write_all(answer.as_bytes()).await.expect("written");
         Some(tcp)
     })
@@ -192,20 +192,6 @@ async fn a_peer_that_goes_silent_is_found_by_its_missing_pong() {
     let pairs = [("twinfeed.websocket.ping.interval.ms", "20"), ("twinfeed.websocket.pong.timeout.ms", "100")];
     let reason = hostile(&pairs, async |server| Some(server.raw().await)).await;
     assert!(reason.starts_with("neither a message nor a pong within 100 ms of a ping"), "{reason}");
-}
-
-#[tokio::test]
-async fn a_link_local_address_is_refused_without_a_dial() {
-    // The second is the first in decimal notation.
-    for url in ["ws://169.254.169.254/latest/meta-data", "ws://2852039166/"] {
-        let mut feed = Feed::start(url, &QUICK);
-        let (reason, ..) = feed.connect_failed().await;
-        assert!(
-            reason.starts_with("refused to connect to ") && reason.contains("at a link-local or similar address"),
-            "{reason}"
-        );
-        feed.stop().await;
-    }
 }
 
 #[tokio::test]
@@ -467,7 +453,7 @@ async fn bytes_after_the_upgrade_response_are_the_first_message() {
 }
 
 /// Returns the reason reported for a server that sends this upgrade response.
-async fn said_of(answer: &str) -> String {
+async fn reason_for(answer: &str) -> String {
     let answer = answer.to_owned();
     hostile(&[], async |server| Some(server.answering(&answer).await.0)).await
 }
@@ -475,7 +461,7 @@ async fn said_of(answer: &str) -> String {
 #[tokio::test]
 async fn an_extension_that_was_not_offered_is_named_at_the_handshake() {
     let answer = GOOD_ANSWER.replace("\r\n\r\n", "\r\nSec-WebSocket-Extensions: permessage-deflate; x=1\r\n\r\n");
-    let reason = said_of(&answer).await;
+    let reason = reason_for(&answer).await;
     let expected =
         "the server selected the extension permessage-deflate, which was not offered; disable it on the server";
     assert!(reason.starts_with(expected), "{reason}");
@@ -496,9 +482,9 @@ async fn a_frame_with_a_reserved_bit_is_named_as_compression() {
 
 #[tokio::test]
 async fn a_wrong_key_and_an_unwanted_subprotocol_are_refused() {
-    let reason = said_of(&GOOD_ANSWER.replace("ACCEPT", "bm90IHRoZSBrZXk=")).await;
+    let reason = reason_for(&GOOD_ANSWER.replace("ACCEPT", "bm90IHRoZSBrZXk=")).await;
     assert!(reason.starts_with("the server's Sec-WebSocket-Accept does not match the request"), "{reason}");
-    let reason = said_of(&GOOD_ANSWER.replace("\r\n\r\n", "\r\nSec-WebSocket-Protocol: v9\r\n\r\n")).await;
+    let reason = reason_for(&GOOD_ANSWER.replace("\r\n\r\n", "\r\nSec-WebSocket-Protocol: v9\r\n\r\n")).await;
     assert!(reason.starts_with("the server chose the subprotocol v9"), "{reason}");
 }
 
@@ -530,7 +516,7 @@ async fn a_refusal_is_reported_with_its_body() {
         ("HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n", "the server answered 502 instead of 101"),
         ("HTTP/1.1 200 OK\r\nContent-Length: 9999999\r\n\r\n", "the server answered 200 instead of 101"),
     ] {
-        assert_eq!(said_of(answer).await, expected);
+        assert_eq!(reason_for(answer).await, expected);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::kit::{DEADLINE, Feed, heard, listen, say, texts};
+use crate::kit::{DEADLINE, Feed, listen, receive_text, send_text, texts};
 
 const HEARTBEAT: &str = r#"{"type":"heartbeat"}"#;
 
@@ -19,15 +19,16 @@ async fn a_text_ping_is_sent_until_it_is_not_answered() {
     let (mut socket, _) = server.websocket().await;
     feed.opened().await;
     for _ in 0..3 {
-        assert_eq!(heard(&mut socket).await, r#"{"op":"ping"}"#);
-        say(&mut socket, r#"{"op":"pong"}"#).await;
+        assert_eq!(receive_text(&mut socket).await, r#"{"op":"ping"}"#);
+        send_text(&mut socket, r#"{"op":"pong"}"#).await;
     }
-    say(&mut socket, "data").await;
+    send_text(&mut socket, "data").await;
     assert_eq!(texts(&feed.frames(1).await), ["data"]);
-    let deaf = tokio::spawn(async move { while tokio::time::timeout(DEADLINE, heard(&mut socket)).await.is_ok() {} });
+    let stale =
+        tokio::spawn(async move { while tokio::time::timeout(DEADLINE, receive_text(&mut socket)).await.is_ok() {} });
     let reason = feed.closed().await;
     assert!(reason.starts_with("twinfeed.websocket.ping.message was not answered within 400 ms"), "{reason}");
-    deaf.abort();
+    stale.abort();
     feed.stop().await;
 }
 
@@ -42,10 +43,10 @@ async fn a_server_ping_is_answered_with_its_value() {
     for (ping, pong) in
         [(r#"{"ping":1492420473027}"#, r#"{"pong":1492420473027}"#), (r#"{"ping":"a"}"#, r#"{"pong":"a"}"#)]
     {
-        say(&mut socket, ping).await;
-        assert_eq!(heard(&mut socket).await, pong);
+        send_text(&mut socket, ping).await;
+        assert_eq!(receive_text(&mut socket).await, pong);
     }
-    say(&mut socket, "data").await;
+    send_text(&mut socket, "data").await;
     assert_eq!(texts(&feed.frames(1).await), ["data"], "a ping is not data");
     feed.stop().await;
 }
@@ -64,11 +65,11 @@ async fn heartbeats_are_not_data_and_reset_the_idle_timeout_only_if_configured()
         feed.opened().await;
         let beating = async {
             for _ in 0..20 {
-                say(&mut socket, HEARTBEAT).await;
+                send_text(&mut socket, HEARTBEAT).await;
                 // Paces the server: one second in total.
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
-            say(&mut socket, "data").await;
+            send_text(&mut socket, "data").await;
         };
         if resets == "true" {
             let ((), frames) = tokio::join!(beating, feed.frames(1));
@@ -94,7 +95,7 @@ async fn silence_is_not_a_fault_in_quiet_hours() {
     feed.opened().await;
     // Several times the idle timeout.
     tokio::time::sleep(Duration::from_millis(500)).await;
-    say(&mut socket, "data").await;
+    send_text(&mut socket, "data").await;
     assert_eq!(texts(&feed.frames(1).await), ["data"]);
     feed.stop().await;
 }

@@ -181,7 +181,7 @@ pub(crate) async fn answer_upgrade(tcp: &mut TcpStream, answer: impl AsRef<[u8]>
 pub(crate) type Server = WebSocketStream<TcpStream>;
 
 /// Returns the next text message from the session. Reading also answers its pings.
-pub(crate) async fn heard(socket: &mut Server) -> String {
+pub(crate) async fn receive_text(socket: &mut Server) -> String {
     loop {
         let message = tokio::time::timeout(DEADLINE, socket.next()).await.expect("a message within the deadline");
         if let Message::Text(text) = message.expect("open").expect("read") {
@@ -190,7 +190,7 @@ pub(crate) async fn heard(socket: &mut Server) -> String {
     }
 }
 
-pub(crate) async fn say(socket: &mut Server, text: &str) {
+pub(crate) async fn send_text(socket: &mut Server, text: &str) {
     socket.send(Message::text(text)).await.expect("sent");
 }
 

@@ -5,13 +5,13 @@
 mod backfill;
 mod compressed;
 mod conversation;
+mod exchanges;
 mod fetch;
 mod hostile;
 mod keep_alive;
 mod kit;
 mod rebinding;
+mod route;
 mod session;
 mod tls;
 mod token;
-mod venues;
-mod way;

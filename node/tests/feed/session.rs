@@ -139,8 +139,8 @@ async fn a_stopped_session_sends_a_close_frame() {
     let mut feed = Feed::start(&server.url, &[]);
     let (mut socket, _) = server.websocket().await;
     feed.opened().await;
-    let ((), farewell) = tokio::join!(feed.stop(), socket.next());
-    assert!(matches!(farewell, Some(Ok(Message::Close(Some(close)))) if close.code == CloseCode::Normal));
+    let ((), close_frame) = tokio::join!(feed.stop(), socket.next());
+    assert!(matches!(close_frame, Some(Ok(Message::Close(Some(close)))) if close.code == CloseCode::Normal));
 }
 
 #[tokio::test]

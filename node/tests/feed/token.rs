@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::kit::{
-    DEADLINE, Feed, GOOD_ANSWER, Listening, QUICK, heard, listen, request_head, say, subscription, texts,
+    DEADLINE, Feed, GOOD_ANSWER, Listening, QUICK, listen, receive_text, request_head, send_text, subscription, texts,
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -12,7 +12,7 @@ use tokio::{
 use twinfeed_node::feed::Subscription;
 
 /// Returns a subscription that gets its token from `tokens`.
-fn wanting(feed: &Listening, tokens: &Listening, further: &[(&str, &str)]) -> Subscription {
+fn oauth_subscription(feed: &Listening, tokens: &Listening, further: &[(&str, &str)]) -> Subscription {
     let url = tokens.url.replace("ws://", "http://").replace("/feed", "/oauth2/token");
     let mut pairs = QUICK.to_vec();
     pairs.extend([
@@ -25,7 +25,7 @@ fn wanting(feed: &Listening, tokens: &Listening, further: &[(&str, &str)]) -> Su
 }
 
 /// Reads a token request, and returns its head and body.
-async fn asked(tcp: &mut TcpStream) -> (String, String) {
+async fn read_request(tcp: &mut TcpStream) -> (String, String) {
     let head = request_head(tcp).await.to_lowercase();
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).expect("a length");
     let mut body = vec![0; length.trim().parse().expect("a number")];
@@ -36,13 +36,13 @@ async fn asked(tcp: &mut TcpStream) -> (String, String) {
 /// Answers one token request, and returns the request.
 async fn answers(tokens: &Listening, status: &str, body: &str) -> (String, String) {
     let mut tcp = tokens.tcp().await;
-    let request = asked(&mut tcp).await;
+    let request = read_request(&mut tcp).await;
     let answer = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     tcp.write_all(answer.as_bytes()).await.expect("written");
     request
 }
 
-async fn gives(tokens: &Listening, token: &str, seconds: &str) -> (String, String) {
+async fn issue_token(tokens: &Listening, token: &str, seconds: &str) -> (String, String) {
     let body = format!(r#"{{"access_token":"{token}","token_type":"Bearer","expires_in":{seconds}}}"#);
     answers(tokens, "200 OK", &body).await
 }
@@ -58,10 +58,10 @@ async fn a_token_is_requested_once_and_sent_on_every_connection_of_the_node() {
         ("twinfeed.websocket.oauth2.scope", "feed:read trades"),
         ("twinfeed.websocket.oauth2.token.parameters", r#"{"audience":"https://api.example.org"}"#),
     ];
-    let first = wanting(&server, &tokens, &further);
+    let first = oauth_subscription(&server, &tokens, &further);
     let second = first.clone();
     let mut feed = Feed::start_with(first);
-    let (head, body) = gives(&tokens, "t0ken", "3600").await;
+    let (head, body) = issue_token(&tokens, "t0ken", "3600").await;
     assert!(head.starts_with("post /oauth2/token http/1.1\r\n"), "{head}");
     // `me%2Byou:canary%2Fs`
     assert!(head.contains("authorization: basic bwulmkj5b3u6y2fuyxj5jtjgcw==\r\n"), "{head}");
@@ -87,16 +87,16 @@ async fn a_token_is_requested_once_and_sent_on_every_connection_of_the_node() {
 async fn an_expired_token_is_replaced_and_its_connection_stays_open() {
     let (server, tokens) = (listen().await, listen().await);
     let post = ("twinfeed.websocket.oauth2.client.auth.method", "client_secret_post");
-    let first = wanting(&server, &tokens, &[post]);
+    let first = oauth_subscription(&server, &tokens, &[post]);
     let second = first.clone();
     let mut feed = Feed::start_with(first);
-    let (head, body) = gives(&tokens, "first", "\"0\"").await;
+    let (head, body) = issue_token(&tokens, "first", "\"0\"").await;
     assert!(!head.contains("authorization"), "{head}");
     assert_eq!(body, "grant_type=client_credentials&client_id=me%2Byou&client_secret=canary%2Fs");
     let (mut tcp, _) = server.answering(GOOD_ANSWER).await;
     feed.opened().await;
     let mut other = Feed::start_with(second);
-    gives(&tokens, "second", "3600").await;
+    issue_token(&tokens, "second", "3600").await;
     let (_held, head) = server.answering(GOOD_ANSWER).await;
     assert_eq!(authorization(&head), ["Bearer second"]);
     other.opened().await;
@@ -110,14 +110,14 @@ async fn an_expired_token_is_replaced_and_its_connection_stays_open() {
 async fn a_token_that_is_refused_is_asked_for_anew_without_a_wait() {
     const NO: &str = "HTTP/1.1 401 No\r\nContent-Length: 12\r\n\r\nno old-token";
     let (server, tokens) = (listen().await, listen().await);
-    let mut feed = Feed::start_with(wanting(&server, &tokens, &[]));
-    gives(&tokens, "old-token", "3600").await;
+    let mut feed = Feed::start_with(oauth_subscription(&server, &tokens, &[]));
+    issue_token(&tokens, "old-token", "3600").await;
     let (tcp, _) = server.answering(GOOD_ANSWER).await;
     feed.opened().await;
     drop(tcp);
     feed.closed().await;
     server.answering(NO).await;
-    gives(&tokens, "new-token", "3600").await;
+    issue_token(&tokens, "new-token", "3600").await;
     let (tcp, head) = server.answering(GOOD_ANSWER).await;
     assert_eq!(authorization(&head), ["Bearer new-token"]);
     feed.opened().await;
@@ -125,7 +125,7 @@ async fn a_token_that_is_refused_is_asked_for_anew_without_a_wait() {
     feed.closed().await;
     // A server that refuses every token does not cause endless token requests.
     server.answering(NO).await;
-    gives(&tokens, "old-token", "3600").await;
+    issue_token(&tokens, "old-token", "3600").await;
     server.answering(NO).await;
     let (reason, ..) = feed.connect_failed().await;
     assert!(reason.contains("answered 401") && reason.ends_with("response body: no [hidden]"), "{reason}");
@@ -140,13 +140,13 @@ async fn a_subscription_message_holds_the_token_and_its_rejection_renews_it() {
         ("twinfeed.websocket.subscription.ack.match", "/ok=true"),
         ("twinfeed.websocket.subscription.reject.match", "/ok=false"),
     ];
-    let mut feed = Feed::start_with(wanting(&server, &tokens, &further));
+    let mut feed = Feed::start_with(oauth_subscription(&server, &tokens, &further));
     for token in ["canary-1", "canary-2"] {
-        gives(&tokens, token, "3600").await;
+        issue_token(&tokens, token, "3600").await;
         let (mut socket, request) = server.websocket().await;
         assert!(request.headers().get("authorization").is_none(), "the token is sent only where it is referenced");
-        assert_eq!(heard(&mut socket).await, format!(r#"{{"op":"auth","token":"{token}"}}"#));
-        say(&mut socket, &format!(r#"{{"ok":false,"of":"{token}"}}"#)).await;
+        assert_eq!(receive_text(&mut socket).await, format!(r#"{{"op":"auth","token":"{token}"}}"#));
+        send_text(&mut socket, &format!(r#"{{"ok":false,"of":"{token}"}}"#)).await;
         let (reason, ..) = feed.connect_failed().await;
         assert!(reason.contains("rejected the subscription") && !reason.contains("canary"), "{reason}");
     }
@@ -169,7 +169,7 @@ async fn a_token_server_error_is_reported_with_secrets_redacted() {
         ("200 OK", &long, "the response is truncated or longer than 65536 bytes"),
     ] {
         let (server, tokens) = (listen().await, listen().await);
-        let mut feed = Feed::start_with(wanting(&server, &tokens, &[]));
+        let mut feed = Feed::start_with(oauth_subscription(&server, &tokens, &[]));
         answers(&tokens, status, body).await;
         let (reason, ..) = feed.connect_failed().await;
         let expected = format!("no token from {}/oauth2/token: {said}", tokens.url.replace("ws://", "http://"));
@@ -185,10 +185,10 @@ async fn a_token_server_that_drips_its_response_times_out() {
     for drip in [&b"X-Padding: x\r\n"[..], b"x"] {
         let (server, tokens) = (listen().await, listen().await);
         let short = ("twinfeed.websocket.upgrade.timeout.ms", "150");
-        let mut feed = Feed::start_with(wanting(&server, &tokens, &[short]));
+        let mut feed = Feed::start_with(oauth_subscription(&server, &tokens, &[short]));
         let dripping = async {
             let mut tcp = tokens.tcp().await;
-            asked(&mut tcp).await;
+            read_request(&mut tcp).await;
             let end = if drip.len() > 1 { "" } else { "\r\n" };
             let head = format!("HTTP/1.1 200 OK\r\nContent-Length: 99999\r\n{end}");
             tcp.write_all(head.as_bytes()).await.expect("written");
@@ -208,7 +208,7 @@ async fn a_token_server_that_drips_its_response_times_out() {
 #[tokio::test]
 async fn a_token_server_is_no_way_to_addresses_that_are_refused() {
     let (server, tokens) = (listen().await, listen().await);
-    let mut public_only = wanting(&server, &tokens, &[]);
+    let mut public_only = oauth_subscription(&server, &tokens, &[]);
     public_only.dial.policy.allow.clear();
     let mut feed = Feed::start_with(public_only);
     let (reason, ..) = feed.connect_failed().await;

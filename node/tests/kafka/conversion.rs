@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use twinfeed_node::{
     kafka::{
-        Accounts, Batch, Conversion, DeadLetters, FencedProducer, OutRecord, Recipe, TailReader, Target,
-        existing_topics,
+        Batch, Conversion, ConversionConfig, DeadLetters, FencedProducer, OutRecord, SequenceCoverage, TailReader,
+        Target, existing_topics,
     },
     model::spec::{ConnectorSpec, TopicSpec},
 };
@@ -54,7 +54,7 @@ fn batch_by(chain: &[(&str, &str)], target: &Target, payloads: &[&'static str], 
         target.others.first().map(|topic| DeadLetters { topic: topic.as_str().into(), has_context: true });
     let config = chain.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let chain = Chain::compile(&config).expect("valid");
-    let recipe = Recipe {
+    let recipe = ConversionConfig {
         chain,
         connector: "c".into(),
         topic: target.topic.as_str().into(),
@@ -69,7 +69,7 @@ fn batch_by(chain: &[(&str, &str)], target: &Target, payloads: &[&'static str], 
     };
     let records = records(1, first, payloads.len() as u64).into_iter().zip(payloads);
     let records = records.map(|(record, text)| OutRecord { payload: Bytes::from_static(text.as_bytes()), ..record });
-    let conversion = Some(Conversion::new(Arc::new(recipe), Accounts::default()));
+    let conversion = Some(Conversion::new(Arc::new(recipe), SequenceCoverage::default()));
     Batch { target: Arc::new(target.clone()), records: Arc::new(records.collect()), conversion }
 }
 

@@ -8,7 +8,7 @@ use rdkafka::{
     producer::{BaseProducer, BaseRecord, Producer as _},
 };
 use twinfeed_chaos::{
-    broker::{BrokerCluster, ClusterOptions},
+    broker::{BrokerCluster, BrokerClusterOptions},
     harness::wait_for,
 };
 use twinfeed_node::{
@@ -18,16 +18,16 @@ use twinfeed_node::{
 
 use crate::{
     single::{FencedProducer, TailReader},
-    support::{STREAM, Steady, ensure_topic, new_topic, options, read, records, sequences, wait_and_read},
+    support::{ReopeningProducer, STREAM, ensure_topic, new_topic, options, read, records, sequences, wait_and_read},
 };
 
 const ATTEMPTS_MAX: u32 = 20;
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test]
 async fn a_write_returns_when_its_records_can_be_read() {
     let target = new_topic("visible").await;
-    let mut writer = Steady::open(&target).await;
+    let mut writer = ReopeningProducer::open(&target).await;
     let reader = TailReader::warm(&options(), &target).expect("warm");
     for batch in 0..100 {
         let written = writer.write(records(1, 1 + batch * 5, 5)).await;
@@ -39,31 +39,31 @@ async fn a_write_returns_when_its_records_can_be_read() {
 /// The partition's only broker dies after the coordinator, on another broker, decides to commit and before the marker.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_with_a_lost_marker_is_not_committed_by_the_next_owner() {
-    let mut brokers = BrokerCluster::start(&ClusterOptions::default()).expect("brokers");
+    let mut brokers = BrokerCluster::start(&BrokerClusterOptions::default()).expect("brokers");
     let options = Options::new(ClusterId("test".to_owned()), brokers.bootstrap());
     let (target, leader) = topic_away_from_the_coordinator(&brokers, &options).await;
 
     let predecessor = predecessor(&brokers);
-    predecessor.init_transactions(PATIENCE).expect("init");
+    predecessor.init_transactions(TIMEOUT).expect("init");
     predecessor.begin_transaction().expect("begin");
     for number in 0..20 {
         let payload = format!("forgotten {number}");
         let record = BaseRecord::<(), str>::to(&target.topic).partition(0).payload(&payload);
         predecessor.send(record).map_err(|(error, _)| error).expect("send");
     }
-    predecessor.flush(PATIENCE).expect("delivered");
+    predecessor.flush(TIMEOUT).expect("delivered");
     brokers.pause(leader).expect("pause");
-    predecessor.commit_transaction(PATIENCE).expect("the coordinator answers before the marker is written");
+    predecessor.commit_transaction(TIMEOUT).expect("the coordinator answers before the marker is written");
     brokers.kill(leader);
     // `init_transactions` returns once the previous transaction is complete.
     let next = self::predecessor(&brokers);
-    next.init_transactions(PATIENCE).expect("Kafka waits for the marker now: docs/adr/0007 is obsolete");
+    next.init_transactions(TIMEOUT).expect("Kafka waits for the marker now: docs/adr/0007 is obsolete");
     brokers.restart(leader).expect("restart");
     let led_again = || (brokers.leader_of(&target.topic) == Some(leader)).then_some(());
-    wait_for("the partition to be led again", PATIENCE, led_again).expect("a leader");
+    wait_for("the partition to be led again", TIMEOUT, led_again).expect("a leader");
 
     // Each broker learns of the new leader separately. Until then producer initialisation fails and is retried.
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let (mut owner, tail) = loop {
         match open(&options, &target).await {
             Err(Error::Unreachable { .. }) if Instant::now() < deadline => {}

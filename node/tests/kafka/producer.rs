@@ -11,13 +11,13 @@ use twinfeed_node::kafka::{Error, Options, Retry, Target};
 
 use crate::{
     single::FencedProducer,
-    support::{STREAM, Steady, new_topic, open, options, read, read_committed, records, sequences, unique},
+    support::{ReopeningProducer, STREAM, new_topic, open, options, read, read_committed, records, sequences, unique},
 };
 
 #[tokio::test]
 async fn a_commit_is_visible_with_headers_timestamp_and_order() {
     let target = new_topic("commit").await;
-    let mut writer = Steady::open(&target).await;
+    let mut writer = ReopeningProducer::open(&target).await;
     let first = writer.write(records(5, 1, 50)).await;
     let second = writer.write(records(5, 51, 1)).await;
     assert_eq!((first.records, first.next_offsets.as_slice()), (50, &[(0, 50)][..]));
@@ -48,7 +48,7 @@ async fn an_empty_write_begins_no_transaction() {
 #[tokio::test]
 async fn takeover_of_an_idle_producer_fences_the_zombie_for_good() {
     let target = new_topic("idle").await;
-    let mut zombie = Steady::open(&target).await;
+    let mut zombie = ReopeningProducer::open(&target).await;
     let warm = FencedProducer::warm(&options(), &zombie.id, &target).expect("warm");
     for first in (1..=191).step_by(10) {
         zombie.write(records(1, first, 10)).await;
@@ -79,14 +79,14 @@ fn leave_a_transaction_open(id: &str, target: &Target) -> BaseProducer {
         .set("transaction.timeout.ms", "60000")
         .create()
         .expect("a producer");
-    let patience = std::time::Duration::from_secs(10);
-    producer.init_transactions(patience).expect("init");
+    let timeout = std::time::Duration::from_secs(10);
+    producer.init_transactions(timeout).expect("init");
     producer.begin_transaction().expect("begin");
     for _ in 0..10 {
         let record = BaseRecord::<(), str>::to(&target.topic).payload("open").partition(target.partition);
         producer.send(record).map_err(|(e, _)| e).expect("send");
     }
-    producer.flush(patience).expect("flush");
+    producer.flush(timeout).expect("flush");
     producer
 }
 
@@ -159,7 +159,7 @@ async fn a_cancelled_write_ends_the_producer() {
 #[tokio::test]
 async fn every_sequence_is_written_once_over_many_small_transactions() {
     let target = new_topic("dense").await;
-    let mut writer = Steady::open(&target).await;
+    let mut writer = ReopeningProducer::open(&target).await;
     for first in (1..=301).step_by(3) {
         writer.write(records(1, first, 3)).await;
     }

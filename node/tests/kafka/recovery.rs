@@ -4,11 +4,11 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use twinfeed_chaos::{
-    broker::{ADDRESS_VARIABLE, Broker, BrokerOptions},
-    harness::kafka_proxy::{Action, Api, KafkaProxy},
+    broker::{Broker, BrokerOptions},
+    harness::kafka_proxy::{Api, KafkaProxy, RequestFault},
 };
 use twinfeed_node::{
-    kafka::{Error, Options, OutRecord, Target, Topics},
+    kafka::{Error, Options, OutRecord, SharedTopicClients, Target},
     model::ids::ClusterId,
 };
 
@@ -24,7 +24,7 @@ const OWNERS: u32 = 30;
 /// Enough readers for at least one to request metadata at the critical moment.
 const READERS: usize = 16;
 /// Maximum number of metadata requests in one takeover. Bounds the test.
-const QUESTIONS_MAX: u32 = 100;
+const METADATA_REQUESTS_MAX: u32 = 100;
 const FOUND_WITHIN: Duration = Duration::from_secs(20);
 /// A write takes about 3 ms, so steps of this size hit every stage of it, including the commit.
 const STAGE: Duration = Duration::from_micros(200);
@@ -132,10 +132,7 @@ async fn no_record_is_lost_or_duplicated_by_owners_that_vanish() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_record_is_lost_or_duplicated_while_the_broker_freezes_and_dies() {
-    if std::env::var_os(ADDRESS_VARIABLE).is_some() {
-        return;
-    }
-    let mut broker = Broker::start().expect("a broker of its own");
+    let mut broker = Broker::start_own(&BrokerOptions::default()).expect("a broker of its own");
     let options = Options::new(ClusterId("test".to_owned()), broker.bootstrap());
     let target = Target::new("recovery", STREAM);
     ensure_topic(&options, &target.topic, &creation(true)).await.expect("a topic");
@@ -206,7 +203,7 @@ fn proxied() -> (KafkaProxy, Broker, Options) {
     let proxy = KafkaProxy::start(([127, 0, 0, 1], 0).into()).expect("a proxy");
     let broker = BrokerOptions { proxy: Some(proxy.address()), ..BrokerOptions::default() };
     let broker = Broker::start_own(&broker).expect("a broker");
-    proxy.lead_to(broker.proxied().expect("a listener for the proxy"));
+    proxy.set_target(broker.proxied().expect("a listener for the proxy"));
     let options = Options::new(ClusterId("test".to_owned()), proxy.address().to_string());
     (proxy, broker, options)
 }
@@ -222,11 +219,11 @@ fn no_client_of_a_takeover_waits_for_brokers_that_it_has_forgotten() {
         let direct = Options::new(options.cluster.clone(), broker.bootstrap());
         ensure_topic(&direct, &target.topic, &creation(true)).await.expect("a topic");
         open(&direct, &target).await.write(records(1, 1, BATCH)).await.expect("written");
-        for passed in 0..QUESTIONS_MAX {
-            let (open_ms_max, read_ms_max, topics) = (FOR_EVER_MS, FOR_EVER_MS, Topics::default());
+        for passed in 0..METADATA_REQUESTS_MAX {
+            let (open_ms_max, read_ms_max, topics) = (FOR_EVER_MS, FOR_EVER_MS, SharedTopicClients::default());
             let options = Options { open_ms_max, read_ms_max, topics, ..options.clone() };
             let touched = proxy.touched();
-            proxy.set_after(passed, Api::Metadata, Action::ListNobody, 1);
+            proxy.set_after(passed, Api::Metadata, RequestFault::ListNobody, 1);
             let taken_over = tokio::time::timeout(FOUND_WITHIN, take_over(&options, &target)).await;
             assert_eq!(taken_over, Ok(BATCH), "after {passed} metadata requests");
             if proxy.touched() == touched {
@@ -234,7 +231,7 @@ fn no_client_of_a_takeover_waits_for_brokers_that_it_has_forgotten() {
                 return;
             }
         }
-        panic!("a takeover sends more than {QUESTIONS_MAX} metadata requests");
+        panic!("a takeover sends more than {METADATA_REQUESTS_MAX} metadata requests");
     });
 }
 
@@ -262,8 +259,8 @@ fn refused_records_do_not_count_as_written_because_later_ones_are() {
         ensure_topic(&options, TOPIC, &creation(true)).await.expect("a topic");
         let mut writer = Writer::open(options, Target::new(TOPIC, STREAM)).await;
         // All records are queued before the first is sent.
-        proxy.set(Api::AddPartitionsToTxn, Action::Hold(Duration::from_millis(200)), 1);
-        proxy.set(Api::Produce, Action::Misaddress(TOPIC), 1);
+        proxy.set(Api::AddPartitionsToTxn, RequestFault::Hold(Duration::from_millis(200)), 1);
+        proxy.set(Api::Produce, RequestFault::Misaddress(TOPIC), 1);
         let outcome = writer.producer.write(records(1, 1, BATCH)).await;
         writer.finish(records(1, 1, BATCH), outcome).await;
         writer.unusual

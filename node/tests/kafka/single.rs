@@ -6,7 +6,7 @@ use twinfeed_node::kafka::{self, Batch, Error, Options, OutRecord, Tail, Target}
 
 #[derive(Debug)]
 pub(crate) struct Warm {
-    warm: kafka::Warm,
+    warm: kafka::WarmProducer,
     options: Options,
     target: Target,
 }
@@ -79,7 +79,7 @@ impl TailReader {
     }
 
     pub(crate) async fn ask(&self) -> bool {
-        self.reader.ask().expect("asked").await.expect("answered")
+        self.reader.probe().expect("asked").await.expect("answered")
     }
 }
 

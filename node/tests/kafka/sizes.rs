@@ -7,8 +7,8 @@ use twinfeed_node::kafka::{Error, Options, OutRecord, Retry, Target};
 use crate::{
     single::{FencedProducer, TailReader},
     support::{
-        STREAM, Steady, alter, creation, ensure_topic, new_topic, open, options, read_committed, records, sequences,
-        topic_with, unique,
+        ReopeningProducer, STREAM, alter, creation, ensure_topic, new_topic, open, options, read_committed, records,
+        sequences, topic_with, unique,
     },
 };
 
@@ -145,7 +145,7 @@ async fn a_timestamp_that_kafka_refuses_is_a_retriable_error() {
         let refused = producer.write(batch).await.expect_err("a time far ahead");
         assert!(matches!(&refused, Error::InvalidRecords { .. }), "{refused}");
         assert_eq!(refused.retry(), Retry::Backoff);
-        Steady::open(&Target::new(&target.topic, STREAM)).await.write(records(1, 1, count)).await;
+        ReopeningProducer::open(&Target::new(&target.topic, STREAM)).await.write(records(1, 1, count)).await;
         assert_eq!(read_committed(&target.topic).len(), count as usize);
     }
 }

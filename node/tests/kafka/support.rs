@@ -21,7 +21,7 @@ use rdkafka::{
 use twinfeed_chaos::broker::Broker;
 use twinfeed_node::{
     kafka::{
-        Error, Options, OutRecord, Target, TopicCreation, TopicInfo, Topics, ensure_topics,
+        Error, Options, OutRecord, SharedTopicClients, Target, TopicCreation, TopicInfo, ensure_topics,
         record::{HEADER_KEY, Stamp},
     },
     model::ids::ClusterId,
@@ -34,7 +34,7 @@ pub(crate) const STREAM: u64 = 0x5757;
 
 /// A record as any consumer sees it.
 #[derive(Debug)]
-pub(crate) struct Seen {
+pub(crate) struct ConsumedRecord {
     pub(crate) timestamp_ms: Option<i64>,
     pub(crate) key: Option<Vec<u8>>,
     pub(crate) payload: Vec<u8>,
@@ -44,7 +44,7 @@ pub(crate) struct Seen {
 }
 
 pub(crate) fn options() -> Options {
-    static TOPICS: LazyLock<Topics> = LazyLock::new(Topics::default);
+    static TOPICS: LazyLock<SharedTopicClients> = LazyLock::new(SharedTopicClients::default);
     let options = Options::new(ClusterId("test".to_owned()), Broker::shared().bootstrap());
     Options { topics: TOPICS.clone(), ..options }
 }
@@ -118,8 +118,8 @@ pub(crate) async fn alter(target: &Target, key: &str, value: &str) {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         let topic = [ResourceSpecifier::Topic(&target.topic)];
-        let told = admin.describe_configs(&topic, &AdminOptions::new()).await.expect("an answer").remove(0);
-        if told.expect("described").get(key).and_then(|entry| entry.value.as_deref()) == Some(value) {
+        let reported = admin.describe_configs(&topic, &AdminOptions::new()).await.expect("an answer").remove(0);
+        if reported.expect("described").get(key).and_then(|entry| entry.value.as_deref()) == Some(value) {
             return;
         }
         assert!(Instant::now() < deadline, "{key} of {} is not changed", target.topic);
@@ -171,12 +171,12 @@ pub(crate) fn open_transaction_of_another(target: &Target) -> BaseProducer {
         .set("transactional.id", unique("another"))
         .create()
         .expect("a producer");
-    let patience = Duration::from_secs(10);
-    producer.init_transactions(patience).expect("init");
+    let timeout = Duration::from_secs(10);
+    producer.init_transactions(timeout).expect("init");
     producer.begin_transaction().expect("begin");
     let record = BaseRecord::<(), str>::to(&target.topic).payload("another's").partition(target.partition);
     producer.send(record).map_err(|(e, _)| e).expect("send");
-    producer.flush(patience).expect("flush");
+    producer.flush(timeout).expect("flush");
     producer
 }
 
@@ -186,13 +186,13 @@ pub(crate) async fn open(transactional_id: &str, target: &Target) -> FencedProdu
 }
 
 /// A producer that is reopened after a slow commit, which can happen at any time on a loaded machine.
-pub(crate) struct Steady {
+pub(crate) struct ReopeningProducer {
     pub(crate) id: String,
     target: Target,
     pub(crate) producer: FencedProducer,
 }
 
-impl Steady {
+impl ReopeningProducer {
     pub(crate) async fn open(target: &Target) -> Self {
         let id = unique("writer");
         let producer = open(&id, target).await;
@@ -209,12 +209,12 @@ impl Steady {
 }
 
 /// Reads what is committed in partition 0 of the shared broker.
-pub(crate) fn read_committed(topic: &str) -> Vec<Seen> {
+pub(crate) fn read_committed(topic: &str) -> Vec<ConsumedRecord> {
     wait_and_read(Broker::shared().bootstrap(), topic)
 }
 
 /// Reads what is committed in partition 0, once no transaction is open in it.
-pub(crate) fn wait_and_read(bootstrap: &str, topic: &str) -> Vec<Seen> {
+pub(crate) fn wait_and_read(bootstrap: &str, topic: &str) -> Vec<ConsumedRecord> {
     wait_for_markers(bootstrap, topic);
     read(bootstrap, topic, "read_committed")
 }
@@ -222,8 +222,8 @@ pub(crate) fn wait_and_read(bootstrap: &str, topic: &str) -> Vec<Seen> {
 /// Waits until no transaction is open in partition 0. An abandoned one ends some time after its producer.
 pub(crate) fn wait_for_markers(bootstrap: &str, topic: &str) {
     let end = |isolation| {
-        let patience = Duration::from_secs(10);
-        consumer(bootstrap, isolation).fetch_watermarks(topic, 0, patience).expect("watermarks").1
+        let timeout = Duration::from_secs(10);
+        consumer(bootstrap, isolation).fetch_watermarks(topic, 0, timeout).expect("watermarks").1
     };
     let deadline = Instant::now() + Duration::from_secs(30);
     while end("read_committed") != end("read_uncommitted") {
@@ -237,7 +237,7 @@ fn others(headers: &BorrowedHeaders) -> Vec<(String, Vec<u8>)> {
 }
 
 /// Reads all of partition 0 with a consumer that shares no code with the module under test.
-pub(crate) fn read(bootstrap: &str, topic: &str, isolation: &str) -> Vec<Seen> {
+pub(crate) fn read(bootstrap: &str, topic: &str, isolation: &str) -> Vec<ConsumedRecord> {
     let consumer = consumer(bootstrap, isolation);
     let mut from = TopicPartitionList::new();
     from.add_partition_offset(topic, 0, Offset::Beginning).expect("an offset");
@@ -246,7 +246,7 @@ pub(crate) fn read(bootstrap: &str, topic: &str, isolation: &str) -> Vec<Seen> {
     let mut seen = Vec::new();
     while Instant::now() < deadline {
         match consumer.poll(Duration::from_secs(1)) {
-            Some(Ok(message)) => seen.push(Seen {
+            Some(Ok(message)) => seen.push(ConsumedRecord {
                 timestamp_ms: message.timestamp().to_millis(),
                 key: message.key().map(<[u8]>::to_vec),
                 payload: message.payload().unwrap_or_default().to_vec(),
@@ -275,6 +275,6 @@ fn consumer(bootstrap: &str, isolation: &str) -> BaseConsumer {
 }
 
 /// Returns the sequences in `seen`, in topic order.
-pub(crate) fn sequences(seen: &[Seen]) -> Vec<u64> {
+pub(crate) fn sequences(seen: &[ConsumedRecord]) -> Vec<u64> {
     seen.iter().map(|record| record.stamp.expect("a header").sequence).collect()
 }

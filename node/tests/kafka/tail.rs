@@ -15,7 +15,7 @@ use twinfeed_node::{
 use crate::{
     single::{FencedProducer, TailReader},
     support::{
-        STREAM, Steady, new_topic, open, open_transaction_of_another, options, records, records_of, unique,
+        ReopeningProducer, STREAM, new_topic, open, open_transaction_of_another, options, records, records_of, unique,
         wait_for_markers,
     },
 };
@@ -23,7 +23,7 @@ use crate::{
 #[tokio::test]
 async fn ten_thousand_records_come_back_exactly_in_spite_of_markers() {
     let target = new_topic("tail").await;
-    let mut writer = Steady::open(&target).await;
+    let mut writer = ReopeningProducer::open(&target).await;
     let before = writer.write(records(1, 1, 10)).await;
     for batch in 0..100 {
         writer.write(records(2, 1 + batch * 100, 100)).await;
@@ -53,7 +53,7 @@ async fn ten_thousand_records_come_back_exactly_in_spite_of_markers() {
 #[tokio::test]
 async fn a_tail_read_after_producer_initialisation_holds_exactly_what_the_predecessor_committed() {
     let target = new_topic("handover").await;
-    let mut old = Steady::open(&target).await;
+    let mut old = ReopeningProducer::open(&target).await;
     let warm = FencedProducer::warm(&options(), &old.id, &target).expect("warm");
     let reader = TailReader::warm(&options(), &target).expect("warm");
     for batch in 0..20 {
@@ -114,7 +114,7 @@ async fn the_last_records_of_a_stream_are_found_behind_those_of_others() {
     let near = reader.read_last(3).await.expect("tail");
     assert_eq!(near.records.iter().map(|record| record.sequence).collect::<Vec<_>>(), [8, 9, 10]);
     let neighbour = Target { stream: 8, ..target.clone() };
-    let mut busy = Steady::open(&neighbour).await;
+    let mut busy = ReopeningProducer::open(&neighbour).await;
     for first in [1, 15_001] {
         busy.write(records_of(8, 90, first, 15_000)).await;
     }
@@ -131,7 +131,7 @@ async fn the_last_records_of_a_stream_are_found_behind_those_of_others() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_predecessors_commits_behind_another_streams_open_transaction_are_read() {
     let target = new_topic("hidden").await;
-    let mut old = Steady::open(&target).await;
+    let mut old = ReopeningProducer::open(&target).await;
     let reader = TailReader::warm(&options(), &target).expect("warm");
     assert_eq!(reader.end_offsets().await.expect("end offsets"), [(0, 0)]);
     let other = open_transaction_of_another(&target);

@@ -83,7 +83,7 @@ impl Feed {
     }
 
     /// Drops the connections of a path without a close handshake.
-    pub(crate) fn cut(&self, path: &'static str) {
+    pub(crate) fn drop_connections(&self, path: &'static str) {
         self.cut.send_replace(path);
     }
 

@@ -2,7 +2,7 @@
 //! was sent, whichever writer fails and whenever.
 
 mod feed;
-mod twins;
+mod pair;
 
 use std::{
     collections::BTreeMap,
@@ -10,12 +10,12 @@ use std::{
 };
 
 use feed::Feed;
+use pair::{WriterPair, wait_until};
 use twinfeed_node::{
     model::{ids::Epoch, report::WriterReport},
     pipeline::Role,
 };
 use twinfeed_writer::WhenFull;
-use twins::{Twins, wait_until};
 
 /// Returns the numbers of lost and of duplicated messages.
 fn differences(sent: &BTreeMap<Vec<u8>, i64>, written: &BTreeMap<Vec<u8>, i64>) -> (i64, i64) {
@@ -28,46 +28,46 @@ fn differences(sent: &BTreeMap<Vec<u8>, i64>, written: &BTreeMap<Vec<u8>, i64>) 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_standby_takes_over_and_the_topic_holds_every_message_once() {
-    let mut twins = Twins::start().await;
+    let mut pair = WriterPair::start().await;
     for epoch in 2..5 {
-        wait_until("redundant", || twins.owner().report().redundant).await;
+        wait_until("redundant", || pair.owner().report().redundant).await;
         // The owner vanishes: its task is dropped with whatever it had in flight.
-        twins.drop_owner();
-        twins.promote(epoch).await;
-        wait_until("delivering", || twins.owner().report().delivering).await;
-        twins.new_standby(epoch);
+        pair.drop_owner();
+        pair.promote(epoch).await;
+        wait_until("delivering", || pair.owner().report().delivering).await;
+        pair.new_standby(epoch);
     }
-    wait_until("redundant", || twins.owner().report().redundant).await;
-    let (sent, written) = twins.finish(Duration::from_secs(20)).await;
+    wait_until("redundant", || pair.owner().report().redundant).await;
+    let (sent, written) = pair.finish(Duration::from_secs(20)).await;
     assert!(sent.values().sum::<i64>() > 1_000, "too little traffic to prove anything");
     assert_eq!(differences(&sent, &written), (0, 0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_planned_move_swaps_the_roles_and_the_topic_holds_every_message_once() {
-    let mut twins = Twins::start().await;
-    let mut tap = twins.taps.open("prices");
+    let mut pair = WriterPair::start().await;
+    let mut tap = pair.taps.open("prices");
     for epoch in 2..6 {
-        wait_until("redundant", || twins.owner().report().redundant).await;
-        twins.swap(epoch).await;
-        wait_until("delivering", || twins.owner().report().delivering).await;
+        wait_until("redundant", || pair.owner().report().redundant).await;
+        pair.swap(epoch).await;
+        wait_until("delivering", || pair.owner().report().delivering).await;
     }
-    wait_until("redundant", || twins.owner().report().redundant).await;
+    wait_until("redundant", || pair.owner().report().redundant).await;
     assert!(!tap.next().await.0.frames.is_empty(), "a tap receives the subscriptions' frames");
-    let (sent, written) = twins.finish(Duration::from_secs(20)).await;
+    let (sent, written) = pair.finish(Duration::from_secs(20)).await;
     assert!(sent.values().sum::<i64>() > 1_000, "too little traffic to prove anything");
     assert_eq!(differences(&sent, &written), (0, 0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_owner_that_lost_its_assignment_writes_nothing_more() {
-    let mut twins = Twins::start().await;
-    wait_until("redundant", || twins.owner().report().redundant).await;
+    let mut pair = WriterPair::start().await;
+    wait_until("redundant", || pair.owner().report().redundant).await;
     // Epoch 2 belongs to the standby, but the old owner has not been notified.
-    let (zombie, said) = (twins.owner().handle.clone(), twins.owner().report.clone());
+    let (zombie, said) = (pair.owner().handle.clone(), pair.owner().report.clone());
     let written_before = {
-        twins.promote(2).await;
-        wait_until("delivering", || twins.owner().report().delivering).await;
+        pair.promote(2).await;
+        wait_until("delivering", || pair.owner().report().delivering).await;
         said.borrow().records_committed
     };
     wait_until("the zombie to notice", || !said.borrow().delivering).await;
@@ -75,72 +75,72 @@ async fn an_owner_that_lost_its_assignment_writes_nothing_more() {
     let at_fence = said.borrow().records_committed;
     assert!(at_fence >= written_before);
     zombie.assume(Role::Standby { epoch: Epoch(2) }).await;
-    let (sent, written) = twins.finish(Duration::from_secs(20)).await;
+    let (sent, written) = pair.finish(Duration::from_secs(20)).await;
     assert_eq!(differences(&sent, &written), (0, 0));
 }
 
 /// Returns the reconnect counts of the owner's primary and of its local secondary.
-fn ended(twins: &Twins) -> (u64, u64) {
-    let report = twins.owner().report();
+fn ended(pair: &WriterPair) -> (u64, u64) {
+    let report = pair.owner().report();
     (report.subscription.reconnects, report.stand_in.map_or(0, |stand_in| stand_in.subscription.reconnects))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_owner_without_a_standby_loses_nothing_when_its_connections_drop_in_turn() {
-    let mut twins = Twins::alone().await;
+    let mut pair = WriterPair::without_standby().await;
     // Three rounds would be mistaken for an exclusive session.
     for round in 1..=2 {
         for (path, cut) in [("/a", (round, round - 1)), ("/b", (round, round))] {
-            wait_until("covered", || twins.owner().report().stand_in_covers()).await;
-            twins.feed.cut(path);
-            wait_until("dropped", || ended(&twins) == cut).await;
+            wait_until("covered", || pair.owner().report().local_secondary_covers()).await;
+            pair.feed.drop_connections(path);
+            wait_until("dropped", || ended(&pair) == cut).await;
         }
     }
     // A standby replaces the local secondary, and then the owner fails.
-    wait_until("covered", || twins.owner().report().stand_in_covers()).await;
-    twins.new_standby(1);
-    wait_until("redundant", || twins.owner().report().redundant).await;
-    assert_eq!(twins.owner().report().stand_in, None);
-    twins.drop_owner();
-    twins.promote(2).await;
-    wait_until("covered again", || twins.owner().report().stand_in_covers()).await;
-    let (sent, written) = twins.finish(Duration::from_secs(20)).await;
+    wait_until("covered", || pair.owner().report().local_secondary_covers()).await;
+    pair.new_standby(1);
+    wait_until("redundant", || pair.owner().report().redundant).await;
+    assert_eq!(pair.owner().report().stand_in, None);
+    pair.drop_owner();
+    pair.promote(2).await;
+    wait_until("covered again", || pair.owner().report().local_secondary_covers()).await;
+    let (sent, written) = pair.finish(Duration::from_secs(20)).await;
     assert!(sent.values().sum::<i64>() > 1_000, "too little traffic to prove anything");
     assert_eq!(differences(&sent, &written), (0, 0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_feed_that_may_block_is_not_read_while_the_buffer_is_full() {
-    let mut twins = Twins::none().await;
+    let mut pair = WriterPair::none().await;
     // Nothing listens on this port.
-    (twins.kafka, twins.buffer) = ("127.0.0.1:1".to_owned(), (64 << 10, WhenFull::Block));
-    let owner = twins.twin(Role::Owner { epoch: Epoch(1) });
-    wait_until("blocked", || twins.has_told("feed.blocked")).await;
+    (pair.kafka, pair.buffer) = ("127.0.0.1:1".to_owned(), (64 << 10, WhenFull::Block));
+    let owner = pair.start_writer(Role::Owner { epoch: Epoch(1) });
+    wait_until("blocked", || pair.has_event("feed.blocked")).await;
     let mut received = [0; 2];
     for received in &mut received {
         // Wait for one second of the feed, so that frames read earlier are counted.
-        let now = twins.feed.now();
-        wait_until("the feed to advance", || twins.feed.now() > now + 2_000).await;
+        let now = pair.feed.now();
+        wait_until("the feed to advance", || pair.feed.now() > now + 2_000).await;
         *received = owner.report().frames_received;
     }
     assert!(received[0] > 100 && received[0] == received[1], "{received:?}");
-    assert!(!twins.has_told("gap"));
+    assert!(!pair.has_event("gap"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_exclusive_session_gets_one_subscription_until_the_owner_is_gone() {
-    let mut twins = Twins::start_at(Feed::serve_one().await).await;
+    let mut pair = WriterPair::start_at(Feed::serve_one().await).await;
     let stays_away = |report: WriterReport| {
         !report.subscription.connected && report.subscription.last_error.contains("twinfeed.redundancy=single")
     };
     // A trial that the other subscription has disturbed is repeated after 15 s.
-    twins::wait_within(Duration::from_secs(60), "held off", || stays_away(twins.standby().report())).await;
-    wait_until("the owner's subscription to connect", || twins.owner().report().subscription.connected).await;
-    assert!(stays_away(twins.standby().report()));
+    pair::wait_within(Duration::from_secs(60), "held off", || stays_away(pair.standby().report())).await;
+    wait_until("the owner's subscription to connect", || pair.owner().report().subscription.connected).await;
+    assert!(stays_away(pair.standby().report()));
     // The standby's next attempt is 15 s away, but its subscription is needed now.
     let needed_at = Instant::now();
-    twins.drop_owner();
-    twins.promote(2).await;
-    wait_until("connected", || twins.owner().report().subscription.connected).await;
+    pair.drop_owner();
+    pair.promote(2).await;
+    wait_until("connected", || pair.owner().report().subscription.connected).await;
     assert!(needed_at.elapsed() < Duration::from_secs(5), "{:?}", needed_at.elapsed());
 }

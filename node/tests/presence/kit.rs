@@ -20,10 +20,10 @@ use tokio_stream::{
 };
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
 use twinfeed_node::{
-    coordinator::{Local, PresenceServer, Pulse, coordinator, keep_present},
+    coordinator::{PresenceClient, PresenceServer, RuntimeWatchdog, coordinator, keep_present},
     events::EventLog,
     model::{
-        event::Through,
+        event::EventWatermarks,
         ids::NodeId,
         report::{ClusterView, StreamReports, WriterReport},
     },
@@ -37,7 +37,7 @@ use twinfeed_proto::internal::{
 };
 
 /// Long enough for a loaded machine. Only a failing test reaches it.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 /// The smallest limit that can be configured.
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
@@ -78,7 +78,7 @@ impl Node {
         supervisor.spawner().spawn(TaskKind::Membership, "driver", |_| async move { Ok(driver.run().await?) });
         let mut state = raft.state();
         let joined = state.wait_for(|state| state.node_named("n1").is_some());
-        tokio::time::timeout(PATIENCE, joined).await.expect("a single node bootstraps its cluster").unwrap();
+        tokio::time::timeout(TIMEOUT, joined).await.expect("a single node bootstraps its cluster").unwrap();
         let (leaving_sender, leaving) = watch::channel(false);
         let node = Self {
             events: EventLog::new(raft.node_id(), 1),
@@ -105,20 +105,20 @@ impl Node {
 
     /// Starts reporting to the leader.
     pub(crate) fn live(&self) {
-        let pulse = Pulse::new(tokio::time::Instant::now());
+        let pulse = RuntimeWatchdog::new(tokio::time::Instant::now());
         self.beat(&pulse);
         self.report(pulse);
     }
 
     /// Starts feeding the watchdog, as a running stream runtime does.
-    pub(crate) fn beat(&self, pulse: &Pulse) {
+    pub(crate) fn beat(&self, pulse: &RuntimeWatchdog) {
         pulse.beat(&self.supervisor.spawner());
     }
 
     /// Starts reporting, for as long as this watchdog allows it.
-    pub(crate) fn report(&self, pulse: Pulse) {
+    pub(crate) fn report(&self, pulse: RuntimeWatchdog) {
         let (_, suspects) = mpsc::channel(1);
-        let local = Local {
+        let local = PresenceClient {
             raft: self.raft.clone(),
             name: "n1".into(),
             page: String::new(),
@@ -138,22 +138,22 @@ impl Node {
 }
 
 /// A series of leaders without state. Each dies as soon as it receives an event; the last one stays alive.
-pub(crate) struct Fake {
+pub(crate) struct FakeLeaders {
     deaths: AtomicUsize,
-    told: watch::Sender<usize>,
-    heard: Arc<Mutex<Vec<Value>>>,
+    reported: watch::Sender<usize>,
+    received: Arc<Mutex<Vec<Value>>>,
 }
 
-impl Fake {
-    pub(crate) fn new(leaders: usize, told: watch::Sender<usize>, heard: Arc<Mutex<Vec<Value>>>) -> Self {
-        Self { deaths: AtomicUsize::new(leaders - 1), told, heard }
+impl FakeLeaders {
+    pub(crate) fn new(leaders: usize, reported: watch::Sender<usize>, received: Arc<Mutex<Vec<Value>>>) -> Self {
+        Self { deaths: AtomicUsize::new(leaders - 1), reported, received }
     }
 }
 
 type ViewStream = Pin<Box<dyn Stream<Item = Result<PresenceView, Status>> + Send>>;
 
 #[tonic::async_trait]
-impl PresenceService for Fake {
+impl PresenceService for FakeLeaders {
     type PresenceStream = ViewStream;
 
     async fn presence(
@@ -161,7 +161,7 @@ impl PresenceService for Fake {
         request: Request<Streaming<PresenceReport>>,
     ) -> Result<Response<Self::PresenceStream>, Status> {
         let mut reports = request.into_inner();
-        let (told, heard) = (self.told.clone(), self.heard.clone());
+        let (reported, received) = (self.reported.clone(), self.received.clone());
         let dies = self
             .deaths
             .fetch_update(std::sync::atomic::Ordering::SeqCst, std::sync::atomic::Ordering::SeqCst, |n| {
@@ -175,8 +175,8 @@ impl PresenceService for Fake {
                 let report: Value = serde_json::from_slice(&report.body).unwrap();
                 let events = report["events"].as_array().unwrap().clone();
                 if !events.is_empty() {
-                    heard.lock().unwrap().extend(events);
-                    told.send_modify(|count| *count += 1);
+                    received.lock().unwrap().extend(events);
+                    reported.send_modify(|count| *count += 1);
                     if dies {
                         return;
                     }
@@ -193,23 +193,23 @@ fn bulletin() -> PresenceView {
 }
 
 pub(crate) fn report(cluster: &str, (from_node, to_node): (NodeId, NodeId), of: NodeId) -> PresenceReport {
-    said(cluster, (from_node, to_node), of, &Through::default(), &[])
+    report_with_events(cluster, (from_node, to_node), of, &EventWatermarks::default(), &[])
 }
 
-fn said(
+fn report_with_events(
     cluster: &str,
     (from_node, to_node): (NodeId, NodeId),
     of: NodeId,
-    through: &Through,
+    through: &EventWatermarks,
     events: &[Value],
 ) -> PresenceReport {
     let node = json!({
         "id": of, "name": "n", "version": "1", "term": 1, "last_log_index": 1, "applied_index": 1, "streams": {}
     });
     let report = json!({"whole": true, "node": node, "gone": []});
-    let told = json!({"report": report, "suspects": [], "through": through, "events": events});
+    let reported = json!({"report": report, "suspects": [], "through": through, "events": events});
     let envelope = Some(Envelope { cluster_id: cluster.to_owned(), to_node, from_node, version: 1 });
-    PresenceReport { envelope, body: serde_json::to_vec(&told).unwrap().into(), more: false }
+    PresenceReport { envelope, body: serde_json::to_vec(&reported).unwrap().into(), more: false }
 }
 
 pub(crate) fn reports_of(streams: impl Iterator<Item = (String, WriterReport)>) -> StreamReports {
@@ -254,7 +254,7 @@ impl Leader {
     /// Waits until the coordinator knows that it is the leader.
     async fn leads(&self) {
         let me = self.node.raft.node_id();
-        let end = tokio::time::Instant::now() + PATIENCE;
+        let end = tokio::time::Instant::now() + TIMEOUT;
         while self.open(vec![report(&self.cluster_id(), (me, me), me)]).await.is_err() {
             assert!(tokio::time::Instant::now() < end, "the node does not become leader");
             tokio::task::yield_now().await;
@@ -285,15 +285,15 @@ impl Leader {
     }
 
     /// Opens a stream on which another node sends its event log.
-    pub(crate) async fn stream(&self, log: &EventLog, node: NodeId) -> Result<Elsewhere, Status> {
+    pub(crate) async fn stream(&self, log: &EventLog, node: NodeId) -> Result<RemoteNodeStream, Status> {
         let me = self.node.raft.node_id();
         let events: Vec<Value> = log
-            .tell(&mut Through::default(), 1 << 20)
+            .next_batch(&mut EventWatermarks::default(), 1 << 20)
             .iter()
             .map(|event| serde_json::to_value(event.as_ref()).unwrap())
             .collect();
-        let report = said(&self.cluster_id(), (node, me), node, &log.through(), &events);
-        Ok(Elsewhere { open: self.open(vec![report]).await?, log: log.clone() })
+        let report = report_with_events(&self.cluster_id(), (node, me), node, &log.through(), &events);
+        Ok(RemoteNodeStream { open: self.open(vec![report]).await?, log: log.clone() })
     }
 
     /// Opens a stream that sends nothing, and returns the result.
@@ -316,14 +316,14 @@ impl Leader {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, ended).await.expect("it ends")
+        tokio::time::timeout(TIMEOUT, ended).await.expect("it ends")
     }
 
     /// Waits until the log holds exactly the events with these timestamps.
     pub(crate) async fn await_events(&self, times: &[u64]) {
         let mut added = self.node.events.added();
         let done = added.wait_for(|_| times_of(&self.node.events) == times);
-        tokio::time::timeout(PATIENCE, done).await.expect("all events arrive").unwrap();
+        tokio::time::timeout(TIMEOUT, done).await.expect("all events arrive").unwrap();
     }
 }
 
@@ -333,25 +333,25 @@ pub(crate) struct Open {
 }
 
 /// Another node's stream.
-pub(crate) struct Elsewhere {
+pub(crate) struct RemoteNodeStream {
     open: Open,
     log: EventLog,
 }
 
-impl Elsewhere {
+impl RemoteNodeStream {
     /// Receives from the leader until the log holds exactly the events with these timestamps.
     pub(crate) async fn await_events(&mut self, times: &[u64]) {
-        let heard = async {
+        let received = async {
             while times_of(&self.log) != times {
                 let view = self.open.views.message().await.unwrap().expect("the stream continues");
                 assert!(!view.more);
                 let bulletin: Value = serde_json::from_slice(&view.body).unwrap();
                 for event in bulletin["events"].as_array().unwrap() {
-                    self.log.hear(serde_json::from_value(event.clone()).unwrap());
+                    self.log.receive(serde_json::from_value(event.clone()).unwrap());
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, heard).await.expect("all events arrive");
+        tokio::time::timeout(TIMEOUT, received).await.expect("all events arrive");
     }
 }
 

@@ -14,14 +14,14 @@ use std::{
 use tokio::sync::watch;
 use tonic::Code;
 use twinfeed_node::{
-    coordinator::Pulse,
+    coordinator::RuntimeWatchdog,
     model::{
         event::Event,
         report::{SubscriptionReport, WriterReport},
     },
 };
 
-use kit::{Leader, Node, PATIENCE, report, reports_of};
+use kit::{Leader, Node, TIMEOUT, report, reports_of};
 
 fn event(kind: &str, at_ms: u64) -> Event {
     Event {
@@ -38,16 +38,16 @@ fn event(kind: &str, at_ms: u64) -> Event {
 /// The first two leaders each die after receiving the event. The third does not know it yet.
 #[tokio::test]
 async fn an_event_lost_with_its_leaders_is_sent_to_the_next() {
-    let (told, heard) = (watch::Sender::new(0_usize), Arc::new(Mutex::new(Vec::new())));
-    let node = Node::start(kit::Fake::new(3, told.clone(), heard.clone())).await;
+    let (reported, received) = (watch::Sender::new(0_usize), Arc::new(Mutex::new(Vec::new())));
+    let node = Node::start(kit::FakeLeaders::new(3, reported.clone(), received.clone())).await;
     node.live();
     node.events.record(event("gap", 7));
-    let mut done = told.subscribe();
-    tokio::time::timeout(PATIENCE, done.wait_for(|count| *count == 3)).await.expect("sent to the third").unwrap();
-    let heard = heard.lock().unwrap().clone();
-    assert_eq!(heard.len(), 3, "{heard:?}");
-    assert!(heard.iter().all(|event| *event == heard[0]), "the same event under the same number: {heard:?}");
-    assert_eq!((&heard[0]["event"]["kind"], &heard[0]["id"]["number"]), (&"gap".into(), &1.into()));
+    let mut done = reported.subscribe();
+    tokio::time::timeout(TIMEOUT, done.wait_for(|count| *count == 3)).await.expect("sent to the third").unwrap();
+    let received = received.lock().unwrap().clone();
+    assert_eq!(received.len(), 3, "{received:?}");
+    assert!(received.iter().all(|event| *event == received[0]), "the same event under the same number: {received:?}");
+    assert_eq!((&received[0]["event"]["kind"], &received[0]["id"]["number"]), (&"gap".into(), &1.into()));
 }
 
 #[tokio::test]
@@ -110,21 +110,21 @@ async fn ten_thousand_streams_are_reported_and_seen() {
     let me = leader.node.raft.node_id();
     let mut view = leader.node.view.subscribe();
     let seen = view.wait_for(|view| view.nodes.get(&me).is_some_and(|node| node.report.streams.len() == 10_000));
-    tokio::time::timeout(PATIENCE, seen).await.expect("all are seen").unwrap();
+    tokio::time::timeout(TIMEOUT, seen).await.expect("all are seen").unwrap();
     leader.node.streams.send_replace(reports_of((0..3).map(writer)));
     let seen = view.wait_for(|view| view.nodes[&me].report.streams.len() == 3);
-    tokio::time::timeout(PATIENCE, seen).await.expect("and gone when they end").unwrap();
+    tokio::time::timeout(TIMEOUT, seen).await.expect("and gone when they end").unwrap();
 }
 
 #[tokio::test]
 async fn a_node_whose_streams_stall_stops_reporting_until_they_resume() {
     let leader = Leader::start().await;
     let (me, mut view) = (leader.node.raft.node_id(), leader.node.view.subscribe());
-    let pulse = Pulse::new(tokio::time::Instant::now() - Duration::from_secs(6));
+    let pulse = RuntimeWatchdog::new(tokio::time::Instant::now() - Duration::from_secs(6));
     leader.node.report(pulse.clone());
     let mut is_seen = async |up: bool| {
         let seen = view.wait_for(|view| view.nodes.get(&me).is_some_and(|node| node.up == up));
-        tokio::time::timeout(PATIENCE, seen).await.is_ok()
+        tokio::time::timeout(TIMEOUT, seen).await.is_ok()
     };
     assert!(is_seen(false).await, "the node keeps reporting");
     leader.node.beat(&pulse);

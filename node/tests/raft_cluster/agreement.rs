@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::support::{Node, Place, create, leader, places, start_all};
+use super::support::{Node, NodeSetup, create, leader, node_setups, start_all};
 use twinfeed_node::{
     model::{
         command::{Command, Outcome},
@@ -18,7 +18,7 @@ fn has(node: &Node, name: &str) -> bool {
 #[test]
 fn three_nodes_bootstrap_one_cluster_and_any_of_them_accepts_a_command() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = start_all(&places(&root, &["n1", "n2", "n3"]));
+    let nodes = start_all(&node_setups(&root, &["n1", "n2", "n3"]));
     let ids: Vec<_> = nodes.iter().map(|n| n.status().cluster_id).collect();
     assert!(!ids[0].0.is_empty() && ids.iter().all(|id| *id == ids[0]), "more than one cluster: {ids:?}");
     for (i, node) in nodes.iter().enumerate() {
@@ -47,7 +47,7 @@ fn three_nodes_bootstrap_one_cluster_and_any_of_them_accepts_a_command() {
 #[test]
 fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
     for round in 0..3 {
         let name = format!("c{round}");
@@ -69,7 +69,7 @@ fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() {
 #[test]
 fn a_node_becomes_leader_on_request_and_the_former_leader_follows() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = start_all(&places(&root, &["n1", "n2", "n3"]));
+    let nodes = start_all(&node_setups(&root, &["n1", "n2", "n3"]));
     for round in 0..4 {
         let (former, next) = (leader(&nodes), (leader(&nodes) + 1 + round % 2) % 3);
         assert!(nodes[next].run(nodes[next].handle.lead()).unwrap(), "round {round}: not elected");
@@ -87,7 +87,7 @@ fn a_node_becomes_leader_on_request_and_the_former_leader_follows() {
 #[test]
 fn a_stopped_cluster_comes_back_with_its_state_and_identities() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     let nodes = start_all(&places);
     nodes[0].create("kept");
     let before: Vec<_> = nodes.iter().map(|n| (n.id(), n.status().cluster_id)).collect();
@@ -101,7 +101,7 @@ fn a_stopped_cluster_comes_back_with_its_state_and_identities() {
 #[test]
 fn a_repeated_request_has_one_effect_across_a_change_of_leader() {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = start_all(&places(&root, &["n1", "n2", "n3"]));
+    let mut nodes = start_all(&node_setups(&root, &["n1", "n2", "n3"]));
     let first = nodes[0].propose("request-1", create("c")).unwrap();
     let dead = leader(&nodes);
     nodes.remove(dead).kill();
@@ -117,7 +117,7 @@ fn a_repeated_request_has_one_effect_across_a_change_of_leader() {
 #[test]
 fn without_a_quorum_every_call_ends_with_an_error() {
     let root = tempfile::tempdir().unwrap();
-    let mut places = places(&root, &["n1", "n2", "n3"]);
+    let mut places = node_setups(&root, &["n1", "n2", "n3"]);
     for place in &mut places {
         place.options.propose_timeout_ms = 1_500;
         place.options.read_timeout_ms = 1_500;
@@ -137,7 +137,7 @@ fn without_a_quorum_every_call_ends_with_an_error() {
 #[test]
 fn a_leader_without_a_quorum_reports_no_leader_until_the_quorum_returns() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
     let alone = leader(&nodes);
     let leader = nodes.remove(alone);
@@ -155,7 +155,7 @@ fn a_leader_without_a_quorum_reports_no_leader_until_the_quorum_returns() {
 #[test]
 fn a_node_that_was_away_for_long_catches_up_from_a_snapshot() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
     let away = (leader(&nodes) + 1) % 3;
     nodes.remove(away).kill();
@@ -176,7 +176,7 @@ fn a_node_that_was_away_for_long_catches_up_from_a_snapshot() {
 #[test]
 fn a_single_node_is_a_cluster_and_survives_a_kill() {
     let root = tempfile::tempdir().unwrap();
-    let place = Place::new(&root, "n1");
+    let place = NodeSetup::new(&root, "n1");
     let node = start_all(std::slice::from_ref(&place)).remove(0);
     node.create("c");
     node.kill();

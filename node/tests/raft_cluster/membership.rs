@@ -2,11 +2,11 @@
 
 use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt};
 
-use super::support::{Node, Place, await_members, leader, places, start_all};
+use super::support::{Node, NodeSetup, await_members, leader, node_setups, start_all};
 use tonic::Code;
 use twinfeed_node::{
     model::{command::Outcome, ids::Epoch},
-    raft::{Error, Probed},
+    raft::{Error, ProbeResult},
 };
 use twinfeed_proto::internal::{
     Envelope, ForwardRequest, JoinRequest, RaftRequest, membership_service_client::MembershipServiceClient,
@@ -16,14 +16,14 @@ use twinfeed_proto::internal::{
 /// A deadline that nothing here reaches.
 const LONG_MS: u64 = 10_000;
 
-fn newcomer(root: &tempfile::TempDir, name: &str, members: &[Place]) -> Place {
-    let mut place = Place::new(root, name);
-    place.options.initial_members = members.iter().map(Place::member).collect();
+fn joining_node(root: &tempfile::TempDir, name: &str, members: &[NodeSetup]) -> NodeSetup {
+    let mut place = NodeSetup::new(root, name);
+    place.options.initial_members = members.iter().map(NodeSetup::member).collect();
     place
 }
 
 /// Returns the leader's refusal of this node's join request.
-fn join_answer(place: &Place, node: &Node, cluster: &str, (id, speaks): (u64, u32)) -> tonic::Status {
+fn join_answer(place: &NodeSetup, node: &Node, cluster: &str, (id, speaks): (u64, u32)) -> tonic::Status {
     let json = format!(
         r#"{{"id":{id},"name":"{}","internal_address":"{}","admin_address":"","zone":"","draining":false,"speaks":{{"min":{speaks},"max":{speaks}}},"cluster_name":"test"}}"#,
         place.options.name, place.options.internal_address
@@ -43,10 +43,10 @@ fn port(node: &Node) -> String {
 #[test]
 fn a_fourth_node_joins_and_votes() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
     nodes[0].create("c");
-    nodes.push(newcomer(&root, "n4", &places[..1]).start());
+    nodes.push(joining_node(&root, "n4", &places[..1]).start());
     await_members(&nodes, 4);
     assert!(nodes[3].run(nodes[3].handle.read()).unwrap().connectors().contains_key("c"));
 }
@@ -54,7 +54,7 @@ fn a_fourth_node_joins_and_votes() {
 #[test]
 fn a_wiped_node_gets_a_new_id_and_joins_only_after_the_old_one_was_removed() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
     let wiped = (leader(&nodes) + 1) % 3;
     let old_id = nodes[wiped].id();
@@ -80,11 +80,11 @@ fn a_wiped_node_gets_a_new_id_and_joins_only_after_the_old_one_was_removed() {
 #[test]
 fn a_second_node_of_the_same_name_is_refused_while_the_first_lives() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     let nodes = start_all(&places);
-    let twin = newcomer(&tempfile::tempdir_in(root.path()).unwrap(), "n2", &places);
+    let other_side = joining_node(&tempfile::tempdir_in(root.path()).unwrap(), "n2", &places);
     let cluster = nodes[0].status().cluster_id;
-    let refusal = join_answer(&twin, &nodes[leader(&nodes)], &cluster.0, (99, 1));
+    let refusal = join_answer(&other_side, &nodes[leader(&nodes)], &cluster.0, (99, 1));
     assert_eq!(refusal.code(), Code::AlreadyExists);
     assert!(refusal.message().contains("`n2` is taken"), "{refusal}");
 }
@@ -92,8 +92,8 @@ fn a_second_node_of_the_same_name_is_refused_while_the_first_lives() {
 #[test]
 fn a_node_that_does_not_support_the_cluster_version_cannot_join() {
     let root = tempfile::tempdir().unwrap();
-    let node = start_all(&[Place::new(&root, "n1")]).remove(0);
-    let refusal = join_answer(&Place::new(&root, "n2"), &node, &node.status().cluster_id.0, (99, 7));
+    let node = start_all(&[NodeSetup::new(&root, "n1")]).remove(0);
+    let refusal = join_answer(&NodeSetup::new(&root, "n2"), &node, &node.status().cluster_id.0, (99, 7));
     assert_eq!(refusal.code(), Code::FailedPrecondition);
     let text = "node `n2` speaks version 7, and the cluster has version 1: run a release in between";
     assert!(refusal.message().starts_with(text), "{refusal}");
@@ -102,7 +102,7 @@ fn a_node_that_does_not_support_the_cluster_version_cannot_join() {
 #[test]
 fn a_floor_that_is_configured_later_raises_the_epochs_of_a_running_cluster() {
     let root = tempfile::tempdir().unwrap();
-    let mut place = Place::new(&root, "n1");
+    let mut place = NodeSetup::new(&root, "n1");
     let node = start_all(std::slice::from_ref(&place)).remove(0);
     node.create("before");
     node.stop();
@@ -118,23 +118,23 @@ fn a_floor_that_is_configured_later_raises_the_epochs_of_a_running_cluster() {
 #[test]
 fn a_probe_distinguishes_a_dead_process_from_a_silent_one() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
     let (asking, asked) = (nodes.remove(0), nodes.remove(0));
     let probe =
         |id: u64, address: &str, deadline_ms: u64| asking.run(asking.handle.peers().probe(id, address, deadline_ms));
     let (id, address) = (asked.id(), places[1].options.internal_address.as_str());
-    assert_eq!(probe(id, address, LONG_MS), Probed::Alive);
-    assert_eq!(probe(id ^ 1, address, LONG_MS), Probed::Refused, "another node has that address");
+    assert_eq!(probe(id, address, LONG_MS), ProbeResult::Alive);
+    assert_eq!(probe(id ^ 1, address, LONG_MS), ProbeResult::Refused, "another node has that address");
     // Like a frozen process: the kernel accepts connections, but nothing responds.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    assert_eq!(probe(id, &silent.local_addr().unwrap().to_string(), 50), Probed::Unanswered);
+    assert_eq!(probe(id, &silent.local_addr().unwrap().to_string(), 50), ProbeResult::Unanswered);
     asked.kill();
     // A bound socket that does not listen refuses as a free port does, and no parallel test can take the port.
     let reserved = tokio::net::TcpSocket::new_v4().unwrap();
     reserved.set_reuseaddr(true).unwrap();
     reserved.bind(address.parse().unwrap()).unwrap();
-    assert_eq!(probe(id, address, LONG_MS), Probed::Refused);
+    assert_eq!(probe(id, address, LONG_MS), ProbeResult::Refused);
     // The process dies during the probe. A broken connection proves nothing, but the next one is refused.
     let dying = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = dying.local_addr().unwrap().to_string();
@@ -143,14 +143,14 @@ fn a_probe_distinguishes_a_dead_process_from_a_silent_one() {
         drop(dying);
         drop(connection);
     });
-    assert_eq!(probe(id, &address, LONG_MS), Probed::Refused);
+    assert_eq!(probe(id, &address, LONG_MS), ProbeResult::Refused);
     death.join().unwrap();
 }
 
 #[test]
 fn a_removed_node_is_refused_and_its_id_never_returns() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
     let leading = leader(&nodes);
     let refused = nodes[(leading + 1) % 3].run(nodes[leading].handle.remove_node(nodes[leading].id())).unwrap();
@@ -179,7 +179,7 @@ fn vote_from(from_node: u64, to: &Node, cluster: &str) -> tonic::Status {
 #[test]
 fn messages_of_another_cluster_for_another_node_or_in_an_unknown_version_are_refused() {
     let root = tempfile::tempdir().unwrap();
-    let node = start_all(&[Place::new(&root, "n1")]).remove(0);
+    let node = start_all(&[NodeSetup::new(&root, "n1")]).remove(0);
     let cluster = node.status().cluster_id.0;
     let ask = |cluster: &str, to_node: u64, version: u32| {
         let envelope = Some(Envelope { cluster_id: cluster.to_owned(), to_node, from_node: 5, version });
@@ -200,8 +200,8 @@ fn messages_of_another_cluster_for_another_node_or_in_an_unknown_version_are_ref
 #[test]
 fn two_clusters_that_list_each_other_stay_two() {
     let root = tempfile::tempdir().unwrap();
-    let mut one = Place::new(&root, "a");
-    let mut other = Place::new(&root, "b");
+    let mut one = NodeSetup::new(&root, "a");
+    let mut other = NodeSetup::new(&root, "b");
     let (first, second) = (start_all(&[one.clone()]).remove(0), start_all(&[other.clone()]).remove(0));
     let ids = (first.status().cluster_id, second.status().cluster_id);
     assert_ne!(ids.0, ids.1);
@@ -220,9 +220,9 @@ fn two_clusters_that_list_each_other_stay_two() {
 #[test]
 fn a_data_directory_serves_one_process_one_name_and_one_cluster() {
     let root = tempfile::tempdir().unwrap();
-    let place = Place::new(&root, "n1");
+    let place = NodeSetup::new(&root, "n1");
     let node = start_all(std::slice::from_ref(&place)).remove(0);
-    let refusal = |place: &Place| match place.try_start() {
+    let refusal = |place: &NodeSetup| match place.try_start() {
         Err(e @ Error::Refused { .. }) => e.to_string(),
         Err(e) => panic!("another error: {e}"),
         Ok(_) => panic!("not refused"),
@@ -247,7 +247,7 @@ fn a_data_directory_serves_one_process_one_name_and_one_cluster() {
 #[test]
 fn nodes_that_move_one_after_the_other_find_each_other_again() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     let mut nodes = start_all(&places);
     // In the end no node has the address with which it joined.
     for moving in 0..3 {
@@ -269,7 +269,7 @@ fn nodes_that_move_one_after_the_other_find_each_other_again() {
 #[test]
 fn a_founder_that_crashed_during_bootstrap_continues_with_the_same_cluster() {
     let root = tempfile::tempdir().unwrap();
-    let places = places(&root, &["n1", "n2", "n3"]);
+    let places = node_setups(&root, &["n1", "n2", "n3"]);
     // The founder has created the cluster id and one of two members has adopted it; Raft is not initialised.
     for (place, id, founder) in [(&places[0], 11, true), (&places[1], 12, false)] {
         fs::create_dir_all(&place.options.data_dir).unwrap();

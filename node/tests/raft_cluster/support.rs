@@ -20,7 +20,7 @@ use twinfeed_node::{
 };
 
 /// Timeout for any condition.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running node.
 pub(crate) struct Node {
@@ -30,12 +30,12 @@ pub(crate) struct Node {
 
 /// A node's data directory and address, whether it is running or not.
 #[derive(Clone)]
-pub(crate) struct Place {
+pub(crate) struct NodeSetup {
     pub(crate) options: Options,
     port: Arc<Port>,
 }
 
-impl Place {
+impl NodeSetup {
     pub(crate) fn new(root: &tempfile::TempDir, name: &str) -> Self {
         let port = Arc::new(Port::reserve().unwrap());
         let options = Options {
@@ -102,17 +102,16 @@ impl Node {
     /// Waits until the status fulfils a condition.
     pub(crate) fn await_status(&self, what: &str, condition: impl FnMut(&RaftStatus) -> bool) -> RaftStatus {
         let mut status = self.handle.status();
-        let waited = self.run(async {
-            tokio::time::timeout(PATIENCE, status.wait_for(condition)).await.map(|s| s.unwrap().clone())
-        });
-        waited.unwrap_or_else(|_| panic!("{what}: not within {PATIENCE:?}, last {:?}", self.status()))
+        let waited = self
+            .run(async { tokio::time::timeout(TIMEOUT, status.wait_for(condition)).await.map(|s| s.unwrap().clone()) });
+        waited.unwrap_or_else(|_| panic!("{what}: not within {TIMEOUT:?}, last {:?}", self.status()))
     }
 
     /// Waits until this node has applied a state that fulfils a condition.
     pub(crate) fn await_state(&self, what: &str, condition: impl Fn(&State) -> bool) {
         let mut state = self.handle.state();
-        let waited = self.run(async { tokio::time::timeout(PATIENCE, state.wait_for(|s| condition(s))).await.is_ok() });
-        assert!(waited, "{what}: not within {PATIENCE:?}, nodes {:?}", self.handle.state().borrow().nodes());
+        let waited = self.run(async { tokio::time::timeout(TIMEOUT, state.wait_for(|s| condition(s))).await.is_ok() });
+        assert!(waited, "{what}: not within {TIMEOUT:?}, nodes {:?}", self.handle.state().borrow().nodes());
     }
 
     pub(crate) fn propose(&self, request_id: &str, command: Command) -> Result<Outcome, Error> {
@@ -129,7 +128,7 @@ impl Node {
 
     /// Ends all of this node's tasks without a graceful shutdown.
     pub(crate) fn kill(self) {
-        self.runtime.shutdown_timeout(PATIENCE);
+        self.runtime.shutdown_timeout(TIMEOUT);
         // A real process closes its files on exit. Here the rest of the node must be shut down explicitly.
         let closing = Builder::new_current_thread().enable_all().build().unwrap();
         closing.block_on(self.handle.shutdown());
@@ -138,7 +137,7 @@ impl Node {
     /// Stops as a service manager would.
     pub(crate) fn stop(self) {
         self.run(self.handle.clone().shutdown());
-        self.runtime.shutdown_timeout(PATIENCE);
+        self.runtime.shutdown_timeout(TIMEOUT);
     }
 }
 
@@ -147,9 +146,9 @@ pub(crate) fn create(name: &str) -> Command {
 }
 
 /// Configures nodes that bootstrap one cluster together.
-pub(crate) fn places(root: &tempfile::TempDir, names: &[&str]) -> Vec<Place> {
-    let mut places: Vec<_> = names.iter().map(|name| Place::new(root, name)).collect();
-    let members: Vec<_> = places.iter().map(Place::member).collect();
+pub(crate) fn node_setups(root: &tempfile::TempDir, names: &[&str]) -> Vec<NodeSetup> {
+    let mut places: Vec<_> = names.iter().map(|name| NodeSetup::new(root, name)).collect();
+    let members: Vec<_> = places.iter().map(NodeSetup::member).collect();
     for place in &mut places {
         place.options.initial_members.clone_from(&members);
     }
@@ -157,8 +156,8 @@ pub(crate) fn places(root: &tempfile::TempDir, names: &[&str]) -> Vec<Place> {
 }
 
 /// Starts all nodes and waits until each knows all members by name.
-pub(crate) fn start_all(places: &[Place]) -> Vec<Node> {
-    let nodes: Vec<_> = places.iter().map(Place::start).collect();
+pub(crate) fn start_all(places: &[NodeSetup]) -> Vec<Node> {
+    let nodes: Vec<_> = places.iter().map(NodeSetup::start).collect();
     await_members(&nodes, places.len());
     nodes
 }
@@ -174,7 +173,7 @@ pub(crate) fn await_members(nodes: &[Node], count: usize) {
 
 /// Waits until exactly one of the nodes leads and the others follow it; returns its position.
 pub(crate) fn leader(nodes: &[Node]) -> usize {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let statuses: Vec<_> = nodes.iter().map(Node::status).collect();
         let leader = statuses.iter().position(|s| s.is_leader);

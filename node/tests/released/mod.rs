@@ -3,6 +3,8 @@
 //! Interfaces are read from files that other tests hold equal to the build: the generated reference pages, `metrics.golden`, the OpenAPI
 //! description, and the proto file. To record a release, name its checkout in `TWINFEED_RELEASE_TREE` and its commit in `TWINFEED_RELEASE`.
 
+mod rust_items;
+
 use std::{
     collections::BTreeSet,
     env, fs,

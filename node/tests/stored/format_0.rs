@@ -25,7 +25,7 @@ use twinfeed_node::{
         command::{Command as Change, Outcome, Proposal},
         connector::{NodeRecord, TargetState},
         ids::ClusterId,
-        version::SPEAKS,
+        version::SUPPORTED_VERSIONS,
     },
 };
 
@@ -64,7 +64,7 @@ pub(crate) fn a_log_produces_the_same_state_from_every_snapshot() {
 
 pub(crate) fn the_present_rules_apply_once_a_new_node_has_registered() {
     let mut state = State::from_json(read(&unpack("33b47c6", "log"), "state-1200.json").as_bytes()).unwrap();
-    let node = NodeRecord { speaks: SPEAKS, ..state.nodes().values().next().unwrap().clone() };
+    let node = NodeRecord { speaks: SUPPORTED_VERSIONS, ..state.nodes().values().next().unwrap().clone() };
     let create =
         |n| Change::CreateConnector { name: format!("new-{n}"), config: [].into(), target: TargetState::Running };
     for (index, command) in (1_201..).zip([Change::PutNode { node }].into_iter().chain((0..50).map(create))) {

@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use twinfeed_chaos::{
     broker::{Broker, BrokerOptions},
     harness::{Admin, Feed, FeedOptions, Process, numbers, wait_for},
-    tier::{Missing, Tier, shared},
+    tier::{MissingRequirement, Tier, shared},
 };
 use twinfeed_node::{control::State, model::command::Proposal};
 use twinfeed_proto::admin::ConnectorStatus;
@@ -193,7 +193,7 @@ fn main() -> ExitCode {
             format_0::the_present_rules_apply_once_a_new_node_has_registered,
         ),
     ];
-    let trial = |name: &str, missing: fn() -> Option<Missing>, test: fn()| {
+    let trial = |name: &str, missing: fn() -> Option<MissingRequirement>, test: fn()| {
         Tier::Default.trial(name, missing, move || {
             test();
             Ok(())
@@ -202,7 +202,7 @@ fn main() -> ExitCode {
     let mut trials = Vec::from(tests.map(|(name, test)| trial(name, || None, test)));
     trials.push(trial(
         "format_0::data_directories_are_opened_and_deliver",
-        || Missing::data(&shared(format_0::STORES)),
+        || MissingRequirement::data(&shared(format_0::STORES)),
         format_0::data_directories_are_opened_and_deliver,
     ));
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()

@@ -15,7 +15,7 @@ use twinfeed_node::{
     supervise::Supervisor,
     tools::{
         book::Snapshot,
-        feed::{Args, Faults, FeedServer, Ledger, Manners},
+        feed::{Args, ConnectionMessageArgs, Faults, FeedServer, Ledger},
         pattern::{Pattern, PatternArgs},
     },
 };
@@ -40,13 +40,13 @@ fn args(rate: f64, count: Option<u64>) -> Args {
     }
 }
 
-struct Stage {
+struct FeedFixture {
     server: FeedServer,
     pattern: Pattern,
     _supervisor: Supervisor,
 }
 
-impl Stage {
+impl FeedFixture {
     async fn new(args: Args) -> Self {
         let supervisor = Supervisor::default();
         let pattern = Pattern::new(args.pattern.clone()).expect("a valid pattern");
@@ -69,7 +69,7 @@ async fn payloads(feed: &mut Feed, count: usize) -> Vec<Bytes> {
 
 #[tokio::test]
 async fn both_paths_carry_the_whole_sequence_in_order() {
-    let stage = Stage::new(args(20_000.0, Some(5_000))).await;
+    let stage = FeedFixture::new(args(20_000.0, Some(5_000))).await;
     let (mut a, mut b) = (stage.subscribe("a"), stage.subscribe("b"));
     a.opened().await;
     b.opened().await;
@@ -90,7 +90,7 @@ async fn both_paths_carry_the_whole_sequence_in_order() {
 async fn shuffled_paths_differ_in_order_and_not_in_content() {
     let mut args = args(20_000.0, Some(2_950));
     args.reorder_ms = 5;
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let (mut a, mut b) = (stage.subscribe("a"), stage.subscribe("b"));
     a.opened().await;
     b.opened().await;
@@ -107,7 +107,7 @@ async fn shuffled_paths_differ_in_order_and_not_in_content() {
 async fn a_later_subscriber_joins_where_the_schedule_is_and_a_finish_ends_it_for_all() {
     let mut args = args(2_000.0, None);
     args.wait_subscribers = 1;
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let mut a = stage.subscribe("a");
     a.opened().await;
     let first = payloads(&mut a, 500).await;
@@ -133,7 +133,7 @@ async fn closes_and_drops_reach_the_chosen_path_only() {
     let mut args = args(5_000.0, Some(5_000));
     args.faults.close_every_ms = Some(150);
     args.faults.fault_path = Some("b".into());
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let (mut a, mut b) = (stage.subscribe("a"), stage.subscribe("b"));
     a.opened().await;
     b.opened().await;
@@ -156,7 +156,7 @@ async fn closes_and_drops_reach_the_chosen_path_only() {
 async fn commands_take_a_path_down_and_up_and_reset_it() {
     let mut args = args(500.0, None);
     args.wait_subscribers = 1;
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let address = stage.server.address();
     let mut b = stage.subscribe("b");
     b.opened().await;
@@ -184,7 +184,7 @@ async fn commands_take_a_path_down_and_up_and_reset_it() {
 async fn a_silenced_path_is_credited_with_nothing_and_can_resume() {
     let mut args = args(2_000.0, None);
     args.pattern.channels = 3;
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let (address, pattern) = (stage.server.address(), &stage.pattern);
     let (mut a, mut b) = (stage.subscribe("a"), stage.subscribe("b"));
     a.opened().await;
@@ -219,7 +219,7 @@ async fn a_silenced_path_is_credited_with_nothing_and_can_resume() {
 async fn a_muted_connection_is_fixed_by_a_reconnect() {
     let mut args = args(1_000.0, None);
     args.wait_subscribers = 1;
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let address = stage.server.address();
     let mut a = stage.subscribe("a");
     a.opened().await;
@@ -236,14 +236,14 @@ async fn a_muted_connection_is_fixed_by_a_reconnect() {
 async fn each_connection_sends_its_own_configured_messages() {
     let mut args = args(1.0, None);
     (args.paths, args.wait_subscribers) = (vec!["a".into()], 9);
-    args.faults.manners = Manners {
+    args.faults.manners = ConnectionMessageArgs {
         greet_after_ms: Some(0),
         answer: true,
         heartbeat_every_ms: Some(5),
         keep_alive_every_ms: Some(7),
-        ..Manners::default()
+        ..ConnectionMessageArgs::default()
     };
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let mut one = stage.subscribe("a");
     one.opened().await;
     let said = payloads(&mut one, 20).await;
@@ -261,8 +261,13 @@ async fn a_subscription_is_answered_and_opens_the_feed_unless_it_comes_before_th
     for greet_after_ms in [None, Some(60_000)] {
         let mut args = args(500.0, None);
         args.wait_subscribers = 1;
-        args.faults.manners = Manners { greet_after_ms, answer: true, await_subscription: true, ..Manners::default() };
-        let stage = Stage::new(args).await;
+        args.faults.manners = ConnectionMessageArgs {
+            greet_after_ms,
+            answer: true,
+            await_subscription: true,
+            ..ConnectionMessageArgs::default()
+        };
+        let stage = FeedFixture::new(args).await;
         let options = [("websocket.subscription.message", "subscribe")];
         let mut a = Feed::start_with(subscription(&stage.server.url("a"), &options));
         a.opened().await;
@@ -283,7 +288,7 @@ async fn marked_connections_carry_the_same_messages_in_different_bytes() {
     let mut args = args(5_000.0, Some(500));
     (args.pattern.mark_connections, args.pattern.repeats) = (true, 0.0);
     (args.faults.lack, args.faults.fault_path) = (Some(50), Some("b".into()));
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let (mut a, mut b) = (stage.subscribe("a"), stage.subscribe("b"));
     a.opened().await;
     b.opened().await;
@@ -299,7 +304,7 @@ async fn marked_connections_carry_the_same_messages_in_different_bytes() {
 
 #[tokio::test]
 async fn a_pause_stops_the_schedule_for_all() {
-    let stage = Stage::new(args(2_000.0, None)).await;
+    let stage = FeedFixture::new(args(2_000.0, None)).await;
     let address = stage.server.address();
     assert!(http(address, "POST /pause").await.starts_with("HTTP/1.1 409"), "nothing has begun");
     let (mut a, mut b) = (stage.subscribe("a"), stage.subscribe("b"));
@@ -326,7 +331,7 @@ async fn a_pause_stops_the_schedule_for_all() {
 async fn a_refusal_has_retry_after_and_is_recorded() {
     let mut args = args(500.0, None);
     args.wait_subscribers = 1;
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let address = stage.server.address();
     assert!(http(address, "POST /refuse/a/30").await.starts_with("HTTP/1.1 200"));
     let upgrade = "GET /a HTTP/1.1\r\nsec-websocket-key: x";
@@ -342,7 +347,7 @@ async fn a_connection_that_is_sent_nothing_is_closed() {
     let mut args = args(500.0, None);
     (args.faults.silent, args.faults.close_idle_ms) = (true, Some(30));
     args.wait_subscribers = 1;
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let mut a = stage.subscribe("a");
     a.opened().await;
     while !matches!(a.event().await, FeedEvent::Closed { .. }) {}
@@ -375,7 +380,7 @@ async fn until(condition: impl Fn() -> bool) {
 async fn a_backfill_begins_with_the_latest_messages() {
     let mut args = args(20_000.0, Some(500));
     (args.wait_subscribers, args.backfill, args.jitter_ms) = (1, 100, 0);
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let mut a = stage.subscribe("a");
     a.opened().await;
     let all = payloads(&mut a, 500).await;
@@ -400,7 +405,7 @@ async fn a_capture_is_replayed_line_by_line() {
     let mut args = args(20_000.0, Some(2_120 + 100));
     args.pattern.replay = Some(capture.clone());
     args.wait_subscribers = 1;
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let mut a = stage.subscribe("a");
     a.opened().await;
     let sent = payloads(&mut a, 2_220).await;
@@ -413,7 +418,7 @@ async fn a_capture_is_replayed_line_by_line() {
 
 #[tokio::test]
 async fn other_requests_get_a_response() {
-    let stage = Stage::new(args(1.0, None)).await;
+    let stage = FeedFixture::new(args(1.0, None)).await;
     let address = stage.server.address();
     assert!(http(address, "GET /nothing").await.starts_with("HTTP/1.1 404"));
     let ledger = http(address, "GET /ledger").await;
@@ -460,7 +465,7 @@ fn the_command_lines_of_feed_and_verify_are_understood() {
 async fn throughput_of_two_subscriptions() {
     let mut args = args(60_000.0, Some(120_000));
     args.pattern.size = 200;
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let (mut a, mut b) = (stage.subscribe("a"), stage.subscribe("b"));
     a.opened().await;
     b.opened().await;
@@ -486,8 +491,8 @@ async fn a_late_subscriber_gets_welcome_acks_snapshot_and_replay_before_the_live
     for replay in [None, Some(capture)] {
         let mut args = args(1_000.0, None);
         (args.pattern.book, args.pattern.replay, args.backfill) = (Some(10), replay, 30);
-        args.faults.manners = Manners { welcome: true, acks: 2, ..Manners::default() };
-        let stage = Stage::new(args).await;
+        args.faults.manners = ConnectionMessageArgs { welcome: true, acks: 2, ..ConnectionMessageArgs::default() };
+        let stage = FeedFixture::new(args).await;
         for order in ["POST /delay/b/200", "POST /start"] {
             assert!(http(stage.server.address(), order).await.starts_with("HTTP/1.1 200"), "{order}");
         }
@@ -512,7 +517,7 @@ async fn periodic_silences_delay_messages_and_drop_none() {
     let mut args = args(1_000.0, Some(300));
     args.wait_subscribers = 1;
     (args.faults.silence_every_ms, args.faults.silence_for_ms) = (Some(50), Some(100));
-    let stage = Stage::new(args).await;
+    let stage = FeedFixture::new(args).await;
     let mut a = stage.subscribe("a");
     a.opened().await;
     assert_eq!(payloads(&mut a, 300).await, (0..300).map(|n| stage.pattern.payload(n)).collect::<Vec<_>>());

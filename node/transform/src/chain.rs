@@ -15,7 +15,7 @@ use crate::{
     exception::{Exception, data},
     failure, json,
     predicates::Predicate,
-    record::{Data, Side, SourceRecord, plain},
+    record::{Data, RecordPart, SourceRecord, plain},
     section::{Findings, Section},
     transforms::{Class, Transform},
 };
@@ -32,7 +32,7 @@ pub fn is_key(name: &str) -> bool {
 
 /// One transform and the condition under which it applies.
 #[derive(Clone)]
-pub(crate) struct Stage {
+pub(crate) struct ChainStage {
     /// The configuration key of its type.
     pub(crate) key: String,
     pub(crate) class: &'static Class,
@@ -45,7 +45,7 @@ pub(crate) struct Stage {
 /// The transforms and converters of a connector. Compiled once per configuration, and cheap to clone.
 #[derive(Clone)]
 pub struct Chain {
-    stages: Arc<[Stage]>,
+    stages: Arc<[ChainStage]>,
     /// True if the payload is parsed as JSON.
     is_json: bool,
     /// True if a message that no transform changed is written verbatim, unless its value is null.
@@ -191,11 +191,12 @@ impl Chain {
             let value = convert(&self.headers, &header.data, failure::Stage::HeaderConverter)?;
             headers.push((Arc::clone(&header.key), value));
         }
-        let key = convert(&self.keys, record.get(Side::Key), failure::Stage::KeyConverter)?;
-        let value = if record.is_untouched && self.keeps_untouched && record.get(Side::Value).value != Value::Null {
+        let key = convert(&self.keys, record.get(RecordPart::Key), failure::Stage::KeyConverter)?;
+        let value = if record.is_untouched && self.keeps_untouched && record.get(RecordPart::Value).value != Value::Null
+        {
             Some(payload.clone())
         } else {
-            convert(&self.values, record.get(Side::Value), failure::Stage::ValueConverter)?
+            convert(&self.values, record.get(RecordPart::Value), failure::Stage::ValueConverter)?
         };
         let (topic, partition, timestamp_ms) = (Arc::clone(&record.topic), record.partition, record.timestamp_ms);
         Ok(Record { topic, partition, key, value, headers, timestamp_ms })
@@ -207,8 +208,8 @@ fn failed(stage: failure::Stage, class: &'static str) -> impl FnOnce(Exception) 
 }
 
 /// Warns about a transform that needs fields and so always fails on a text value. Returns true if there is one.
-fn warn_of_texts(stages: &[Stage], findings: &mut Findings) -> bool {
-    let is_hoist = |stage: &&Stage| stage.class.name.ends_with(".HoistField$Value");
+fn warn_of_texts(stages: &[ChainStage], findings: &mut Findings) -> bool {
+    let is_hoist = |stage: &&ChainStage| stage.class.name.ends_with(".HoistField$Value");
     let mut before_hoist = stages.iter().take_while(|stage| !is_hoist(stage));
     let Some(stage) = before_hoist.find(|stage| stage.class.needs_fields && stage.class.is_of_value()) else {
         return false;
@@ -220,9 +221,9 @@ fn warn_of_texts(stages: &[Stage], findings: &mut Findings) -> bool {
 }
 
 /// Warns if a key or value ends up as a Map or Struct and is passed to StringConverter.
-fn warn_of_java_text(stages: &[Stage], keys: &Converter, values: &Converter, findings: &mut Findings) {
+fn warn_of_java_text(stages: &[ChainStage], keys: &Converter, values: &Converter, findings: &mut Findings) {
     let is_object = |is_of_side: fn(&str) -> bool| {
-        let makes_one = |stage: &&Stage| stage.class.needs_fields || stage.class.name.contains(".HoistField$");
+        let makes_one = |stage: &&ChainStage| stage.class.needs_fields || stage.class.name.contains(".HoistField$");
         let last = stages.iter().rev().find(|stage| is_of_side(stage.class.name) && makes_one(stage));
         last.is_some_and(|stage| !stage.class.name.contains(".ExtractField$"))
     };

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
-    chain::Stage,
+    chain::ChainStage,
     predicates::Predicate,
     section::{Findings, Section, print_list, split_list},
     transforms::{CLASSES, Class, PACKAGE},
@@ -46,7 +46,7 @@ impl Compiler<'_> {
         unique
     }
 
-    pub(crate) fn stages(&mut self) -> Vec<Stage> {
+    pub(crate) fn stages(&mut self) -> Vec<ChainStage> {
         let predicates = self.predicates();
         let mut stages = Vec::new();
         for alias in self.aliases(TRANSFORMS) {
@@ -62,7 +62,7 @@ impl Compiler<'_> {
             let transform = class.read(&mut section);
             section.warn_of_unknown(class.name.trim_start_matches(PACKAGE));
             if let (Some(transform), Some(predicate)) = (transform, predicate) {
-                stages.push(Stage { key, class, transform, predicate });
+                stages.push(ChainStage { key, class, transform, predicate });
             }
         }
         stages

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::{
     data::Value,
     java_regex::JavaRegex,
-    record::{Side, SourceRecord},
+    record::{RecordPart, SourceRecord},
     section::Section,
 };
 
@@ -51,7 +51,7 @@ impl Predicate {
         match self {
             Self::TopicNameMatches(pattern) => pattern.is_match(&record.topic),
             Self::HasHeaderKey(name) => record.headers.iter().any(|header| header.key == *name),
-            Self::RecordIsTombstone => record.get(Side::Value).value == Value::Null,
+            Self::RecordIsTombstone => record.get(RecordPart::Value).value == Value::Null,
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::{
 
 /// The part of a record that a transform works on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Side {
+pub(crate) enum RecordPart {
     Key,
     Value,
 }
@@ -60,17 +60,17 @@ impl SourceRecord {
         }
     }
 
-    pub(crate) const fn get(&self, side: Side) -> &Data {
+    pub(crate) const fn get(&self, side: RecordPart) -> &Data {
         match side {
-            Side::Key => &self.key,
-            Side::Value => &self.value,
+            RecordPart::Key => &self.key,
+            RecordPart::Value => &self.value,
         }
     }
 
-    pub(crate) fn set(&mut self, side: Side, data: Data) {
+    pub(crate) fn set(&mut self, side: RecordPart, data: Data) {
         match side {
-            Side::Key => self.key = data,
-            Side::Value => {
+            RecordPart::Key => self.key = data,
+            RecordPart::Value => {
                 self.value = data;
                 self.is_untouched = false;
             }

@@ -8,16 +8,16 @@ use std::{
 
 use x509_parser::{certificate::X509Certificate, extensions::GeneralName, prelude::FromDer};
 
-use crate::identity::{Identity, Kind};
+use crate::identity::{CertificateIdentity, HolderKind};
 
 /// Prefix of the common name of a CA created by `twinfeed tls`. The cluster name follows it.
-pub(crate) const AUTHORITY_OF: &str = "twinfeed cluster ";
+pub(crate) const CA_NAME_PREFIX: &str = "twinfeed cluster ";
 
 /// The names and validity period of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
     /// The identity written by `twinfeed tls`; `None` for a certificate from another CA.
-    pub identity: Option<Identity>,
+    pub identity: Option<CertificateIdentity>,
     pub dns: Vec<String>,
     pub addresses: Vec<IpAddr>,
     /// The issuer's distinguished name, as stated in the certificate.
@@ -28,7 +28,7 @@ pub struct Certificate {
 
 /// The node that a certificate is expected to identify.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Node<'a> {
+pub struct ExpectedNode<'a> {
     pub cluster: &'a str,
     /// The node's name; `None` if it is not known yet, in which case only the cluster or the host is checked.
     pub name: Option<&'a str>,
@@ -69,8 +69,8 @@ impl Certificate {
     }
 
     /// Returns the cluster name of a self-signed CA certificate created by `twinfeed tls`.
-    pub fn cluster_of_authority(&self) -> Option<&str> {
-        self.issuer.strip_prefix("CN=")?.strip_prefix(AUTHORITY_OF)
+    pub fn ca_cluster(&self) -> Option<&str> {
+        self.issuer.strip_prefix("CN=")?.strip_prefix(CA_NAME_PREFIX)
     }
 
     /// Checks that the certificate identifies this node. One from `twinfeed tls` must name the cluster and the node. One from
@@ -78,11 +78,11 @@ impl Certificate {
     ///
     /// # Errors
     /// A description of the mismatch, phrased to follow "the certificate".
-    pub fn speaks_for(&self, node: &Node<'_>) -> Result<(), String> {
-        let Node { cluster, name, host } = *node;
+    pub fn verify_identifies(&self, node: &ExpectedNode<'_>) -> Result<(), String> {
+        let ExpectedNode { cluster, name, host } = *node;
         match &self.identity {
             Some(own) if own.cluster != cluster => Err(format!("is for cluster `{}`, not `{cluster}`", own.cluster)),
-            Some(own) if own.kind == Kind::Client => Err(format!("is for client `{}`, not for a node", own.name)),
+            Some(own) if own.kind == HolderKind::Client => Err(format!("is for client `{}`, not for a node", own.name)),
             Some(own) => match name {
                 Some(name) if own.name != name => Err(format!("is for node `{}`, not `{name}`", own.name)),
                 _ => Ok(()),
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn a_certificate_speaks_for_the_node_that_it_names() {
-        let n1 = Node { cluster: "prod", name: Some("n1"), host: "10.0.0.1" };
+        let n1 = ExpectedNode { cluster: "prod", name: Some("n1"), host: "10.0.0.1" };
         let table: [(Certificate, Option<&str>); 10] = [
             (certificate(Some("twinfeed://prod/node/n1"), &[], &[]), None),
             (certificate(Some("twinfeed://prod/node/n2"), &["n1"], &["10.0.0.1"]), Some("for node `n2`, not `n1`")),
@@ -153,7 +153,7 @@ mod tests {
             (certificate(None, &[], &[]), Some("for (no names)")),
         ];
         for (certificate, refusal) in table {
-            match (certificate.speaks_for(&n1), refusal) {
+            match (certificate.verify_identifies(&n1), refusal) {
                 (Ok(()), None) => {}
                 (Err(why), Some(part)) => assert!(why.contains(part), "{certificate}: {why}"),
                 (got, _) => panic!("{certificate}: {got:?}"),
@@ -163,9 +163,9 @@ mod tests {
 
     #[test]
     fn a_node_without_a_known_name_is_matched_by_cluster_or_host() {
-        let stranger = Node { cluster: "prod", name: None, host: "[::1]" };
-        assert_eq!(certificate(Some("twinfeed://prod/node/n7"), &[], &[]).speaks_for(&stranger), Ok(()));
-        assert_eq!(certificate(None, &[], &["::1"]).speaks_for(&stranger), Ok(()));
-        assert!(certificate(None, &["n7"], &[]).speaks_for(&stranger).is_err());
+        let stranger = ExpectedNode { cluster: "prod", name: None, host: "[::1]" };
+        assert_eq!(certificate(Some("twinfeed://prod/node/n7"), &[], &[]).verify_identifies(&stranger), Ok(()));
+        assert_eq!(certificate(None, &[], &["::1"]).verify_identifies(&stranger), Ok(()));
+        assert!(certificate(None, &["n7"], &[]).verify_identifies(&stranger).is_err());
     }
 }

@@ -25,7 +25,7 @@ use crate::{certificate::Certificate, error::cause};
 
 /// The peer of a connection. It is available in the extensions of every request on that connection.
 #[derive(Debug, Clone)]
-pub struct Peer {
+pub struct ConnectionPeer {
     pub address: SocketAddr,
     /// Whether the connection uses TLS.
     pub is_protected: bool,
@@ -35,12 +35,12 @@ pub struct Peer {
 
 /// Counters of the bytes sent and received, excluding TLS overhead.
 #[derive(Debug, Default)]
-pub struct Traffic {
+pub struct TrafficCounters {
     sent: AtomicU64,
     received: AtomicU64,
 }
 
-impl Traffic {
+impl TrafficCounters {
     pub fn sent(&self) -> u64 {
         self.sent.load(Relaxed)
     }
@@ -50,22 +50,22 @@ impl Traffic {
     }
 }
 
-/// A connection with its [`Peer`].
+/// A connection with its [`ConnectionPeer`].
 #[derive(Debug)]
-pub struct Connection {
-    stream: Stream,
-    peer: Peer,
-    place: Option<Arc<Place>>,
-    traffic: Arc<Traffic>,
+pub struct WireConnection {
+    stream: MaybeTlsStream,
+    peer: ConnectionPeer,
+    permit: Option<Arc<ConnectionPermit>>,
+    traffic: Arc<TrafficCounters>,
 }
 
 #[derive(Debug)]
-pub(crate) enum Stream {
+pub(crate) enum MaybeTlsStream {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-impl Stream {
+impl MaybeTlsStream {
     pub(crate) fn tcp(&self) -> &TcpStream {
         match self {
             Self::Plain(stream) => stream,
@@ -76,27 +76,32 @@ impl Stream {
 
 /// A listener's permit for an accepted connection. It tracks the idle time and lets the listener close the connection.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct ConnectionPermit {
     since: Instant,
     /// Time of the last read, in microseconds after `since`.
-    heard_us: AtomicU64,
-    is_taken: AtomicBool,
+    last_read_us: AtomicU64,
+    is_revoked: AtomicBool,
     reader: AtomicWaker,
 }
 
-impl Place {
+impl ConnectionPermit {
     pub(crate) fn new() -> Arc<Self> {
-        let (heard_us, is_taken) = (AtomicU64::new(0), AtomicBool::new(false));
-        Arc::new(Self { since: Instant::now(), heard_us, is_taken, reader: AtomicWaker::new() })
+        let (received_us, is_taken) = (AtomicU64::new(0), AtomicBool::new(false));
+        Arc::new(Self {
+            since: Instant::now(),
+            last_read_us: received_us,
+            is_revoked: is_taken,
+            reader: AtomicWaker::new(),
+        })
     }
 
-    pub(crate) fn silent_us(&self) -> u64 {
-        self.age_us().saturating_sub(self.heard_us.load(Relaxed))
+    pub(crate) fn idle_us(&self) -> u64 {
+        self.age_us().saturating_sub(self.last_read_us.load(Relaxed))
     }
 
     /// Revokes the permit, so that the connection's next read fails.
-    pub(crate) fn take(&self) {
-        self.is_taken.store(true, Relaxed);
+    pub(crate) fn revoke(&self) {
+        self.is_revoked.store(true, Relaxed);
         self.reader.wake();
     }
 
@@ -105,31 +110,35 @@ impl Place {
     }
 }
 
-impl Connection {
-    pub(crate) fn new(stream: Stream, address: SocketAddr, place: Option<Arc<Place>>) -> io::Result<Self> {
+impl WireConnection {
+    pub(crate) fn new(
+        stream: MaybeTlsStream,
+        address: SocketAddr,
+        place: Option<Arc<ConnectionPermit>>,
+    ) -> io::Result<Self> {
         let shown = match &stream {
-            Stream::Plain(_) => None,
-            Stream::Tls(stream) => {
+            MaybeTlsStream::Plain(_) => None,
+            MaybeTlsStream::Tls(stream) => {
                 let certificates = stream.get_ref().1.peer_certificates();
                 certificates.and_then(|chain| chain.first()).map(|first| Certificate::read(first)).transpose()
             }
             .map_err(io::Error::other)?,
         };
-        let is_protected = matches!(stream, Stream::Tls(_));
+        let is_protected = matches!(stream, MaybeTlsStream::Tls(_));
         Ok(Self {
             stream,
-            peer: Peer { address, is_protected, certificate: shown.map(Arc::new) },
-            place,
+            peer: ConnectionPeer { address, is_protected, certificate: shown.map(Arc::new) },
+            permit: place,
             traffic: Arc::default(),
         })
     }
 
     /// Counts the connection's bytes in `traffic`.
-    pub(crate) fn counted_in(self, traffic: Arc<Traffic>) -> Self {
+    pub(crate) fn counted_in(self, traffic: Arc<TrafficCounters>) -> Self {
         Self { traffic, ..self }
     }
 
-    pub fn peer(&self) -> &Peer {
+    pub fn peer(&self) -> &ConnectionPeer {
         &self.peer
     }
 
@@ -141,7 +150,7 @@ impl Connection {
     }
 
     /// Rewrites a TLS read error for operators. With TLS 1.3 a client learns only on its first read that its certificate was rejected.
-    fn say(&self, error: io::Error) -> io::Error {
+    fn describe_error(&self, error: io::Error) -> io::Error {
         match error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
             true => io::Error::new(error.kind(), cause(&self.peer.address.to_string(), &error)),
             false => error,
@@ -149,19 +158,19 @@ impl Connection {
     }
 }
 
-impl Connected for Connection {
-    type ConnectInfo = Peer;
+impl Connected for WireConnection {
+    type ConnectInfo = ConnectionPeer;
 
-    fn connect_info(&self) -> Peer {
+    fn connect_info(&self) -> ConnectionPeer {
         self.peer.clone()
     }
 }
 
-impl AsyncRead for Connection {
+impl AsyncRead for WireConnection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if let Some(place) = &self.place {
+        if let Some(place) = &self.permit {
             place.reader.register(cx.waker());
-            if place.is_taken.load(Relaxed) {
+            if place.is_revoked.load(Relaxed) {
                 return Poll::Ready(Err(io::Error::new(
                     io::ErrorKind::TimedOut,
                     "idle connection closed: the listener is at its connection limit",
@@ -170,22 +179,22 @@ impl AsyncRead for Connection {
         }
         let before = buffer.filled().len();
         let read = ready!(match &mut self.stream {
-            Stream::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
-            Stream::Tls(stream) => Pin::new(stream).poll_read(cx, buffer),
+            MaybeTlsStream::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_read(cx, buffer),
         });
         self.traffic.received.fetch_add((buffer.filled().len() - before) as u64, Relaxed);
-        if let Some(place) = &self.place {
-            place.heard_us.store(place.age_us(), Relaxed);
+        if let Some(place) = &self.permit {
+            place.last_read_us.store(place.age_us(), Relaxed);
         }
-        Poll::Ready(read.map_err(|error| self.say(error)))
+        Poll::Ready(read.map_err(|error| self.describe_error(error)))
     }
 }
 
-impl AsyncWrite for Connection {
+impl AsyncWrite for WireConnection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = match &mut self.stream {
-            Stream::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Stream::Tls(stream) => Pin::new(stream).poll_write(cx, bytes),
+            MaybeTlsStream::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_write(cx, bytes),
         };
         self.has_sent(written)
     }
@@ -196,30 +205,30 @@ impl AsyncWrite for Connection {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = match &mut self.stream {
-            Stream::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
-            Stream::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            MaybeTlsStream::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
         };
         self.has_sent(written)
     }
 
     fn is_write_vectored(&self) -> bool {
         match &self.stream {
-            Stream::Plain(stream) => stream.is_write_vectored(),
-            Stream::Tls(stream) => stream.is_write_vectored(),
+            MaybeTlsStream::Plain(stream) => stream.is_write_vectored(),
+            MaybeTlsStream::Tls(stream) => stream.is_write_vectored(),
         }
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.stream {
-            Stream::Plain(stream) => Pin::new(stream).poll_flush(cx),
-            Stream::Tls(stream) => Pin::new(stream).poll_flush(cx),
+            MaybeTlsStream::Plain(stream) => Pin::new(stream).poll_flush(cx),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.stream {
-            Stream::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
-            Stream::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
+            MaybeTlsStream::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::{
 
 /// The paths of the PEM files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Files {
+pub struct TlsFiles {
     /// The local certificate chain and its private key. Required for a listener.
     pub own: Option<(PathBuf, PathBuf)>,
     /// The trusted CA certificates; the file holds several during a rotation. With `None` the public CAs are trusted, and a
@@ -32,21 +32,21 @@ pub struct Files {
 /// The local certificate and the trusted CAs. Clones share the loaded state.
 #[derive(Clone)]
 pub struct Credentials {
-    files: Arc<Files>,
-    now: Arc<RwLock<Arc<Loaded>>>,
+    files: Arc<TlsFiles>,
+    now: Arc<RwLock<Arc<LoadedCredentials>>>,
 }
 
 /// The last valid contents of the files, parsed.
-pub(crate) struct Loaded {
-    texts: Texts,
+pub(crate) struct LoadedCredentials {
+    texts: PemContents,
     pub(crate) own: Option<(Arc<CertifiedKey>, Certificate)>,
     pub(crate) roots: Arc<RootCertStore>,
     /// Whether a CA file is configured, so that clients can present certificates.
-    pub(crate) has_authority: bool,
+    pub(crate) has_ca: bool,
     pub(crate) provider: Arc<CryptoProvider>,
 }
 
-impl Loaded {
+impl LoadedCredentials {
     pub(crate) fn algorithms(&self) -> WebPkiSupportedAlgorithms {
         self.provider.signature_verification_algorithms
     }
@@ -54,7 +54,7 @@ impl Loaded {
 
 /// The raw contents of the certificate, key and CA files.
 #[derive(PartialEq, Eq)]
-struct Texts {
+struct PemContents {
     own: Option<(Vec<u8>, Vec<u8>)>,
     authority: Option<Vec<u8>>,
 }
@@ -70,8 +70,8 @@ impl Credentials {
     ///
     /// # Errors
     /// A file is unreadable or invalid, or the key does not match the certificate.
-    pub fn load(files: Files) -> Result<Self, Error> {
-        let loaded = Loaded::of(&files, Texts::read(&files)?)?;
+    pub fn load(files: TlsFiles) -> Result<Self, Error> {
+        let loaded = LoadedCredentials::of(&files, PemContents::read(&files)?)?;
         Ok(Self { files: Arc::new(files), now: Arc::new(RwLock::new(Arc::new(loaded))) })
     }
 
@@ -82,35 +82,35 @@ impl Credentials {
     /// As for `load`; the previous credentials stay in use. This also fails between the writes of a new certificate and its
     /// key, so report only a second consecutive error.
     pub fn refresh(&self) -> Result<bool, Error> {
-        let texts = Texts::read(&self.files)?;
-        if texts == self.now().texts {
+        let texts = PemContents::read(&self.files)?;
+        if texts == self.current().texts {
             return Ok(false);
         }
-        let loaded = Loaded::of(&self.files, texts)?;
+        let loaded = LoadedCredentials::of(&self.files, texts)?;
         *self.now.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
         Ok(true)
     }
 
     /// Returns the current local certificate.
     pub fn certificate(&self) -> Option<Certificate> {
-        self.now().own.as_ref().map(|(_, certificate)| certificate.clone())
+        self.current().own.as_ref().map(|(_, certificate)| certificate.clone())
     }
 
-    pub(crate) fn now(&self) -> Arc<Loaded> {
+    pub(crate) fn current(&self) -> Arc<LoadedCredentials> {
         self.now.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-impl Texts {
-    fn read(files: &Files) -> Result<Self, Error> {
+impl PemContents {
+    fn read(files: &TlsFiles) -> Result<Self, Error> {
         let own = files.own.as_ref().map(|(certificate, key)| Ok((pem::read(certificate)?, pem::read(key)?)));
         let authority = files.authority.as_ref().map(|path| pem::read(path));
         Ok(Self { own: own.transpose()?, authority: authority.transpose()? })
     }
 }
 
-impl Loaded {
-    fn of(files: &Files, texts: Texts) -> Result<Self, Error> {
+impl LoadedCredentials {
+    fn of(files: &TlsFiles, texts: PemContents) -> Result<Self, Error> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let own = match (&files.own, &texts.own) {
             (Some((path, key_path)), Some((certificate, key))) => {
@@ -135,6 +135,6 @@ impl Loaded {
             _ => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
         }
         let has_authority = files.authority.is_some();
-        Ok(Self { texts, own, roots: Arc::new(roots), has_authority, provider })
+        Ok(Self { texts, own, roots: Arc::new(roots), has_ca: has_authority, provider })
     }
 }

@@ -23,8 +23,8 @@ use tower::Service;
 
 use crate::{
     Protection,
-    connection::{Connection, Stream, Traffic},
-    credentials::{Credentials, Loaded},
+    connection::{MaybeTlsStream, TrafficCounters, WireConnection},
+    credentials::{Credentials, LoadedCredentials},
     error::Error,
     verifier::{NodeVerifier, Trusted},
 };
@@ -36,14 +36,14 @@ pub type NamesAt = Arc<dyn Fn(&str) -> Vec<String> + Send + Sync>;
 
 /// The identity that the peer must prove.
 #[derive(Clone)]
-pub enum Whom {
+pub enum ExpectedPeer {
     /// Any server with a certificate for the dialled host.
     Host,
     /// A node of this cluster. If `names_at` returns names for the address, it must be one of those.
     Node { cluster: String, names_at: NamesAt },
 }
 
-impl fmt::Debug for Whom {
+impl fmt::Debug for ExpectedPeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Host => f.write_str("Host"),
@@ -56,16 +56,16 @@ impl fmt::Debug for Whom {
 #[derive(Debug, Clone)]
 pub struct Dialer {
     protection: Protection,
-    whom: Whom,
+    expected: ExpectedPeer,
     /// The ALPN protocol to offer.
     protocol: &'static str,
     /// Byte counters shared by all connections of this dialer.
-    traffic: Arc<Traffic>,
+    traffic: Arc<TrafficCounters>,
 }
 
 impl Dialer {
-    pub fn new(protection: Protection, whom: Whom) -> Self {
-        Self { protection, whom, protocol: "h2", traffic: Arc::default() }
+    pub fn new(protection: Protection, whom: ExpectedPeer) -> Self {
+        Self { protection, expected: whom, protocol: "h2", traffic: Arc::default() }
     }
 
     /// Offers HTTP/1.1 instead of HTTP/2.
@@ -76,39 +76,39 @@ impl Dialer {
 
     /// Counts the bytes of this dialer's connections in `traffic`.
     #[must_use]
-    pub fn counted_in(self, traffic: Arc<Traffic>) -> Self {
+    pub fn counted_in(self, traffic: Arc<TrafficCounters>) -> Self {
         Self { traffic, ..self }
     }
 
     /// Returns a connector for `Endpoint::connect_with_connector`.
-    pub fn connector(&self) -> Connector {
+    pub fn connector(&self) -> EndpointConnector {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
-        Connector { tcp, dialer: self.clone() }
+        EndpointConnector { tcp, dialer: self.clone() }
     }
 
-    async fn connect(self, mut tcp: HttpConnector, uri: Uri) -> Result<TokioIo<Connection>, BoxError> {
+    async fn connect(self, mut tcp: HttpConnector, uri: Uri) -> Result<TokioIo<WireConnection>, BoxError> {
         let plain = tcp.call(uri.clone()).await?.into_inner();
         let (credentials, plain_too) = match &self.protection {
-            Protection::Off => return self.dialled(Stream::Plain(plain)),
+            Protection::Off => return self.dialled(MaybeTlsStream::Plain(plain)),
             Protection::Optional(credentials) => (credentials, true),
             Protection::Required(credentials) => (credentials, false),
         };
         let address = uri.authority().map(ToString::to_string).unwrap_or_default();
         match self.handshake(credentials, &uri, &address, plain).await {
-            Ok(stream) => self.dialled(Stream::Tls(Box::new(stream.into()))),
+            Ok(stream) => self.dialled(MaybeTlsStream::Tls(Box::new(stream.into()))),
             // The peer's answer was not TLS, so retry in plain text.
-            Err(error) if plain_too && speaks_no_tls(&error) => {
-                self.dialled(Stream::Plain(tcp.call(uri).await?.into_inner()))
+            Err(error) if plain_too && is_plain_text_answer(&error) => {
+                self.dialled(MaybeTlsStream::Plain(tcp.call(uri).await?.into_inner()))
             }
             Err(error) => Err(Error::of_handshake(address, &error).into()),
         }
     }
 
-    fn dialled(&self, stream: Stream) -> Result<TokioIo<Connection>, BoxError> {
+    fn dialled(&self, stream: MaybeTlsStream) -> Result<TokioIo<WireConnection>, BoxError> {
         let address = stream.tcp().peer_addr()?;
-        Ok(TokioIo::new(Connection::new(stream, address, None)?.counted_in(self.traffic.clone())))
+        Ok(TokioIo::new(WireConnection::new(stream, address, None)?.counted_in(self.traffic.clone())))
     }
 
     async fn handshake(
@@ -121,14 +121,14 @@ impl Dialer {
         let host = uri.host().unwrap_or_default();
         let bare = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         let server = ServerName::try_from(bare).map_err(io::Error::other)?;
-        let loaded = credentials.now();
-        let verifier: Arc<dyn ServerCertVerifier> = match &self.whom {
-            Whom::Host => {
+        let loaded = credentials.current();
+        let verifier: Arc<dyn ServerCertVerifier> = match &self.expected {
+            ExpectedPeer::Host => {
                 let builder =
                     WebPkiServerVerifier::builder_with_provider(loaded.roots.clone(), loaded.provider.clone());
                 builder.build().map_err(io::Error::other)?
             }
-            Whom::Node { cluster, names_at } => Arc::new(NodeVerifier {
+            ExpectedPeer::Node { cluster, names_at } => Arc::new(NodeVerifier {
                 trusted: Trusted(loaded.clone()),
                 cluster: cluster.clone(),
                 names: names_at(address),
@@ -141,7 +141,7 @@ impl Dialer {
     }
 }
 
-fn config(loaded: &Loaded, verifier: Arc<dyn ServerCertVerifier>) -> io::Result<ClientConfig> {
+fn config(loaded: &LoadedCredentials, verifier: Arc<dyn ServerCertVerifier>) -> io::Result<ClientConfig> {
     let builder = ClientConfig::builder_with_provider(loaded.provider.clone()).with_safe_default_protocol_versions();
     let builder = builder.map_err(io::Error::other)?.dangerous().with_custom_certificate_verifier(verifier);
     let mut config = match &loaded.own {
@@ -153,19 +153,19 @@ fn config(loaded: &Loaded, verifier: Arc<dyn ServerCertVerifier>) -> io::Result<
     Ok(config)
 }
 
-fn speaks_no_tls(error: &io::Error) -> bool {
+fn is_plain_text_answer(error: &io::Error) -> bool {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     matches!(inner, Some(rustls::Error::InvalidMessage(_)))
 }
 
 /// The connector service for a `tonic` endpoint.
 #[derive(Clone)]
-pub struct Connector {
+pub struct EndpointConnector {
     tcp: HttpConnector,
     dialer: Dialer,
 }
 
-impl Connector {
+impl EndpointConnector {
     /// Sets the TCP connect timeout, which bounds each attempt on one of the host's addresses.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
@@ -174,8 +174,8 @@ impl Connector {
     }
 }
 
-impl Service<Uri> for Connector {
-    type Response = TokioIo<Connection>;
+impl Service<Uri> for EndpointConnector {
+    type Response = TokioIo<WireConnection>;
     type Error = BoxError;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, BoxError>> + Send>>;
 

@@ -40,35 +40,35 @@ impl Error {
 }
 
 /// Minimum interval between two logged rejections. Each log line includes the number that were suppressed.
-const TELL_EVERY: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A rate-limited log of rejected clients, because any client can cause rejections.
 #[derive(Debug, Default)]
-pub struct Refusals(Mutex<Told>);
+pub struct RejectionLog(Mutex<RejectionLogState>);
 
 #[derive(Debug, Default)]
-struct Told {
+struct RejectionLogState {
     at: Option<Instant>,
-    untold: u64,
+    suppressed: u64,
 }
 
-impl Refusals {
+impl RejectionLog {
     /// Logs why a client was rejected, unless another rejection was logged recently.
-    pub fn tell(&self, listener: &str, why: &str) {
+    pub fn log(&self, listener: &str, why: &str) {
         let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if told.at.is_some_and(|at| at.elapsed() < TELL_EVERY) {
-            told.untold += 1;
+        if told.at.is_some_and(|at| at.elapsed() < LOG_INTERVAL) {
+            told.suppressed += 1;
             return;
         }
-        tracing::warn!(listener, why, untold = told.untold, "wire.refused");
-        *told = Told { at: Some(Instant::now()), untold: 0 };
+        tracing::warn!(listener, why, untold = told.suppressed, "wire.refused");
+        *told = RejectionLogState { at: Some(Instant::now()), suppressed: 0 };
     }
 }
 
 /// Describes the error of a failed handshake, or of the first read after it. `they` names the peer in the message.
 pub(crate) fn cause(they: &str, error: &io::Error) -> String {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-        Some(error) => sentence(they, error),
+        Some(error) => describe_tls_error(they, error),
         None if error.kind() == io::ErrorKind::UnexpectedEof => {
             format!("{they} closed the connection during the TLS handshake")
         }
@@ -76,7 +76,7 @@ pub(crate) fn cause(they: &str, error: &io::Error) -> String {
     }
 }
 
-fn sentence(they: &str, error: &rustls::Error) -> String {
+fn describe_tls_error(they: &str, error: &rustls::Error) -> String {
     use rustls::Error as Tls;
     match error {
         Tls::InvalidCertificate(error) => certificate(they, error),

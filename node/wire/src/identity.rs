@@ -8,22 +8,22 @@ const NAME_BYTES_MAX: usize = 63;
 
 /// The holder of a certificate. Written as `twinfeed://CLUSTER/node/NAME` or `twinfeed://CLUSTER/client/NAME`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Identity {
+pub struct CertificateIdentity {
     /// The cluster's name rather than its id, because certificates are created before the first start.
     pub cluster: String,
-    pub kind: Kind,
+    pub kind: HolderKind,
     pub name: String,
 }
 
 /// The role of a certificate's holder in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Kind {
+pub enum HolderKind {
     Node,
     /// A person or a program that administers the cluster.
     Client,
 }
 
-impl Kind {
+impl HolderKind {
     const fn as_str(self) -> &'static str {
         match self {
             Self::Node => "node",
@@ -32,13 +32,13 @@ impl Kind {
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for HolderKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }
 }
 
-impl fmt::Display for Identity {
+impl fmt::Display for CertificateIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{SCHEME}{}/{}/{}", self.cluster, self.kind, self.name)
     }
@@ -48,7 +48,7 @@ impl fmt::Display for Identity {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NotAnIdentity;
 
-impl FromStr for Identity {
+impl FromStr for CertificateIdentity {
     type Err = NotAnIdentity;
 
     fn from_str(uri: &str) -> Result<Self, NotAnIdentity> {
@@ -57,7 +57,10 @@ impl FromStr for Identity {
         else {
             return Err(NotAnIdentity);
         };
-        let kind = [Kind::Node, Kind::Client].into_iter().find(|known| known.as_str() == kind).ok_or(NotAnIdentity)?;
+        let kind = [HolderKind::Node, HolderKind::Client]
+            .into_iter()
+            .find(|known| known.as_str() == kind)
+            .ok_or(NotAnIdentity)?;
         if !is_name(cluster) || !is_name(name) {
             return Err(NotAnIdentity);
         }
@@ -77,7 +80,8 @@ mod tests {
 
     #[test]
     fn an_identity_round_trips_through_its_uri() {
-        let identity = Identity { cluster: "prod".to_owned(), kind: Kind::Node, name: "n1".to_owned() };
+        let identity =
+            CertificateIdentity { cluster: "prod".to_owned(), kind: HolderKind::Node, name: "n1".to_owned() };
         assert_eq!(identity.to_string(), "twinfeed://prod/node/n1");
         assert_eq!("twinfeed://prod/node/n1".parse(), Ok(identity));
         for other in [
@@ -90,7 +94,7 @@ mod tests {
             "twinfeed://prod/node/n 1",
             "https://prod/node/n1",
         ] {
-            assert_eq!(other.parse::<Identity>(), Err(NotAnIdentity), "{other}");
+            assert_eq!(other.parse::<CertificateIdentity>(), Err(NotAnIdentity), "{other}");
         }
     }
 }

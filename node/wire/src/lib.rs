@@ -2,15 +2,16 @@
 //! other nodes, and `wsctl` use it. It is independent of the application protocol, and makes no authorisation decisions.
 //!
 //! - [`Credentials`]: the local certificate, its key and the trusted CAs, reloaded when the files change;
-//! - [`Listener`]: accepts connections without being blocked by slow clients, and yields a [`Connection`] with its [`Peer`];
+//! - [`Listener`]: accepts connections without being blocked by slow clients, and yields a [`WireConnection`] with its [`ConnectionPeer`];
 //! - [`Dialer`]: the connector for a `tonic` endpoint, which verifies the peer's identity;
-//! - [`Certificate`], [`Identity`]: the names in a certificate.
+//! - [`Certificate`], [`CertificateIdentity`]: the names in a certificate.
 
-#[cfg(feature = "authority")]
-pub mod authority;
+pub mod ca;
 mod certificate;
 mod connection;
 mod credentials;
+#[cfg(feature = "authority")]
+mod deprecated;
 mod dialer;
 mod error;
 mod identity;
@@ -18,13 +19,14 @@ mod listener;
 mod pem;
 mod verifier;
 
-pub use certificate::{Certificate, Node};
-pub use connection::{Connection, Peer, Traffic};
-pub use credentials::{Credentials, Files};
-pub use dialer::{Connector, Dialer, NamesAt, Whom};
-pub use error::{Error, Refusals};
-pub use identity::{Identity, Kind, is_name};
-pub use listener::{Clients, Listener, Terms};
+pub use certificate::{Certificate, ExpectedNode};
+pub use connection::{ConnectionPeer, TrafficCounters, WireConnection};
+pub use credentials::{Credentials, TlsFiles};
+pub use deprecated::*;
+pub use dialer::{Dialer, EndpointConnector, ExpectedPeer, NamesAt};
+pub use error::{Error, RejectionLog};
+pub use identity::{CertificateIdentity, HolderKind, is_name};
+pub use listener::{ClientAuth, Listener, ListenerConfig};
 
 /// The TLS mode of a listener or a dialer.
 #[derive(Debug, Clone)]

@@ -26,9 +26,9 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::{
     Protection,
-    connection::{Connection, Place, Stream},
-    credentials::Loaded,
-    error::{Refusals, cause},
+    connection::{ConnectionPermit, MaybeTlsStream, WireConnection},
+    credentials::LoadedCredentials,
+    error::{RejectionLog, cause},
 };
 
 /// Timeout for a client's first byte and TLS handshake together.
@@ -40,11 +40,11 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// The configuration of a listener.
 #[derive(Debug, Clone)]
-pub struct Terms {
+pub struct ListenerConfig {
     /// The listener's name in logs.
     pub name: &'static str,
     pub protection: Protection,
-    pub clients: Clients,
+    pub clients: ClientAuth,
     /// The ALPN protocols (`h2`, `http/1.1`), in order of preference. Clients without ALPN are accepted too.
     pub protocols: &'static [&'static str],
     /// Maximum number of open connections. At the limit, a new one closes the one that has been idle longest.
@@ -53,7 +53,7 @@ pub struct Terms {
 
 /// The client certificate policy of a TLS listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Clients {
+pub enum ClientAuth {
     /// Clients must present a certificate signed by a trusted CA.
     Certified,
     /// A client certificate is optional, but must be valid if presented.
@@ -63,28 +63,39 @@ pub enum Clients {
 /// A bound port and its configuration.
 pub struct Listener {
     tcp: TcpListener,
-    terms: Terms,
-    config: Option<(Arc<Loaded>, Arc<ServerConfig>)>,
-    handshakes: FuturesUnordered<Pin<Box<dyn Future<Output = Greeted> + Send>>>,
+    settings: ListenerConfig,
+    config: Option<(Arc<LoadedCredentials>, Arc<ServerConfig>)>,
+    handshakes: FuturesUnordered<Pin<Box<dyn Future<Output = HandshakeResult> + Send>>>,
     /// Cancellation handles of the pending handshakes, oldest first. Dropping a sender aborts its handshake.
     waiting: VecDeque<oneshot::Sender<()>>,
-    places: Vec<Weak<Place>>,
-    refusals: Refusals,
+    permits: Vec<Weak<ConnectionPermit>>,
+    refusals: RejectionLog,
 }
 
 /// The outcome of a handshake. An error has a message if it is worth logging.
-type Greeted = Result<(Stream, SocketAddr), Option<String>>;
+type HandshakeResult = Result<(MaybeTlsStream, SocketAddr), Option<String>>;
 
 impl Listener {
-    pub fn new(tcp: TcpListener, terms: Terms) -> Self {
-        let (waiting, places, refusals) = (VecDeque::new(), Vec::new(), Refusals::default());
-        Self { tcp, terms, config: None, handshakes: FuturesUnordered::new(), waiting, places, refusals }
+    pub fn new(tcp: TcpListener, terms: ListenerConfig) -> Self {
+        let (waiting, places, refusals) = (VecDeque::new(), Vec::new(), RejectionLog::default());
+        Self {
+            tcp,
+            settings: terms,
+            config: None,
+            handshakes: FuturesUnordered::new(),
+            waiting,
+            permits: places,
+            refusals,
+        }
     }
 
     /// Creates a plain-text listener that accepts any client.
     pub fn plain(name: &'static str, tcp: TcpListener, connections_max: usize) -> Self {
         let protection = Protection::Off;
-        Self::new(tcp, Terms { name, protection, clients: Clients::Anybody, protocols: &[], connections_max })
+        Self::new(
+            tcp,
+            ListenerConfig { name, protection, clients: ClientAuth::Anybody, protocols: &[], connections_max },
+        )
     }
 
     /// Returns the bound address.
@@ -99,12 +110,12 @@ impl Listener {
     ///
     /// # Cancel safety
     /// Cancelling loses no connection.
-    pub async fn accept(&mut self) -> Connection {
+    pub async fn accept(&mut self) -> WireConnection {
         loop {
             tokio::select! {
                 // Handle completed and aborted handshakes before accepting new clients.
                 biased;
-                Some(greeted) = self.handshakes.next() => if let Some(connection) = self.greeted(greeted) {
+                Some(greeted) = self.handshakes.next() => if let Some(connection) = self.finish_handshake(greeted) {
                     return connection;
                 },
                 accepted = self.tcp.accept() => match accepted {
@@ -112,7 +123,7 @@ impl Listener {
                     // The client has already disconnected.
                     Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                     Err(error) => {
-                        tracing::warn!(listener = self.terms.name, %error, "wire.accept_failed");
+                        tracing::warn!(listener = self.settings.name, %error, "wire.accept_failed");
                         sleep(PAUSE).await;
                     }
                 },
@@ -121,7 +132,7 @@ impl Listener {
     }
 
     /// Returns the connections as a stream for `tonic`.
-    pub fn incoming(self) -> impl Incoming<Item = io::Result<Connection>> + Send {
+    pub fn incoming(self) -> impl Incoming<Item = io::Result<WireConnection>> + Send {
         futures_util::stream::unfold(self, |mut listener| async {
             let connection = listener.accept().await;
             Some((Ok(connection), listener))
@@ -136,7 +147,7 @@ impl Listener {
         let (end, ended) = oneshot::channel();
         self.waiting.push_back(end);
         let config = self.config();
-        let plain_too = !matches!(self.terms.protection, Protection::Required(_));
+        let plain_too = !matches!(self.settings.protection, Protection::Required(_));
         self.handshakes.push(Box::pin(async move {
             let greeting = timeout(HANDSHAKE_TIME_MAX, greet(stream, config, plain_too));
             tokio::select! {
@@ -150,11 +161,11 @@ impl Listener {
         }));
     }
 
-    fn greeted(&mut self, greeted: Greeted) -> Option<Connection> {
+    fn finish_handshake(&mut self, greeted: HandshakeResult) -> Option<WireConnection> {
         let refused = match greeted {
             Ok((stream, address)) => {
-                let place = self.place();
-                let connection = Connection::new(stream, address, Some(place));
+                let place = self.permit();
+                let connection = WireConnection::new(stream, address, Some(place));
                 match connection {
                     Ok(connection) => return Some(connection),
                     Err(error) => error.to_string(),
@@ -163,41 +174,41 @@ impl Listener {
             Err(Some(why)) => why,
             Err(None) => return None,
         };
-        self.refusals.tell(self.terms.name, &refused);
+        self.refusals.log(self.settings.name, &refused);
         None
     }
 
     /// Returns a permit for a new connection. At the limit, closes the connection that has been idle longest.
-    fn place(&mut self) -> Arc<Place> {
-        if self.places.len() >= self.terms.connections_max {
-            self.places.retain(|place| place.strong_count() > 0);
+    fn permit(&mut self) -> Arc<ConnectionPermit> {
+        if self.permits.len() >= self.settings.connections_max {
+            self.permits.retain(|place| place.strong_count() > 0);
         }
-        if self.places.len() >= self.terms.connections_max {
-            let taken = self.places.iter().enumerate().filter_map(|(at, place)| Some((at, place.upgrade()?)));
-            if let Some((at, place)) = taken.max_by_key(|(_, place)| place.silent_us()) {
-                place.take();
-                self.places.swap_remove(at);
+        if self.permits.len() >= self.settings.connections_max {
+            let taken = self.permits.iter().enumerate().filter_map(|(at, place)| Some((at, place.upgrade()?)));
+            if let Some((at, place)) = taken.max_by_key(|(_, place)| place.idle_us()) {
+                place.revoke();
+                self.permits.swap_remove(at);
             }
         }
-        let place = Place::new();
-        self.places.push(Arc::downgrade(&place));
+        let place = ConnectionPermit::new();
+        self.permits.push(Arc::downgrade(&place));
         place
     }
 
     /// Returns the TLS configuration for the current credentials; `None` if TLS is off.
     fn config(&mut self) -> Option<Arc<ServerConfig>> {
-        let now = self.terms.protection.credentials()?.now();
+        let now = self.settings.protection.credentials()?.current();
         if let Some((_, config)) = self.config.as_ref().filter(|(of, _)| Arc::ptr_eq(of, &now)) {
             return Some(config.clone());
         }
-        match config(&now, &self.terms) {
+        match config(&now, &self.settings) {
             Ok(config) => {
                 let config = Arc::new(config);
                 self.config = Some((now, config.clone()));
                 Some(config)
             }
             Err(error) => {
-                tracing::error!(listener = self.terms.name, %error, "wire.unusable");
+                tracing::error!(listener = self.settings.name, %error, "wire.unusable");
                 self.config.as_ref().map(|(_, config)| config.clone())
             }
         }
@@ -206,7 +217,11 @@ impl Listener {
 
 /// Waits for the client's first byte (in every protocol here the client sends first), and performs the TLS handshake if
 /// one begins. Returns `None` if the client disconnects without sending anything, as port probes do.
-async fn greet(stream: TcpStream, config: Option<Arc<ServerConfig>>, plain_too: bool) -> io::Result<Option<Stream>> {
+async fn greet(
+    stream: TcpStream,
+    config: Option<Arc<ServerConfig>>,
+    plain_too: bool,
+) -> io::Result<Option<MaybeTlsStream>> {
     /// First byte of every TLS client.
     const HANDSHAKE: u8 = 0x16;
     let mut first = [0];
@@ -216,22 +231,22 @@ async fn greet(stream: TcpStream, config: Option<Arc<ServerConfig>>, plain_too: 
     match config {
         Some(config) if !plain_too || first == [HANDSHAKE] => {
             let accepted = TlsAcceptor::from(config).accept(stream).await?;
-            Ok(Some(Stream::Tls(Box::new(accepted.into()))))
+            Ok(Some(MaybeTlsStream::Tls(Box::new(accepted.into()))))
         }
-        _ => Ok(Some(Stream::Plain(stream))),
+        _ => Ok(Some(MaybeTlsStream::Plain(stream))),
     }
 }
 
-fn config(loaded: &Loaded, terms: &Terms) -> Result<ServerConfig, String> {
+fn config(loaded: &LoadedCredentials, terms: &ListenerConfig) -> Result<ServerConfig, String> {
     let (own, _) = loaded.own.as_ref().ok_or("a TLS listener needs a certificate")?;
-    let verifier: Arc<dyn ClientCertVerifier> = match (loaded.has_authority, terms.clients) {
-        (false, Clients::Certified) => {
+    let verifier: Arc<dyn ClientCertVerifier> = match (loaded.has_ca, terms.clients) {
+        (false, ClientAuth::Certified) => {
             return Err("a listener that requires client certificates needs a CA file".into());
         }
-        (false, Clients::Anybody) => WebPkiClientVerifier::no_client_auth(),
+        (false, ClientAuth::Anybody) => WebPkiClientVerifier::no_client_auth(),
         (true, clients) => {
             let builder = WebPkiClientVerifier::builder_with_provider(loaded.roots.clone(), loaded.provider.clone());
-            let builder = if clients == Clients::Anybody { builder.allow_unauthenticated() } else { builder };
+            let builder = if clients == ClientAuth::Anybody { builder.allow_unauthenticated() } else { builder };
             builder.build().map_err(|error| error.to_string())?
         }
     };

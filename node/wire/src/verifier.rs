@@ -15,8 +15,8 @@ use rustls::{
 };
 
 use crate::{
-    certificate::{Certificate, Node},
-    credentials::Loaded,
+    certificate::{Certificate, ExpectedNode},
+    credentials::LoadedCredentials,
 };
 
 /// A server certificate verifier that accepts only the expected node.
@@ -30,11 +30,11 @@ pub(crate) struct NodeVerifier {
 }
 
 impl NodeVerifier {
-    fn is_meant(&self, certificate: &Certificate) -> Result<(), String> {
-        let node = |name| Node { cluster: &self.cluster, name, host: &self.host };
-        let Some((first, others)) = self.names.split_first() else { return certificate.speaks_for(&node(None)) };
-        let refusal = certificate.speaks_for(&node(Some(first)));
-        match others.iter().any(|name| certificate.speaks_for(&node(Some(name))).is_ok()) {
+    fn check_identity(&self, certificate: &Certificate) -> Result<(), String> {
+        let node = |name| ExpectedNode { cluster: &self.cluster, name, host: &self.host };
+        let Some((first, others)) = self.names.split_first() else { return certificate.verify_identifies(&node(None)) };
+        let refusal = certificate.verify_identifies(&node(Some(first)));
+        match others.iter().any(|name| certificate.verify_identifies(&node(Some(name))).is_ok()) {
             true => Ok(()),
             false => refusal,
         }
@@ -42,7 +42,7 @@ impl NodeVerifier {
 }
 
 /// The credentials that hold the trusted CAs.
-pub(crate) struct Trusted(pub(crate) Arc<Loaded>);
+pub(crate) struct Trusted(pub(crate) Arc<LoadedCredentials>);
 
 impl std::fmt::Debug for Trusted {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -75,7 +75,7 @@ impl ServerCertVerifier for NodeVerifier {
         let parsed = ParsedCertificate::try_from(certificate)?;
         let algorithms = loaded.algorithms().all;
         verify_server_cert_signed_by_trust_anchor(&parsed, &loaded.roots, intermediates, now, algorithms)?;
-        match Certificate::read(certificate).and_then(|certificate| self.is_meant(&certificate)) {
+        match Certificate::read(certificate).and_then(|certificate| self.check_identity(&certificate)) {
             Ok(()) => Ok(ServerCertVerified::assertion()),
             Err(why) => Err(CertificateError::Other(OtherError(Arc::new(NotThisNode(why)))).into()),
         }

@@ -22,26 +22,27 @@ use tokio::{
 };
 use tower::Service as _;
 use twinfeed_wire::{
-    Clients, Connection, Credentials, Dialer, Files, Identity, Kind, Listener, Peer, Protection, Terms, Traffic, Whom,
-    authority::{Authority, Issued},
+    CertificateIdentity, ClientAuth, ConnectionPeer, Credentials, Dialer, ExpectedPeer, HolderKind, Listener,
+    ListenerConfig, Protection, TlsFiles, TrafficCounters, WireConnection,
+    ca::{CertificateAndKey, ClusterCa},
 };
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
 /// A test CA with a directory for the certificates that it issues.
-struct Office {
+struct TestCa {
     directory: TempDir,
-    own: Issued,
+    own: CertificateAndKey,
 }
 
-impl Office {
+impl TestCa {
     fn new(cluster: &str) -> Self {
-        Self { directory: tempfile::tempdir().unwrap(), own: Authority::make(cluster).unwrap() }
+        Self { directory: tempfile::tempdir().unwrap(), own: ClusterCa::generate(cluster).unwrap() }
     }
 
-    fn issue(&self, uri: &str, days: u32) -> Issued {
-        let identity: Identity = uri.parse().unwrap();
-        Authority::load(&self.own).unwrap().issue(&identity, &["127.0.0.1".to_owned()], days).unwrap()
+    fn issue(&self, uri: &str, days: u32) -> CertificateAndKey {
+        let identity: CertificateIdentity = uri.parse().unwrap();
+        ClusterCa::load(&self.own).unwrap().issue(&identity, &["127.0.0.1".to_owned()], days).unwrap()
     }
 
     /// Issues a certificate, writes a node's files with `believed` as the trusted CA, and loads them.
@@ -49,42 +50,47 @@ impl Office {
         self.take(&self.issue(uri, 30), believed)
     }
 
-    fn take(&self, issued: &Issued, believed: &Self) -> Credentials {
+    fn take(&self, issued: &CertificateAndKey, believed: &Self) -> Credentials {
         let directory = tempfile::tempdir_in(self.directory.path()).unwrap().keep();
         write(&directory, issued, &believed.own.certificate);
         Credentials::load(files(&directory)).unwrap()
     }
 }
 
-fn write(directory: &Path, issued: &Issued, authority: &str) {
+fn write(directory: &Path, issued: &CertificateAndKey, authority: &str) {
     fs::write(directory.join("node.pem"), &issued.certificate).unwrap();
     fs::write(directory.join("node.key"), &issued.key).unwrap();
     fs::write(directory.join("authority.pem"), authority).unwrap();
 }
 
-fn files(directory: &Path) -> Files {
+fn files(directory: &Path) -> TlsFiles {
     let own = Some((directory.join("node.pem"), directory.join("node.key")));
-    Files { own, authority: Some(directory.join("authority.pem")) }
+    TlsFiles { own, authority: Some(directory.join("authority.pem")) }
 }
 
 async fn listener(protection: Protection) -> (Listener, SocketAddr) {
     let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = tcp.local_addr().unwrap();
-    let terms =
-        Terms { name: "test", protection, clients: Clients::Certified, protocols: &["h2"], connections_max: 100 };
+    let terms = ListenerConfig {
+        name: "test",
+        protection,
+        clients: ClientAuth::Certified,
+        protocols: &["h2"],
+        connections_max: 100,
+    };
     (Listener::new(tcp, terms), address)
 }
 
 /// Answers the first byte of every connection with one byte, and reports each peer.
-fn answering(mut listener: Listener) -> tokio::sync::mpsc::UnboundedReceiver<Peer> {
-    let (told, peers) = tokio::sync::mpsc::unbounded_channel();
+fn answering(mut listener: Listener) -> tokio::sync::mpsc::UnboundedReceiver<ConnectionPeer> {
+    let (reported, peers) = tokio::sync::mpsc::unbounded_channel();
     tokio::spawn(async move {
         loop {
             let mut connection = listener.accept().await;
-            let told = told.clone();
+            let reported = reported.clone();
             tokio::spawn(async move {
                 if connection.read_u8().await.is_ok() && connection.write_u8(2).await.is_ok() {
-                    let _ = told.send(connection.peer().clone());
+                    let _ = reported.send(connection.peer().clone());
                     // Keep the connection open until the client disconnects.
                     let _ = connection.read_u8().await;
                 }
@@ -95,9 +101,9 @@ fn answering(mut listener: Listener) -> tokio::sync::mpsc::UnboundedReceiver<Pee
 }
 
 /// Dials node `n2` of cluster `prod`.
-async fn dial(protection: Protection, address: SocketAddr) -> Result<Connection, String> {
+async fn dial(protection: Protection, address: SocketAddr) -> Result<WireConnection, String> {
     let names_at = Arc::new(|_: &str| vec!["n2".to_owned()]);
-    let dialer = Dialer::new(protection, Whom::Node { cluster: "prod".to_owned(), names_at });
+    let dialer = Dialer::new(protection, ExpectedPeer::Node { cluster: "prod".to_owned(), names_at });
     let connecting = dialer.connector().call(format!("http://{address}").parse().unwrap());
     let mut connection = timeout(DEADLINE, connecting).await.unwrap().map_err(|error| error.to_string())?.into_inner();
     let spoken = async {
@@ -114,14 +120,17 @@ async fn dial(protection: Protection, address: SocketAddr) -> Result<Connection,
 
 #[tokio::test]
 async fn both_sides_learn_the_identity_of_their_peer() {
-    let office = Office::new("prod");
+    let office = TestCa::new("prod");
     let server = office.credentials("twinfeed://prod/node/n2", &office);
     let (listener, address) = listener(Protection::Required(server)).await;
     let mut peers = answering(listener);
     let client = office.credentials("twinfeed://prod/node/n1", &office);
     let connection = dial(Protection::Required(client), address).await.unwrap();
-    let identity = |peer: &Peer| peer.certificate.as_ref().and_then(|certificate| certificate.identity.clone());
-    let named = |name: &str| Some(Identity { cluster: "prod".to_owned(), kind: Kind::Node, name: name.to_owned() });
+    let identity =
+        |peer: &ConnectionPeer| peer.certificate.as_ref().and_then(|certificate| certificate.identity.clone());
+    let named = |name: &str| {
+        Some(CertificateIdentity { cluster: "prod".to_owned(), kind: HolderKind::Node, name: name.to_owned() })
+    };
     assert_eq!(identity(connection.peer()), named("n2"));
     let peer = peers.recv().await.unwrap();
     assert!(peer.is_protected && identity(&peer) == named("n1"), "{peer:?}");
@@ -130,8 +139,8 @@ async fn both_sides_learn_the_identity_of_their_peer() {
 #[tokio::test]
 async fn bytes_sent_and_received_are_counted() {
     let (listener, address) = listener(Protection::Off).await;
-    let (_peers, traffic) = (answering(listener), Arc::<Traffic>::default());
-    let dialer = Dialer::new(Protection::Off, Whom::Host).counted_in(traffic.clone());
+    let (_peers, traffic) = (answering(listener), Arc::<TrafficCounters>::default());
+    let dialer = Dialer::new(Protection::Off, ExpectedPeer::Host).counted_in(traffic.clone());
     for connections in 1..=2 {
         let connecting = dialer.connector().call(format!("http://{address}").parse().unwrap());
         let mut connection = timeout(DEADLINE, connecting).await.unwrap().unwrap().into_inner();
@@ -144,7 +153,7 @@ async fn bytes_sent_and_received_are_counted() {
 /// Checks which side rejects which certificate, and the error message.
 #[tokio::test]
 async fn strangers_are_refused_by_name() {
-    let (office, other) = (Office::new("prod"), Office::new("prod"));
+    let (office, other) = (TestCa::new("prod"), TestCa::new("prod"));
     let expired = office.issue("twinfeed://prod/node/n1", 0);
     let until = || office.take(&expired, &office).certificate().unwrap().not_after + Duration::from_secs(1);
     while SystemTime::now() <= until() {
@@ -177,7 +186,7 @@ async fn strangers_are_refused_by_name() {
 
 #[tokio::test]
 async fn plain_text_and_tls_peers_connect_only_if_their_modes_allow_it() {
-    let office = Office::new("prod");
+    let office = TestCa::new("prod");
     let on = |name: &str| office.credentials(&format!("twinfeed://prod/node/{name}"), &office);
     let required = |name: &str| Protection::Required(on(name));
     let optional = |name: &str| Protection::Optional(on(name));
@@ -201,7 +210,7 @@ async fn plain_text_and_tls_peers_connect_only_if_their_modes_allow_it() {
 
 #[tokio::test]
 async fn files_that_change_count_for_the_next_connection_and_broken_ones_do_not() {
-    let (office, next) = (Office::new("prod"), Office::new("prod"));
+    let (office, next) = (TestCa::new("prod"), TestCa::new("prod"));
     let directory = tempfile::tempdir().unwrap();
     write(directory.path(), &office.issue("twinfeed://prod/node/n2", 30), &office.own.certificate);
     let server = Credentials::load(files(directory.path())).unwrap();
@@ -228,7 +237,7 @@ async fn files_that_change_count_for_the_next_connection_and_broken_ones_do_not(
 /// Opens more stalled connections than the listener's handshake limit. Half stay silent, and half stop mid-handshake.
 #[tokio::test]
 async fn clients_that_say_nothing_are_in_nobodys_way() {
-    let office = Office::new("prod");
+    let office = TestCa::new("prod");
     let (listener, address) =
         listener(Protection::Required(office.credentials("twinfeed://prod/node/n2", &office))).await;
     let _peers = answering(listener);

@@ -5,10 +5,12 @@
 //! API shows the result.
 
 mod leaves;
+pub(crate) mod sampler;
 
+pub use crate::deprecated::comparison::*;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use twinfeed_dedup::{Fingerprint, FrameKind, Identity};
+use twinfeed_dedup::{Fingerprint, FrameKind, MessageIdentity};
 
 use leaves::Leaves;
 
@@ -25,13 +27,13 @@ pub(crate) const MANY_MAX: usize = 256;
 /// Bytes examined per message and per subscription. A comparison runs between two batches, and these limits keep it to
 /// a millisecond or two.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 * 1024;
-const LINE_BYTES_MAX: usize = 128 * 1024;
+const SIDE_BYTES_MAX: usize = 128 * 1024;
 /// Non-JSON messages are of one kind if their common prefix and suffix make up at least this percentage.
 const ALIKE_PERCENT_MIN: usize = 50;
 
 /// How the compared messages were chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Chosen {
+pub enum SampleSelection {
     /// The newest messages of two subscriptions that could not be aligned. Both samples may hold the same message.
     Newest,
     /// The unmatched messages of two aligned subscriptions.
@@ -60,7 +62,7 @@ impl Comparison {
 
 /// Two most similar messages, by their indices in the two lists.
 #[derive(Debug, Clone)]
-struct Pair {
+struct MessagePair {
     few: usize,
     many: usize,
     /// JSON pointers at which they differ. Empty for messages that are not JSON.
@@ -72,10 +74,11 @@ struct Pair {
 }
 
 /// Advice for fields that differ but should not matter.
-const LEAVE_OUT: &str = "set twinfeed.dedup.mode=fields and list these fields in twinfeed.dedup.fields.exclude";
+const EXCLUDE_FIELDS_ADVICE: &str =
+    "set twinfeed.dedup.mode=fields and list these fields in twinfeed.dedup.fields.exclude";
 
 /// One message, truncated to the examined length.
-struct Sample<'a> {
+struct MessageSample<'a> {
     bytes: &'a [u8],
     fingerprint: Fingerprint,
     leaves: Option<Leaves<'a>>,
@@ -83,7 +86,11 @@ struct Sample<'a> {
 
 /// Compares messages of the owner's subscription with messages of the standby's, both oldest first. Fields that
 /// `identity` excludes are ignored.
-pub fn compare((own, standby): (&[Bytes], &[Bytes]), identity: &Identity, chosen: Chosen) -> Comparison {
+pub fn compare(
+    (own, standby): (&[Bytes], &[Bytes]),
+    identity: &MessageIdentity,
+    chosen: SampleSelection,
+) -> Comparison {
     let swapped = standby.len() < own.len();
     let (few, many) = if swapped { (standby, own) } else { (own, standby) };
     let (few, many) = (samples(few, identity, FEW_MAX), samples(many, identity, MANY_MAX));
@@ -96,7 +103,7 @@ pub fn compare((own, standby): (&[Bytes], &[Bytes]), identity: &Identity, chosen
     }
     let mut pairs = pairs(&few, &many, identity);
     let same = pairs.iter().filter(|pair| few[pair.few].fingerprint == many[pair.many].fingerprint).count();
-    if chosen == Chosen::Newest && same > 0 && same == pairs.len() && same * 2 > few.len() {
+    if chosen == SampleSelection::Newest && same > 0 && same == pairs.len() && same * 2 > few.len() {
         return agreeing(
             "the newest messages are the same on both subscriptions, which are not aligned yet: a repetitive feed aligns \
              slowly, one without any unique message never aligns, and skipped messages are only detected after \
@@ -110,17 +117,17 @@ pub fn compare((own, standby): (&[Bytes], &[Bytes]), identity: &Identity, chosen
         pairs.retain(|pair| pair.is_same_message);
     }
     let (text, pointers) = match pairs.first() {
-        first if chosen == Chosen::Newest && same > 0 && first.is_none_or(|pair| !pair.is_same_message) => {
+        first if chosen == SampleSelection::Newest && same > 0 && first.is_none_or(|pair| !pair.is_same_message) => {
             (partly(same, few.len()), Vec::new())
         }
         Some(first) => {
             let is_json = few[first.few].leaves.is_some() && many[first.many].leaves.is_some();
             let pointers = if is_json { common(&pairs) } else { Vec::new() };
-            (advice(&pairs, &pointers, (is_json, *identity == Identity::Content, chosen)), pointers)
+            (advice(&pairs, &pointers, (is_json, *identity == MessageIdentity::Content, chosen)), pointers)
         }
-        None => (strangers(chosen).to_owned(), Vec::new()),
+        None => (no_counterpart_advice(chosen).to_owned(), Vec::new()),
     };
-    let shown = |pair: &Pair| oriented(show(few[pair.few].bytes), show(many[pair.many].bytes), swapped);
+    let shown = |pair: &MessagePair| oriented(show(few[pair.few].bytes), show(many[pair.many].bytes), swapped);
     let mut shown: Vec<_> = pairs.iter().take(PAIRS_MAX).map(shown).collect();
     if shown.is_empty() {
         shown.extend(few.iter().zip(&many).take(2).map(|(a, b)| oriented(show(a.bytes), show(b.bytes), swapped)));
@@ -133,8 +140,8 @@ fn agreeing(advice: &str) -> Comparison {
     Comparison { advice: advice.to_owned(), ..Comparison::default() }
 }
 
-fn one_sided(whose: &str, many: &[Sample<'_>], owners: bool) -> Comparison {
-    let pair = |sample: &Sample<'_>| {
+fn one_sided(whose: &str, many: &[MessageSample<'_>], owners: bool) -> Comparison {
+    let pair = |sample: &MessageSample<'_>| {
         let text = show(sample.bytes);
         if owners { (text, String::new()) } else { (String::new(), text) }
     };
@@ -158,21 +165,25 @@ fn partly(same: usize, of: usize) -> String {
     )
 }
 
-fn strangers(chosen: Chosen) -> &'static str {
+fn no_counterpart_advice(chosen: SampleSelection) -> &'static str {
     match chosen {
-        Chosen::Newest => {
+        SampleSelection::Newest => {
             "the two URLs seem to carry different feeds: no message of one subscription has the structure of one of the other; \
              compare websocket.url, twinfeed.websocket.secondary.url and how each server handles the subscription messages"
         }
-        Chosen::Alone => {
+        SampleSelection::Alone => {
             "each subscription delivers messages with no counterpart on the other; the topic holds all of them; check that \
              both URLs carry the same channels"
         }
     }
 }
 
-fn advice(pairs: &[Pair], pointers: &[String], (is_json, is_by_bytes, chosen): (bool, bool, Chosen)) -> String {
-    let places = places(pointers);
+fn advice(
+    pairs: &[MessagePair],
+    pointers: &[String],
+    (is_json, is_by_bytes, chosen): (bool, bool, SampleSelection),
+) -> String {
+    let places = format_pointers(pointers);
     match chosen {
         _ if !is_json => {
             "the subscriptions carry messages of one kind that differ as the samples show, and are not JSON, so no field \
@@ -190,22 +201,22 @@ fn advice(pairs: &[Pair], pointers: &[String], (is_json, is_by_bytes, chosen): (
              carry the same feed, and that neither is conflated"
                 .to_owned()
         }
-        Chosen::Newest if pairs[0].is_same_message => {
-            format!("the subscriptions carry the same messages except for {places}: {LEAVE_OUT}")
+        SampleSelection::Newest if pairs[0].is_same_message => {
+            format!("the subscriptions carry the same messages except for {places}: {EXCLUDE_FIELDS_ADVICE}")
         }
-        Chosen::Newest => format!(
+        SampleSelection::Newest => format!(
             "the subscriptions carry messages of one kind that differ at {places}, and no pair is certainly the same message: \
-             check that both URLs carry the same feed; if each connection gets its own {places}, {LEAVE_OUT}"
+             check that both URLs carry the same feed; if each connection gets its own {places}, {EXCLUDE_FIELDS_ADVICE}"
         ),
-        Chosen::Alone => format!(
+        SampleSelection::Alone => format!(
             "each subscription has unmatched messages, which differ at {places}: per-connection heartbeats and replies do no \
              harm, though those of both are in the topic; anything else means that the subscriptions carry different data \
-             (perhaps conflated); if nothing else differs, {LEAVE_OUT}"
+             (perhaps conflated); if nothing else differs, {EXCLUDE_FIELDS_ADVICE}"
         ),
     }
 }
 
-fn places(pointers: &[String]) -> String {
+fn format_pointers(pointers: &[String]) -> String {
     let shown: Vec<_> =
         pointers.iter().take(POINTERS_ADVISED).map(|pointer| printable(pointer, POINTER_BYTES_MAX)).collect();
     match pointers.len().saturating_sub(POINTERS_ADVISED) {
@@ -215,17 +226,17 @@ fn places(pointers: &[String]) -> String {
 }
 
 /// Returns the newest messages within the limits, oldest first.
-fn samples<'a>(payloads: &'a [Bytes], identity: &Identity, messages_max: usize) -> Vec<Sample<'a>> {
+fn samples<'a>(payloads: &'a [Bytes], identity: &MessageIdentity, messages_max: usize) -> Vec<MessageSample<'a>> {
     let mut bytes = 0;
     let newest =
         payloads.iter().rev().take(messages_max).map(|payload| &payload[..payload.len().min(MESSAGE_BYTES_MAX)]);
     let within = newest.take_while(|payload| {
         bytes += payload.len();
-        bytes <= LINE_BYTES_MAX
+        bytes <= SIDE_BYTES_MAX
     });
     let sample = |bytes| {
         let fingerprint = identity.of(FrameKind::Text, bytes);
-        Sample { bytes, fingerprint, leaves: Leaves::of(bytes) }
+        MessageSample { bytes, fingerprint, leaves: Leaves::of(bytes) }
     };
     let mut samples: Vec<_> = within.map(sample).collect();
     samples.reverse();
@@ -233,7 +244,7 @@ fn samples<'a>(payloads: &'a [Bytes], identity: &Identity, messages_max: usize) 
 }
 
 /// Pairs each of `few` with the most similar of `many`. No message is used twice.
-fn pairs(few: &[Sample<'_>], many: &[Sample<'_>], identity: &Identity) -> Vec<Pair> {
+fn pairs(few: &[MessageSample<'_>], many: &[MessageSample<'_>], identity: &MessageIdentity) -> Vec<MessagePair> {
     let mut is_taken = vec![false; many.len()];
     let mut pairs = Vec::new();
     let lines = [few, many].map(|line| line.iter().filter_map(|sample| sample.leaves.as_ref()).collect::<Vec<_>>());
@@ -249,18 +260,18 @@ fn pairs(few: &[Sample<'_>], many: &[Sample<'_>], identity: &Identity) -> Vec<Pa
             (Some(a), Some(b)) => {
                 let lines = [lines[0].as_slice(), lines[1].as_slice()];
                 let mut differing = a.differing(b);
-                differing.retain(|pointer| identity.regards(pointer));
+                differing.retain(|pointer| identity.compares_field(pointer));
                 (differing, a.shares_what_is_unique(b, lines))
             }
             _ => (Vec::new(), false),
         };
-        pairs.push(Pair { few: i, many: j, differing, alike_percent, is_same_message });
+        pairs.push(MessagePair { few: i, many: j, differing, alike_percent, is_same_message });
     }
     pairs
 }
 
 /// Returns the similarity of two messages in percent, or `None` if they are of different kinds.
-fn alike_percent(a: &Sample<'_>, b: &Sample<'_>) -> Option<usize> {
+fn alike_percent(a: &MessageSample<'_>, b: &MessageSample<'_>) -> Option<usize> {
     match (&a.leaves, &b.leaves) {
         (Some(a), Some(b)) => a.is_like(b).then(|| a.equal_percent(b)),
         (None, None) => Some(equal_ends_percent(a.bytes, b.bytes)).filter(|percent| *percent >= ALIKE_PERCENT_MIN),
@@ -276,7 +287,7 @@ fn equal_ends_percent(a: &[u8], b: &[u8]) -> usize {
 }
 
 /// Returns the JSON pointers at which all pairs differ.
-fn common(pairs: &[Pair]) -> Vec<String> {
+fn common(pairs: &[MessagePair]) -> Vec<String> {
     let differing: Vec<_> =
         pairs.iter().map(|pair| &pair.differing).filter(|differing| !differing.is_empty()).collect();
     let Some((first, rest)) = differing.split_first() else { return Vec::new() };
@@ -318,8 +329,8 @@ mod tests {
 
     use super::*;
 
-    fn compare_bytes(own: &[Bytes], standby: &[Bytes], chosen: Chosen) -> Comparison {
-        compare((own, standby), &Identity::Content, chosen)
+    fn compare_bytes(own: &[Bytes], standby: &[Bytes], chosen: SampleSelection) -> Comparison {
+        compare((own, standby), &MessageIdentity::Content, chosen)
     }
 
     fn line(messages: impl IntoIterator<Item = String>) -> Vec<Bytes> {
@@ -337,7 +348,7 @@ mod tests {
 
     #[test]
     fn a_per_connection_number_is_named_whatever_the_skew() {
-        let found = compare_bytes(&trades(7, 100..116), &trades(8, 0..200), Chosen::Newest);
+        let found = compare_bytes(&trades(7, 100..116), &trades(8, 0..200), SampleSelection::Newest);
         assert!(found.differs);
         assert_eq!(found.pointers, ["/connection"]);
         assert_eq!(found.pairs.len(), PAIRS_MAX);
@@ -350,24 +361,24 @@ mod tests {
             ),
             "{found:?}"
         );
-        let reversed = compare_bytes(&trades(8, 0..200), &trades(7, 100..116), Chosen::Newest);
+        let reversed = compare_bytes(&trades(8, 0..200), &trades(7, 100..116), SampleSelection::Newest);
         assert_eq!(reversed.pointers, ["/connection"]);
         assert!(reversed.pairs[0].0.contains(r#""connection":8"#), "the owner's message comes first");
     }
 
     #[test]
     fn excluded_fields_are_not_differences() {
-        let fields = |pointers: &[&str]| Identity::Fields(Fields::all_but(pointers).expect("pointers").into());
+        let fields = |pointers: &[&str]| MessageIdentity::Fields(Fields::all_but(pointers).expect("pointers").into());
         let (own, standby) = (trades(7, 100..116), trades(8, 0..200));
-        let found = compare((&own, &standby), &fields(&["/connection"]), Chosen::Newest);
+        let found = compare((&own, &standby), &fields(&["/connection"]), SampleSelection::Newest);
         assert!(!found.differs && found.advice.contains("the same on both subscriptions"), "{found:?}");
-        let found = compare((&own, &standby), &fields(&["/else"]), Chosen::Newest);
+        let found = compare((&own, &standby), &fields(&["/else"]), SampleSelection::Newest);
         assert_eq!(found.pointers, ["/connection"]);
     }
 
     #[test]
     fn samples_that_do_not_overlap_are_not_reported_as_the_same_messages() {
-        let found = compare_bytes(&trades(7, 1_000..1_016), &trades(8, 0..200), Chosen::Newest);
+        let found = compare_bytes(&trades(7, 1_000..1_016), &trades(8, 0..200), SampleSelection::Newest);
         assert!(found.differs && found.pointers.contains(&"/connection".to_owned()), "{found:?}");
         assert!(found.advice.contains("no pair is certainly the same"), "an equal price is no proof: {found:?}");
     }
@@ -376,7 +387,7 @@ mod tests {
     fn a_subscription_that_lacks_a_channel_is_reported_as_partly_the_same() {
         let message = |n: u64| format!(r#"{{"channel":"c{}","n":{n}}}"#, n % 3);
         let lacking = line((0..24).filter(|n| n % 3 > 0).map(message));
-        let found = compare_bytes(&line((16..24).map(message)), &lacking, Chosen::Newest);
+        let found = compare_bytes(&line((16..24).map(message)), &lacking, SampleSelection::Newest);
         assert!(found.differs && found.pointers.is_empty(), "{found:?}");
         assert!(found.advice.contains("the same on the other subscription: one subscription skips some"), "{found:?}");
     }
@@ -387,7 +398,7 @@ mod tests {
             let message = |n: u64| format!(r#"{{"n":{},"id":{n},"text":"the same"}}"#, from + n);
             line((0..16).map(message))
         };
-        assert_eq!(compare_bytes(&of(1_000), &of(50), Chosen::Newest).pointers, ["/n"]);
+        assert_eq!(compare_bytes(&of(1_000), &of(50), SampleSelection::Newest).pointers, ["/n"]);
     }
 
     #[test]
@@ -396,20 +407,20 @@ mod tests {
             let message = |n: u64| format!(r#"[{{"a/b~c":{{"who":"{connection}"}},"n":{n}}},[{n}]]"#);
             line((0..8).map(message))
         };
-        assert_eq!(compare_bytes(&of(1), &of(2), Chosen::Newest).pointers, ["/0/a~1b~0c/who"]);
+        assert_eq!(compare_bytes(&of(1), &of(2), SampleSelection::Newest).pointers, ["/0/a~1b~0c/who"]);
     }
 
     #[test]
     fn digits_beyond_what_a_float_holds_make_a_difference() {
         let of = |last: char| line((0..4).map(|n| format!(r#"{{"n":{n},"id":12345678901234567890123{last}}}"#)));
-        assert_eq!(compare_bytes(&of('1'), &of('2'), Chosen::Newest).pointers, ["/id"]);
+        assert_eq!(compare_bytes(&of('1'), &of('2'), SampleSelection::Newest).pointers, ["/id"]);
     }
 
     #[test]
     fn equal_values_with_different_formatting_are_reported_as_such() {
         let own = line((0..4).map(|n| format!(r#"{{"a":{n},"b":2}}"#)));
         let standby = line((0..4).map(|n| format!(r#"{{"b": 2, "a": {n}}}"#)));
-        let found = compare_bytes(&own, &standby, Chosen::Newest);
+        let found = compare_bytes(&own, &standby, SampleSelection::Newest);
         assert!(found.differs && found.pointers.is_empty(), "{found:?}");
         assert!(found.advice.contains("formatted differently"), "{found:?}");
     }
@@ -417,25 +428,25 @@ mod tests {
     #[test]
     fn messages_of_another_structure_are_reported_as_another_feed() {
         let book = line((0..4).map(|n| format!(r#"{{"bids":[[{n},1]],"asks":[]}}"#)));
-        let found = compare_bytes(&trades(7, 0..4), &book, Chosen::Newest);
+        let found = compare_bytes(&trades(7, 0..4), &book, SampleSelection::Newest);
         assert!(found.differs && found.pointers.is_empty() && found.pairs.len() == 2, "{found:?}");
         assert!(found.advice.starts_with("the two URLs seem to carry different feeds"), "{found:?}");
     }
 
     #[test]
     fn subscriptions_that_agree_are_not_reported_as_different() {
-        let found = compare_bytes(&trades(7, 3..11), &trades(7, 0..16), Chosen::Newest);
+        let found = compare_bytes(&trades(7, 3..11), &trades(7, 0..16), SampleSelection::Newest);
         assert_eq!((found.differs, found.pairs.len(), found.pointers.len()), (false, 0, 0), "{found:?}");
         assert!(found.advice.contains("the same on both subscriptions"));
-        assert!(!compare_bytes(&[], &[], Chosen::Alone).differs);
+        assert!(!compare_bytes(&[], &[], SampleSelection::Alone).differs);
     }
 
     #[test]
     fn unmatched_messages_are_shown_on_their_own_side() {
-        let found = compare_bytes(&[], &trades(8, 0..3), Chosen::Alone);
+        let found = compare_bytes(&[], &trades(8, 0..3), SampleSelection::Alone);
         assert!(found.differs && found.advice.starts_with("only the secondary subscription"), "{found:?}");
         assert!(found.pairs.iter().all(|(own, standby)| own.is_empty() && standby.contains("BTC-USD")));
-        let found = compare_bytes(&trades(7, 0..3), &[], Chosen::Alone);
+        let found = compare_bytes(&trades(7, 0..3), &[], SampleSelection::Alone);
         assert!(found.advice.starts_with("only the primary subscription"), "{found:?}");
         assert!(found.pairs.iter().all(|(own, standby)| standby.is_empty() && own.contains("BTC-USD")));
     }
@@ -443,7 +454,7 @@ mod tests {
     #[test]
     fn heartbeats_of_each_connection_do_no_harm() {
         let beats = |who: &str| line((0..4).map(|n| format!(r#"{{"type":"heartbeat","who":"{who}","at":{}}}"#, n * 7)));
-        let found = compare_bytes(&beats("a"), &beats("b"), Chosen::Alone);
+        let found = compare_bytes(&beats("a"), &beats("b"), SampleSelection::Alone);
         assert_eq!(found.pointers, ["/who"]);
         assert!(found.advice.contains("do no harm"), "{found:?}");
     }
@@ -451,7 +462,7 @@ mod tests {
     #[test]
     fn non_json_messages_are_paired_by_prefix_and_suffix() {
         let of = |who: &str| line((0..4).map(|n| format!("T|{who}|BTC-USD|{n}|100.5|buy")));
-        let found = compare_bytes(&of("17"), &of("18"), Chosen::Newest);
+        let found = compare_bytes(&of("17"), &of("18"), SampleSelection::Newest);
         assert!(found.differs && found.pointers.is_empty(), "{found:?}");
         assert!(found.advice.contains("not JSON"), "{found:?}");
         assert_eq!(found.pairs[0], ("T|17|BTC-USD|0|100.5|buy".into(), "T|18|BTC-USD|0|100.5|buy".into()));
@@ -475,7 +486,7 @@ mod tests {
             own.extend(line((0..600).map(|_| make(1))));
             standby.extend(line((0..600).map(|_| make(2))));
             for (own, standby) in [(&own, &standby), (&standby, &own)] {
-                let found = compare_bytes(own, standby, Chosen::Newest);
+                let found = compare_bytes(own, standby, SampleSelection::Newest);
                 let texts = found.pairs.iter().flat_map(|(a, b)| [a, b]);
                 assert!(found.pairs.len() <= PAIRS_MAX && found.pointers.len() <= POINTERS_MAX);
                 assert!(texts.clone().all(|text| text.len() <= SHOWN_BYTES_MAX + 3));

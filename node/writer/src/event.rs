@@ -28,19 +28,19 @@ pub struct Event {
 
 impl Event {
     /// Returns whether the event reports actual or possible message loss.
-    pub fn says_loss(&self) -> bool {
+    pub fn reports_loss(&self) -> bool {
         LOSSES.contains(&self.kind.as_str())
     }
 
     /// Returns whether the event concerns consumers of the topic: messages are missing, or have arrived late.
-    pub fn is_of_missing(&self) -> bool {
-        self.says_loss() || self.kind == "gap.filled"
+    pub fn concerns_consumers(&self) -> bool {
+        self.reports_loss() || self.kind == "gap.filled"
     }
 
     /// Truncates the texts and the attributes to their limits.
     pub fn bounded(mut self) -> Self {
-        cut(&mut self.message);
-        self.attributes.values_mut().for_each(cut);
+        truncate(&mut self.message);
+        self.attributes.values_mut().for_each(truncate);
         while self.attributes.len() > ATTRIBUTES_MAX {
             self.attributes.pop_last();
         }
@@ -54,7 +54,7 @@ impl Event {
     }
 }
 
-fn cut(text: &mut String) {
+fn truncate(text: &mut String) {
     if text.len() > TEXT_BYTES_MAX {
         text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
         text.push('…');

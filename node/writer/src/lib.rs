@@ -7,52 +7,37 @@
 //! `tests/fencing_simulation.rs` runs the same code against an adversarial model of them.
 #![forbid(unsafe_code)]
 
-mod account;
 pub mod comparison;
-mod coverage;
-mod differences;
-mod entropy;
+mod deprecated;
 pub mod event;
 pub mod frame;
-mod holdback;
-mod inbox;
-mod interval;
-mod meter;
-mod numbering;
-mod order;
-mod outbox;
+mod gaps;
+mod io;
 mod owner;
-mod pace;
-mod payload;
-mod phase;
-mod port;
-mod reach;
 pub mod record;
 pub mod relay;
-mod renewal;
 pub mod report;
-mod rivals;
+mod reporting;
 mod settings;
 mod spill;
 mod standby;
 mod stream;
-mod summed;
-mod timestamps;
-mod trail;
-mod words;
+mod subscription;
 mod writer;
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub use meter::{BATCH_RECORDS, Histogram, LATENCY_SECONDS};
-pub use order::Numbers;
-pub use port::{
-    Assigned, Committed, Failure, InTopic, Input, LineSight, Message, Now, Offsets, OpenError, Opened, Output, Plan,
-    Remedy, Sight, SpillNews, SpillOrder, StreamPlan, TailFrom, Unwritten,
+pub use deprecated::*;
+pub use gaps::sequence::BackfillRange;
+pub use io::{
+    AssignedRole, CommittedBatch, ConnectionSnapshot, InitPlan, Input, LookupPlan, Now, Offsets, Output,
+    ProducerInitError, RelayMessage, Remedy, SkippedMessages, SpillRequest, SpillResult, StreamTopicState, TailFrom,
+    TickSnapshot, TopicLookups, WriterFailure,
 };
-pub use settings::{OrderSettings, Settings, WhenFull};
+pub use reporting::meter::{BATCH_RECORDS, Histogram, LATENCY_SECONDS};
+pub use settings::{OrderSettings, StreamSettings, WhenFull};
 pub use writer::Writer;
 
 /// The Raft node id: random, created at the first start and stored beside the log. An empty disk always gets a new one.

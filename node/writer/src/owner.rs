@@ -1,26 +1,29 @@
 //! A stream's state at its owner: the merge, batches, and messages for the standby.
 
-mod outside;
-mod stand_in;
+mod backfill;
+pub(crate) mod holdback;
+mod local_secondary;
+pub(crate) mod outbox;
+pub(crate) mod recent_commits;
 
 use std::sync::Arc;
 
-use twinfeed_dedup::{FrameCounts, Identity, Merge, Notice, Observed, Record, Side, SubscriptionId, TailRecord};
+use twinfeed_dedup::{FrameCounts, Merge, MessageIdentity, Notice, Observed, Record, Side, SubscriptionId, TailRecord};
 
 use crate::{
     Epoch, NodeId, StreamId,
-    coverage::{Coverage, Gap},
-    differences::Differences,
+    comparison::sampler::DifferenceSampler,
     frame::FrameKind,
-    holdback::{HoldBack, Said, Wanted},
-    order::Order,
-    outbox::Outbox,
-    payload::{self, Payload},
-    port::{Now, Offsets},
+    gaps::coverage::{Coverage, Gap},
+    gaps::sequence::SequenceOrder,
+    io::{Now, Offsets},
+    owner::holdback::{HoldBackQueue, PayloadRequest, RelayItem},
+    owner::outbox::Outbox,
+    owner::recent_commits::RecentCommits,
     record::OutRecord,
     relay::{OwnerMessage, StandbyMessage},
-    settings::Settings,
-    trail::Trail,
+    settings::StreamSettings,
+    stream::payload::{self, Payload},
 };
 
 /// Time without a session after which a standby is forgotten. It must then join as a new one.
@@ -32,10 +35,10 @@ const IDLE_QUESTION_EVERY_MS: u64 = 1_000;
 
 /// An owner's state, from producer initialisation until it loses the role.
 #[derive(Debug)]
-pub(crate) struct Owner {
+pub(crate) struct StreamOwner {
     pub(crate) epoch: Epoch,
     stream: StreamId,
-    identity: Identity,
+    identity: MessageIdentity,
     pub(crate) merge: Merge<Payload>,
     /// The committed end offset of each partition.
     pub(crate) offsets: Arc<Offsets>,
@@ -46,23 +49,23 @@ pub(crate) struct Owner {
     pub(crate) coverage: Coverage,
     /// The merge's counters as they were last reported.
     counted: FrameCounts,
-    pub(crate) differences: Differences,
-    standby: Option<Standby>,
-    held_back: HoldBack,
-    wanted: Option<Wanted>,
+    pub(crate) differences: DifferenceSampler,
+    standby: Option<StandbyPeer>,
+    held_back: HoldBackQueue,
+    wanted: Option<PayloadRequest>,
     /// Set if messages have sequence numbers.
-    pub(crate) order: Option<Order>,
+    pub(crate) order: Option<SequenceOrder>,
     /// This node's subscription.
     own: Option<SubscriptionId>,
     /// The peer of the relay session must be asked to identify itself.
     greet_due: bool,
     /// The local secondary occupies the standby's side of the merge, so the merge's messages are not for a standby.
-    has_stand_in: bool,
+    has_local_secondary: bool,
     /// Time for which the standby must not reconnect to the feed.
-    pub(crate) away_ms: u64,
+    pub(crate) suspend_ms: u64,
     pub(crate) resubscription: Option<Resubscription>,
     /// The most recent commits, kept if a second standby reads the feed.
-    pub(crate) trail: Option<Trail>,
+    pub(crate) recent_commits: Option<RecentCommits>,
 }
 
 /// The stages of a change of subscription messages. The two subscriptions differ in their channels meanwhile, by
@@ -77,41 +80,41 @@ pub(crate) enum Resubscription {
 
 /// The owner's state for its standby.
 #[derive(Debug)]
-struct Standby {
+struct StandbyPeer {
     node: NodeId,
     incarnation: u64,
     subscription: Option<SubscriptionId>,
     outbox: Outbox,
-    session: Session,
+    session: OwnerSessionState,
     asked_at_ms: u64,
     question_due: bool,
 }
 
 /// The state of the relay session with the standby.
 #[derive(Debug)]
-enum Session {
+enum OwnerSessionState {
     /// The standby must first be sent the indices at which to resume.
     Greeting,
-    Standing,
+    Established,
     Ended {
         since_ms: u64,
     },
 }
 
-impl Standby {
+impl StandbyPeer {
     fn has_ended(&self) -> bool {
-        matches!(self.session, Session::Ended { .. })
+        matches!(self.session, OwnerSessionState::Ended { .. })
     }
 }
 
 /// A protocol error: data that the standby should have sent is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Missing {
+pub(crate) enum StandbyProtocolError {
     Frames { expected: u64, first_index: u64 },
     Content { index: u64 },
 }
 
-impl std::fmt::Display for Missing {
+impl std::fmt::Display for StandbyProtocolError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Frames { expected, first_index } => {
@@ -122,10 +125,10 @@ impl std::fmt::Display for Missing {
     }
 }
 
-impl Owner {
+impl StreamOwner {
     /// Creates an owner whose merge already holds this node's retained frames and the topic's tail.
     pub(crate) fn new(
-        (epoch, settings): (Epoch, &Settings),
+        (epoch, settings): (Epoch, &StreamSettings),
         merge: Merge<Payload>,
         offsets: Offsets,
         payload_bytes_max: usize,
@@ -141,24 +144,24 @@ impl Owner {
             payload_bytes_max,
             coverage: Coverage::default(),
             counted: FrameCounts::default(),
-            differences: Differences::default(),
+            differences: DifferenceSampler::default(),
             standby: None,
-            held_back: HoldBack::default(),
+            held_back: HoldBackQueue::default(),
             wanted: None,
-            order: Order::of(&settings.identity, settings.order),
+            order: SequenceOrder::of(&settings.identity, settings.order),
             own: None,
             greet_due: false,
-            has_stand_in: false,
-            away_ms: 0,
+            has_local_secondary: false,
+            suspend_ms: 0,
             resubscription: None,
-            trail: (settings.feeds > 2).then(Trail::default),
+            recent_commits: (settings.feeds > 2).then(RecentCommits::default),
         }
     }
 
-    pub(crate) fn configure(&mut self, settings: &Settings) {
+    pub(crate) fn configure(&mut self, settings: &StreamSettings) {
         self.resubscription = self.resubscription.map(|_| Resubscription::OwnerReconnects);
         self.merge.configure(settings.merge.clone());
-        self.trail = (settings.feeds > 2).then(|| self.trail.take().unwrap_or_default());
+        self.recent_commits = (settings.feeds > 2).then(|| self.recent_commits.take().unwrap_or_default());
         if let Some(order) = &mut self.order {
             order.configure(settings.order);
         }
@@ -167,7 +170,7 @@ impl Owner {
     /// Merges all frames of this node's connection that are held back for missing sequence numbers.
     pub(crate) fn end_waits(&mut self, now_ms: u64) {
         if let Some(order) = &mut self.order {
-            order.end_waits(now_ms);
+            order.release_all(now_ms);
         }
         self.merge_in_turn(now_ms);
     }
@@ -202,7 +205,7 @@ impl Owner {
 
     fn frame(&mut self, side: Side, frame: twinfeed_dedup::Frame<Payload>, now_ms: u64) {
         let subscription = frame.subscription;
-        self.differences.take_in(side, &frame, now_ms);
+        self.differences.sample(side, &frame, now_ms);
         self.coverage.received(side, &frame);
         if matches!(self.merge.frame(frame, now_ms), Observed::Fresh | Observed::Duplicate) {
             self.coverage.written(subscription, 0);
@@ -250,11 +253,11 @@ impl Owner {
     /// Merges the standby's queued items whose payloads are now available, and requests missing payloads.
     pub(crate) fn release(&mut self, now_ms: u64) {
         self.merge_in_turn(now_ms);
-        if self.held_back.is_empty() || self.stand_in_carries(now_ms) {
+        if self.held_back.is_empty() || self.local_secondary_is_only_source(now_ms) {
             return;
         }
         while let Some(said) = self.held_back.pop(&mut self.merge) {
-            self.take_in(said, now_ms);
+            self.merge_item(said, now_ms);
         }
         let is_here = |fingerprint| self.order.as_ref().is_some_and(|order| order.holds(fingerprint));
         let wanted = self.held_back.wants(self.merge.expects_own(), is_here, now_ms);
@@ -262,23 +265,23 @@ impl Owner {
     }
 
     /// Merges an item from the standby, or queues it. Items take effect in the order in which they were sent.
-    fn hear(&mut self, said: Said, now_ms: u64) {
-        let is_its_turn = self.held_back.is_empty() && !self.stand_in_carries(now_ms);
-        if is_its_turn && HoldBack::is_complete(&said, &mut self.merge) {
-            self.take_in(said, now_ms);
+    fn merge_or_hold(&mut self, said: RelayItem, now_ms: u64) {
+        let is_its_turn = self.held_back.is_empty() && !self.local_secondary_is_only_source(now_ms);
+        if is_its_turn && HoldBackQueue::is_complete(&said, &mut self.merge) {
+            self.merge_item(said, now_ms);
         } else {
             self.held_back.push(said, &self.merge, now_ms);
         }
     }
 
-    fn take_in(&mut self, said: Said, now_ms: u64) {
+    fn merge_item(&mut self, said: RelayItem, now_ms: u64) {
         match said {
-            Said::Frame(frame) => self.frame(Side::Standby, frame, now_ms),
-            Said::AllSent { .. } if self.has_stand_in => {}
-            Said::AllSent { asked_at_ms } => self.merge.caught_up(Side::Standby, asked_at_ms),
-            Said::Subscription(subscription) => {
+            RelayItem::Frame(frame) => self.frame(Side::Standby, frame, now_ms),
+            RelayItem::AllSent { .. } if self.has_local_secondary => {}
+            RelayItem::AllSent { asked_at_ms } => self.merge.caught_up(Side::Standby, asked_at_ms),
+            RelayItem::Subscription(subscription) => {
                 if subscription.is_some() {
-                    self.stand_in_makes_room();
+                    self.replace_local_secondary();
                 }
                 if let Some(standby) = self.standby.as_mut().filter(|standby| standby.subscription != subscription) {
                     standby.subscription = subscription;
@@ -296,31 +299,31 @@ impl Owner {
 
     /// Clears the hold-back queue. Its items are either resent or obsolete.
     fn forget_held_back(&mut self) {
-        (self.held_back, self.wanted) = (HoldBack::default(), None);
+        (self.held_back, self.wanted) = (HoldBackQueue::default(), None);
     }
 
     /// Asks the standby to identify itself, on a relay session that began before this owner did.
-    pub(crate) fn ask_who(&mut self) {
+    pub(crate) fn request_hello(&mut self) {
         self.greet_due = true;
     }
 
     /// Handles the standby's `Hello`, sent at the start of a session or on request. Returns true for a new standby.
-    pub(crate) fn standby_greets(&mut self, node: NodeId, incarnation: u64) -> bool {
+    pub(crate) fn handle_hello(&mut self, node: NodeId, incarnation: u64) -> bool {
         self.forget_held_back();
         if let Some(known) = self.standby.as_mut().filter(|standby| standby.incarnation == incarnation) {
             known.outbox.rewind();
-            known.session = Session::Greeting;
+            known.session = OwnerSessionState::Greeting;
             return false;
         }
-        if !self.has_stand_in {
+        if !self.has_local_secondary {
             self.merge.standby_joined();
         }
-        self.standby = Some(Standby {
+        self.standby = Some(StandbyPeer {
             node,
             incarnation,
             subscription: None,
             outbox: Outbox::default(),
-            session: Session::Greeting,
+            session: OwnerSessionState::Greeting,
             asked_at_ms: 0,
             question_due: false,
         });
@@ -331,47 +334,51 @@ impl Owner {
     pub(crate) fn session_ended(&mut self, now_ms: u64) {
         self.forget_held_back();
         if let Some(standby) = self.standby.as_mut().filter(|standby| !standby.has_ended()) {
-            standby.session = Session::Ended { since_ms: now_ms };
+            standby.session = OwnerSessionState::Ended { since_ms: now_ms };
         }
     }
 
     /// Handles a message from the standby. After an error the session must end, and the standby starts over.
-    pub(crate) fn heard(&mut self, message: StandbyMessage, now_ms: u64) -> Result<(), Missing> {
+    pub(crate) fn handle_standby_message(
+        &mut self,
+        message: StandbyMessage,
+        now_ms: u64,
+    ) -> Result<(), StandbyProtocolError> {
         let Some(standby) = self.standby.as_mut().filter(|standby| !standby.has_ended()) else {
             // The standby's state is stale: it came from another owner, or from before the stream left and rejoined.
             self.greet_due = true;
             return Ok(());
         };
         match message {
-            // The caller passes this to `standby_greets`.
+            // The caller passes this to `handle_hello`.
             StandbyMessage::Hello { .. } => {}
             StandbyMessage::ReceivedThrough(number) => standby.outbox.confirm(number),
             StandbyMessage::AllSent { asked_at_ms } => {
                 // A question cannot have been asked in the future.
-                self.hear(Said::AllSent { asked_at_ms: asked_at_ms.min(now_ms) }, now_ms);
+                self.merge_or_hold(RelayItem::AllSent { asked_at_ms: asked_at_ms.min(now_ms) }, now_ms);
             }
             StandbyMessage::Subscription(subscription) => {
-                self.hear(Said::Subscription(subscription.map(SubscriptionId)), now_ms);
+                self.merge_or_hold(RelayItem::Subscription(subscription.map(SubscriptionId)), now_ms);
             }
             StandbyMessage::Frames { subscription, first_index, frames } => {
                 let subscription = SubscriptionId(subscription);
                 self.misses_none_before(subscription, first_index)?;
                 for (frame, index) in frames.into_iter().zip(first_index..) {
                     let frame = payload::numbered(&self.identity, (subscription, index), frame);
-                    self.hear(Said::Frame(frame), now_ms);
+                    self.merge_or_hold(RelayItem::Frame(frame), now_ms);
                 }
             }
             StandbyMessage::Digests { subscription, first_index, received_at_ns, fingerprints } => {
                 let subscription = SubscriptionId(subscription);
                 self.misses_none_before(subscription, first_index)?;
                 for (index, fingerprint) in (first_index..).zip(fingerprints) {
-                    let frame = payload::unsent(subscription, index, fingerprint, received_at_ns);
-                    self.hear(Said::Frame(frame), now_ms);
+                    let frame = payload::fingerprint_only(subscription, index, fingerprint, received_at_ns);
+                    self.merge_or_hold(RelayItem::Frame(frame), now_ms);
                 }
             }
             StandbyMessage::Contents { subscription, first_index, frames } if frames.is_empty() => {
                 if !self.held_back.can_do_without((SubscriptionId(subscription), first_index), &mut self.merge) {
-                    return Err(Missing::Content { index: first_index });
+                    return Err(StandbyProtocolError::Content { index: first_index });
                 }
             }
             StandbyMessage::Contents { subscription, first_index, frames } => {
@@ -385,18 +392,22 @@ impl Owner {
         Ok(())
     }
 
-    fn misses_none_before(&self, subscription: SubscriptionId, first_index: u64) -> Result<(), Missing> {
+    fn misses_none_before(&self, subscription: SubscriptionId, first_index: u64) -> Result<(), StandbyProtocolError> {
         let next = self.held_back.next_index(subscription).or_else(|| self.merge.next_index(subscription));
         match next {
-            Some(expected) if first_index > expected => Err(Missing::Frames { expected, first_index }),
+            Some(expected) if first_index > expected => Err(StandbyProtocolError::Frames { expected, first_index }),
             Some(_) | None => Ok(()),
         }
     }
 
     /// Takes the next batch, within the record and byte limits, and marks it as in flight. Returns the records that
     /// were skipped as too large for Kafka, or `None` if nothing is ready.
-    pub(crate) fn cut(&mut self, (records_max, bytes_max): (usize, usize), now_ms: u64) -> Option<Vec<OutRecord>> {
-        let records = self.merge.cut(now_ms, records_max, bytes_max)?;
+    pub(crate) fn take_batch(
+        &mut self,
+        (records_max, bytes_max): (usize, usize),
+        now_ms: u64,
+    ) -> Option<Vec<OutRecord>> {
+        let records = self.merge.next_batch(now_ms, records_max, bytes_max)?;
         let mut oversize = Vec::new();
         let mut in_flight = Vec::with_capacity(records.len());
         let is_own = |record: &Record<Payload>| self.own == Some(record.subscription) || record.payload.is_notice;
@@ -442,7 +453,7 @@ impl Owner {
             // The new offsets are smaller than the known ones if the topic was deleted and recreated.
             Arc::make_mut(&mut self.offsets).extend(next_offsets);
         }
-        if let Some(trail) = &mut self.trail {
+        if let Some(trail) = &mut self.recent_commits {
             trail.committed(&self.in_flight);
         }
         self.merge.committed();
@@ -451,14 +462,14 @@ impl Owner {
 
     /// Sets the end offsets after the topic was read to its end. Reading on from them misses no unacked record. Later
     /// messages to the standby carry these offsets.
-    pub(crate) fn looked_at(&mut self, offsets: Offsets) {
+    pub(crate) fn set_end_offsets(&mut self, offsets: Offsets) {
         self.number_messages();
         self.offsets = Arc::new(offsets);
     }
 
     /// Returns whether the tail shows the batch that was in flight when the producer was lost. A transaction is atomic,
     /// so any one of its records decides; no particular one is required, as transforms may have filtered some.
-    pub(crate) fn landed(&self, tail: &[TailRecord]) -> bool {
+    pub(crate) fn batch_is_in_tail(&self, tail: &[TailRecord]) -> bool {
         let (Some(first), Some(last)) = (self.in_flight.first(), self.in_flight.last()) else {
             // Kafka rejected all its records, so nothing is left to write.
             return true;
@@ -468,7 +479,7 @@ impl Owner {
     }
 
     /// Removes a record from the batch in flight.
-    pub(crate) fn leave_out(&mut self, sequence: u64) -> Option<OutRecord> {
+    pub(crate) fn skip_record(&mut self, sequence: u64) -> Option<OutRecord> {
         let position = self.in_flight.iter().position(|record| record.sequence == sequence)?;
         Some(Arc::make_mut(&mut self.in_flight).remove(position))
     }
@@ -477,17 +488,17 @@ impl Owner {
     /// that receives such a message but not that commit's ack would start reading the tail after records unknown to it.
     fn number_messages(&mut self) {
         let messages = self.merge.take_messages();
-        if let Some(standby) = self.standby.as_mut().filter(|_| !self.has_stand_in) {
+        if let Some(standby) = self.standby.as_mut().filter(|_| !self.has_local_secondary) {
             messages.into_iter().for_each(|message| standby.outbox.push(message, Arc::clone(&self.offsets)));
         }
     }
 
     /// On each tick: queues the merge's messages, forgets an unresponsive standby, and schedules the next `Question`.
-    pub(crate) fn look(&mut self, now_ms: u64) {
-        self.differences.look(&self.merge, &self.identity, now_ms);
+    pub(crate) fn tick(&mut self, now_ms: u64) {
+        self.differences.tick(&self.merge, &self.identity, now_ms);
         self.number_messages();
-        let is_lost = |standby: &Standby| {
-            let silent = matches!(standby.session, Session::Ended { since_ms } if now_ms.saturating_sub(since_ms) > STANDBY_SILENT_MAX_MS);
+        let is_lost = |standby: &StandbyPeer| {
+            let silent = matches!(standby.session, OwnerSessionState::Ended { since_ms } if now_ms.saturating_sub(since_ms) > STANDBY_SILENT_MAX_MS);
             silent || standby.outbox.overflowed()
         };
         if self.standby.as_ref().is_some_and(is_lost) {
@@ -515,27 +526,27 @@ impl Owner {
             return Some(OwnerMessage::Greet);
         }
         let standby = self.standby.as_mut()?;
-        if let Session::Standing = standby.session
-            && let Some(Wanted { subscription, first_index, frames }) = self.wanted.take()
+        if let OwnerSessionState::Established = standby.session
+            && let Some(PayloadRequest { subscription, first_index, frames }) = self.wanted.take()
         {
             return Some(OwnerMessage::Want { subscription: subscription.0, first_index, frames });
         }
         match standby.session {
-            Session::Ended { .. } => None,
-            Session::Standing if std::mem::take(&mut standby.question_due) => {
+            OwnerSessionState::Ended { .. } => None,
+            OwnerSessionState::Established if std::mem::take(&mut standby.question_due) => {
                 let asked_at_ms = standby.asked_at_ms;
                 let since_ms = self.merge.status().standby_behind_since_ms.filter(|_| self.resubscription.is_none());
                 Some(OwnerMessage::Question {
                     asked_at_ms,
                     subscription: standby.subscription.map_or(0, |subscription| subscription.0),
                     behind_ms: since_ms.map_or(0, |since_ms| asked_at_ms.saturating_sub(since_ms).max(1)),
-                    away_ms: self.away_ms,
+                    away_ms: self.suspend_ms,
                 })
             }
-            Session::Standing => standby.outbox.next(),
-            Session::Greeting => {
-                standby.session = Session::Standing;
-                let next = self.merge.standby_next_indices().filter(|_| !self.has_stand_in);
+            OwnerSessionState::Established => standby.outbox.next(),
+            OwnerSessionState::Greeting => {
+                standby.session = OwnerSessionState::Established;
+                let next = self.merge.standby_next_indices().filter(|_| !self.has_local_secondary);
                 let next = next.map(|(subscription, index)| (subscription.0, index));
                 Some(OwnerMessage::Welcome { next: next.collect() })
             }
@@ -556,7 +567,7 @@ impl Owner {
     pub(crate) fn forget_standby(&mut self) {
         self.forget_held_back();
         self.standby = None;
-        if !self.has_stand_in {
+        if !self.has_local_secondary {
             self.merge.standby_left();
         }
     }

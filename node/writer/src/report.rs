@@ -2,6 +2,7 @@
 //!
 //! A report covers one tenure, that is, one role and epoch. When either changes, its counters restart and its series end.
 
+pub use crate::deprecated::report::*;
 use std::{
     ops::{Deref, DerefMut},
     sync::{Arc, LazyLock},
@@ -10,7 +11,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use twinfeed_dedup::{DiscardReason, FrameCounts, MergeStatus};
 
-use crate::{Epoch, NodeId, comparison::Comparison, frame::EndKind, meter::Histogram};
+use crate::{Epoch, NodeId, comparison::Comparison, frame::EndKind, reporting::meter::Histogram};
 
 /// Role of a node for one writer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]
@@ -42,7 +43,7 @@ pub struct SubscriptionReport {
 
 /// The local secondary: the second connection of an owner without a standby.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
-pub struct StandIn {
+pub struct LocalSecondaryReport {
     pub subscription: SubscriptionReport,
     /// It is aligned with the owner's primary subscription.
     pub aligned: bool,
@@ -75,14 +76,14 @@ pub struct WriterReport {
     pub covered: bool,
     /// Owner: statistics that compare the two subscriptions.
     #[serde(default)]
-    pub lines: Lines,
+    pub lines: SubscriptionStats,
     /// Owner: the differences between the two subscriptions, while they differ and have been compared.
     #[serde(default)]
     pub comparison: Option<Arc<Comparison>>,
     /// Owner: the local secondary, while no standby is relaying. Fields about the standby's subscription then describe
     /// it instead, except for `aligned`, `redundant` and `covered`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stand_in: Option<StandIn>,
+    pub stand_in: Option<LocalSecondaryReport>,
     /// Owner: for how long records have been waiting without a commit, in milliseconds; 0 when none is waiting, and
     /// after a permanent failure.
     #[serde(default)]
@@ -118,7 +119,7 @@ pub struct WriterReport {
     pub latency_p99_ms: f64,
     /// Counters for this node's own metrics. Not sent to other nodes.
     #[serde(skip)]
-    pub tally: OwnTally,
+    pub tally: LocalCounters,
 }
 
 /// Discarded frames by [`DiscardReason`].
@@ -153,32 +154,32 @@ impl From<&FrameCounts> for Discarded {
     }
 }
 
-/// A [`Tally`] that is allocated on first use: it is most of a report's size, and every node holds all others' reports.
+/// A [`StreamCounters`] that is allocated on first use: it is most of a report's size, and every node holds all others' reports.
 #[derive(Debug, Clone, Default)]
-pub struct OwnTally(Option<Box<Tally>>);
+pub struct LocalCounters(Option<Box<StreamCounters>>);
 
-impl Deref for OwnTally {
-    type Target = Tally;
+impl Deref for LocalCounters {
+    type Target = StreamCounters;
 
-    fn deref(&self) -> &Tally {
-        static NOTHING: LazyLock<Tally> = LazyLock::new(Tally::default);
+    fn deref(&self) -> &StreamCounters {
+        static NOTHING: LazyLock<StreamCounters> = LazyLock::new(StreamCounters::default);
         self.0.as_deref().unwrap_or(&NOTHING)
     }
 }
 
-impl DerefMut for OwnTally {
-    fn deref_mut(&mut self) -> &mut Tally {
+impl DerefMut for LocalCounters {
+    fn deref_mut(&mut self) -> &mut StreamCounters {
         self.0.get_or_insert_default()
     }
 }
 
-impl From<Tally> for OwnTally {
-    fn from(tally: Tally) -> Self {
+impl From<StreamCounters> for LocalCounters {
+    fn from(tally: StreamCounters) -> Self {
         Self(Some(Box::new(tally)))
     }
 }
 
-impl PartialEq for OwnTally {
+impl PartialEq for LocalCounters {
     fn eq(&self, other: &Self) -> bool {
         **self == **other
     }
@@ -195,7 +196,7 @@ impl WriterReport {
     }
 
     /// Returns whether the local secondary would carry the stream if the first connection were lost.
-    pub fn stand_in_covers(&self) -> bool {
+    pub fn local_secondary_covers(&self) -> bool {
         self.stand_in.as_ref().is_some_and(|stand_in| stand_in.covers)
     }
 
@@ -207,7 +208,7 @@ impl WriterReport {
 
 /// Statistics that compare the owner's and the standby's subscription, as seen by the owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]
-pub struct Lines {
+pub struct SubscriptionStats {
     /// Both are connected and neither has delivered anything since, nor the owner's for 2 s: nothing to compare yet.
     pub idle: bool,
     /// For how long the owner's subscription has been behind the standby's, in milliseconds; 0 while it keeps up.
@@ -224,7 +225,7 @@ pub struct Lines {
     pub skew_ms: u64,
 }
 
-impl Lines {
+impl SubscriptionStats {
     /// Returns `alone` as a share of the last minute's messages: the share that losing that subscription would cost now.
     pub fn part(&self, alone: u64) -> f64 {
         if self.of == 0 { 0.0 } else { alone as f64 / self.of as f64 }
@@ -264,7 +265,7 @@ impl FailoverReason {
 
 /// A takeover by this node in this tenure.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Takeover {
+pub struct TakeoverReport {
     pub reason: FailoverReason,
     /// Time from applying the assignment to the first delivery.
     pub seconds: f64,
@@ -272,7 +273,7 @@ pub struct Takeover {
 
 /// The counters of one tenure.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Tally {
+pub struct StreamCounters {
     /// The connector and topic that the counters belong to.
     pub connector: Arc<str>,
     pub topic: Arc<str>,
@@ -285,7 +286,7 @@ pub struct Tally {
     /// Connections that ended or failed, by [`EndKind`].
     pub reconnects: [u64; EndKind::ALL.len()],
     /// The same counters for the local secondary.
-    pub stand_in: Brought,
+    pub stand_in: ConnectionCounters,
     /// By [`DropReason`].
     pub dropped: [u64; DropReason::ALL.len()],
     /// Messages that a transform dropped by design.
@@ -302,7 +303,7 @@ pub struct Tally {
     /// When the last possible loss was reported, milliseconds since 1970; 0 without one.
     pub last_gap_at_ms: u64,
     pub fenced: u64,
-    pub takeover: Option<Takeover>,
+    pub takeover: Option<TakeoverReport>,
     pub latency: Histogram,
     pub batch_records: Histogram,
     pub commit: Histogram,
@@ -318,7 +319,7 @@ pub struct Tally {
 
 /// Counters of one connection: frames and bytes received, and disconnects or failed attempts by [`EndKind`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Brought {
+pub struct ConnectionCounters {
     pub received: u64,
     pub received_bytes: u64,
     pub reconnects: [u64; EndKind::ALL.len()],

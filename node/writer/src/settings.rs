@@ -1,6 +1,6 @@
 //! The settings of a stream.
 
-use twinfeed_dedup::{Identity, Options as MergeOptions};
+use twinfeed_dedup::{MergeOptions, MessageIdentity};
 
 use crate::{Epoch, StreamId};
 
@@ -11,7 +11,7 @@ pub(crate) const FRAME_OVERHEAD_BYTES: usize = 256;
 /// stream except `stream`, `since` (which never decreases), `node` and `identity`. Another identity needs a restart of
 /// the stream, as no frame read by one node could be matched with the other's.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct StreamSettings {
     pub connector: String,
     pub topic: String,
     /// Number of subscriptions configured across all nodes.
@@ -25,7 +25,7 @@ pub struct Settings {
     /// The revision of the connector's configuration, for the report.
     pub revision: u64,
     /// What makes two frames copies of one message; the same on both nodes.
-    pub identity: Identity,
+    pub identity: MessageIdentity,
     pub merge: MergeOptions,
     pub order: OrderSettings,
     /// Interval between flushes while there is something to write, in microseconds, if configured. A writer uses the

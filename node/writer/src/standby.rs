@@ -1,21 +1,22 @@
 //! A stream's state at a standby: retains every frame until the owner resolves it, and relays it. A second standby
 //! relays nothing; see `reserve`.
 
-mod reserve;
+pub(crate) mod kafka_probe;
+mod second_standby;
 
 use std::{collections::VecDeque, ops::Range};
 
 use twinfeed_dedup::{Dropped, Fingerprint, Retention, SnapshotError, SubscriptionId};
 
-use self::reserve::Reserve;
+use self::second_standby::SecondStandby;
 use crate::{
     Epoch,
     frame::Frame,
-    payload::Payload,
-    port::Offsets,
-    reach::Reach,
+    io::Offsets,
     relay::{OwnerMessage, StandbyMessage},
     report::FailoverReason,
+    standby::kafka_probe::KafkaProbe,
+    stream::payload::Payload,
 };
 
 /// Maximum number of frames in one relay message: about 64 KiB of typical frames.
@@ -28,30 +29,30 @@ const IN_FULL_MS: u64 = 1_000;
 /// A frozen owner is replaced within this time of its last ack; one that merely cannot reach Kafka is replaced later.
 const REACHED_MS_MIN: u64 = 1_000;
 /// Silence after which the owner is presumed gone. A live owner sends several messages a second.
-const HEARD_MS_MAX: u64 = 5_000;
+const OWNER_SILENT_MS_MAX: u64 = 5_000;
 /// Maximum number of queued `Question`s. Further ones are dropped, as the owner sends about five a second.
 const QUESTIONS_MAX: usize = 16;
 
 /// State of a standby.
 #[derive(Debug)]
-pub(crate) struct Standby {
+pub(crate) struct StreamStandby {
     pub(crate) epoch: Epoch,
     pub(crate) retention: Retention<Payload>,
     /// Offsets of the last ack: where a takeover starts reading.
     pub(crate) acked: Option<Offsets>,
-    pub(crate) reach: Reach,
+    pub(crate) reach: KafkaProbe,
     incarnation: u64,
     received_through: u64,
-    session: Session,
+    session: StandbySessionState,
     /// A `ReceivedThrough` message is due.
     confirmation_due: bool,
     /// The last message number confirmed in this session.
     confirmed: u64,
     /// The owner's unanswered `Question`s, oldest first: when each was asked, and when it arrived.
     questions: VecDeque<(u64, u64)>,
-    answer: Option<Answer>,
+    answer: Option<PendingAnswer>,
     /// When the last message from the owner arrived.
-    pub(crate) heard_at_ms: Option<u64>,
+    pub(crate) received_at_ms: Option<u64>,
     /// The payloads that the owner has requested: a subscription and its indices.
     wanted: Option<(SubscriptionId, Range<u64>)>,
     in_full_until_ms: Option<u64>,
@@ -60,33 +61,33 @@ pub(crate) struct Standby {
     /// The time until which the owner has suspended reconnects.
     away_until_ms: Option<u64>,
     /// This node's subscriptions whose frames the owner may still need, oldest first. Only the last can be live.
-    queue: VecDeque<Queued>,
-    reserve: Reserve,
+    queue: VecDeque<QueuedSubscription>,
+    reserve: SecondStandby,
     /// For how long a second standby's subscription has been behind the topic.
     late_ms: u64,
 }
 
 /// A pending answer to a `Question`. Due once all frames before `through` (subscription and index) have been sent.
 #[derive(Debug)]
-struct Answer {
+struct PendingAnswer {
     asked_at_ms: u64,
     through: Option<(SubscriptionId, u64)>,
 }
 
 /// The state of the relay session with the owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Session {
+enum StandbySessionState {
     None,
     /// `Hello` must be sent first.
     Greeting,
     /// `Hello` has been sent; waiting for the `Welcome` that says where to resume.
     Greeted,
-    Standing,
+    Established,
 }
 
 /// The relay state of one of this node's subscriptions. Its start, its frames and its end are sent in that order.
 #[derive(Debug)]
-struct Queued {
+struct QueuedSubscription {
     id: SubscriptionId,
     ended: bool,
     announced: bool,
@@ -95,7 +96,7 @@ struct Queued {
     cursor: Option<u64>,
 }
 
-impl Standby {
+impl StreamStandby {
     /// Creates a standby with the frames that an earlier role on this node retained, if any.
     pub(crate) fn new(
         epoch: Epoch,
@@ -107,21 +108,21 @@ impl Standby {
             epoch,
             retention,
             acked: None,
-            reach: Reach::default(),
+            reach: KafkaProbe::default(),
             incarnation,
             received_through: 0,
-            session: Session::None,
+            session: StandbySessionState::None,
             confirmation_due: false,
             confirmed: 0,
             questions: VecDeque::new(),
             answer: None,
-            heard_at_ms: None,
+            received_at_ms: None,
             wanted: None,
             in_full_until_ms: None,
             behind: None,
             away_until_ms: None,
-            queue: live.map(Queued::new).into_iter().collect(),
-            reserve: Reserve::default(),
+            queue: live.map(QueuedSubscription::new).into_iter().collect(),
+            reserve: SecondStandby::default(),
             late_ms: 0,
         }
     }
@@ -131,7 +132,7 @@ impl Standby {
         self.epoch = epoch;
         self.incarnation = incarnation;
         self.received_through = 0;
-        self.session = Session::None;
+        self.session = StandbySessionState::None;
         self.retention.new_owner();
     }
 
@@ -139,14 +140,14 @@ impl Standby {
     /// shortly before that position. Returns the number of frames that `id` already has.
     pub(crate) fn renamed(&mut self, id: SubscriptionId) -> u64 {
         self.queue.clear();
-        self.queue.push_back(Queued::new(id));
+        self.queue.push_back(QueuedSubscription::new(id));
         self.reserve.end();
         self.retention.renamed(id)
     }
 
     /// Returns the offsets from which a takeover reads, if known: the topic's end when the retention was last updated.
-    pub(crate) fn known(&self) -> Option<&Offsets> {
-        if self.retention.has_place() { Some(&self.reserve.offsets) } else { self.acked.as_ref() }
+    pub(crate) fn tail_offsets(&self) -> Option<&Offsets> {
+        if self.retention.has_position() { Some(&self.reserve.offsets) } else { self.acked.as_ref() }
     }
 
     /// Returns whether losing the owner now would lose nothing.
@@ -156,30 +157,34 @@ impl Standby {
 
     /// Starts a relay session with the owner.
     pub(crate) fn owner_connected(&mut self) {
-        self.session = Session::Greeting;
+        self.session = StandbySessionState::Greeting;
         self.questions.clear();
         (self.answer, self.behind, self.wanted) = (None, None, None);
     }
 
     /// Ends the session. Returns whether it had been established: an owner that is still initialising refuses sessions.
     pub(crate) fn session_ended(&mut self) -> bool {
-        std::mem::replace(&mut self.session, Session::None) == Session::Standing
+        std::mem::replace(&mut self.session, StandbySessionState::None) == StandbySessionState::Established
     }
 
     /// Handles a message from the owner.
-    pub(crate) fn heard(&mut self, message: OwnerMessage, now_ms: u64) -> Result<Heard, Unheard> {
-        self.heard_at_ms = Some(now_ms);
+    pub(crate) fn handle_owner_message(
+        &mut self,
+        message: OwnerMessage,
+        now_ms: u64,
+    ) -> Result<OwnerMessageEffect, OwnerProtocolError> {
+        self.received_at_ms = Some(now_ms);
         match message {
             OwnerMessage::Welcome { next } => return Ok(self.welcome(&next)),
-            OwnerMessage::Greet => self.session = Session::Greeting,
+            OwnerMessage::Greet => self.session = StandbySessionState::Greeting,
             OwnerMessage::Trail { committed, records } => {
                 self.reach.progressed(now_ms);
-                self.reserve.hear(committed.into_iter().collect(), records, now_ms);
+                self.reserve.receive(committed.into_iter().collect(), records, now_ms);
                 self.reserve.follow(&mut self.retention, now_ms);
             }
             // Meant for an earlier stream with this id. Unconfirmed messages are resent after the `Welcome`.
             OwnerMessage::Question { .. } | OwnerMessage::Merge { .. } | OwnerMessage::Want { .. }
-                if self.session != Session::Standing => {}
+                if self.session != StandbySessionState::Established => {}
             OwnerMessage::Want { subscription, first_index, frames } => {
                 self.wanted = Some((SubscriptionId(subscription), first_index..first_index.saturating_add(frames)));
                 self.in_full_until_ms = Some(now_ms + IN_FULL_MS);
@@ -194,14 +199,14 @@ impl Standby {
             OwnerMessage::Merge { number, committed, message } => {
                 // Resent after a broken session, although it had arrived.
                 if number <= self.received_through {
-                    return Ok(Heard::Nothing);
+                    return Ok(OwnerMessageEffect::Nothing);
                 }
                 // A lost ack breaks the protocol, so end the session: the next one resends it.
                 let expected = self.received_through + 1;
                 if number != expected {
-                    return Err(Unheard::Missing { expected, number });
+                    return Err(OwnerProtocolError::Missing { expected, number });
                 }
-                self.retention.receive(message).map_err(Unheard::Damaged)?;
+                self.retention.receive(message).map_err(OwnerProtocolError::Damaged)?;
                 self.received_through = number;
                 let committed = Some(committed.into_iter().collect());
                 if committed != self.acked {
@@ -217,13 +222,13 @@ impl Standby {
                 }
             }
         }
-        Ok(Heard::Nothing)
+        Ok(OwnerMessageEffect::Nothing)
     }
 
     /// Resumes at the indices in the owner's `Welcome`. Everything before a subscription that the owner knows has
     /// reached it, as the channel is ordered. Ended subscriptions that it does not know can never be aligned, and are
     /// not sent.
-    fn welcome(&mut self, next: &[(u64, u64)]) -> Heard {
+    fn welcome(&mut self, next: &[(u64, u64)]) -> OwnerMessageEffect {
         let known = |id: SubscriptionId| next.iter().find(|(subscription, _)| *subscription == id.0).map(|&(_, i)| i);
         if let Some(last_known) = self.queue.iter().rposition(|q| known(q.id).is_some()) {
             self.queue.drain(..last_known);
@@ -234,7 +239,7 @@ impl Standby {
             queued.announced = false;
             queued.end_announced = false;
         }
-        self.session = Session::Standing;
+        self.session = StandbySessionState::Established;
         // The owner knows none of this standby's subscriptions, so it numbers its messages from 1 again. Without a
         // reset they would be ignored as repeats: acks would be lost while offsets advance, and a takeover would write
         // frames again.
@@ -247,11 +252,11 @@ impl Standby {
             let first = self.retention.retained_from(live.id, 0).next().map(|frame| frame.index);
             !live.ended && live.cursor.is_none() && first.is_none_or(|first| first > 1)
         });
-        let is_placed = next.is_empty() && self.retention.keeps_place();
-        if is_placed || forgotten.is_some_and(|live| self.retention.has_numbered(live.id)) {
-            Heard::Forgotten
+        let is_placed = next.is_empty() && self.retention.has_live_position();
+        if is_placed || forgotten.is_some_and(|live| self.retention.has_delivered(live.id)) {
+            OwnerMessageEffect::Forgotten
         } else {
-            Heard::Nothing
+            OwnerMessageEffect::Nothing
         }
     }
 
@@ -261,7 +266,7 @@ impl Standby {
         self.retention.forgotten();
         if let Some(id) = renewed {
             self.retention.subscribed(id);
-            self.queue.push_back(Queued::new(id));
+            self.queue.push_back(QueuedSubscription::new(id));
         }
     }
 
@@ -269,7 +274,7 @@ impl Standby {
     pub(crate) fn subscribed(&mut self, id: SubscriptionId) {
         self.disconnected();
         self.retention.subscribed(id);
-        self.queue.push_back(Queued::new(id));
+        self.queue.push_back(QueuedSubscription::new(id));
     }
 
     /// Notes that the live connection has ended.
@@ -283,26 +288,30 @@ impl Standby {
     /// Drops the newest frame that has been sent to the owner, since a hole among the unsent frames would end the
     /// session. If none has been sent, drops the oldest.
     pub(crate) fn drop_newest(&mut self) -> Option<Dropped<Payload>> {
-        let sent = self.queue.back().filter(|_| self.session == Session::Standing).map(|live| live.cursor.unwrap_or(0));
+        let sent = self
+            .queue
+            .back()
+            .filter(|_| self.session == StandbySessionState::Established)
+            .map(|live| live.cursor.unwrap_or(0));
         self.retention.drop_newest(sent).or_else(|| self.retention.drop_oldest())
     }
 
     /// Returns the next message for the owner: first `Hello`, then confirmations, then the data that the owner lacks.
     pub(crate) fn next_message(&mut self) -> Option<StandbyMessage> {
         match self.session {
-            Session::None => return None,
-            Session::Greeting => {
-                (self.session, self.confirmation_due) = (Session::Greeted, true);
+            StandbySessionState::None => return None,
+            StandbySessionState::Greeting => {
+                (self.session, self.confirmation_due) = (StandbySessionState::Greeted, true);
                 return Some(StandbyMessage::Hello { incarnation: self.incarnation });
             }
-            Session::Greeted | Session::Standing => {}
+            StandbySessionState::Greeted | StandbySessionState::Established => {}
         }
         // Before frames: an owner whose acks are not confirmed drops its standby, however many frames it receives.
         if std::mem::take(&mut self.confirmation_due) {
             self.confirmed = self.received_through;
             return Some(StandbyMessage::ReceivedThrough(self.received_through));
         }
-        if self.session == Session::Greeted {
+        if self.session == StandbySessionState::Greeted {
             return None;
         }
         while self.queue.front().is_some_and(|queued| queued.end_announced) {
@@ -310,7 +319,7 @@ impl Standby {
         }
         // Before later frames: on a busy feed the answer would otherwise never be sent.
         if self.answer.as_ref().is_some_and(|answer| self.has_sent(answer)) {
-            return self.answer.take().map(|Answer { asked_at_ms, .. }| StandbyMessage::AllSent { asked_at_ms });
+            return self.answer.take().map(|PendingAnswer { asked_at_ms, .. }| StandbyMessage::AllSent { asked_at_ms });
         }
         if let Some((id, wanted)) = self.wanted.take() {
             return Some(self.contents(id, wanted));
@@ -322,7 +331,7 @@ impl Standby {
     }
 
     /// Returns whether every frame that had been read when the `Question` arrived has been sent.
-    fn has_sent(&self, answer: &Answer) -> bool {
+    fn has_sent(&self, answer: &PendingAnswer) -> bool {
         let Some(queued) = self.queue.front() else { return true };
         match answer.through {
             // An earlier subscription has not been sent completely.
@@ -335,15 +344,15 @@ impl Standby {
         }
     }
 
-    fn message_of(&self, position: usize) -> Option<(StandbyMessage, Sent)> {
+    fn message_of(&self, position: usize) -> Option<(StandbyMessage, QueueProgress)> {
         let queued = &self.queue[position];
         if !queued.announced {
-            return Some((StandbyMessage::Subscription(Some(queued.id.0)), Sent::Announced));
+            return Some((StandbyMessage::Subscription(Some(queued.id.0)), QueueProgress::Announced));
         }
         if let Some((message, next)) = self.frames_from(queued.id, queued.cursor.unwrap_or(0)) {
-            return Some((message, Sent::Frames { next }));
+            return Some((message, QueueProgress::Frames { next }));
         }
-        (queued.ended && !queued.end_announced).then_some((StandbyMessage::Subscription(None), Sent::End))
+        (queued.ended && !queued.end_announced).then_some((StandbyMessage::Subscription(None), QueueProgress::End))
     }
 
     /// Returns the next part of the requested payloads. The rest follows in further messages.
@@ -405,33 +414,34 @@ impl Standby {
 
     /// On each tick: schedules answers and confirmations, and returns whether to probe Kafka because acks are overdue.
     /// The retention holds every frame that this node's connection had received by `read_through_ms`.
-    pub(crate) fn look(&mut self, read_through_ms: u64, now_ms: u64) -> bool {
-        let is_read = |(_, heard_at_ms): &mut (u64, u64)| *heard_at_ms <= read_through_ms;
+    pub(crate) fn tick(&mut self, read_through_ms: u64, now_ms: u64) -> bool {
+        let is_read = |(_, received_at_ms): &mut (u64, u64)| *received_at_ms <= read_through_ms;
         if self.answer.is_none() {
             while let Some((asked_at_ms, _)) = self.questions.pop_front_if(is_read) {
-                self.answer = Some(Answer { asked_at_ms, through: self.retention.received() });
+                self.answer = Some(PendingAnswer { asked_at_ms, through: self.retention.received() });
             }
         }
-        self.confirmation_due = self.session == Session::Standing && self.confirmed != self.received_through;
+        self.confirmation_due =
+            self.session == StandbySessionState::Established && self.confirmed != self.received_through;
         self.in_full_until_ms.take_if(|until_ms| *until_ms <= now_ms);
         self.reserve.follow(&mut self.retention, now_ms);
         self.late_ms = self.reserve.behind_ms(now_ms);
         // A second standby gets no acks, so none can be overdue.
-        self.reach.look(self.session != Session::Greeted && self.retention.retained_frames() > 0, now_ms)
+        self.reach.tick(self.session != StandbySessionState::Greeted && self.retention.retained_frames() > 0, now_ms)
     }
 
     /// Returns for how long the live subscription has been behind, as last reported by the owner; 0 while it keeps up.
     pub(crate) fn behind_ms(&self) -> u64 {
-        if self.retention.has_place() {
+        if self.retention.has_position() {
             return self.late_ms;
         }
         self.behind.filter(|(id, _)| self.retention.subscription() == Some(*id)).map_or(0, |(_, behind_ms)| behind_ms)
     }
 
     /// Returns the time until which reconnects are suspended. A silent owner's suspension is ignored.
-    pub(crate) fn away_until_ms(&self, now_ms: u64) -> Option<u64> {
-        let is_heard = self.heard_at_ms.is_some_and(|at_ms| now_ms.saturating_sub(at_ms) < HEARD_MS_MAX);
-        self.away_until_ms.filter(|_| is_heard)
+    pub(crate) fn suspended_until_ms(&self, now_ms: u64) -> Option<u64> {
+        let is_reporting = self.received_at_ms.is_some_and(|at_ms| now_ms.saturating_sub(at_ms) < OWNER_SILENT_MS_MAX);
+        self.away_until_ms.filter(|_| is_reporting)
     }
 
     /// Returns the live subscription if it is behind the owner's.
@@ -441,7 +451,7 @@ impl Standby {
 
     /// Returns why the owner is being replaced, as far as this node can tell.
     pub(crate) fn reason(&self, now_ms: u64) -> FailoverReason {
-        match (self.session != Session::None, self.reach.reached_ms(now_ms)) {
+        match (self.session != StandbySessionState::None, self.reach.reached_ms(now_ms)) {
             (true, reached_ms) if reached_ms >= REACHED_MS_MIN => FailoverReason::CannotDeliver,
             (true, 0) => FailoverReason::Requested,
             // Gone, or frozen: its connection is open but its acks are overdue.
@@ -452,7 +462,7 @@ impl Standby {
 
 /// The action that a message from the owner requires of the writer.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Heard {
+pub(crate) enum OwnerMessageEffect {
     Nothing,
     /// Renew the live subscription.
     Forgotten,
@@ -460,12 +470,12 @@ pub(crate) enum Heard {
 
 /// An error in the owner's messages. It ends the session, and the next session resends the message.
 #[derive(Debug)]
-pub(crate) enum Unheard {
+pub(crate) enum OwnerProtocolError {
     Missing { expected: u64, number: u64 },
     Damaged(SnapshotError),
 }
 
-impl std::fmt::Display for Unheard {
+impl std::fmt::Display for OwnerProtocolError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Missing { expected, number } => {
@@ -481,29 +491,29 @@ impl std::fmt::Display for Unheard {
 
 /// The change that sending a message makes to the queue.
 #[derive(Debug)]
-enum Sent {
+enum QueueProgress {
     Announced,
     Frames { next: u64 },
     End,
 }
 
-impl Queued {
+impl QueuedSubscription {
     fn new(id: SubscriptionId) -> Self {
         Self { id, ended: false, announced: false, end_announced: false, cursor: None }
     }
 
-    fn advance(&mut self, sent: Sent) {
+    fn advance(&mut self, sent: QueueProgress) {
         match sent {
-            Sent::Announced => self.announced = true,
-            Sent::Frames { next } => self.cursor = Some(next),
-            Sent::End => self.end_announced = true,
+            QueueProgress::Announced => self.announced = true,
+            QueueProgress::Frames { next } => self.cursor = Some(next),
+            QueueProgress::End => self.end_announced = true,
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use twinfeed_dedup::{Ack, Identity, Options, ToStandby};
+    use twinfeed_dedup::{Ack, MergeOptions, MessageIdentity, ToStandby};
 
     use super::*;
 
@@ -514,16 +524,16 @@ mod tests {
         OwnerMessage::Merge { number, committed: vec![(0, offset)], message }
     }
 
-    fn acked(standby: &mut Standby, message: OwnerMessage) -> Option<i64> {
-        standby.heard(message, 0).expect("neither missing nor damaged");
+    fn acked(standby: &mut StreamStandby, message: OwnerMessage) -> Option<i64> {
+        standby.handle_owner_message(message, 0).expect("neither missing nor damaged");
         standby.acked.as_ref().and_then(|acked| acked.get(&0).copied())
     }
 
-    fn standby() -> Standby {
-        Standby::new(Epoch(1), Retention::new(Options::default()), Some(SubscriptionId(1)), 9)
+    fn standby() -> StreamStandby {
+        StreamStandby::new(Epoch(1), Retention::new(MergeOptions::default()), Some(SubscriptionId(1)), 9)
     }
 
-    fn welcomed() -> Standby {
+    fn welcomed() -> StreamStandby {
         let mut standby = standby();
         standby.owner_connected();
         acked(&mut standby, OwnerMessage::Welcome { next: Vec::new() });
@@ -561,7 +571,10 @@ mod tests {
     fn a_missing_message_ends_the_session_and_confirms_nothing() {
         let mut standby = welcomed();
         acked(&mut standby, merge(1, 70));
-        assert!(matches!(standby.heard(merge(3, 90), 0), Err(Unheard::Missing { expected: 2, number: 3 })));
+        assert!(matches!(
+            standby.handle_owner_message(merge(3, 90), 0),
+            Err(OwnerProtocolError::Missing { expected: 2, number: 3 })
+        ));
         assert_eq!(standby.received_through, 1);
         assert_eq!(acked(&mut standby, merge(2, 80)), Some(80), "the next session resends it");
     }
@@ -570,26 +583,30 @@ mod tests {
     #[test]
     fn an_answer_comes_before_later_frames() {
         let mut standby = standby();
-        let bring = |standby: &mut Standby, index| {
+        let bring = |standby: &mut StreamStandby, index| {
             let payload = bytes::Bytes::from_static(b"x");
             let frame = crate::frame::Frame { kind: crate::frame::FrameKind::Text, payload, received_at_ns: 1 };
-            standby.retention.frame(crate::payload::numbered(&Identity::Content, (SubscriptionId(1), index), frame));
+            standby.retention.frame(crate::stream::payload::numbered(
+                &MessageIdentity::Content,
+                (SubscriptionId(1), index),
+                frame,
+            ));
         };
         standby.retention.subscribed(SubscriptionId(1));
         standby.owner_connected();
         let _hello = standby.next_message();
         acked(&mut standby, OwnerMessage::Welcome { next: Vec::new() });
         let question = OwnerMessage::Question { asked_at_ms: 99, subscription: 0, behind_ms: 0, away_ms: 0 };
-        standby.heard(question, 100).expect("a question");
+        standby.handle_owner_message(question, 100).expect("a question");
         bring(&mut standby, 1);
-        standby.look(99, 150);
+        standby.tick(99, 150);
         let sent = std::iter::from_fn(|| standby.next_message()).collect::<Vec<_>>();
         assert!(
             !sent.iter().any(|message| matches!(message, StandbyMessage::AllSent { .. })),
             "more may wait: {sent:?}"
         );
         bring(&mut standby, 2);
-        standby.look(100, 200);
+        standby.tick(100, 200);
         let second = standby.next_message();
         assert!(matches!(second, Some(StandbyMessage::Frames { first_index: 2, .. })), "{second:?}");
         bring(&mut standby, 3);
@@ -603,10 +620,14 @@ mod tests {
     fn drop_newest_only_drops_frames_that_were_sent_to_the_owner() {
         let mut standby = welcomed();
         standby.retention.subscribed(SubscriptionId(1));
-        let bring = |standby: &mut Standby, index| {
+        let bring = |standby: &mut StreamStandby, index| {
             let payload = bytes::Bytes::from_static(b"x");
             let frame = crate::frame::Frame { kind: crate::frame::FrameKind::Text, payload, received_at_ns: 1 };
-            standby.retention.frame(crate::payload::numbered(&Identity::Content, (SubscriptionId(1), index), frame));
+            standby.retention.frame(crate::stream::payload::numbered(
+                &MessageIdentity::Content,
+                (SubscriptionId(1), index),
+                frame,
+            ));
         };
         (1..=3).for_each(|index| bring(&mut standby, index));
         while standby.next_message().is_some() {}
@@ -627,7 +648,11 @@ mod tests {
             payload: bytes::Bytes::from_static(b"x"),
             received_at_ns: 1,
         };
-        standby.retention.frame(crate::payload::numbered(&Identity::Content, (SubscriptionId(1), 1), frame));
+        standby.retention.frame(crate::stream::payload::numbered(
+            &MessageIdentity::Content,
+            (SubscriptionId(1), 1),
+            frame,
+        ));
         standby.owner_connected();
         assert!(matches!(standby.next_message(), Some(StandbyMessage::Hello { incarnation: 9 })));
         assert!(matches!(standby.next_message(), Some(StandbyMessage::ReceivedThrough(0))));
@@ -635,10 +660,10 @@ mod tests {
         acked(&mut standby, OwnerMessage::Welcome { next: Vec::new() });
         assert!(matches!(standby.next_message(), Some(StandbyMessage::Subscription(Some(1)))));
         acked(&mut standby, merge(1, 70));
-        standby.look(0, 0);
+        standby.tick(0, 0);
         assert!(matches!(standby.next_message(), Some(StandbyMessage::ReceivedThrough(1))));
         assert!(matches!(standby.next_message(), Some(StandbyMessage::Digests { first_index: 1, .. })));
-        standby.look(0, 50);
+        standby.tick(0, 50);
         assert!(standby.next_message().is_none(), "it has been confirmed");
     }
 }

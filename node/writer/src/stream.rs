@@ -6,57 +6,61 @@
 //! enforces the buffer limit, `spilling` keeps a backlog on disk, and `sifting` reconciles that backlog with the topic
 //! in a takeover.
 
+mod backfill;
 mod limit;
-mod outside;
+mod local_secondary;
+pub(crate) mod payload;
+pub(crate) mod phase;
+mod reconcile;
 mod roles;
-mod sifting;
 mod spilling;
-mod stand_in;
 mod takeover;
 
 use std::sync::Arc;
 
 use twinfeed_dedup::{FrameCounts, MergeStatus, Side};
 
-use self::{limit::Limit, sifting::Sifting, spilling::Copying, stand_in::StandIn};
+use self::{
+    limit::BufferLimitState, local_secondary::LocalSecondary, reconcile::SpillReconciliation, spilling::CopySchedule,
+};
 use crate::{
     NodeId, StreamId,
-    account::Account,
-    entropy::Entropy,
     frame::FeedEvent,
-    inbox::Inbox,
-    numbering::Numbering,
-    order::Order,
-    owner::{Owner, Resubscription},
-    phase::Phase,
-    port::{Committed, Failure, LineSight, Message, Now, Remedy, Unwritten},
+    gaps::sequence::SequenceOrder,
+    io::{CommittedBatch, ConnectionSnapshot, Now, RelayMessage, Remedy, SkippedMessages, WriterFailure},
+    owner::recent_commits::RecentCommits,
+    owner::{Resubscription, StreamOwner},
     record::OutRecord,
     relay::{OwnerMessage, StandbyMessage},
-    renewal::{Compared, Renewal},
-    rivals::{Away, Rivals},
-    settings::Settings,
-    spill::Spill,
-    standby::Heard,
-    trail::Trail,
+    reporting::StreamReporter,
+    settings::StreamSettings,
+    spill::SpillIndex,
+    standby::OwnerMessageEffect,
+    stream::phase::StreamPhase,
+    subscription::exclusive_session::{ExclusiveSessionDetector, Suspension},
+    subscription::inbox::InboxProgress,
+    subscription::numbering::FrameNumbering,
+    subscription::reconnect::{ReconnectPolicy, SubscriptionLag},
+    writer::rng::SplitMix64,
 };
 
 #[derive(Debug)]
-pub(crate) struct Stream {
-    settings: Settings,
-    pub(crate) account: Account,
-    numbering: Numbering,
-    phase: Phase,
-    inbox: Inbox,
-    renewal: Renewal,
-    stand_in: StandIn,
-    limit: Limit,
-    spill: Spill,
-    copying: Copying,
-    sifting: Option<Box<Sifting>>,
-    rivals: Rivals,
-    away: Away,
+pub(crate) struct WriterStream {
+    settings: StreamSettings,
+    pub(crate) account: StreamReporter,
+    numbering: FrameNumbering,
+    phase: StreamPhase,
+    inbox: InboxProgress,
+    renewal: ReconnectPolicy,
+    stand_in: LocalSecondary,
+    limit: BufferLimitState,
+    spill: SpillIndex,
+    copying: CopySchedule,
+    sifting: Option<Box<SpillReconciliation>>,
+    exclusive: ExclusiveSessionDetector,
+    away: Suspension,
     /// The sequence numbers of this node's subscription while it is not the owner, so that a takeover can report open holes.
-    numbers: Option<Order>,
+    numbers: Option<SequenceOrder>,
     /// Since when the stream may have been read, here or elsewhere, in milliseconds since 1970; `None` before its first start.
     read_since_ms: Option<u64>,
     /// The stream is removed from its writer as soon as it has nothing pending.
@@ -65,7 +69,7 @@ pub(crate) struct Stream {
 
 /// The actions that a stream's tick requests from the writer.
 #[derive(Debug, Default)]
-pub(crate) struct Wishes {
+pub(crate) struct TickActions {
     /// Probe whether Kafka can be reached.
     pub(crate) ask_kafka: bool,
     /// Reconnect this node's subscription, for this reason.
@@ -76,22 +80,22 @@ pub(crate) struct Wishes {
     pub(crate) tell_reserve: bool,
 }
 
-impl Stream {
-    pub(crate) fn new(settings: Settings) -> Self {
+impl WriterStream {
+    pub(crate) fn new(settings: StreamSettings) -> Self {
         Self {
-            account: Account::new(&settings),
+            account: StreamReporter::new(&settings),
             settings,
-            numbering: Numbering::default(),
-            phase: Phase::Deposed,
-            inbox: Inbox::default(),
-            renewal: Renewal::default(),
-            stand_in: StandIn::default(),
-            limit: Limit::default(),
-            spill: Spill::default(),
-            copying: Copying::default(),
+            numbering: FrameNumbering::default(),
+            phase: StreamPhase::Fenced,
+            inbox: InboxProgress::default(),
+            renewal: ReconnectPolicy::default(),
+            stand_in: LocalSecondary::default(),
+            limit: BufferLimitState::default(),
+            spill: SpillIndex::default(),
+            copying: CopySchedule::default(),
             sifting: None,
-            rivals: Rivals::default(),
-            away: Away::default(),
+            exclusive: ExclusiveSessionDetector::default(),
+            away: Suspension::default(),
             numbers: None,
             read_since_ms: None,
             is_leaving: false,
@@ -104,21 +108,21 @@ impl Stream {
 
     /// Applies new settings. Role, epoch, merge, retention and counters stay. The connection was opened with the former
     /// settings, so its further frames are ignored.
-    pub(crate) fn configure(&mut self, settings: Settings, now: Now) {
+    pub(crate) fn configure(&mut self, settings: StreamSettings, now: Now) {
         self.disconnected(now);
         // The new connection starts with an empty inbox and no suspension.
-        (self.inbox, self.away) = (Inbox::default(), Away::default());
+        (self.inbox, self.away) = (InboxProgress::default(), Suspension::default());
         match &mut self.phase {
-            Phase::Standing(standby) => standby.retention.configure(settings.merge.clone()),
-            Phase::Opening(opening) => opening.retention.configure(settings.merge.clone()),
-            Phase::Owning(owner) => owner.configure(&settings),
-            Phase::Deposed => {}
+            StreamPhase::Standby(standby) => standby.retention.configure(settings.merge.clone()),
+            StreamPhase::Initialising(opening) => opening.retention.configure(settings.merge.clone()),
+            StreamPhase::Owner(owner) => owner.configure(&settings),
+            StreamPhase::Fenced => {}
         }
         self.account.configure(&settings);
         self.stand_in.configure();
-        let Settings { since, node, identity, .. } = &mut self.settings;
+        let StreamSettings { since, node, identity, .. } = &mut self.settings;
         let (since, node, identity) = (settings.since.max(*since), std::mem::take(node), std::mem::take(identity));
-        self.settings = Settings { since, node, identity, ..settings };
+        self.settings = StreamSettings { since, node, identity, ..settings };
     }
 
     pub(crate) fn resumes(&mut self, since_ms: u64) {
@@ -162,8 +166,8 @@ impl Stream {
         // Drop the standby first. A subscription waiting for alignment would be accepted once its reference is gone,
         // but its frames belong to this stream's successor, and a stream that kept merging them would never finish
         // leaving.
-        if let Phase::Owning(owner) = &mut self.phase {
-            owner.end_stand_in();
+        if let StreamPhase::Owner(owner) = &mut self.phase {
+            owner.end_local_secondary();
             owner.forget_standby();
         }
         self.disconnected(now);
@@ -173,14 +177,14 @@ impl Stream {
     /// Returns whether the stream is leaving and has nothing left to commit or in flight.
     pub(crate) fn has_left(&self) -> bool {
         let is_under_way =
-            matches!(&self.phase, Phase::Owning(owner) if owner.merge.has_ready() || !owner.in_flight.is_empty());
+            matches!(&self.phase, StreamPhase::Owner(owner) if owner.merge.has_ready() || !owner.in_flight.is_empty());
         self.is_leaving && !is_under_way
     }
 
     /// Returns the status of the merge, on an owner.
     pub(crate) fn merge_status(&self) -> Option<MergeStatus> {
         match &self.phase {
-            Phase::Owning(owner) => Some(owner.merge.status()),
+            StreamPhase::Owner(owner) => Some(owner.merge.status()),
             _ => None,
         }
     }
@@ -188,43 +192,43 @@ impl Stream {
     /// Returns the frame counters of the merge, on an owner.
     pub(crate) fn frame_counts(&self) -> Option<FrameCounts> {
         match &self.phase {
-            Phase::Owning(owner) => Some(owner.merge.counts()),
+            StreamPhase::Owner(owner) => Some(owner.merge.counts()),
             _ => None,
         }
     }
 
     // --- writing ---------------------------------------------------------------------------------------------------
 
-    fn owner(&mut self) -> Option<&mut Owner> {
+    fn owner(&mut self) -> Option<&mut StreamOwner> {
         match &mut self.phase {
-            Phase::Owning(owner) => Some(owner),
+            StreamPhase::Owner(owner) => Some(owner),
             _ => None,
         }
     }
 
     pub(crate) fn has_ready(&self) -> bool {
-        matches!(&self.phase, Phase::Owning(owner) if owner.merge.has_ready()) || self.has_cut()
+        matches!(&self.phase, StreamPhase::Owner(owner) if owner.merge.has_ready()) || self.has_uncommitted_batch()
     }
 
     /// Returns whether a batch was taken but is not known to be committed. Unless the producer has it, it must be rewritten.
-    pub(crate) fn has_cut(&self) -> bool {
-        matches!(&self.phase, Phase::Owning(owner) if !owner.in_flight.is_empty())
+    pub(crate) fn has_uncommitted_batch(&self) -> bool {
+        matches!(&self.phase, StreamPhase::Owner(owner) if !owner.in_flight.is_empty())
     }
 
     /// Returns the number of records waiting to be written.
     pub(crate) fn ready_records(&self) -> usize {
         match &self.phase {
-            Phase::Owning(owner) => owner.merge.ready_records(),
+            StreamPhase::Owner(owner) => owner.merge.ready_records(),
             _ => 0,
         }
     }
 
     /// Takes a batch within the record and byte limits, but of at least one record. Returns whether any record is now
     /// in flight.
-    pub(crate) fn cut(&mut self, limits: (usize, usize), now: Now) -> bool {
-        let Phase::Owning(owner) = &mut self.phase else { return false };
-        let Some(oversize) = owner.cut(limits, now.ms()) else { return false };
-        oversize.iter().for_each(|record| self.account.left_out(record));
+    pub(crate) fn take_batch(&mut self, limits: (usize, usize), now: Now) -> bool {
+        let StreamPhase::Owner(owner) = &mut self.phase else { return false };
+        let Some(oversize) = owner.take_batch(limits, now.ms()) else { return false };
+        oversize.iter().for_each(|record| self.account.record_skipped(record));
         if owner.in_flight.is_empty() {
             // Every record was skipped, so the batch is complete.
             owner.committed([]);
@@ -245,7 +249,7 @@ impl Stream {
     pub(crate) fn committed(
         &mut self,
         offsets: &[(i32, i64)],
-        (committed, unwritten): (&Committed, Option<&Unwritten>),
+        (committed, unwritten): (&CommittedBatch, Option<&SkippedMessages>),
         now: Now,
     ) {
         let Some(owner) = self.owner() else { return };
@@ -257,10 +261,10 @@ impl Stream {
     }
 
     /// Handles a failed write that included this stream but was not its fault. `is_told`: the delay is worth reporting.
-    pub(crate) fn write_failed(&mut self, failure: &Failure, is_told: bool, now: Now) {
+    pub(crate) fn write_failed(&mut self, failure: &WriterFailure, is_reported: bool, now: Now) {
         let Some(owner) = self.owner() else { return };
         let epoch = owner.epoch;
-        if is_told {
+        if is_reported {
             self.account.write_failed(epoch, failure, now);
         }
         if failure.remedy == Remedy::Restamp {
@@ -269,21 +273,21 @@ impl Stream {
     }
 
     /// Skips a record in flight that Kafka rejects. Returns whether there was such a record.
-    pub(crate) fn leave_out(&mut self, sequence: u64) -> bool {
+    pub(crate) fn skip_record(&mut self, sequence: u64) -> bool {
         let Some(owner) = self.owner() else { return false };
-        let record = owner.leave_out(sequence);
+        let record = owner.skip_record(sequence);
         if record.is_some() && owner.in_flight.is_empty() {
             // Every record was skipped, so the batch is complete.
             owner.committed([]);
         }
-        record.iter().for_each(|record| self.account.left_out(record));
+        record.iter().for_each(|record| self.account.record_skipped(record));
         record.is_some()
     }
 
     // --- feed and relay --------------------------------------------------------------------------------------------
 
-    pub(crate) fn fed(&mut self, event: FeedEvent, now: Now) {
-        self.inbox.given();
+    pub(crate) fn handle_feed_event(&mut self, event: FeedEvent, now: Now) {
+        self.inbox.consumed();
         if self.is_leaving {
             return;
         }
@@ -291,26 +295,26 @@ impl Stream {
             FeedEvent::Opened { subscription, .. } => {
                 let id = self.numbering.opened(subscription);
                 self.renewal.opened(now.ms());
-                self.rivals.own_began(now.ms());
+                self.exclusive.own_began(now.ms());
                 self.account.subscription_opened(subscription, now);
                 match &mut self.phase {
-                    Phase::Standing(standby) => {
+                    StreamPhase::Standby(standby) => {
                         standby.subscribed(id);
                         // The owner's subscription covers the numbers between two connections.
-                        self.numbers = Order::of(&self.settings.identity, self.settings.order);
+                        self.numbers = SequenceOrder::of(&self.settings.identity, self.settings.order);
                     }
-                    Phase::Opening(opening) => opening.retention.subscribed(id),
-                    Phase::Owning(owner) => owner.own_subscription(Some(id), now.ms()),
-                    Phase::Deposed => {}
+                    StreamPhase::Initialising(opening) => opening.retention.subscribed(id),
+                    StreamPhase::Owner(owner) => owner.own_subscription(Some(id), now.ms()),
+                    StreamPhase::Fenced => {}
                 }
             }
             FeedEvent::Closed { kind, reason, .. } => {
-                self.rivals.own_ended(kind, now.ms());
+                self.exclusive.own_ended(kind, now.ms());
                 self.account.subscription_lost(kind, &reason, now);
                 self.disconnected(now);
             }
             FeedEvent::ConnectFailed { kind, reason, attempt, retry_in_ms } => {
-                self.rivals.own_ended(kind, now.ms());
+                self.exclusive.own_ended(kind, now.ms());
                 self.account.connect_failed(kind, (&reason, attempt), retry_in_ms, now);
             }
             FeedEvent::GaveUp { reason } => self.account.gave_up(&reason, now),
@@ -319,7 +323,7 @@ impl Stream {
                 self.account.received(frames.len(), bytes, now);
                 let (numbering, identity) = (&mut self.numbering, &self.settings.identity);
                 let frames = frames.into_iter().filter_map(|frame| numbering.number(subscription, frame, identity));
-                if let Phase::Owning(owner) = &mut self.phase {
+                if let StreamPhase::Owner(owner) = &mut self.phase {
                     owner.frames(frames, now.ms());
                 } else if let Some(retention) = self.phase.retention() {
                     for frame in frames {
@@ -333,7 +337,7 @@ impl Stream {
 
     /// Releases held-back frames and completes the spill, as no more frames will arrive.
     pub(crate) fn end_waits(&mut self, now: Now) {
-        if let Phase::Owning(owner) = &mut self.phase {
+        if let StreamPhase::Owner(owner) = &mut self.phase {
             owner.end_waits(now.ms());
         }
         self.complete_spill();
@@ -342,58 +346,58 @@ impl Stream {
     fn disconnected(&mut self, now: Now) {
         self.numbering.closed();
         match &mut self.phase {
-            Phase::Standing(standby) => standby.disconnected(),
-            Phase::Opening(opening) => opening.disconnected(now.wall_ms()),
-            Phase::Owning(owner) => owner.own_subscription(None, now.ms()),
-            Phase::Deposed => {}
+            StreamPhase::Standby(standby) => standby.disconnected(),
+            StreamPhase::Initialising(opening) => opening.disconnected(now.wall_ms()),
+            StreamPhase::Owner(owner) => owner.own_subscription(None, now.ms()),
+            StreamPhase::Fenced => {}
         }
     }
 
     /// Handles a message from the standby at `node`. Returns false if the session must end, after a protocol error or
     /// when too much is held back.
-    pub(crate) fn hear_standby(&mut self, message: StandbyMessage, node: NodeId, now: Now) -> bool {
-        let Phase::Owning(owner) = &mut self.phase else { return true };
+    pub(crate) fn handle_standby_message(&mut self, message: StandbyMessage, node: NodeId, now: Now) -> bool {
+        let StreamPhase::Owner(owner) = &mut self.phase else { return true };
         if self.is_leaving {
             return true;
         }
         if let StandbyMessage::Hello { incarnation } = message {
-            if owner.standby_greets(node, incarnation) {
+            if owner.handle_hello(node, incarnation) {
                 self.account.standby_joined(now);
             }
             return true;
         }
-        let heard = owner.heard(message, now.ms());
-        if let Err(missing) = heard {
+        let received = owner.handle_standby_message(message, now.ms());
+        if let Err(missing) = received {
             owner.forget_standby();
             self.account.relay_broken(&missing.to_string(), now);
         }
-        heard.is_ok() && !owner.holds_back_too_much()
+        received.is_ok() && !owner.holds_back_too_much()
     }
 
     /// Asks the standby to identify itself, on a relay session that is already established.
-    pub(crate) fn ask_who(&mut self) {
-        if let Phase::Owning(owner) = &mut self.phase {
-            owner.ask_who();
+    pub(crate) fn request_hello(&mut self) {
+        if let StreamPhase::Owner(owner) = &mut self.phase {
+            owner.request_hello();
         }
     }
 
     /// Notes that a relay session with the owner has begun.
     pub(crate) fn owner_connected(&mut self, in_reserve: bool) {
-        if let Phase::Standing(standby) = &mut self.phase {
+        if let StreamPhase::Standby(standby) = &mut self.phase {
             if in_reserve {
-                standby.retention.in_reserve();
+                standby.retention.become_second_standby();
             }
             standby.owner_connected();
         }
     }
 
     /// Handles a message from the owner. Returns false if the session must end; the next one resends what is missing.
-    pub(crate) fn hear_owner(&mut self, message: OwnerMessage, entropy: &mut Entropy, now: Now) -> bool {
-        let Phase::Standing(standby) = &mut self.phase else { return true };
-        match standby.heard(message, now.ms()) {
-            Ok(Heard::Nothing) => {}
-            Ok(Heard::Forgotten) => match self.numbering.renew(entropy) {
-                Some(id) if standby.retention.keeps_place() => self.numbering.renamed(id, standby.renamed(id)),
+    pub(crate) fn handle_owner_message(&mut self, message: OwnerMessage, entropy: &mut SplitMix64, now: Now) -> bool {
+        let StreamPhase::Standby(standby) = &mut self.phase else { return true };
+        match standby.handle_owner_message(message, now.ms()) {
+            Ok(OwnerMessageEffect::Nothing) => {}
+            Ok(OwnerMessageEffect::Forgotten) => match self.numbering.renew(entropy) {
+                Some(id) if standby.retention.has_live_position() => self.numbering.renamed(id, standby.renamed(id)),
                 renewed => standby.start_over(renewed),
             },
             Err(why) => {
@@ -408,13 +412,13 @@ impl Stream {
     /// Notes that the relay session has ended.
     pub(crate) fn relay_ended(&mut self, now: Now) {
         let stood = match &mut self.phase {
-            Phase::Owning(owner) => {
+            StreamPhase::Owner(owner) => {
                 let stood = owner.connected_standby().is_some();
                 owner.session_ended(now.ms());
                 stood
             }
-            Phase::Standing(standby) => standby.session_ended(),
-            Phase::Opening(_) | Phase::Deposed => return,
+            StreamPhase::Standby(standby) => standby.session_ended(),
+            StreamPhase::Initialising(_) | StreamPhase::Fenced => return,
         };
         if stood {
             self.account.relay_broken("the session was closed", now);
@@ -423,52 +427,55 @@ impl Stream {
 
     /// Notes a new relay session, which ends the former one even if its end was not reported.
     pub(crate) fn standby_connected(&mut self, now: Now) {
-        if let Phase::Owning(owner) = &mut self.phase {
+        if let StreamPhase::Owner(owner) = &mut self.phase {
             owner.session_ended(now.ms());
         }
     }
 
     /// Returns the next message for the open relay session.
-    pub(crate) fn next_message(&mut self) -> Option<Message> {
+    pub(crate) fn next_message(&mut self) -> Option<RelayMessage> {
         let id = self.id();
         match &mut self.phase {
-            Phase::Owning(owner) => owner.next_message().map(|message| Message::ToStandby(id, message)),
-            Phase::Standing(standby) => standby.next_message().map(|message| Message::ToOwner(id, message)),
-            Phase::Opening(_) | Phase::Deposed => None,
+            StreamPhase::Owner(owner) => owner.next_message().map(|message| RelayMessage::ToStandby(id, message)),
+            StreamPhase::Standby(standby) => standby.next_message().map(|message| RelayMessage::ToOwner(id, message)),
+            StreamPhase::Initialising(_) | StreamPhase::Fenced => None,
         }
     }
 
     /// Notes that a second standby has connected. A dual stream has one only while its standby is being replaced, so it
     /// starts tracking recent commits now.
-    pub(crate) fn reserve_connected(&mut self) {
-        self.owner().map(|owner| owner.trail.get_or_insert_default()).into_iter().for_each(Trail::begin);
+    pub(crate) fn second_standby_connected(&mut self) {
+        self.owner()
+            .map(|owner| owner.recent_commits.get_or_insert_default())
+            .into_iter()
+            .for_each(RecentCommits::begin);
     }
 
     /// Returns the next message for the second standby.
-    pub(crate) fn next_for_reserve(&mut self, now: Now) -> Option<Message> {
+    pub(crate) fn next_for_second_standby(&mut self, now: Now) -> Option<RelayMessage> {
         let (id, owner) = (self.id(), self.owner()?);
-        let said = owner.trail.as_mut()?.tell(&owner.offsets, now.ms())?;
-        Some(Message::ToStandby(id, said))
+        let said = owner.recent_commits.as_mut()?.take_message(&owner.offsets, now.ms())?;
+        Some(RelayMessage::ToStandby(id, said))
     }
 
     /// Records the result of a Kafka probe, which this stream may have requested.
     pub(crate) fn kafka_answered(&mut self, reached: bool, now: Now) {
-        if let Phase::Standing(standby) = &mut self.phase {
+        if let StreamPhase::Standby(standby) = &mut self.phase {
             standby.reach.answered(reached, now.ms());
         }
     }
 
     /// Reports the merge's notices in the same step: a gap must be reported before the records after it are written.
     pub(crate) fn take_notices(&mut self, now: Now) {
-        if let Phase::Owning(owner) = &mut self.phase {
+        if let StreamPhase::Owner(owner) = &mut self.phase {
             self.account.merged(owner.take_counts());
             let (notices, gap) = owner.take_notices(now);
             gap.into_iter().for_each(|gap| self.account.gap(gap, now));
             for notice in notices {
                 self.account.notice(&notice, now);
             }
-            for told in owner.order.iter_mut().flat_map(|order| order.news(now)) {
-                self.account.numbers(&told, now);
+            for reported in owner.order.iter_mut().flat_map(|order| order.due_reports(now)) {
+                self.account.numbers(&reported, now);
             }
         }
     }
@@ -476,58 +483,63 @@ impl Stream {
     // --- time ------------------------------------------------------------------------------------------------------
 
     /// Runs the stream's periodic checks. `producing`: the writer's producer is initialised.
-    pub(crate) fn look(&mut self, sight: &LineSight, (kafka_connected, producing): (bool, bool), now: Now) -> Wishes {
-        let (mut wishes, mut away_until_ms) = (Wishes::default(), None);
-        let read_through_ms = self.inbox.look(sight.waiting, now.ms());
+    pub(crate) fn tick(
+        &mut self,
+        snapshot: &ConnectionSnapshot,
+        (kafka_connected, producing): (bool, bool),
+        now: Now,
+    ) -> TickActions {
+        let (mut wishes, mut away_until_ms) = (TickActions::default(), None);
+        let read_through_ms = self.inbox.tick(snapshot.waiting, now.ms());
         match &mut self.phase {
-            Phase::Owning(owner) => {
+            StreamPhase::Owner(owner) => {
                 if producing && owner.in_flight.is_empty() {
-                    owner.merge.idle_cut(now.ms());
+                    owner.merge.idle_flush(now.ms());
                 }
                 owner.merge.caught_up(Side::Own, read_through_ms);
                 self.account.owning(owner, producing, now);
-                owner.look(now.ms());
-                wishes.tell_reserve = owner.trail.as_mut().is_some_and(|trail| trail.look(now.ms()));
+                owner.tick(now.ms());
+                wishes.tell_reserve = owner.recent_commits.as_mut().is_some_and(|trail| trail.tick(now.ms()));
                 owner.release(now.ms());
                 self.account.differing(&mut owner.differences, now);
-                let twin = owner.standby_subscription().or(self.stand_in.subscription());
+                let other_side = owner.standby_subscription().or(self.stand_in.subscription());
                 let report = self.account.report();
-                let both_deliver = report.covered || report.stand_in_covers();
-                let verdict = self.rivals.look(twin, both_deliver, now.ms());
-                verdict.iter().for_each(|verdict| self.account.judged(*verdict, now));
-                owner.away_ms = self.rivals.away_ms(now.ms());
+                let both_deliver = report.covered || report.local_secondary_covers();
+                let verdict = self.exclusive.tick(other_side, both_deliver, now.ms());
+                verdict.iter().for_each(|verdict| self.account.session_verdict(*verdict, now));
+                owner.suspend_ms = self.exclusive.suspend_ms(now.ms());
             }
-            Phase::Standing(standby) => {
-                wishes.ask_kafka = standby.look(read_through_ms, now.ms());
-                away_until_ms = standby.away_until_ms(now.ms());
+            StreamPhase::Standby(standby) => {
+                wishes.ask_kafka = standby.tick(read_through_ms, now.ms());
+                away_until_ms = standby.suspended_until_ms(now.ms());
                 self.account.standing(standby, now);
                 self.numbers
                     .iter_mut()
                     .for_each(|numbers| numbers.review(|| standby.retention.surplus().collect(), now.ms()));
             }
-            Phase::Opening(opening) => self.account.opening(&opening.retention, now),
-            Phase::Deposed => {}
+            StreamPhase::Initialising(opening) => self.account.opening(&opening.retention, now),
+            StreamPhase::Fenced => {}
         }
-        self.look_at_stand_in(sight.stand_in.as_deref(), now);
+        self.tick_local_secondary(snapshot.stand_in.as_deref(), now);
         self.limit(now);
-        wishes.away_ms = self.away.news(away_until_ms, now.ms());
-        wishes.reconnect = self.renew_line(now);
-        self.account.look(&sight.subscription, kafka_connected, now);
+        wishes.away_ms = self.away.update(away_until_ms, now.ms());
+        wishes.reconnect = self.reconnect_reason(now);
+        self.account.tick(&snapshot.subscription, kafka_connected, now);
         wishes
     }
 
     /// Returns a reason to reconnect this node's subscription: it has been behind the other for too long, or is too old.
-    fn renew_line(&mut self, now: Now) -> Option<String> {
+    fn reconnect_reason(&mut self, now: Now) -> Option<String> {
         let report = self.account.report();
         let (keeps_up, for_ms) = match &self.phase {
-            Phase::Owning(_) => (report.covered || report.stand_in_covers(), report.lines.own_behind_ms),
-            Phase::Standing(standby) => (report.redundant, standby.behind_ms()),
-            Phase::Opening(_) | Phase::Deposed => (false, 0),
+            StreamPhase::Owner(_) => (report.covered || report.local_secondary_covers(), report.lines.own_behind_ms),
+            StreamPhase::Standby(standby) => (report.redundant, standby.behind_ms()),
+            StreamPhase::Initialising(_) | StreamPhase::Fenced => (false, 0),
         };
         let line = match for_ms {
-            0 if keeps_up => Compared::KeepsUp,
-            0 => Compared::Unknown,
-            for_ms => Compared::Behind { for_ms },
+            0 if keeps_up => SubscriptionLag::KeepsUp,
+            0 => SubscriptionLag::Unknown,
+            for_ms => SubscriptionLag::Behind { for_ms },
         };
         if self.renewal.is_due(line, self.settings.behind_ms_max, now.ms()) {
             let why = format!(
@@ -535,7 +547,7 @@ impl Stream {
             );
             return Some(why);
         }
-        let (age_ms_max, is_owner) = (self.settings.age_ms_max, matches!(self.phase, Phase::Owning(_)));
+        let (age_ms_max, is_owner) = (self.settings.age_ms_max, matches!(self.phase, StreamPhase::Owner(_)));
         self.renewal.is_old(line, age_ms_max, is_owner, now).then(|| {
             format!("it is older than {age_ms_max} ms, and the other subscription carries the stream (twinfeed.websocket.age.max.ms)")
         })

@@ -1,43 +1,47 @@
 //! The writer: one fencing domain. It has one role, one producer and one relay session for all its streams, which move
 //! together. `stream` handles the frames of a single stream.
 //!
-//! Stages: `Standing` (the streams retain and relay), `Opening` (the takeover sequence, still retaining), `Owning` (the
-//! streams merge, the writer commits) and `Deposed` (fenced; waits for a role from the worker). A fenced producer is
+//! Stages: `Standby` (the streams retain and relay), `Initialising` (the takeover sequence, still retaining), `Owner` (the
+//! streams merge, the writer commits) and `Fenced` (fenced; waits for a role from the worker). A fenced producer is
 //! never reinitialised without first confirming the assignment.
 //!
 //! This file has the step function, the relay and the tick. `roles` changes stages, `membership` adds and removes
 //! streams, `opening` handles producer initialisation, `writing` builds and commits batches, and `apart` quarantines a
 //! stream that Kafka refuses.
 
-mod apart;
+pub(crate) mod backoff;
+pub(crate) mod commit_interval;
+mod excluded;
 mod membership;
-mod opening;
-mod outsiders;
+mod producer_init;
+mod quarantine;
+pub(crate) mod rng;
 mod roles;
-mod turns;
+mod round_robin;
+pub(crate) mod timestamps;
 mod writing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use twinfeed_dedup::{FrameCounts, MergeStatus};
 
-use self::{outsiders::Outsiders, turns::Turns};
+use self::{excluded::ExcludedStreams, round_robin::RoundRobin};
 use crate::{
     Epoch, NodeId, StreamId,
-    entropy::Entropy,
     frame::FeedEvent,
-    interval::Interval,
-    pace::Pace,
-    port::{Input, Message, Now, Output, Sight},
+    io::{Input, Now, Output, RelayMessage, TickSnapshot},
     report::WriterReport,
-    settings::Settings,
-    stream::{Stream, Wishes},
-    timestamps::Timestamps,
+    settings::StreamSettings,
+    stream::{TickActions, WriterStream},
+    writer::backoff::ProducerBackoff,
+    writer::commit_interval::CommitInterval,
+    writer::rng::SplitMix64,
+    writer::timestamps::TimestampPolicy,
 };
 
 /// The state of the producer, according to the inputs so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Producer {
+enum WriterProducerState {
     None,
     /// Initialised, with no batch.
     Idle,
@@ -47,34 +51,34 @@ enum Producer {
 
 /// The writer's stage at this node, which all its streams share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
-    Deposed,
-    Standing(Epoch),
-    Opening(Epoch),
-    Owning(Epoch),
+enum WriterStage {
+    Fenced,
+    Standby(Epoch),
+    Initialising(Epoch),
+    Owner(Epoch),
 }
 
 /// One writer at one node.
 #[derive(Debug)]
 pub struct Writer {
     /// Boxed: a stream takes kilobytes, and half of a B-tree's slots are empty.
-    streams: BTreeMap<StreamId, Box<Stream>>,
-    entropy: Entropy,
-    stage: Stage,
-    producer: Producer,
+    streams: BTreeMap<StreamId, Box<WriterStream>>,
+    entropy: SplitMix64,
+    stage: WriterStage,
+    producer: WriterProducerState,
     /// The streams with records in the batch in flight, and the number of records.
     in_flight: Vec<StreamId>,
     records_in_flight: usize,
-    timestamps: Timestamps,
+    timestamps: TimestampPolicy,
     /// When to retry producer initialisation after a failure.
     reopen_at_us: Option<u64>,
     /// Streams excluded from the shared batches.
-    outsiders: Outsiders,
-    pace: Pace,
+    excluded: ExcludedStreams,
+    backoff: ProducerBackoff,
     /// The shortest commit interval configured by any stream.
     asked_interval_us: Option<u64>,
-    interval: Interval,
-    next_cut_us: u64,
+    interval: CommitInterval,
+    next_flush_us: u64,
     /// Streams with records to write, except excluded ones.
     ready: BTreeSet<StreamId>,
     /// On an owner: the node at the other end of the relay session.
@@ -82,9 +86,9 @@ pub struct Writer {
     /// On a standby: a session with the owner is open.
     has_owner: bool,
     /// Streams that may have a message for the relay session.
-    speakers: Turns,
+    relay_queue: RoundRobin,
     /// Streams that may have a message for the second standby.
-    followed: Turns,
+    second_standby_queue: RoundRobin,
     /// Some feed has delivered a message. A standby connects to Kafka only then: before that no takeover is urgent, and
     /// the Kafka clients would be most of an idle writer's cost.
     has_read: bool,
@@ -94,28 +98,31 @@ pub struct Writer {
 
 impl Writer {
     /// Creates a writer with these streams and no role. `seed` drives its ids and jitter, and must be unique per writer.
-    pub fn new(streams: impl IntoIterator<Item = Settings>, seed: u64) -> Self {
-        let streams: Vec<Settings> = streams.into_iter().collect();
+    pub fn new(streams: impl IntoIterator<Item = StreamSettings>, seed: u64) -> Self {
+        let streams: Vec<StreamSettings> = streams.into_iter().collect();
         let asked_interval_us = streams.iter().filter_map(|settings| settings.commit_interval_us).min();
         Self {
-            streams: streams.into_iter().map(|settings| (settings.stream, Box::new(Stream::new(settings)))).collect(),
-            entropy: Entropy::new(seed),
-            stage: Stage::Deposed,
-            producer: Producer::None,
+            streams: streams
+                .into_iter()
+                .map(|settings| (settings.stream, Box::new(WriterStream::new(settings))))
+                .collect(),
+            entropy: SplitMix64::new(seed),
+            stage: WriterStage::Fenced,
+            producer: WriterProducerState::None,
             in_flight: Vec::new(),
             records_in_flight: 0,
-            timestamps: Timestamps::default(),
+            timestamps: TimestampPolicy::default(),
             reopen_at_us: None,
-            outsiders: Outsiders::default(),
-            pace: Pace::default(),
+            excluded: ExcludedStreams::default(),
+            backoff: ProducerBackoff::default(),
             asked_interval_us,
-            interval: Interval::default(),
-            next_cut_us: 0,
+            interval: CommitInterval::default(),
+            next_flush_us: 0,
             ready: BTreeSet::new(),
             standby: None,
             has_owner: false,
-            speakers: Turns::default(),
-            followed: Turns::default(),
+            relay_queue: RoundRobin::default(),
+            second_standby_queue: RoundRobin::default(),
             has_read: false,
             is_draining: false,
             outputs: Vec::new(),
@@ -137,7 +144,9 @@ impl Writer {
             Input::Fed { stream, event } => self.fed(stream, event, now),
             Input::Backfilled { stream, found } => self.with(stream, now, |stream, _| stream.backfilled(found, now)),
             Input::Spilled { stream, news } => self.with(stream, now, |stream, _| stream.spilled(news, now)),
-            Input::StandInFed { stream, event } => self.with(stream, now, |stream, _| stream.stand_in_fed(event, now)),
+            Input::StandInFed { stream, event } => {
+                self.with(stream, now, |stream, _| stream.handle_local_secondary_event(event, now))
+            }
             Input::StandbyConnected { node } => {
                 self.standby = Some(node);
                 self.all(now, |stream, _| stream.standby_connected(now));
@@ -146,29 +155,31 @@ impl Writer {
                 self.has_owner = true;
                 self.all(now, |stream, _| stream.owner_connected(in_reserve));
             }
-            Input::ReserveConnected => self.all(now, |stream, _| stream.reserve_connected()),
+            Input::ReserveConnected => self.all(now, |stream, _| stream.second_standby_connected()),
             Input::FromStandby { stream, message } => {
                 let Some(node) = self.standby else { return Vec::new() };
                 let mut makes_sense = true;
-                self.with(stream, now, |stream, _| makes_sense = stream.hear_standby(message, node, now));
+                self.with(stream, now, |stream, _| makes_sense = stream.handle_standby_message(message, node, now));
                 if !makes_sense {
                     self.end_relay(now);
                 }
             }
             Input::FromOwner { stream, message } => {
                 let mut makes_sense = true;
-                self.with(stream, now, |stream, entropy| makes_sense = stream.hear_owner(message, entropy, now));
+                self.with(stream, now, |stream, entropy| {
+                    makes_sense = stream.handle_owner_message(message, entropy, now)
+                });
                 if !makes_sense {
                     self.end_relay(now);
                 }
             }
             Input::RelayEnded => self.relay_ended(now),
             Input::Opened(result) => self.opened(result, now),
-            Input::Found(found) => self.found(found, now),
+            Input::Found(found) => self.handle_lookups(found, now),
             Input::Written(result) => self.written(result, now),
             Input::KafkaAnswered(reached) => self.all(now, |stream, _| stream.kafka_answered(reached, now)),
-            Input::Cut => self.cut(now),
-            Input::Look(sight) => self.look(&sight, now),
+            Input::Cut => self.flush(now),
+            Input::Look(snapshot) => self.tick(&snapshot, now),
             Input::Drain => {
                 self.is_draining = true;
                 self.all(now, |stream, _| stream.end_waits(now));
@@ -178,17 +189,17 @@ impl Writer {
     }
 
     /// Returns when [`Input::Cut`] is due, or `None` while there is nothing to write or no idle producer.
-    pub fn cut_at_us(&self) -> Option<u64> {
-        let has_work = !self.ready.is_empty() || self.outsiders.have_candidates() || self.outsiders.need_opening();
-        (self.producer == Producer::Idle && has_work).then_some(self.next_cut_us)
+    pub fn flush_at_us(&self) -> Option<u64> {
+        let has_work = !self.ready.is_empty() || self.excluded.have_candidates() || self.excluded.any_needs_reinit();
+        (self.producer == WriterProducerState::Idle && has_work).then_some(self.next_flush_us)
     }
 
     /// Returns the next message for the open relay session, serving the streams in turn. Call it whenever the session
     /// has capacity. Messages are kept until they are taken, and resent in later sessions until the peer has them.
-    pub fn next_message(&mut self) -> Option<Message> {
-        while let Some(id) = self.speakers.next() {
+    pub fn next_message(&mut self) -> Option<RelayMessage> {
+        while let Some(id) = self.relay_queue.next() {
             if let Some(message) = self.streams.get_mut(&id).and_then(|stream| stream.next_message()) {
-                self.speakers.add(id);
+                self.relay_queue.add(id);
                 return Some(message);
             }
         }
@@ -196,9 +207,9 @@ impl Writer {
     }
 
     /// Returns the next message for the second standby. A message that is not taken is soon superseded.
-    pub fn next_for_reserve(&mut self, now: Now) -> Option<Message> {
-        while let Some(id) = self.followed.next() {
-            if let Some(message) = self.streams.get_mut(&id).and_then(|stream| stream.next_for_reserve(now)) {
+    pub fn next_for_second_standby(&mut self, now: Now) -> Option<RelayMessage> {
+        while let Some(id) = self.second_standby_queue.next() {
+            if let Some(message) = self.streams.get_mut(&id).and_then(|stream| stream.next_for_second_standby(now)) {
                 return Some(message);
             }
         }
@@ -213,26 +224,26 @@ impl Writer {
     /// Returns whether a draining writer has nothing left that it could commit.
     pub fn is_drained(&self) -> bool {
         match (self.stage, self.producer) {
-            (Stage::Owning(_), Producer::Writing) => false,
-            (Stage::Owning(_), Producer::Idle) => self.ready.is_empty(),
+            (WriterStage::Owner(_), WriterProducerState::Writing) => false,
+            (WriterStage::Owner(_), WriterProducerState::Idle) => self.ready.is_empty(),
             _ => true,
         }
     }
 
     /// Returns whether to accept a standby's relay session for this epoch. A session for another epoch or role is
     /// ended, and the standby retries until both agree.
-    pub fn welcomes_standby(&self, epoch: Epoch) -> bool {
-        self.stage == Stage::Owning(epoch) && !self.is_draining
+    pub fn accepts_standby(&self, epoch: Epoch) -> bool {
+        self.stage == WriterStage::Owner(epoch) && !self.is_draining
     }
 
     /// Returns whether such a session will be accepted once the producer is initialised, unless the role changes first.
     pub fn expects_standby(&self, epoch: Epoch) -> bool {
-        self.stage == Stage::Opening(epoch) && !self.is_draining
+        self.stage == WriterStage::Initialising(epoch) && !self.is_draining
     }
 
-    /// Like [`Writer::welcomes_standby`], for a standby's session with its owner.
-    pub fn welcomes_owner(&self, epoch: Epoch) -> bool {
-        self.stage == Stage::Standing(epoch) && !self.is_draining
+    /// Like [`Writer::accepts_standby`], for a standby's session with its owner.
+    pub fn accepts_owner(&self, epoch: Epoch) -> bool {
+        self.stage == WriterStage::Standby(epoch) && !self.is_draining
     }
 
     /// Returns the status of a stream's merge, on an owner.
@@ -248,35 +259,35 @@ impl Writer {
     // --- streams ---------------------------------------------------------------------------------------------------
 
     /// Applies `act` to one stream, then collects its outputs and updates the writer's bookkeeping.
-    fn with(&mut self, id: StreamId, now: Now, act: impl FnOnce(&mut Stream, &mut Entropy)) {
+    fn with(&mut self, id: StreamId, now: Now, act: impl FnOnce(&mut WriterStream, &mut SplitMix64)) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         act(stream, &mut self.entropy);
         stream.take_notices(now);
-        self.outputs.extend(stream.order_stand_in(now));
-        self.outputs.extend(stream.order_reading());
-        self.outputs.extend(stream.order_spill(now).map(|order| Output::Spill { stream: id, order }));
-        self.outputs.extend(stream.ask_for_missing(now));
+        self.outputs.extend(stream.take_local_secondary_output(now));
+        self.outputs.extend(stream.take_block_output());
+        self.outputs.extend(stream.take_spill_requests(now).map(|order| Output::Spill { stream: id, order }));
+        self.outputs.extend(stream.next_backfill(now));
         self.outputs.extend(stream.take_events(now).into_iter().map(Output::Event));
         if stream.has_left() {
             return self.remove(id);
         }
-        if stream.has_ready() && !self.outsiders.contains(id) {
+        if stream.has_ready() && !self.excluded.contains(id) {
             self.ready.insert(id);
         } else {
             self.ready.remove(&id);
         }
-        self.speakers.add(id);
+        self.relay_queue.add(id);
     }
 
     fn fed(&mut self, id: StreamId, event: FeedEvent, now: Now) {
         let is_first = matches!(event, FeedEvent::Frames { .. }) && !std::mem::replace(&mut self.has_read, true);
-        self.with(id, now, |stream, _| stream.fed(event, now));
-        if is_first && matches!(self.stage, Stage::Standing(_)) {
+        self.with(id, now, |stream, _| stream.handle_feed_event(event, now));
+        if is_first && matches!(self.stage, WriterStage::Standby(_)) {
             self.outputs.push(Output::WarmUp);
         }
     }
 
-    fn all(&mut self, now: Now, mut act: impl FnMut(&mut Stream, &mut Entropy)) {
+    fn all(&mut self, now: Now, mut act: impl FnMut(&mut WriterStream, &mut SplitMix64)) {
         let ids: Vec<StreamId> = self.streams.keys().copied().collect();
         ids.into_iter().for_each(|id| self.with(id, now, &mut act));
     }
@@ -296,18 +307,18 @@ impl Writer {
 
     // --- time ------------------------------------------------------------------------------------------------------
 
-    fn look(&mut self, sight: &Sight, now: Now) {
+    fn tick(&mut self, snapshot: &TickSnapshot, now: Now) {
         if self.reopen_at_us.is_some_and(|at_us| at_us <= now.us) {
             self.reopen();
         }
-        self.find(now);
-        let state = (sight.kafka_connected, self.producer != Producer::None);
+        self.request_lookups(now);
+        let state = (snapshot.kafka_connected, self.producer != WriterProducerState::None);
         let mut ask_kafka = false;
-        for (id, line) in &sight.lines {
-            let mut wishes = Wishes::default();
-            self.with(*id, now, |stream, _| wishes = stream.look(line, state, now));
+        for (id, line) in &snapshot.lines {
+            let mut wishes = TickActions::default();
+            self.with(*id, now, |stream, _| wishes = stream.tick(line, state, now));
             if wishes.tell_reserve {
-                self.followed.add(*id);
+                self.second_standby_queue.add(*id);
             }
             ask_kafka |= wishes.ask_kafka;
             self.reconnect(*id, wishes.reconnect);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use twinfeed_chaos::harness::http::Answer;
+use twinfeed_chaos::harness::http::HttpResponse;
 
 /// Header row of the table. Its first column names the requests, one per line.
 const HEADING: &str = "| request | Kafka Connect | Twinfeed | why |";
@@ -31,7 +31,7 @@ impl Differences {
     }
 
     /// Records a difference. A table entry excuses one exchange, not a second with the same name.
-    pub(crate) fn seen(&mut self, name: &str, worker: &Answer, node: &Answer) {
+    pub(crate) fn seen(&mut self, name: &str, worker: &HttpResponse, node: &HttpResponse) {
         match self.listed.get_mut(name) {
             Some(seen) if !*seen => *seen = true,
             _ => self.unlisted.push(format!("{name}\n  worker {worker:?}\n  node   {node:?}")),
@@ -39,7 +39,7 @@ impl Differences {
     }
 
     /// Asserts that the differences match the table, and prints a summary. `in_part` exchanges were only partly compared.
-    pub(crate) fn judge(self, exchanges: usize, in_part: usize) {
+    pub(crate) fn assert_matches(self, exchanges: usize, in_part: usize) {
         let equal: Vec<&String> = self.listed.iter().filter(|(_, seen)| !**seen).map(|(name, _)| name).collect();
         assert!(self.unlisted.is_empty(), "{} unlisted:\n{}", self.unlisted.len(), self.unlisted.join("\n"));
         assert!(equal.is_empty(), "listed as different, but equal: {equal:?}");

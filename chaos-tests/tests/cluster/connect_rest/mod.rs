@@ -21,8 +21,8 @@ use twinfeed_chaos::{
     broker::Broker,
     harness::{
         Cluster, ClusterOptions, Feed, FeedOptions,
-        http::{self, Answer, Request},
-        let_pass,
+        http::{self, HttpResponse, Request},
+        sleep_for,
     },
 };
 
@@ -30,7 +30,7 @@ use differences::Differences;
 use worker::Worker;
 
 /// The feed URL in the recording, at which nothing listens.
-const NOBODY: &str = "ws://127.0.0.1:9/ws";
+const UNREACHABLE_URL: &str = "ws://127.0.0.1:9/ws";
 /// Timeout for a state to reflect a request, which normally takes a moment.
 const SETTLE_MAX: Duration = Duration::from_secs(15);
 
@@ -66,19 +66,19 @@ impl Exchange {
         format!("{} {}{note}", self.method, self.path)
     }
 
-    fn recorded(&self) -> Answer {
+    fn recorded(&self) -> HttpResponse {
         let (status, body) = match &self.distributed {
             Some(Distributed { status, answer }) => (*status, answer.clone()),
             None => (self.status, self.answer.clone()),
         };
-        Answer { status, location: self.location.clone(), body }
+        HttpResponse { status, location: self.location.clone(), body }
     }
 
     fn is_whole(&self) -> bool {
         !self.cut || self.distributed.is_some()
     }
 
-    fn is_same(&self, wanted: &Answer, given: &Answer) -> bool {
+    fn is_same(&self, wanted: &HttpResponse, given: &HttpResponse) -> bool {
         let is_same_body = if self.is_whole() {
             comparable(&given.body) == comparable(&wanted.body)
         } else {
@@ -90,29 +90,34 @@ impl Exchange {
     }
 
     /// Sends the recorded request, with `url` as the feed URL.
-    fn ask(&self, address: &str, url: &str) -> Answer {
+    fn ask(&self, address: &str, url: &str) -> HttpResponse {
         let request = Request {
             method: &self.method,
-            body: self.body.as_ref().map(|body| body.replace(NOBODY, url)),
+            body: self.body.as_ref().map(|body| body.replace(UNREACHABLE_URL, url)),
             content_type: self.content_type.as_deref().unwrap_or("application/json"),
             accept: self.accept.as_deref().unwrap_or("*/*"),
             ..Request::get(&self.path)
         };
-        let mut answer = http::ask(address, &request).unwrap();
-        answer.body = serde_json::from_str(&answer.body.to_string().replace(url, NOBODY)).unwrap();
+        let mut answer = http::send(address, &request).unwrap();
+        answer.body = serde_json::from_str(&answer.body.to_string().replace(url, UNREACHABLE_URL)).unwrap();
         answer.location = answer.location.map(|location| location.replace(&format!("http://{address}"), ""));
         answer
     }
 
     /// Repeats the request until the response is the wanted one, or `passes` no longer considers it transient.
-    fn settled(&self, (address, url): (&str, &str), wanted: &Answer, passes: impl Fn(&Answer) -> bool) -> Answer {
+    fn settled(
+        &self,
+        (address, url): (&str, &str),
+        wanted: &HttpResponse,
+        passes: impl Fn(&HttpResponse) -> bool,
+    ) -> HttpResponse {
         let until = Instant::now() + SETTLE_MAX;
         loop {
             let answer = self.ask(address, url);
             if self.is_same(wanted, &answer) || !passes(&answer) || Instant::now() > until {
                 return answer;
             }
-            let_pass(Duration::from_millis(100));
+            sleep_for(Duration::from_millis(100));
         }
     }
 }
@@ -137,13 +142,13 @@ fn comparable(value: &Value) -> Value {
     }
 }
 
-struct Stage {
+struct RestFixture {
     cluster: Cluster,
     feed: Feed,
     _dir: tempfile::TempDir,
 }
 
-impl Stage {
+impl RestFixture {
     fn set() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let feed = FeedOptions { rate: Some(50), ..FeedOptions::default() };
@@ -163,12 +168,12 @@ impl Stage {
 fn three_nodes_answer_as_a_distributed_worker_does() {
     let exchanges: Vec<Exchange> = serde_json::from_str(include_str!("exchanges.json")).unwrap();
     let worker = Worker::start(Broker::shared().bootstrap()).unwrap();
-    let stage = Stage::set();
-    let (mut differences, url) = (Differences::read(), stage.feed.url("a"));
-    for (exchange, node) in exchanges.iter().zip(stage.cluster.nodes.iter().cycle()) {
+    let fixture = RestFixture::set();
+    let (mut differences, url) = (Differences::read(), fixture.feed.url("a"));
+    for (exchange, node) in exchanges.iter().zip(fixture.cluster.nodes.iter().cycle()) {
         let (name, recorded) = (exchange.name(), exchange.recorded());
         // A worker rebalances after each change, and meanwhile refuses requests or returns stale state.
-        let live = exchange.settled((&worker.address, NOBODY), &recorded, |answer| answer.status != 201);
+        let live = exchange.settled((&worker.address, UNREACHABLE_URL), &recorded, |answer| answer.status != 201);
         assert!(
             exchange.is_same(&recorded, &live),
             "{name}\nrecorded {recorded:?}\nworker {live:?}\n{}",
@@ -181,13 +186,13 @@ fn three_nodes_answer_as_a_distributed_worker_does() {
             differences.seen(&name, &live, &answer);
         }
     }
-    differences.judge(exchanges.len(), exchanges.iter().filter(|exchange| !exchange.is_whole()).count());
+    differences.assert_matches(exchanges.len(), exchanges.iter().filter(|exchange| !exchange.is_whole()).count());
 }
 
 #[test]
 fn keys_are_described_as_connect_describes_them() {
     let recorded: Vec<Value> = serde_json::from_str(include_str!("definitions.json")).unwrap();
-    let stage = Stage::set();
+    let fixture = RestFixture::set();
     let config = json!({
         "connector.class": "io.conduktor.connect.websocket.WebSocketSourceConnector",
         "websocket.url": "http://x", "kafka.topic": "t", "name": "x", "transforms": "a", "transforms.a.type": "No",
@@ -197,7 +202,7 @@ fn keys_are_described_as_connect_describes_them() {
         body: Some(config.to_string()),
         ..Request::get("/connector-plugins/WebSocketSource/config/validate")
     };
-    let answer = http::ask(&stage.cluster.nodes[0].connect, &request).unwrap();
+    let answer = http::send(&fixture.cluster.nodes[0].connect, &request).unwrap();
     let configs = answer.body["configs"].as_array().unwrap();
     let by_name: BTreeMap<&str, &Value> =
         configs.iter().map(|config| (config["definition"]["name"].as_str().unwrap(), config)).collect();
@@ -217,11 +222,11 @@ fn keys_are_described_as_connect_describes_them() {
 
 #[test]
 fn a_cluster_wide_log_level_reaches_every_node() {
-    let stage = Stage::set();
+    let fixture = RestFixture::set();
     let ask = |node: usize, method: &str, path: &str, body: Option<&str>| {
         let body = body.map(str::to_owned);
         let request = Request { method, body, ..Request::get(path) };
-        http::ask(&stage.cluster.nodes[node].connect, &request).unwrap()
+        http::send(&fixture.cluster.nodes[node].connect, &request).unwrap()
     };
     let levels = |logger: &str| {
         let path = format!("/admin/loggers/{logger}");

@@ -32,7 +32,7 @@ impl Worker {
         let copy = ["-f", &format!("{SOURCES}/pom.xml"), "dependency:copy-dependencies", "-DincludeScope=runtime"];
         let jars = maven::fetched("connect-4.3.0", &copy)?.join("*");
         let dir = tempfile::tempdir()?;
-        compile_stand_in(&jars, &dir.path().join("classes"))?;
+        compile_stub(&jars, &dir.path().join("classes"))?;
         let port = Port::reserve()?;
         let address = port.on_loopback().to_string();
         fs::write(dir.path().join("worker.properties"), properties(bootstrap, &address))?;
@@ -42,7 +42,7 @@ impl Worker {
         java.args(["-cp", &format!("{}:classes", jars.display())]);
         java.args(["org.apache.kafka.connect.cli.ConnectDistributed", "worker.properties"]);
         let mut process = Process::start("connect", dir.path(), &mut java)?;
-        let is_healthy = || http::ask(&address, &Request::get("/health")).is_ok_and(|answer| answer.status == 200);
+        let is_healthy = || http::send(&address, &Request::get("/health")).is_ok_and(|answer| answer.status == 200);
         let started = wait_for("the worker", START_MAX, || match process.ended() {
             Some(_) => Some(false),
             None => is_healthy().then_some(true),
@@ -56,7 +56,7 @@ impl Worker {
     }
 }
 
-fn compile_stand_in(jars: &Path, classes: &Path) -> Result<()> {
+fn compile_stub(jars: &Path, classes: &Path) -> Result<()> {
     let services = classes.join("META-INF/services");
     fs::create_dir_all(&services)?;
     fs::write(services.join("org.apache.kafka.connect.source.SourceConnector"), CONNECTOR)?;

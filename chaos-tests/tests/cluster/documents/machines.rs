@@ -15,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Admin, Feed, FeedOptions, PATIENCE, Process, binary, let_pass, wait_for},
+    harness::{Admin, Feed, FeedOptions, Process, RAFT_TIMEOUTS, binary, sleep_for, wait_for},
 };
 
 use super::page::{Block, Page, Step};
@@ -165,7 +165,7 @@ impl Machines {
             wait_for("the first output", SETTLE_MAX, || {
                 running.printed().is_ok_and(|text| !text.is_empty()).then_some(())
             })?;
-            let_pass(WATCHED_FOR);
+            sleep_for(WATCHED_FOR);
             kill_process_group(Pid::from_child(&running.child), Signal::INT)?;
             let code = running.wait(COMMAND_MAX)?;
             ensure!(code == 130 || code == -1, "after Ctrl-C it ended with {code}: {}", running.printed()?);
@@ -195,7 +195,7 @@ impl Machines {
 
     fn start_node(&mut self, n: usize, line: &str) -> Result<()> {
         let mut shell = self.shell(n, &format!("exec {} --exit-with-stdin", self.stand_in(line)))?;
-        shell.envs(PATIENCE.iter().map(|(key, time)| (format!("TWINFEED_CLUSTER__{}", key.to_uppercase()), time)));
+        shell.envs(RAFT_TIMEOUTS.iter().map(|(key, time)| (format!("TWINFEED_CLUSTER__{}", key.to_uppercase()), time)));
         self.nodes[n - 1] = Some(Process::start(&format!("n{n}"), self.dir.path(), &mut shell)?);
         Ok(())
     }

@@ -1,18 +1,18 @@
 //! Planned changes are make-before-break, and the status is accurate: real nodes and a real broker against a feed server with channels.
 
-mod rig;
-mod venue;
+mod feed_server;
+mod fixture;
 
 use twinfeed_chaos::harness::wait_for;
 use twinfeed_proto::admin::ConnectorState;
 
-use self::rig::{NAME, Rig};
+use self::fixture::{NAME, PlannedChangeFixture};
 
 const SUBSCRIPTION: &str = "websocket.subscription.message";
 
 #[test]
 fn a_message_that_cannot_be_converted_causes_no_takeover_and_a_kill_then_loses_nothing() {
-    let mut rig = Rig::busy(&[
+    let mut rig = PlannedChangeFixture::busy(&[
         ("twinfeed.value.format", "json"),
         ("transforms", "all"),
         ("transforms.all.type", "org.apache.kafka.connect.transforms.ReplaceField$Value"),
@@ -32,7 +32,7 @@ fn a_message_that_cannot_be_converted_causes_no_takeover_and_a_kill_then_loses_n
 
 #[test]
 fn a_drain_connects_the_next_standby_before_it_closes_a_connection() {
-    let rig = Rig::busy(&[]);
+    let rig = PlannedChangeFixture::busy(&[]);
     for is_owner in [false, true] {
         let before = rig.wait_settled();
         let drained = if is_owner { before.owner } else { before.standby };
@@ -52,7 +52,7 @@ fn a_drain_connects_the_next_standby_before_it_closes_a_connection() {
 /// Rebalancing begins a minute after the last change to the set of nodes.
 #[test]
 fn a_balancing_move_connects_the_next_standby_before_it_closes_a_connection() {
-    let rig = Rig::busy(&[]);
+    let rig = PlannedChangeFixture::busy(&[]);
     let (before, admin) = (rig.wait_settled(), &rig.cluster.admin);
     let mut names = rig.cluster.nodes.iter().map(|node| &node.name);
     let empty = names.find(|name| ![&before.owner, &before.standby].contains(name)).unwrap();
@@ -74,7 +74,7 @@ fn a_balancing_move_connects_the_next_standby_before_it_closes_a_connection() {
 
 #[test]
 fn a_stream_with_one_subscription_changes_its_topic_without_loss() {
-    let rig = Rig::busy(&[("twinfeed.redundancy", "single")]);
+    let rig = PlannedChangeFixture::busy(&[("twinfeed.redundancy", "single")]);
     let next = format!("{}-next", rig.topic);
     rig.set("kafka.topic", &next);
     rig.wait_records();
@@ -84,7 +84,7 @@ fn a_stream_with_one_subscription_changes_its_topic_without_loss() {
 
 #[test]
 fn a_topic_changes_without_loss_by_itself_with_a_new_connection_and_just_before_a_kill() {
-    let mut rig = Rig::busy(&[]);
+    let mut rig = PlannedChangeFixture::busy(&[]);
     let topics = ["", "-2", "-3", "-4"].map(|suffix| format!("{}{suffix}", rig.topic));
     rig.set("kafka.topic", &topics[1]);
     rig.wait_records();
@@ -101,7 +101,7 @@ fn a_topic_changes_without_loss_by_itself_with_a_new_connection_and_just_before_
 
 #[test]
 fn a_channel_loses_nothing_while_others_are_added_replaced_and_removed() {
-    let rig = Rig::busy(&[]);
+    let rig = PlannedChangeFixture::busy(&[]);
     for channels in ["a,b", "a,c", "a"] {
         rig.set(SUBSCRIPTION, channels);
         rig.wait("both subscriptions to change", || {
@@ -117,7 +117,7 @@ fn a_channel_loses_nothing_while_others_are_added_replaced_and_removed() {
 
 #[test]
 fn a_subscription_with_no_channel_in_common_is_applied_with_a_gap() {
-    let rig = Rig::busy(&[]);
+    let rig = PlannedChangeFixture::busy(&[]);
     rig.set(SUBSCRIPTION, "b");
     rig.wait("the rolling update", || rig.events("changeover.forced").pop());
     rig.wait("the gap", || rig.events("gap").pop());
@@ -129,7 +129,7 @@ fn a_subscription_with_no_channel_in_common_is_applied_with_a_gap() {
 
 #[test]
 fn an_idle_stream_is_ready_and_is_moved_restarted_and_changed_without_a_gap() {
-    let mut rig = Rig::idle(&[]);
+    let mut rig = PlannedChangeFixture::idle(&[]);
     assert!(rig.wsctl(&["wait", "connector/prices", "--for=ready"]));
     rig.cluster.admin.failover(NAME, "").unwrap();
     let owner = rig.wait_settled().owner;
@@ -147,7 +147,7 @@ fn an_idle_stream_is_ready_and_is_moved_restarted_and_changed_without_a_gap() {
 
 #[test]
 fn a_stream_that_resumes_on_an_empty_topic_reports_a_gap_and_a_first_start_does_not() {
-    let rig = Rig::idle(&[]);
+    let rig = PlannedChangeFixture::idle(&[]);
     assert_eq!(rig.events("gap"), [""; 0]);
     rig.cluster.admin.pause(NAME).unwrap();
     rig.wait("the subscriptions to close", || rig.venue.market().subscribers.is_empty().then_some(()));
@@ -158,7 +158,7 @@ fn a_stream_that_resumes_on_an_empty_topic_reports_a_gap_and_a_first_start_does_
 
 #[test]
 fn the_status_warns_of_a_server_that_gives_each_message_to_one_connection() {
-    let rig = Rig::idle(&[]);
+    let rig = PlannedChangeFixture::idle(&[]);
     rig.venue.market().is_queue = true;
     rig.venue.market().is_open = true;
     rig.wait_records();

@@ -17,12 +17,12 @@ use opentelemetry_proto::tonic::{
 use tokio::{net::TcpListener, runtime::Runtime};
 use tonic::{Request, Response, Status, transport::Server};
 use twinfeed_chaos::harness::wait_for;
-use twinfeed_wire::{Clients, Listener, Protection, Terms};
+use twinfeed_wire::{ClientAuth, Listener, ListenerConfig, Protection};
 
 /// The value that senders must present in the `x-key` header.
 pub(crate) const KEY: &str = "canary-of-the-collector";
 /// Timeout of every wait, generous enough for a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running collector. Dropping it closes its connections.
 pub(crate) struct Collector {
@@ -44,10 +44,10 @@ impl Collector {
         let tcp = runtime.block_on(TcpListener::bind(("127.0.0.1", port))).unwrap();
         let (address, kept) = (tcp.local_addr().unwrap(), Arc::<Mutex<Kept>>::default());
         let service = TraceServiceServer::new(Receiver(kept.clone()));
-        let terms = Terms {
+        let terms = ListenerConfig {
             name: "collector",
             protection,
-            clients: Clients::Certified,
+            clients: ClientAuth::Certified,
             protocols: &["h2"],
             connections_max: 16,
         };
@@ -67,7 +67,7 @@ impl Collector {
 
     /// Waits for a span whose name ends with `name` and that satisfies `fits`.
     pub(crate) fn span(&self, name: &str, fits: impl Fn(&Span) -> bool) -> Span {
-        wait_for(name, PATIENCE, || self.spans().into_iter().find(|span| span.name.ends_with(name) && fits(span)))
+        wait_for(name, TIMEOUT, || self.spans().into_iter().find(|span| span.name.ends_with(name) && fits(span)))
             .unwrap()
     }
 }

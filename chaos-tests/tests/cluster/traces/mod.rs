@@ -8,7 +8,7 @@ use std::{
     time::Instant,
 };
 
-use collector::{Collector, KEY, PATIENCE, attribute};
+use collector::{Collector, KEY, TIMEOUT, attribute};
 use serde_json::json;
 use twinfeed_chaos::{
     broker::Broker,
@@ -18,7 +18,7 @@ use twinfeed_chaos::{
         wait_for,
     },
 };
-use twinfeed_wire::{Credentials, Files, Protection};
+use twinfeed_wire::{Credentials, Protection, TlsFiles};
 
 const SECRET: &str = "canary-of-a-connector";
 
@@ -58,7 +58,7 @@ fn calls_batches_and_takeovers_are_traced_without_secrets() {
     let body = Some(json!({"connector.class": SECRET}).to_string());
     let headers = [("traceparent", parent.as_str()), ("tracestate", "a=canary")];
     let request = Request { method: "PUT", body, headers: &headers, ..Request::get("/connectors/traced/config") };
-    assert!(http::ask(&cluster.nodes[0].connect, &request).unwrap().body.to_string().contains(SECRET));
+    assert!(http::send(&cluster.nodes[0].connect, &request).unwrap().body.to_string().contains(SECRET));
     let refused =
         collector.span("/UpdateConnector", |span| span.trace_id == [0xab; 16] && span.parent_span_id == [0xcd; 8]);
     assert_eq!(["twinfeed.api", "error.type"].map(|key| attribute(&refused, key)), ["rest", "refused"]);
@@ -66,7 +66,7 @@ fn calls_batches_and_takeovers_are_traced_without_secrets() {
     let batch = collector.span("send", |span| attribute(span, "messaging.destination.name") == "traced");
     assert!(attribute(&batch, "messaging.batch.message_count").parse::<u64>().unwrap() > 0);
     let commits = || cluster.total("twinfeed_commit_duration_seconds_count").unwrap();
-    wait_for("many batches", PATIENCE, || (commits() > 100.0).then_some(())).unwrap();
+    wait_for("many batches", TIMEOUT, || (commits() > 100.0).then_some(())).unwrap();
 
     cluster.kill(&before.owner).unwrap();
     let takeover = collector.span("takeover", |span| {
@@ -97,7 +97,7 @@ fn a_flood_of_reads_creates_few_spans_and_hides_no_change() {
     let collector = Collector::start(0, Protection::Off);
     let (cluster, began) = (cluster(1, &collector, &[]), Instant::now());
     for _ in 0..300 {
-        assert_eq!(http::ask(&cluster.nodes[0].connect, &Request::get("/admin/loggers")).unwrap().status, 200);
+        assert_eq!(http::send(&cluster.nodes[0].connect, &Request::get("/admin/loggers")).unwrap().status, 200);
     }
     let seconds = began.elapsed().as_secs() as usize + 2;
     cluster.admin.create_stopped("after", 1).unwrap();
@@ -118,14 +118,14 @@ fn a_collector_that_is_down_or_hangs_does_no_harm() {
     let goes_on = || {
         let written = || Some(cluster.admin.connector("unharmed").ok()?.status?.records_committed);
         let before = written().unwrap();
-        wait_for("two seconds of records", PATIENCE, || written().filter(|now| *now > before + 1_000)).unwrap();
+        wait_for("two seconds of records", TIMEOUT, || written().filter(|now| *now > before + 1_000)).unwrap();
     };
     let said = |what: &str| std::fs::read_to_string(cluster.dir().join("n1.log")).unwrap().matches(what).count();
     goes_on();
-    wait_for("a warning", PATIENCE, || (said("traces.not_sent") > 0).then_some(())).unwrap();
+    wait_for("a warning", TIMEOUT, || (said("traces.not_sent") > 0).then_some(())).unwrap();
 
     let collector = Collector::start(port, Protection::Off);
-    wait_for("the all-clear", PATIENCE, || (said("traces.sent_again") > 0).then_some(())).unwrap();
+    wait_for("the all-clear", TIMEOUT, || (said("traces.sent_again") > 0).then_some(())).unwrap();
     collector.hang();
     goes_on();
     assert_eq!((said("traces.not_sent"), said(KEY)), (1, 0));
@@ -141,7 +141,8 @@ fn pending_spans_are_sent_over_tls_at_shutdown() {
     let files =
         |of: &str| ["certificate", "key", "authority"].map(|file| format!("{}/{of}/{file}.pem", keys.path().display()));
     let [certificate, key, authority] = files("collector").map(Into::into);
-    let credentials = Credentials::load(Files { own: Some((certificate, key)), authority: Some(authority) }).unwrap();
+    let credentials =
+        Credentials::load(TlsFiles { own: Some((certificate, key)), authority: Some(authority) }).unwrap();
     let collector = Collector::start(0, Protection::Required(credentials));
     let ([certificate, key, authority], endpoint) = (files("n1"), format!("https://{}", collector.address));
     let more = [
@@ -169,7 +170,7 @@ fn a_node_does_not_start_with_unusable_settings() {
         let mut command = Command::new(binary("twinfeed").unwrap());
         command.arg("node").current_dir(dir.path()).env("OTEL_EXPORTER_OTLP_ENDPOINT", "https://localhost:4317");
         let mut node = Process::start("node", dir.path(), command.env(name, value)).unwrap();
-        assert_eq!(node.wait(PATIENCE).unwrap(), 78);
+        assert_eq!(node.wait(TIMEOUT).unwrap(), 78);
         assert!(node.log_tail().contains(says), "{}", node.log_tail());
     }
 }

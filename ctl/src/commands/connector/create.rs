@@ -22,8 +22,8 @@ use crate::{
 };
 
 /// Time to wait for the first connection attempt. Most feeds accept or refuse sooner.
-const FIRST_LOOK_MAX: Duration = Duration::from_secs(2);
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const FIRST_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The keys that can hold the request headers.
 const HEADER_KEYS: [&str; 2] = ["websocket.headers", "twinfeed.websocket.headers"];
 const CONNECTOR_CLASS: &str = "io.conduktor.connect.websocket.WebSocketSourceConnector";
@@ -109,16 +109,16 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
         invocation.output.progress(&format!("Waiting until {name} delivers ..."));
         until(invocation, &name, Condition::Delivering).await?;
     } else if !dry_run && initial_state == TargetState::Running && !invocation.output.quiet {
-        tell_first_trouble(invocation, &name).await;
+        warn_if_feed_unreachable(invocation, &name).await;
     }
     Ok(())
 }
 
 /// Warns if the first connection attempt fails, so that a wrong URL or token shows up even without `--wait`.
-async fn tell_first_trouble(invocation: &mut Invocation, name: &str) {
-    let until = Instant::now() + FIRST_LOOK_MAX;
+async fn warn_if_feed_unreachable(invocation: &mut Invocation, name: &str) {
+    let until = Instant::now() + FIRST_CONNECT_TIMEOUT;
     while Instant::now() < until {
-        let call = invocation.read_within(FIRST_LOOK_MAX);
+        let call = invocation.read_within(FIRST_CONNECT_TIMEOUT);
         // The connector has been created, so a failure of this request is not an error.
         let Ok(Connector { status: Some(status), .. }) = fetch(invocation, call, name).await else { return };
         if status.subscriptions.iter().any(|feed| feed.connected) {
@@ -129,7 +129,7 @@ async fn tell_first_trouble(invocation: &mut Invocation, name: &str) {
             invocation.output.progress(&format!("warning: cannot read the feed yet, retrying: {why}"));
             return;
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

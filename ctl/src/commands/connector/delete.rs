@@ -4,14 +4,14 @@ use clap::Args;
 use serde_json::json;
 use twinfeed_proto::admin::{DeleteConnectorRequest, connector_service_client::ConnectorServiceClient};
 
-use super::chosen::{Chosen, described, each};
+use super::selection::{ConnectorSelection, described, each};
 use crate::{error::Error, invocation::Invocation, output::Item};
 
 /// Arguments of `connector delete`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    chosen: Chosen,
+    chosen: ConnectorSelection,
     /// Delete only if the connector still has this etag (see `get -o json`)
     #[arg(long)]
     etag: Option<String>,

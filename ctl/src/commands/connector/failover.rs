@@ -27,7 +27,7 @@ pub(crate) struct Arguments {
 const NAMED_MAX: usize = 5;
 
 /// Formats a line about the connectors that moved along with this one. Empty if there are none.
-fn neighbours(names: &[String]) -> String {
+fn also_moved_line(names: &[String]) -> String {
     let (named, more) =
         (names.iter().take(NAMED_MAX).cloned().collect::<Vec<_>>().join(", "), names.len().saturating_sub(NAMED_MAX));
     match (names.len(), more) {
@@ -50,7 +50,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
         moved.from_epoch,
         moved.to_epoch,
         moved.duration_ms,
-        neighbours(&moved.also_moved)
+        also_moved_line(&moved.also_moved)
     );
     let item = Item { name: format!("connector/{name}"), json: json::failover(&moved), cells: Vec::new() };
     Ok(invocation.output.one(&item, &text)?)
@@ -76,10 +76,10 @@ mod tests {
     #[test]
     fn connectors_that_also_move_are_listed_up_to_a_limit() {
         let names = |count: usize| (0..count).map(|n| format!("c{n}")).collect::<Vec<_>>();
-        assert_eq!(neighbours(&names(0)), "");
-        assert_eq!(neighbours(&names(2)), "also moved, because they share its producer: c0, c1\n");
+        assert_eq!(also_moved_line(&names(0)), "");
+        assert_eq!(also_moved_line(&names(2)), "also moved, because they share its producer: c0, c1\n");
         assert_eq!(
-            neighbours(&names(9)),
+            also_moved_line(&names(9)),
             "also moved, because they share its producer: c0, c1, c2, c3, c4 and 4 more\n"
         );
     }

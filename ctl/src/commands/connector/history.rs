@@ -37,10 +37,10 @@ pub(crate) async fn run(invocation: &mut Invocation, name: &str) -> Result<(), E
 fn item(event: &Event) -> Item {
     let attribute = |name: &str| or_dash(event.attributes.get(name).map_or("", String::as_str));
     let time = event.time.as_ref().map_or_else(|| "-".to_owned(), rfc3339);
-    let told = ["who", "method", "outcome", "before", "after"].map(attribute);
+    let reported = ["who", "method", "outcome", "before", "after"].map(attribute);
     Item {
         name: format!("event/{}", event.kind),
         json: json::event(event),
-        cells: std::iter::once(time).chain(told).collect(),
+        cells: std::iter::once(time).chain(reported).collect(),
     }
 }

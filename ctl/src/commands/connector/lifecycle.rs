@@ -7,8 +7,8 @@ use twinfeed_proto::admin::{
 };
 
 use super::{
-    chosen::{Chosen, each},
     done, expect_connector,
+    selection::{ConnectorSelection, each},
 };
 use crate::{error::Error, invocation::Invocation};
 
@@ -16,7 +16,7 @@ use crate::{error::Error, invocation::Invocation};
 #[derive(Debug, Args)]
 pub(crate) struct Restart {
     #[command(flatten)]
-    pub(super) chosen: Chosen,
+    pub(super) chosen: ConnectorSelection,
     /// Restart on both nodes at once; messages waiting for Kafka are dropped, and those sent during the restart become a gap
     #[arg(long)]
     pub(super) force: bool,
@@ -31,10 +31,10 @@ pub(super) enum Verb {
     Restart { force: bool },
 }
 
-pub(super) async fn run(invocation: &mut Invocation, chosen: &Chosen, verb: Verb) -> Result<(), Error> {
+pub(super) async fn run(invocation: &mut Invocation, chosen: &ConnectorSelection, verb: Verb) -> Result<(), Error> {
     let names = chosen.find(invocation).await?;
     each(invocation, &names, async |invocation, name| {
-        let connector = expect_connector(ask(invocation, name, verb).await?)?;
+        let connector = expect_connector(send_request(invocation, name, verb).await?)?;
         let words = match (verb, connector.target_state()) {
             (Verb::Pause, _) => "paused".to_owned(),
             (Verb::Resume, _) => "resumed".to_owned(),
@@ -50,7 +50,7 @@ pub(super) async fn run(invocation: &mut Invocation, chosen: &Chosen, verb: Verb
     .await
 }
 
-async fn ask(invocation: &mut Invocation, name: &str, verb: Verb) -> Result<Option<Connector>, Error> {
+async fn send_request(invocation: &mut Invocation, name: &str, verb: Verb) -> Result<Option<Connector>, Error> {
     let call = invocation.change(format!("wsctl connector get {name}"));
     let (name, request_id) = (name.to_owned(), invocation.request_id.clone());
     let connection = &mut invocation.connection;

@@ -1,6 +1,5 @@
 //! `wsctl connector`: the verbs and their shared helpers for fetching connectors and formatting table rows.
 
-mod chosen;
 mod compare;
 mod create;
 mod delete;
@@ -12,13 +11,14 @@ pub(crate) mod get;
 mod history;
 mod lifecycle;
 pub(crate) mod ls;
+mod selection;
 mod set;
 mod tap;
 
 pub(crate) use set::key_value;
 
-use chosen::{Chosen, Done};
 use lifecycle::{Restart, Verb};
+use selection::{ConnectorSelection, Done};
 
 use std::time::SystemTime;
 
@@ -84,16 +84,16 @@ pub(crate) enum Command {
     Delete(delete::Arguments),
     /// Pause connectors: close the subscriptions and the producer, but keep the node assignment; messages sent meanwhile are missed
     #[command(after_help = "Examples:\n  wsctl connector pause trades\n  wsctl connector pause 'tra*'")]
-    Pause(Chosen),
+    Pause(ConnectorSelection),
     /// Resume paused or stopped connectors
     #[command(
         visible_alias = "start",
         after_help = "Examples:\n  wsctl connector resume trades\n  wsctl connector resume 'tra*'"
     )]
-    Resume(Chosen),
+    Resume(ConnectorSelection),
     /// Stop connectors: like pause, but also release the node assignment; `resume` starts them again
     #[command(after_help = "Examples:\n  wsctl connector stop trades\n  wsctl connector resume trades")]
-    Stop(Chosen),
+    Stop(ConnectorSelection),
     /// Restart without a gap, standby first. A connector that has failed, reads nothing or has no standby restarts immediately
     #[command(after_help = "Examples:\n  wsctl connector restart trades")]
     Restart(Restart),

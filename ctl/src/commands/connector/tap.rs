@@ -14,7 +14,7 @@ use twinfeed_proto::admin::{
     TapConnectorRequest, TapConnectorResponse, TappedMessage, connector_service_client::ConnectorServiceClient,
 };
 
-use self::pairs::{Heard, Pairs};
+use self::pairs::{CopyMatcher, MatchedMessage};
 use super::fetch;
 use crate::{
     completion,
@@ -32,7 +32,7 @@ Examples:
   wsctl connector tap trades -n 0   # until Ctrl-C";
 
 /// Interval between checks for unmatched messages.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Delay before looking up the connector's nodes again.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -56,12 +56,12 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     loop {
         let (mut taps, _connections) = open(invocation, &arguments.name).await?;
         let lines = taps.len();
-        let mut pairs = Pairs::new(lines);
+        let mut pairs = CopyMatcher::new(lines);
         // A node that stops reading the feed ends its stream, which is then removed from the map.
         while taps.len() == lines {
-            let heard = tokio::time::timeout(LOOK, taps.next()).await;
+            let received = tokio::time::timeout(POLL_INTERVAL, taps.next()).await;
             let mut ready = Vec::new();
-            if let Ok(Some((node, Ok(answer)))) = heard {
+            if let Ok(Some((node, Ok(answer)))) = received {
                 if answer.missed > 0 {
                     let missed = count(answer.missed);
                     invocation.output.progress(&format!(
@@ -70,12 +70,15 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
                 }
                 let now = Instant::now();
                 ready.extend(
-                    answer.messages.into_iter().filter_map(|message| pairs.heard(line(&node, &message), message, now)),
+                    answer
+                        .messages
+                        .into_iter()
+                        .filter_map(|message| pairs.receive(subscription_label(&node, &message), message, now)),
                 );
             }
             ready.extend(pairs.overdue(Instant::now()));
-            for heard in &ready {
-                print(invocation.output, heard)?;
+            for received in &ready {
+                print(invocation.output, received)?;
                 left -= 1;
                 if left == 0 {
                     return Ok(());
@@ -117,12 +120,12 @@ async fn open(invocation: &mut Invocation, name: &str) -> Result<(Taps, Connecti
 }
 
 /// Labels the subscription that delivered `message`. A node may have two connections to the feed.
-fn line(node: &str, message: &TappedMessage) -> String {
+fn subscription_label(node: &str, message: &TappedMessage) -> String {
     if message.stand_in { format!("{node} (second line)") } else { node.to_owned() }
 }
 
-fn print(output: Output, heard: &Heard) -> Result<(), Error> {
-    let Heard { lines, message, .. } = heard;
+fn print(output: Output, received: &MatchedMessage) -> Result<(), Error> {
+    let MatchedMessage { lines, message, .. } = received;
     let time = message.receive_time.as_ref().map(rfc3339).unwrap_or_default();
     let text = (!message.binary).then(|| String::from_utf8_lossy(&message.payload));
     let shown = match &text {

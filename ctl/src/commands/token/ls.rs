@@ -2,7 +2,7 @@
 
 use twinfeed_proto::admin::{ListTokensRequest, Token, access_service_client::AccessServiceClient};
 
-use super::{role_word, whole_reach};
+use super::{role_word, scope_label};
 use crate::{
     error::Error,
     invocation::Invocation,
@@ -38,7 +38,7 @@ fn item(token: &Token) -> Item {
     let cells = vec![
         token.name.clone(),
         role_word(token.role()).to_owned(),
-        whole_reach(&token.connectors).to_owned(),
+        scope_label(&token.connectors).to_owned(),
         state.to_owned(),
         token.expire_time.as_ref().map_or_else(|| "never".to_owned(), rfc3339),
         or_dash(&token.created_by),

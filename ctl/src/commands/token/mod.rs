@@ -45,6 +45,6 @@ pub(crate) fn role_word(role: Role) -> &'static str {
 }
 
 /// Describes a token's connector scope. An empty pattern means all connectors.
-pub(crate) fn whole_reach(connectors: &str) -> &str {
+pub(crate) fn scope_label(connectors: &str) -> &str {
     if connectors.is_empty() { "all connectors" } else { connectors }
 }

@@ -16,7 +16,7 @@ use crate::{
 
 /// The severity of a line, shown as its colour. The text conveys the same without colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Mood {
+pub(super) enum RowSeverity {
     Calm,
     Warning,
     Bad,
@@ -25,7 +25,7 @@ pub(super) enum Mood {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sort {
     /// Connectors that need attention first.
-    Trouble,
+    Severity,
     Name,
     Rate,
     Waiting,
@@ -34,7 +34,7 @@ enum Sort {
 
 impl Sort {
     const ALL: [(Self, &'static str); 5] = [
-        (Self::Trouble, "severity"),
+        (Self::Severity, "severity"),
         (Self::Name, "name"),
         (Self::Rate, "rate"),
         (Self::Waiting, "waiting for Kafka"),
@@ -49,19 +49,19 @@ impl Sort {
 /// The user's sort order, filter and scroll position.
 pub(super) struct View {
     sort: Sort,
-    is_turned: bool,
+    is_reversed: bool,
     filter: String,
     /// True while key presses edit the filter.
     is_typing: bool,
     /// Number of rows scrolled off the top.
     above: usize,
     /// Error of the last refresh, if the data shown may be stale.
-    pub(super) trouble: Option<String>,
+    pub(super) refresh_error: Option<String>,
 }
 
 impl View {
     pub(super) fn new(filter: String) -> Self {
-        Self { sort: Sort::Trouble, is_turned: false, filter, is_typing: false, above: 0, trouble: None }
+        Self { sort: Sort::Severity, is_reversed: false, filter, is_typing: false, above: 0, refresh_error: None }
     }
 
     /// Handles a key press. Returns false to quit.
@@ -82,7 +82,7 @@ impl View {
             (KeyCode::Char('q'), false) => return false,
             (KeyCode::Char('/'), false) => self.is_typing = true,
             (KeyCode::Char('s'), false) => self.sort = Sort::ALL[(self.sort.position() + 1) % Sort::ALL.len()].0,
-            (KeyCode::Char('r'), false) => self.is_turned = !self.is_turned,
+            (KeyCode::Char('r'), false) => self.is_reversed = !self.is_reversed,
             (KeyCode::Up, _) => self.above = self.above.saturating_sub(1),
             (KeyCode::Down, _) => self.above += 1,
             (KeyCode::PageUp, _) => self.above = self.above.saturating_sub(20),
@@ -100,7 +100,7 @@ impl View {
         output: Output,
         (columns, rows): (usize, usize),
         now: SystemTime,
-    ) -> Vec<(String, Mood)> {
+    ) -> Vec<(String, RowSeverity)> {
         let mut chosen: Vec<(&Connector, Item)> = status
             .connectors
             .iter()
@@ -108,19 +108,19 @@ impl View {
             .filter(|(_, item)| item.cells.iter().any(|cell| cell.contains(&self.filter)))
             .collect();
         chosen.sort_by(|(one, _), (other, _)| self.order(one, other));
-        let moods: Vec<Mood> = chosen.iter().map(|(connector, _)| mood(connector)).collect();
+        let moods: Vec<RowSeverity> = chosen.iter().map(|(connector, _)| severity(connector)).collect();
         let items: Vec<Item> = chosen.into_iter().map(|(_, item)| item).collect();
         let mut lines = vec![self.title(status, items.len())];
         let table = output.table(COLUMNS, &items);
         let mut table = table.lines().map(str::to_owned);
         if output.headers {
-            lines.extend(table.next().map(|line| (line, Mood::Calm)));
+            lines.extend(table.next().map(|line| (line, RowSeverity::Calm)));
         }
-        let room = rows.saturating_sub(lines.len() + 1);
-        self.above = self.above.min(items.len().saturating_sub(room));
-        lines.extend(table.zip(moods).skip(self.above).take(room));
+        let space = rows.saturating_sub(lines.len() + 1);
+        self.above = self.above.min(items.len().saturating_sub(space));
+        lines.extend(table.zip(moods).skip(self.above).take(space));
         if rows < usize::MAX {
-            lines.push((self.foot(items.len(), room), Mood::Calm));
+            lines.push((self.foot(items.len(), space), RowSeverity::Calm));
         }
         lines.iter_mut().for_each(|(line, _)| *line = line.chars().take(columns).collect());
         lines
@@ -137,44 +137,44 @@ impl View {
         };
         let by_sort = match self.sort {
             Sort::Name => std::cmp::Ordering::Equal,
-            Sort::Trouble => Reverse(mood(one)).cmp(&Reverse(mood(other))),
+            Sort::Severity => Reverse(severity(one)).cmp(&Reverse(severity(other))),
             Sort::Rate | Sort::Waiting | Sort::Latency => {
                 number(other).unwrap_or_default().total_cmp(&number(one).unwrap_or_default())
             }
         };
         let order = by_sort.then_with(|| one.name.cmp(&other.name));
-        if self.is_turned { order.reverse() } else { order }
+        if self.is_reversed { order.reverse() } else { order }
     }
 
-    fn title(&self, status: &GetStatusResponse, shown: usize) -> (String, Mood) {
-        if let Some(trouble) = &self.trouble {
-            return (printable(&format!("NO RESPONSE, data may be stale: {trouble}")), Mood::Bad);
+    fn title(&self, status: &GetStatusResponse, shown: usize) -> (String, RowSeverity) {
+        if let Some(trouble) = &self.refresh_error {
+            return (printable(&format!("NO RESPONSE, data may be stale: {trouble}")), RowSeverity::Bad);
         }
         let problems = match status.problems.len() {
             0 => String::new(),
             some => format!("   {some} problems"),
         };
         let line = format!("{}   {shown} of {} connectors{problems}", head(status).trim_end(), status.connectors.len());
-        (line, if status.problems.is_empty() { Mood::Calm } else { Mood::Warning })
+        (line, if status.problems.is_empty() { RowSeverity::Calm } else { RowSeverity::Warning })
     }
 
-    fn foot(&self, shown: usize, room: usize) -> String {
+    fn foot(&self, shown: usize, space: usize) -> String {
         if self.is_typing {
             return format!("filter: {}_   Enter to apply, Esc to clear", self.filter);
         }
-        let through = (self.above + room).min(shown);
+        let through = (self.above + space).min(shown);
         let filter = if self.filter.is_empty() { String::new() } else { format!("   filter {:?}", self.filter) };
-        let turned = if self.is_turned { ", reversed" } else { "" };
+        let turned = if self.is_reversed { ", reversed" } else { "" };
         let sort = Sort::ALL[self.sort.position()].1;
         format!("{through}/{shown}   by {sort}{turned}{filter}   s sort  r reverse  / filter  q quit")
     }
 }
 
-fn mood(connector: &Connector) -> Mood {
+fn severity(connector: &Connector) -> RowSeverity {
     match connector.status.as_ref().map(|status| (status.state(), status.at_risk)) {
-        Some((ConnectorState::Failed | ConnectorState::Unassigned, _)) | None => Mood::Bad,
-        Some((ConnectorState::Running, false)) => Mood::Calm,
-        Some(_) => Mood::Warning,
+        Some((ConnectorState::Failed | ConnectorState::Unassigned, _)) | None => RowSeverity::Bad,
+        Some((ConnectorState::Running, false)) => RowSeverity::Calm,
+        Some(_) => RowSeverity::Warning,
     }
 }
 

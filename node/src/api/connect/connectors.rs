@@ -15,14 +15,15 @@ use twinfeed_proto::admin::{self, connector_service_server::ConnectorService};
 use uuid::Uuid;
 
 use super::{
-    Answer, Connect,
-    answers::{self, Info, StateInfo},
-    body::{self, Creation, Values},
-    held, held_while, ok,
-    refusal::Refusal,
+    Connect, RestResult,
+    body::{self, CreateConnectorBody, RawConfigValues},
+    error::RestError,
+    ok,
+    responses::{self, ConnectorInfo, ConnectorStateInfo},
+    retry_on, retry_without_leader,
 };
 use crate::{
-    api::condition::{Condition, Scene},
+    api::condition::{ClusterSnapshot, Condition},
     model::{
         connector::{Config, Connector, TargetState},
         redaction::redacted_config,
@@ -47,7 +48,7 @@ struct Offsets {
 }
 
 impl Connect {
-    pub(super) async fn list(&self, query: &[(String, String)]) -> Answer {
+    pub(super) async fn list(&self, query: &[(String, String)]) -> RestResult {
         let scene = self.scene().await?;
         let expanded: Vec<&str> = query
             .iter()
@@ -61,18 +62,18 @@ impl Connect {
         let expand = |connector: &Connector| {
             let mut parts = serde_json::Map::new();
             if expanded.contains(&"status") {
-                parts.insert("status".to_owned(), json!(StateInfo::of(&scene, connector)));
+                parts.insert("status".to_owned(), json!(ConnectorStateInfo::of(&scene, connector)));
             }
             if expanded.contains(&"info") {
-                parts.insert("info".to_owned(), json!(Info::of(&scene, connector)));
+                parts.insert("info".to_owned(), json!(ConnectorInfo::of(&scene, connector)));
             }
             parts
         };
         Ok(ok(&connectors.map(|(name, connector)| (name, expand(connector))).collect::<BTreeMap<_, _>>()))
     }
 
-    pub(super) async fn create(&self, headers: &HeaderMap, body: &[u8]) -> Answer {
-        let creation: Creation = body::parse(body)?;
+    pub(super) async fn create(&self, headers: &HeaderMap, body: &[u8]) -> RestResult {
+        let creation: CreateConnectorBody = body::parse(body)?;
         let name = creation.name.trim();
         let config = self.checked(name, body::config(&creation.config)?)?;
         let request = admin::CreateConnectorRequest {
@@ -83,36 +84,36 @@ impl Connect {
             validate_only: false,
         };
         let exists = format!("Connector {name} already exists");
-        let created = held(|| self.admin.create_connector(self.call(request.clone()))).await;
+        let created = retry_without_leader(|| self.admin.create_connector(self.call(request.clone()))).await;
         created.map_err(|refusal| refusal.or_exists(exists))?;
         self.created(name, headers).await
     }
 
-    async fn created(&self, name: &str, headers: &HeaderMap) -> Answer {
+    async fn created(&self, name: &str, headers: &HeaderMap) -> RestResult {
         let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or("localhost");
         let scheme = if self.is_protected { "https" } else { "http" };
         let location = format!("{scheme}://{host}/connectors/{}", utf8_percent_encode(name, NAME));
         let scene = self.scene().await?;
-        let mut info = Info::of(&scene, self.found(&scene, name)?);
+        let mut info = ConnectorInfo::of(&scene, self.find_connector(&scene, name)?);
         // Like distributed Connect, return the connector as stored, before any task has started.
         info.tasks.clear();
         Ok((StatusCode::CREATED, [(header::LOCATION, location)], ok(&info)).into_response())
     }
 
-    pub(super) async fn info(&self, name: &str) -> Answer {
+    pub(super) async fn info(&self, name: &str) -> RestResult {
         let scene = self.scene().await?;
-        Ok(ok(&Info::of(&scene, self.found(&scene, name)?)))
+        Ok(ok(&ConnectorInfo::of(&scene, self.find_connector(&scene, name)?)))
     }
 
-    pub(super) async fn config(&self, name: &str) -> Answer {
+    pub(super) async fn config(&self, name: &str) -> RestResult {
         let scene = self.scene().await?;
-        Ok(ok(&answers::config(self.found(&scene, name)?)))
+        Ok(ok(&responses::config(self.find_connector(&scene, name)?)))
     }
 
     /// Replaces the whole configuration, and creates the connector if it does not exist.
-    pub(super) async fn put_config(&self, name: &str, headers: &HeaderMap, body: &[u8]) -> Answer {
+    pub(super) async fn put_config(&self, name: &str, headers: &HeaderMap, body: &[u8]) -> RestResult {
         let name = name.trim();
-        let config = body::config(&body::parse::<Values>(body)?)?;
+        let config = body::config(&body::parse::<RawConfigValues>(body)?)?;
         let scene = self.scene().await?;
         let is_there = scene.state.connectors().contains_key(name);
         let config = self.checked(name, config)?;
@@ -121,10 +122,10 @@ impl Connect {
     }
 
     /// Applies a JSON merge patch: null removes a key.
-    pub(super) async fn patch_config(&self, name: &str, body: &[u8]) -> Answer {
-        let patch = body::texts(&body::parse::<Values>(body)?)?;
+    pub(super) async fn patch_config(&self, name: &str, body: &[u8]) -> RestResult {
+        let patch = body::texts(&body::parse::<RawConfigValues>(body)?)?;
         let scene = self.scene().await?;
-        let mut config = self.found(&scene, name)?.config.clone();
+        let mut config = self.find_connector(&scene, name)?.config.clone();
         let paths = patch.keys().map(|key| format!("config.{key}")).collect();
         for (key, value) in &patch {
             match value {
@@ -138,7 +139,7 @@ impl Connect {
         self.info(name).await
     }
 
-    async fn update(&self, name: &str, config: Config, update_mask: Option<FieldMask>) -> Result<(), Refusal> {
+    async fn update(&self, name: &str, config: Config, update_mask: Option<FieldMask>) -> Result<(), RestError> {
         let request = admin::UpdateConnectorRequest {
             name: name.to_owned(),
             config: config.into_iter().collect(),
@@ -147,76 +148,78 @@ impl Connect {
             request_id: Uuid::new_v4().to_string(),
             ..admin::UpdateConnectorRequest::default()
         };
-        held(|| self.admin.update_connector(self.call(request.clone()))).await.map(drop)
+        retry_without_leader(|| self.admin.update_connector(self.call(request.clone()))).await.map(drop)
     }
 
-    pub(super) async fn delete(&self, name: &str) -> Answer {
+    pub(super) async fn delete(&self, name: &str) -> RestResult {
         let request = admin::DeleteConnectorRequest {
             name: name.to_owned(),
             request_id: Uuid::new_v4().to_string(),
             ..admin::DeleteConnectorRequest::default()
         };
-        let deleted = held(|| self.admin.delete_connector(self.call(request.clone()))).await;
+        let deleted = retry_without_leader(|| self.admin.delete_connector(self.call(request.clone()))).await;
         deleted.map_err(|refusal| refusal.or_missing(format!("Connector {name} not found")))?;
         Ok(StatusCode::NO_CONTENT.into_response())
     }
 
-    pub(super) async fn status(&self, name: &str) -> Answer {
+    pub(super) async fn status(&self, name: &str) -> RestResult {
         let scene = self.scene().await?;
         let connector = self
-            .found(&scene, name)
+            .find_connector(&scene, name)
             .map_err(|refusal| refusal.or_missing(format!("No status found for connector {name}")))?;
-        Ok(ok(&StateInfo::of(&scene, connector)))
+        Ok(ok(&ConnectorStateInfo::of(&scene, connector)))
     }
 
-    pub(super) async fn tasks(&self, name: &str) -> Answer {
+    pub(super) async fn tasks(&self, name: &str) -> RestResult {
         let scene = self.scene().await?;
-        let connector = self.found(&scene, name)?;
-        let mut config = answers::config(connector);
+        let connector = self.find_connector(&scene, name)?;
+        let mut config = responses::config(connector);
         config.insert("task.class".to_owned(), TASK_CLASS.to_owned());
-        let tasks = Info::of(&scene, connector).tasks;
+        let tasks = ConnectorInfo::of(&scene, connector).tasks;
         Ok(ok(&tasks.iter().map(|id| json!({"id": id, "config": config})).collect::<Vec<_>>()))
     }
 
-    pub(super) async fn task_status(&self, name: &str, task: u32) -> Answer {
+    pub(super) async fn task_status(&self, name: &str, task: u32) -> RestResult {
         let scene = self.scene().await?;
-        let states =
-            self.found(&scene, name).map(|connector| StateInfo::of(&scene, connector).tasks).unwrap_or_default();
+        let states = self
+            .find_connector(&scene, name)
+            .map(|connector| ConnectorStateInfo::of(&scene, connector).tasks)
+            .unwrap_or_default();
         let state = states.iter().find(|state| state.id == task);
-        state.map(ok).ok_or_else(|| Refusal::not_found(format!("No status found for task {name}-{task}")))
+        state.map(ok).ok_or_else(|| RestError::not_found(format!("No status found for task {name}-{task}")))
     }
 
-    pub(super) async fn pause(&self, name: &str) -> Answer {
+    pub(super) async fn pause(&self, name: &str) -> RestResult {
         let request = admin::PauseConnectorRequest { name: name.to_owned(), request_id: Uuid::new_v4().to_string() };
-        let paused = held(|| self.admin.pause_connector(self.call(request.clone()))).await;
+        let paused = retry_without_leader(|| self.admin.pause_connector(self.call(request.clone()))).await;
         paused.map_err(|refusal| refusal.or_missing(format!("Unknown connector {name}")))?;
         Ok(StatusCode::ACCEPTED.into_response())
     }
 
-    pub(super) async fn resume(&self, name: &str) -> Answer {
+    pub(super) async fn resume(&self, name: &str) -> RestResult {
         let request = admin::ResumeConnectorRequest { name: name.to_owned(), request_id: Uuid::new_v4().to_string() };
-        let resumed = held(|| self.admin.resume_connector(self.call(request.clone()))).await;
+        let resumed = retry_without_leader(|| self.admin.resume_connector(self.call(request.clone()))).await;
         resumed.map_err(|refusal| refusal.or_missing(format!("Unknown connector {name}")))?;
         Ok(StatusCode::ACCEPTED.into_response())
     }
 
-    pub(super) async fn stop(&self, name: &str) -> Answer {
+    pub(super) async fn stop(&self, name: &str) -> RestResult {
         let request = admin::StopConnectorRequest { name: name.to_owned(), request_id: Uuid::new_v4().to_string() };
-        let stopped = held(|| self.admin.stop_connector(self.call(request.clone()))).await;
+        let stopped = retry_without_leader(|| self.admin.stop_connector(self.call(request.clone()))).await;
         stopped.map_err(|refusal| refusal.or_missing(format!("Unknown connector {name}")))?;
         Ok(StatusCode::NO_CONTENT.into_response())
     }
 
-    pub(super) async fn restart(&self, name: &str, query: &[(String, String)]) -> Answer {
+    pub(super) async fn restart(&self, name: &str, query: &[(String, String)]) -> RestResult {
         let asks = |flag: &str| query.iter().any(|(key, value)| key == flag && value == "true");
         let unknown = || format!("Unknown connector: {name}");
         let scene = self.scene().await?;
-        let state = self.found(&scene, name).map(|connector| StateInfo::of(&scene, connector));
+        let state = self.find_connector(&scene, name).map(|connector| ConnectorStateInfo::of(&scene, connector));
         let state = state.map_err(|refusal| refusal.or_missing(unknown()))?;
         if asks("onlyFailed") && !state.has_failed() {
             return Ok((StatusCode::ACCEPTED, ok(&state)).into_response());
         }
-        self.begin_anew(name).await.map_err(|refusal| refusal.or_missing(unknown()))?;
+        self.restart_with_retry(name).await.map_err(|refusal| refusal.or_missing(unknown()))?;
         if asks("includeTasks") || asks("onlyFailed") {
             Ok((StatusCode::ACCEPTED, ok(&state.restarting())).into_response())
         } else {
@@ -225,18 +228,19 @@ impl Connect {
     }
 
     /// Restarts the whole connector, since it is a single stream.
-    pub(super) async fn restart_task(&self, name: &str, task: u32) -> Answer {
+    pub(super) async fn restart_task(&self, name: &str, task: u32) -> RestResult {
         let scene = self.scene().await?;
-        let connector =
-            self.found(&scene, name).map_err(|refusal| refusal.or_missing(format!("Unknown connector: {name}")))?;
-        if !StateInfo::of(&scene, connector).tasks.iter().any(|state| state.id == task) {
-            return Err(Refusal::not_found(format!("Unknown task: {name}-{task}")));
+        let connector = self
+            .find_connector(&scene, name)
+            .map_err(|refusal| refusal.or_missing(format!("Unknown connector: {name}")))?;
+        if !ConnectorStateInfo::of(&scene, connector).tasks.iter().any(|state| state.id == task) {
+            return Err(RestError::not_found(format!("Unknown task: {name}-{task}")));
         }
-        self.begin_anew(name).await?;
+        self.restart_with_retry(name).await?;
         Ok(StatusCode::NO_CONTENT.into_response())
     }
 
-    async fn begin_anew(&self, name: &str) -> Result<(), Refusal> {
+    async fn restart_with_retry(&self, name: &str) -> Result<(), RestError> {
         let request = admin::RestartConnectorRequest {
             name: name.to_owned(),
             request_id: Uuid::new_v4().to_string(),
@@ -248,11 +252,11 @@ impl Connect {
             self.admin.restart_connector(request)
         };
         // A second restart could interrupt the subscription that carries the stream during the first, so it waits.
-        held_while(&[Code::Unavailable, Code::FailedPrecondition], restart).await.map(drop)
+        retry_on(&[Code::Unavailable, Code::FailedPrecondition], restart).await.map(drop)
     }
 
     /// Lists the topics that the current owner has written to. An unknown connector has none.
-    pub(super) async fn topics(&self, name: &str) -> Answer {
+    pub(super) async fn topics(&self, name: &str) -> RestResult {
         self.reaches(name)?;
         let scene = self.scene().await?;
         let topics = scene.state.connectors().get(name).map(|connector| topics(&scene, connector)).unwrap_or_default();
@@ -260,67 +264,69 @@ impl Connect {
     }
 
     /// Returns no offsets: a feed cannot be replayed from an earlier position.
-    pub(super) async fn offsets(&self, name: &str) -> Answer {
+    pub(super) async fn offsets(&self, name: &str) -> RestResult {
         let scene = self.scene().await?;
-        self.found(&scene, name)?;
+        self.find_connector(&scene, name)?;
         Ok(ok(&json!({"offsets": []})))
     }
 
-    pub(super) async fn alter_offsets(&self, name: &str, body: &[u8]) -> Answer {
+    pub(super) async fn alter_offsets(&self, name: &str, body: &[u8]) -> RestResult {
         let Offsets { offsets } = body::parse(body)?;
         if offsets.is_empty() {
-            return Err(Refusal::bad_request("Partitions / offsets need to be provided for an alter offsets request"));
+            return Err(RestError::bad_request(
+                "Partitions / offsets need to be provided for an alter offsets request",
+            ));
         }
-        self.only_stopped(name).await?;
-        Err(Refusal::bad_request("a WebSocket feed has no offsets, because it cannot be replayed"))
+        self.require_stopped(name).await?;
+        Err(RestError::bad_request("a WebSocket feed has no offsets, because it cannot be replayed"))
     }
 
-    pub(super) async fn reset_offsets(&self, name: &str) -> Answer {
-        self.only_stopped(name).await?;
+    pub(super) async fn reset_offsets(&self, name: &str) -> RestResult {
+        self.require_stopped(name).await?;
         Ok(ok(&json!({"message": OFFSETS_RESET})))
     }
 
-    async fn only_stopped(&self, name: &str) -> Result<(), Refusal> {
+    async fn require_stopped(&self, name: &str) -> Result<(), RestError> {
         let scene = self.scene().await?;
-        if self.found(&scene, name)?.target == TargetState::Stopped {
+        if self.find_connector(&scene, name)?.target == TargetState::Stopped {
             return Ok(());
         }
-        Err(Refusal::bad_request(format!(
+        Err(RestError::bad_request(format!(
             "Connectors must be in the STOPPED state before their offsets can be modified. This can be done for the specified \
              connector by issuing a 'PUT' request to the '/connectors/{name}/stop' endpoint"
         )))
     }
 
-    fn found<'a>(&self, scene: &'a Scene, name: &str) -> Result<&'a Connector, Refusal> {
+    fn find_connector<'a>(&self, scene: &'a ClusterSnapshot, name: &str) -> Result<&'a Connector, RestError> {
         self.reaches(name)?;
         let connector = scene.state.connectors().get(name).map(AsRef::as_ref);
-        connector.ok_or_else(|| Refusal::not_found(format!("Connector {name} not found")))
+        connector.ok_or_else(|| RestError::not_found(format!("Connector {name} not found")))
     }
 
     /// Validates a configuration with Connect's messages and in its order: the name, the class, then all other keys.
-    fn checked(&self, name: &str, config: Config) -> Result<Config, Refusal> {
+    fn checked(&self, name: &str, config: Config) -> Result<Config, RestError> {
         if let Some(inside) = config.get("name").filter(|inside| inside.trim() != name) {
             let text =
                 format!("Connector name configuration ({inside}) doesn't match connector name in the URL ({name})");
-            return Err(Refusal::bad_request(text));
+            return Err(RestError::bad_request(text));
         }
         let Some(class) = config.get(CONNECTOR_CLASS) else {
             let shown = redacted_config(&config);
             let pairs = shown.iter().filter(|(key, _)| *key != "name").map(|(key, value)| format!("{key}={value}"));
             let all = [format!("name={name}")].into_iter().chain(pairs).collect::<Vec<_>>().join(", ");
-            return Err(Refusal::bad_request(format!("Connector config {{{all}}} contains no connector type")));
+            return Err(RestError::bad_request(format!("Connector config {{{all}}} contains no connector type")));
         };
         let errors = self.errors(name, &config);
         if let Some(unknown) = errors.iter().find(|error| error.key == CONNECTOR_CLASS && !class.trim().is_empty()) {
-            return Err(Refusal::bad_request(&unknown.message));
+            return Err(RestError::bad_request(&unknown.message));
         }
         let lines: Vec<String> = errors.iter().map(line).collect();
-        if lines.is_empty() { Ok(config) } else { Err(Refusal::invalid(&lines)) }
+        if lines.is_empty() { Ok(config) } else { Err(RestError::invalid(&lines)) }
     }
 
     /// Returns all errors of a configuration, worded as in Connect.
     pub(super) fn errors(&self, name: &str, config: &Config) -> Vec<FieldError> {
-        let mut errors = self.admin.judge(name, config).err().unwrap_or_default();
+        let mut errors = self.admin.validate(name, config).err().unwrap_or_default();
         errors.retain(|error| error.key != "name");
         if let Some(why) = name_error(name) {
             errors.insert(0, FieldError { key: "name".to_owned(), message: why, hint: String::new() });
@@ -368,7 +374,7 @@ fn target(target: TargetState) -> admin::TargetState {
     }
 }
 
-fn topics(scene: &Scene, connector: &Connector) -> Vec<String> {
+fn topics(scene: &ClusterSnapshot, connector: &Connector) -> Vec<String> {
     let has_written = Condition::of(scene, connector).owner.is_some_and(|owner| owner.records_committed > 0);
     let spec = ConnectorSpec::parse(&connector.name, &connector.config).ok().filter(|_| has_written);
     let Some((spec, _)) = spec else { return Vec::new() };

@@ -9,15 +9,15 @@ use axum::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Answer, Connect, body, ok, refusal::Refusal};
+use super::{Connect, RestResult, body, error::RestError, ok};
 use crate::{
-    api::{caller::Change, log_levels::LogLevels, status::Subject},
+    api::{caller::AuditedChange, log_levels::LogLevels, status::Subject},
     clock::wall_ms,
     telemetry::levels::Logger,
 };
 
 #[derive(Deserialize)]
-struct Wanted {
+struct SetLevelBody {
     #[serde(default)]
     level: Option<String>,
 }
@@ -28,26 +28,26 @@ impl Connect {
         ok(&loggers.iter().map(|logger| (logger.name, shown(logger))).collect::<BTreeMap<_, _>>())
     }
 
-    pub(super) fn logger(&self, name: &str) -> Answer {
+    pub(super) fn logger(&self, name: &str) -> RestResult {
         let loggers = self.admin.levels.loggers();
         let logger = loggers.iter().find(|logger| logger.name == name);
-        logger.map(|logger| ok(&shown(logger))).ok_or_else(|| Refusal::not_found(format!("Logger {name} not found.")))
+        logger.map(|logger| ok(&shown(logger))).ok_or_else(|| RestError::not_found(format!("Logger {name} not found.")))
     }
 
     /// Returns the loggers that changed: none for a name that only Connect has. With cluster scope the response has no body.
-    pub(super) async fn set_level(&self, name: &str, query: &[(String, String)], body: &[u8]) -> Answer {
-        let Wanted { level } = body::parse(body)?;
+    pub(super) async fn set_level(&self, name: &str, query: &[(String, String)], body: &[u8]) -> RestResult {
+        let SetLevelBody { level } = body::parse(body)?;
         let level =
-            level.ok_or_else(|| Refusal::bad_request("Desired 'level' parameter was not specified in request."))?;
+            level.ok_or_else(|| RestError::bad_request("Desired 'level' parameter was not specified in request."))?;
         let parsed = match level.to_ascii_uppercase().as_str() {
             "ALL" => "trace",
             "FATAL" => "error",
             _ => level.as_str(),
         };
-        let parsed = parsed.parse().map_err(|_| Refusal::not_found(format!("invalid log level '{level}'.")))?;
+        let parsed = parsed.parse().map_err(|_| RestError::not_found(format!("invalid log level '{level}'.")))?;
         if let Some(caller) = &self.caller {
             caller.note_subject(Subject { kind: "logger", name });
-            caller.note_change(Change { before: String::new(), after: level });
+            caller.note_change(AuditedChange { before: String::new(), after: level });
         }
         let levels = self.admin.levels.clone();
         if query.iter().any(|(key, value)| key == "scope" && value == "cluster") {

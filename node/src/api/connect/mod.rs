@@ -2,15 +2,16 @@
 //! Connect's format. Every node serves it. docs/connect-rest.md lists the differences from Kafka Connect 4.3 and their
 //! reasons. The status page is served on the same listener.
 
-mod answers;
 mod body;
 mod connectors;
+mod error;
 mod framework;
 mod loggers;
 mod plugins;
-mod refusal;
 mod resource;
+mod responses;
 
+pub use crate::deprecated::api_connect::*;
 use std::{io, sync::Arc, time::Duration};
 
 use axum::{
@@ -25,31 +26,31 @@ use serde_json::json;
 use tokio::{sync::OnceCell, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
-use twinfeed_wire::{Listener, Peer};
+use twinfeed_wire::{ConnectionPeer, Listener};
 
-use self::{refusal::Refusal, resource::Resource};
+use self::{error::RestError, resource::ConnectResource};
 use super::{
     Admin,
-    accepting::{Accepting, From},
+    axum_listener::{AxumListener, RequestPeer},
     browser,
     caller::Caller,
-    condition::Scene,
-    guard::{Ending, Guard},
-    page::{self, Page},
+    condition::ClusterSnapshot,
+    guard::{CallOutcome, Guard},
+    page::{self, StatusPage},
 };
 
 /// The Connect release whose API is implemented. Tools read it from `GET /` to detect features.
 const KAFKA_VERSION: &str = "4.3.0";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// How long a request waits for an election: on a 409, tools either give up or retry forever.
-const PATIENCE: Duration = Duration::from_secs(5);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(100);
 /// The header with which Connect workers sign internal requests. Those are not served: nodes use their own protocol.
 const SIGNATURE: &str = "x-connect-authorization";
 
-type Answer = Result<Response, Refusal>;
+type RestResult = Result<Response, RestError>;
 /// Fetches the Kafka cluster id. Blocks briefly.
-pub type AskClusterId = Arc<dyn Fn() -> Option<String> + Send + Sync>;
+pub type FetchClusterId = Arc<dyn Fn() -> Option<String> + Send + Sync>;
 
 /// The REST API of this node. Cheap to clone.
 #[derive(Clone)]
@@ -59,14 +60,14 @@ pub struct Connect {
     /// The caller of the request being handled.
     caller: Option<Caller>,
     is_protected: bool,
-    ask_cluster_id: AskClusterId,
+    ask_cluster_id: FetchClusterId,
     /// The Kafka cluster id, cached because it never changes.
     cluster_id: Arc<OnceCell<String>>,
 }
 
 impl Connect {
     /// Creates the REST API on top of `admin`, with `guard` for access control.
-    pub fn new(admin: Admin, guard: Guard, ask_cluster_id: AskClusterId) -> Self {
+    pub fn new(admin: Admin, guard: Guard, ask_cluster_id: FetchClusterId) -> Self {
         Self { admin, guard, caller: None, is_protected: false, ask_cluster_id, cluster_id: Arc::default() }
     }
 
@@ -76,39 +77,39 @@ impl Connect {
     /// When the listener fails permanently.
     pub async fn serve(self, listener: Listener, stop: CancellationToken) -> io::Result<()> {
         let router = Router::new().fallback(answer).with_state(self);
-        let service = router.into_make_service_with_connect_info::<From>();
-        axum::serve(Accepting(listener), service).with_graceful_shutdown(stop.cancelled_owned()).await
+        let service = router.into_make_service_with_connect_info::<RequestPeer>();
+        axum::serve(AxumListener(listener), service).with_graceful_shutdown(stop.cancelled_owned()).await
     }
 
-    async fn respond(&self, request: Request, peer: &Peer) -> Answer {
+    async fn respond(&self, request: Request, peer: &ConnectionPeer) -> RestResult {
         let (parts, body) = request.into_parts();
         if resource::is_between_workers(&parts.method, parts.uri.path()) && !parts.headers.contains_key(SIGNATURE) {
-            return Err(Refusal::bad_request("Internal request missing required signature"));
+            return Err(RestError::bad_request("Internal request missing required signature"));
         }
-        let resource = Resource::find(parts.uri.path()).ok_or(Refusal::http(StatusCode::NOT_FOUND))?;
+        let resource = ConnectResource::find(parts.uri.path()).ok_or(RestError::http(StatusCode::NOT_FOUND))?;
         let allow = [(header::ALLOW, resource.allow())];
         let method = if parts.method == Method::HEAD { Method::GET } else { parts.method.clone() };
         if method == Method::OPTIONS {
             return Ok((allow, resource.allow()).into_response());
         }
         if !resource.methods().contains(&method.as_str()) {
-            return Ok((allow, Refusal::http(StatusCode::METHOD_NOT_ALLOWED)).into_response());
+            return Ok((allow, RestError::http(StatusCode::METHOD_NOT_ALLOWED)).into_response());
         }
         if !takes_json(&parts.headers) {
-            return Err(Refusal::http(StatusCode::NOT_ACCEPTABLE));
+            return Err(RestError::http(StatusCode::NOT_ACCEPTABLE));
         }
-        let visit = browser::enter(&self.guard, resource.does(&method), &parts.headers, peer).await?;
+        let visit = browser::admit(&self.guard, resource.admin_method(&method), &parts.headers, peer).await?;
         let connect = Self { caller: visit.caller.clone(), is_protected: peer.is_protected, ..self.clone() };
         let answered = connect.admitted(&method, resource, &parts, body).await;
         visit.end(match &answered {
-            Ok(_) => Ending::Done,
-            Err(refusal) if refusal.is_denial() => Ending::Denied(refusal.message()),
-            Err(refusal) => Ending::Refused(refusal.message()),
+            Ok(_) => CallOutcome::Done,
+            Err(refusal) if refusal.is_denial() => CallOutcome::Denied(refusal.message()),
+            Err(refusal) => CallOutcome::Refused(refusal.message()),
         });
         answered
     }
 
-    async fn admitted(&self, method: &Method, resource: Resource, parts: &Parts, body: Body) -> Answer {
+    async fn admitted(&self, method: &Method, resource: ConnectResource, parts: &Parts, body: Body) -> RestResult {
         let bytes = if resource.has_body(method) {
             body::read(&parts.headers, body, self.admin.limits.message_bytes_max).await?
         } else {
@@ -117,39 +118,39 @@ impl Connect {
         self.dispatch(method, resource, parts, &bytes).await
     }
 
-    async fn dispatch(&self, method: &Method, resource: Resource, parts: &Parts, body: &[u8]) -> Answer {
+    async fn dispatch(&self, method: &Method, resource: ConnectResource, parts: &Parts, body: &[u8]) -> RestResult {
         let Query(query) = Query::<Vec<(String, String)>>::try_from_uri(&parts.uri)
-            .map_err(|error| Refusal::bad_request(error.to_string()))?;
+            .map_err(|error| RestError::bad_request(error.to_string()))?;
         match (method.as_str(), resource) {
-            (_, Resource::Root) => Ok(self.root().await),
-            (_, Resource::Contract) => Ok(contract()),
-            (_, Resource::Health) => Ok(ok(&json!({"status": "healthy", "message": HEALTHY}))),
-            ("POST", Resource::Connectors) => self.create(&parts.headers, body).await,
-            (_, Resource::Connectors) => self.list(&query).await,
-            ("DELETE", Resource::Connector(name)) => self.delete(&name).await,
-            (_, Resource::Connector(name)) => self.info(&name).await,
-            ("PUT", Resource::Config(name)) => self.put_config(&name, &parts.headers, body).await,
-            ("PATCH", Resource::Config(name)) => self.patch_config(&name, body).await,
-            (_, Resource::Config(name)) => self.config(&name).await,
-            (_, Resource::Status(name)) => self.status(&name).await,
-            (_, Resource::Tasks(name)) => self.tasks(&name).await,
-            (_, Resource::TaskStatus(name, task)) => self.task_status(&name, task).await,
-            (_, Resource::TaskRestart(name, task)) => self.restart_task(&name, task).await,
-            (_, Resource::Pause(name)) => self.pause(&name).await,
-            (_, Resource::Resume(name)) => self.resume(&name).await,
-            (_, Resource::Stop(name)) => self.stop(&name).await,
-            (_, Resource::Restart(name)) => self.restart(&name, &query).await,
-            (_, Resource::Topics(name)) => self.topics(&name).await,
-            (_, Resource::TopicsReset) => Ok(StatusCode::ACCEPTED.into_response()),
-            ("PATCH", Resource::Offsets(name)) => self.alter_offsets(&name, body).await,
-            ("DELETE", Resource::Offsets(name)) => self.reset_offsets(&name).await,
-            (_, Resource::Offsets(name)) => self.offsets(&name).await,
-            (_, Resource::Plugins) => Ok(plugins::list(&query)),
-            (_, Resource::PluginConfig(plugin)) => plugins::config(&plugin),
-            (_, Resource::PluginValidation(plugin)) => self.validate(&plugin, body),
-            (_, Resource::Loggers) => Ok(self.loggers()),
-            ("PUT", Resource::Logger(name)) => self.set_level(&name, &query, body).await,
-            (_, Resource::Logger(name)) => self.logger(&name),
+            (_, ConnectResource::Root) => Ok(self.root().await),
+            (_, ConnectResource::Contract) => Ok(openapi()),
+            (_, ConnectResource::Health) => Ok(ok(&json!({"status": "healthy", "message": HEALTHY}))),
+            ("POST", ConnectResource::Connectors) => self.create(&parts.headers, body).await,
+            (_, ConnectResource::Connectors) => self.list(&query).await,
+            ("DELETE", ConnectResource::Connector(name)) => self.delete(&name).await,
+            (_, ConnectResource::Connector(name)) => self.info(&name).await,
+            ("PUT", ConnectResource::Config(name)) => self.put_config(&name, &parts.headers, body).await,
+            ("PATCH", ConnectResource::Config(name)) => self.patch_config(&name, body).await,
+            (_, ConnectResource::Config(name)) => self.config(&name).await,
+            (_, ConnectResource::Status(name)) => self.status(&name).await,
+            (_, ConnectResource::Tasks(name)) => self.tasks(&name).await,
+            (_, ConnectResource::TaskStatus(name, task)) => self.task_status(&name, task).await,
+            (_, ConnectResource::TaskRestart(name, task)) => self.restart_task(&name, task).await,
+            (_, ConnectResource::Pause(name)) => self.pause(&name).await,
+            (_, ConnectResource::Resume(name)) => self.resume(&name).await,
+            (_, ConnectResource::Stop(name)) => self.stop(&name).await,
+            (_, ConnectResource::Restart(name)) => self.restart(&name, &query).await,
+            (_, ConnectResource::Topics(name)) => self.topics(&name).await,
+            (_, ConnectResource::TopicsReset) => Ok(StatusCode::ACCEPTED.into_response()),
+            ("PATCH", ConnectResource::Offsets(name)) => self.alter_offsets(&name, body).await,
+            ("DELETE", ConnectResource::Offsets(name)) => self.reset_offsets(&name).await,
+            (_, ConnectResource::Offsets(name)) => self.offsets(&name).await,
+            (_, ConnectResource::Plugins) => Ok(plugins::list(&query)),
+            (_, ConnectResource::PluginConfig(plugin)) => plugins::config(&plugin),
+            (_, ConnectResource::PluginValidation(plugin)) => self.validate(&plugin, body),
+            (_, ConnectResource::Loggers) => Ok(self.loggers()),
+            ("PUT", ConnectResource::Logger(name)) => self.set_level(&name, &query, body).await,
+            (_, ConnectResource::Logger(name)) => self.logger(&name),
         }
     }
 
@@ -174,58 +175,60 @@ impl Connect {
     }
 
     /// Checks that the caller may access a connector, whether or not it exists.
-    fn reaches(&self, name: &str) -> Result<(), Refusal> {
+    fn reaches(&self, name: &str) -> Result<(), RestError> {
         let caller = self
             .caller
             .as_ref()
-            .ok_or_else(|| Refusal::from(Status::internal("internal error: the call bypassed authentication")))?;
-        Ok(caller.principal.may_reach(name)?)
+            .ok_or_else(|| RestError::from(Status::internal("internal error: the call bypassed authentication")))?;
+        Ok(caller.principal.check_access(name)?)
     }
 
     /// Returns a linearizable snapshot, waiting for a leader if necessary.
-    async fn scene(&self) -> Result<Scene, Refusal> {
-        held(|| self.admin.confirmed_scene()).await
+    async fn scene(&self) -> Result<ClusterSnapshot, RestError> {
+        retry_without_leader(|| self.admin.linearizable_snapshot()).await
     }
 }
 
 /// The OpenAPI description of this API.
-const CONTRACT: &str = include_str!("openapi.json");
+const OPENAPI: &str = include_str!("openapi.json");
 
-fn contract() -> Response {
-    ([(header::CONTENT_TYPE, "application/json")], CONTRACT).into_response()
+fn openapi() -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], OPENAPI).into_response()
 }
 
 const HEALTHY: &str = "Worker has completed startup and is ready to handle requests.";
 
 async fn answer(
     State(connect): State<Connect>,
-    ConnectInfo(From(peer)): ConnectInfo<From>,
+    ConnectInfo(RequestPeer(peer)): ConnectInfo<RequestPeer>,
     request: Request,
 ) -> Response {
     if page::has(request.uri().path()) {
         let (asked, _) = request.into_parts();
-        return Page::new(connect.admin, connect.guard).respond(&asked, &peer).await;
+        return StatusPage::new(connect.admin, connect.guard).respond(&asked, &peer).await;
     }
     connect.respond(request, &peer).await.unwrap_or_else(IntoResponse::into_response)
 }
 
-/// Retries while there is no leader, up to `PATIENCE`. Changes carry a request id, so a retry applies them only once.
-async fn held<T, F: Future<Output = Result<T, Status>>>(ask: impl FnMut() -> F) -> Result<T, Refusal> {
-    held_while(&[Code::Unavailable], ask).await
+/// Retries while there is no leader, up to `RETRY_TIMEOUT`. Changes carry a request id, so a retry applies them only once.
+async fn retry_without_leader<T, F: Future<Output = Result<T, Status>>>(
+    ask: impl FnMut() -> F,
+) -> Result<T, RestError> {
+    retry_on(&[Code::Unavailable], ask).await
 }
 
-/// Retries while the call fails with one of the `passing` codes, up to `PATIENCE`.
-async fn held_while<T, F: Future<Output = Result<T, Status>>>(
+/// Retries while the call fails with one of the `passing` codes, up to `RETRY_TIMEOUT`.
+async fn retry_on<T, F: Future<Output = Result<T, Status>>>(
     passing: &[Code],
     mut ask: impl FnMut() -> F,
-) -> Result<T, Refusal> {
-    let until = Instant::now() + PATIENCE;
+) -> Result<T, RestError> {
+    let until = Instant::now() + RETRY_TIMEOUT;
     loop {
         match ask().await {
             Err(status) if passing.contains(&status.code()) && Instant::now() < until => {
                 tokio::time::sleep(RETRY).await;
             }
-            answer => return answer.map_err(Refusal::from),
+            answer => return answer.map_err(RestError::from),
         }
     }
 }
@@ -254,7 +257,7 @@ mod tests {
 
     #[test]
     fn the_openapi_document_lists_exactly_the_requests_that_are_served() {
-        let contract: Value = serde_json::from_str(CONTRACT).expect("JSON");
+        let contract: Value = serde_json::from_str(OPENAPI).expect("JSON");
         let as_asked = |path: &str| {
             let names = [("{connector}", "c"), ("{plugin}", "p"), ("{logger}", "l"), ("{task}", "0")];
             names.iter().fold(path.to_owned(), |path, (name, value)| path.replace(name, value))
@@ -266,7 +269,7 @@ mod tests {
         let paths = contract["paths"].as_object().expect("paths").iter();
         let documented: BTreeMap<_, _> = paths.map(|(path, value)| (as_asked(path), methods(value))).collect();
         let answered = PATHS.iter().map(|path| {
-            let resource = Resource::find(path).expect("a resource");
+            let resource = ConnectResource::find(path).expect("a resource");
             ((*path).to_owned(), resource.methods().iter().map(|method| (*method).to_owned()).collect())
         });
         assert_eq!(documented, answered.collect());

@@ -8,12 +8,12 @@ use serde_json::json;
 use twinfeed_transform::PluginKind;
 
 use super::{
-    Answer, Connect, KAFKA_VERSION, VERSION,
-    body::{self, Values},
+    Connect, KAFKA_VERSION, RestResult, VERSION,
+    body::{self, RawConfigValues},
     connectors::line,
+    error::RestError,
     framework::{FRAMEWORK_KEYS, FrameworkKey, GROUPS},
     ok,
-    refusal::Refusal,
 };
 use crate::{
     api::plugins::beside_connector,
@@ -23,7 +23,7 @@ use crate::{
         redaction::echoed_config,
         spec::FieldError,
         spec_keys::{
-            self as keys, CONNECTOR_CLASS, CONNECTOR_CLASSES, CONNECTOR_KEYS, Importance, KeyDefinition, Kind,
+            self as keys, CONNECTOR_CLASS, CONNECTOR_CLASSES, CONNECTOR_KEYS, Importance, KeyDefinition, KeyType,
         },
     },
 };
@@ -69,9 +69,9 @@ pub(super) fn list(query: &[(String, String)]) -> Response {
 }
 
 /// The connector's own keys.
-pub(super) fn config(plugin: &str) -> Answer {
+pub(super) fn config(plugin: &str) -> RestResult {
     if !is_connector(plugin) {
-        return Err(Refusal::not_found(format!("Unknown plugin {plugin}.")));
+        return Err(RestError::not_found(format!("Unknown plugin {plugin}.")));
     }
     Ok(ok(&own_keys().collect::<Vec<_>>()))
 }
@@ -82,22 +82,22 @@ fn is_connector(plugin: &str) -> bool {
 
 impl Connect {
     /// Returns `ConfigInfos`: every key with its value and errors. Changes nothing.
-    pub(super) fn validate(&self, plugin: &str, body: &[u8]) -> Answer {
-        let config = body::config(&body::parse::<Values>(body)?)?;
+    pub(super) fn validate(&self, plugin: &str, body: &[u8]) -> RestResult {
+        let config = body::config(&body::parse::<RawConfigValues>(body)?)?;
         let Some(class) = config.get(CONNECTOR_CLASS) else {
-            return Err(Refusal::bad_request("Connector config contains no connector type"));
+            return Err(RestError::bad_request("Connector config contains no connector type"));
         };
         // Compare as Connect does: full names or aliases, with or without the `Connector` suffix.
         let bare =
             |name: &str| name.strip_suffix(ALIAS_SUFFIX).filter(|rest| !rest.is_empty()).unwrap_or(name).to_owned();
         if !bare(class).ends_with(&bare(plugin)) {
             let text = format!("Included connector type {class} does not match request type {plugin}");
-            return Err(Refusal::bad_request(text));
+            return Err(RestError::bad_request(text));
         }
         let name = config.get("name").map(|name| name.trim()).unwrap_or_default();
         let mut errors = self.errors(name, &config);
         if let Some(unknown) = errors.iter().find(|error| error.key == CONNECTOR_CLASS) {
-            return Err(Refusal::bad_request(&unknown.message));
+            return Err(RestError::bad_request(&unknown.message));
         }
         if let Some(unnamed) = errors.iter_mut().find(|error| error.key == "name" && !config.contains_key("name")) {
             unnamed.message = "Missing required configuration \"name\" which has no default value.".to_owned();
@@ -113,7 +113,7 @@ fn infos(config: &Config, errors: &[FieldError]) -> serde_json::Value {
     let known: BTreeSet<String> = definitions.iter().map(|definition| definition.name.clone()).collect();
     let strays: BTreeSet<&str> =
         errors.iter().map(|error| error.key.as_str()).filter(|key| !known.contains(*key)).collect();
-    definitions.extend(strays.into_iter().map(stray));
+    definitions.extend(strays.into_iter().map(unknown_key));
     let configs = definitions.iter().map(|definition| {
         let name = &definition.name;
         let value = shown.get(name).map(String::as_str).or(definition.default_value);
@@ -141,7 +141,7 @@ fn recommended(name: &str) -> Vec<String> {
     match (name, keys::definition(name).map(|definition| definition.kind)) {
         ("key.converter" | "value.converter", _) => of_kind(PluginKind::Converter),
         ("header.converter", _) => of_kind(PluginKind::HeaderConverter),
-        (_, Some(Kind::Choice(choices))) => choices.iter().map(|choice| (*choice).to_owned()).collect(),
+        (_, Some(KeyType::Choice(choices))) => choices.iter().map(|choice| (*choice).to_owned()).collect(),
         _ => Vec::new(),
     }
 }
@@ -197,14 +197,14 @@ fn own(key: &KeyDefinition, group: Option<&'static str>, order: i32) -> Definiti
     }
 }
 
-fn stray(name: &str) -> Definition {
+fn unknown_key(name: &str) -> Definition {
     let unknown = KeyDefinition {
         name: "",
-        kind: Kind::Text,
+        kind: KeyType::Text,
         required: false,
         default: None,
         importance: Importance::Low,
-        outside: keys::Outside::Refused,
+        outside: keys::OutOfRange::Refused,
         doc: "",
     };
     Definition { name: name.to_owned(), display_name: name.to_owned(), ..own(&unknown, None, -1) }

@@ -5,7 +5,7 @@ use percent_encoding::percent_decode_str;
 
 /// A REST resource. Names are percent-decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Resource {
+pub(super) enum ConnectResource {
     Root,
     Health,
     Contract,
@@ -30,7 +30,7 @@ pub(super) enum Resource {
     Logger(String),
 }
 
-impl Resource {
+impl ConnectResource {
     /// Returns `None` for a path that Connect does not serve either. A trailing slash is ignored.
     pub(super) fn find(path: &str) -> Option<Self> {
         let path = path.strip_suffix('/').unwrap_or(path);
@@ -91,7 +91,7 @@ impl Resource {
     }
 
     /// Returns the admin API method that requires the same permission.
-    pub(super) fn does(&self, method: &Method) -> &'static str {
+    pub(super) fn admin_method(&self, method: &Method) -> &'static str {
         let looks = method == Method::GET;
         match self {
             Self::Health => "/grpc.health.v1.Health/Check",
@@ -180,24 +180,24 @@ pub(super) const PATHS: [&str; 22] = [
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::{Needs, method};
+    use crate::access::{RequiredPermission, method};
 
     #[test]
     fn names_are_decoded_and_a_trailing_slash_is_ignored() {
         for (path, named) in [
-            ("/", Some(Resource::Root)),
-            ("", Some(Resource::Root)),
-            ("/connectors/", Some(Resource::Connectors)),
-            ("/connectors/sp%20ace/status", Some(Resource::Status("sp ace".to_owned()))),
-            ("/connectors/a%2Fb", Some(Resource::Connector("a/b".to_owned()))),
-            ("/connectors/c/tasks/0/restart", Some(Resource::TaskRestart("c".to_owned(), 0))),
+            ("/", Some(ConnectResource::Root)),
+            ("", Some(ConnectResource::Root)),
+            ("/connectors/", Some(ConnectResource::Connectors)),
+            ("/connectors/sp%20ace/status", Some(ConnectResource::Status("sp ace".to_owned()))),
+            ("/connectors/a%2Fb", Some(ConnectResource::Connector("a/b".to_owned()))),
+            ("/connectors/c/tasks/0/restart", Some(ConnectResource::TaskRestart("c".to_owned(), 0))),
             ("/connectors/c/tasks/x/status", None),
             ("/connectors/c/tasks-config", None),
             ("/connectors/%ff", None),
             ("//", None),
             ("/nosuch", None),
         ] {
-            assert_eq!(Resource::find(path), named, "{path}");
+            assert_eq!(ConnectResource::find(path), named, "{path}");
         }
     }
 
@@ -205,19 +205,19 @@ mod tests {
     #[test]
     fn every_request_needs_the_same_permission_as_in_the_admin_api() {
         for path in PATHS {
-            let resource = Resource::find(path).expect("a resource");
+            let resource = ConnectResource::find(path).expect("a resource");
             for name in resource.methods() {
-                let asked = method(resource.does(&name.parse().expect("a method"))).expect("in the table");
+                let asked = method(resource.admin_method(&name.parse().expect("a method"))).expect("in the table");
                 let changes = *name != "GET" && !path.ends_with("/validate");
                 assert_eq!(asked.changes, changes, "{name} {path} does {asked:?}");
-                assert_eq!(asked.needs == Needs::Nothing, path == "/health", "{name} {path}");
+                assert_eq!(asked.needs == RequiredPermission::Nothing, path == "/health", "{name} {path}");
             }
         }
     }
 
     #[test]
     fn the_allow_header_lists_the_methods() {
-        assert_eq!(Resource::Connectors.allow(), "HEAD, POST, GET, OPTIONS");
-        assert_eq!(Resource::Pause(String::new()).allow(), "OPTIONS, PUT");
+        assert_eq!(ConnectResource::Connectors.allow(), "HEAD, POST, GET, OPTIONS");
+        assert_eq!(ConnectResource::Pause(String::new()).allow(), "OPTIONS, PUT");
     }
 }

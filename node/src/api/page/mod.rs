@@ -2,8 +2,8 @@
 //! actions go to the admin API, behind the same guard. The page creates, pauses and resumes connectors through the Kafka
 //! Connect REST API on the same listener. docs/status-page.md is the user guide.
 
-mod answers;
 mod files;
+mod responses;
 mod streams;
 mod takeovers;
 
@@ -19,16 +19,16 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 use tonic::{Code, Status};
 use twinfeed_proto::admin::{self, cluster_service_server::ClusterService, connector_service_server::ConnectorService};
-use twinfeed_wire::Peer;
+use twinfeed_wire::ConnectionPeer;
 
 use self::{
-    answers::{Event, Head, Stream},
-    streams::Wanted,
+    responses::{Event, PageHeader, Stream},
+    streams::StreamsQuery,
 };
 use super::{
     Admin, browser,
     caller::Caller,
-    guard::{Ending, Guard},
+    guard::{CallOutcome, Guard},
     status,
 };
 
@@ -57,14 +57,14 @@ pub(super) fn has(path: &str) -> bool {
 }
 
 /// This node's status page.
-pub(super) struct Page {
+pub(super) struct StatusPage {
     admin: Admin,
     guard: Guard,
 }
 
 /// A JSON endpoint of the page. Names are percent-decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Resource {
+enum PageResource {
     Status,
     Stream(String),
     Events,
@@ -73,7 +73,7 @@ enum Resource {
     Undrain(String),
 }
 
-impl Resource {
+impl PageResource {
     fn find(path: &str) -> Option<Self> {
         let decoded = path.split('/').map(|part| percent_decode_str(part).decode_utf8().ok());
         let parts: Vec<_> = decoded.collect::<Option<_>>()?;
@@ -89,7 +89,7 @@ impl Resource {
     }
 
     /// Returns the equivalent admin API method, which determines the required permission.
-    fn does(&self) -> &'static str {
+    fn admin_method(&self) -> &'static str {
         match self {
             Self::Status => "/twinfeed.admin.v1.ClusterService/GetStatus",
             Self::Events => "/twinfeed.admin.v1.ClusterService/StreamEvents",
@@ -108,12 +108,12 @@ impl Resource {
     }
 }
 
-impl Page {
+impl StatusPage {
     pub(super) fn new(admin: Admin, guard: Guard) -> Self {
         Self { admin, guard }
     }
 
-    pub(super) async fn respond(&self, request: &Parts, peer: &Peer) -> Response {
+    pub(super) async fn respond(&self, request: &Parts, peer: &ConnectionPeer) -> Response {
         let path = request.uri.path();
         let mut response = match path.strip_prefix("/ui/api/") {
             Some(resource) => self.answer(resource, request, peer).await,
@@ -123,8 +123,8 @@ impl Page {
         response
     }
 
-    async fn answer(&self, path: &str, request: &Parts, peer: &Peer) -> Response {
-        let Some(resource) = Resource::find(path) else {
+    async fn answer(&self, path: &str, request: &Parts, peer: &ConnectionPeer) -> Response {
+        let Some(resource) = PageResource::find(path) else {
             return refusal(StatusCode::NOT_FOUND, "no such resource");
         };
         let method = resource.method();
@@ -132,7 +132,7 @@ impl Page {
             let refused = refusal(StatusCode::METHOD_NOT_ALLOWED, &format!("only {method} is allowed"));
             return ([(header::ALLOW, method.to_string())], refused).into_response();
         }
-        let visit = match browser::enter(&self.guard, resource.does(), &request.headers, peer).await {
+        let visit = match browser::admit(&self.guard, resource.admin_method(), &request.headers, peer).await {
             Ok(visit) => visit,
             Err(status) => return refused(&status),
         };
@@ -141,25 +141,25 @@ impl Page {
             None => Err(Status::internal("internal error: the call bypassed authentication")),
         };
         visit.end(match &answered {
-            Ok(_) => Ending::Done,
-            Err(status) if status.code() == Code::PermissionDenied => Ending::Denied(status.message()),
-            Err(status) => Ending::Refused(status.message()),
+            Ok(_) => CallOutcome::Done,
+            Err(status) if status.code() == Code::PermissionDenied => CallOutcome::Denied(status.message()),
+            Err(status) => CallOutcome::Refused(status.message()),
         });
         answered.unwrap_or_else(|status| refused(&status))
     }
 
-    async fn admitted(&self, resource: Resource, caller: &Caller, request: &Parts) -> Answer {
+    async fn admitted(&self, resource: PageResource, caller: &Caller, request: &Parts) -> Answer {
         match resource {
-            Resource::Status => self.status(caller, &query(request)?).await,
-            Resource::Stream(name) => self.stream(caller, &name).await,
-            Resource::Events => self.events(caller, query(request)?).await,
-            Resource::Failover(name) => self.failover(caller, name).await,
-            Resource::Drain(node) => {
+            PageResource::Status => self.status(caller, &query(request)?).await,
+            PageResource::Stream(name) => self.stream(caller, &name).await,
+            PageResource::Events => self.events(caller, query(request)?).await,
+            PageResource::Failover(name) => self.failover(caller, name).await,
+            PageResource::Drain(node) => {
                 let request = admin::DrainNodeRequest { node, request_id: request_id() };
                 let drained = self.admin.drain_node(call(caller, request)).await?.into_inner();
                 Ok(ok(&json!({"moved": drained.moved.len()})))
             }
-            Resource::Undrain(node) => {
+            PageResource::Undrain(node) => {
                 let request = admin::UndrainNodeRequest { node, request_id: request_id() };
                 self.admin.undrain_node(call(caller, request)).await?;
                 Ok(ok(&json!({})))
@@ -167,25 +167,26 @@ impl Page {
         }
     }
 
-    async fn status(&self, caller: &Caller, wanted: &Wanted) -> Answer {
-        let (scene, is_confirmed) = self.admin.present_scene().await;
-        let head = Head::of(&scene, is_confirmed, &caller.principal, *self.admin.events.added().borrow());
+    async fn status(&self, caller: &Caller, wanted: &StreamsQuery) -> Answer {
+        let (scene, is_confirmed) = self.admin.best_snapshot().await;
+        let head = PageHeader::of(&scene, is_confirmed, &caller.principal, *self.admin.events.added().borrow());
         Ok(ok(&streams::Overview::of(&scene, head, &caller.principal, wanted)))
     }
 
     async fn stream(&self, caller: &Caller, name: &str) -> Answer {
-        caller.principal.may_reach(name).map_err(|denial| status::of_denial(&denial))?;
-        let (scene, is_confirmed) = self.admin.present_scene().await;
-        let head = Head::of(&scene, is_confirmed, &caller.principal, *self.admin.events.added().borrow());
+        caller.principal.check_access(name).map_err(|denial| status::of_denial(&denial))?;
+        let (scene, is_confirmed) = self.admin.best_snapshot().await;
+        let head = PageHeader::of(&scene, is_confirmed, &caller.principal, *self.admin.events.added().borrow());
         let connector = super::admin_connectors::show(&scene, name)?;
         let config: std::collections::BTreeMap<_, _> = connector.config.clone().into_iter().collect();
         Ok(ok(&json!({"head": head, "stream": Stream::of(connector), "config": config})))
     }
 
-    async fn events(&self, caller: &Caller, Told { connector }: Told) -> Answer {
+    async fn events(&self, caller: &Caller, EventsQuery { connector }: EventsQuery) -> Answer {
         let request = admin::StreamEventsRequest { last: EVENTS_READ, no_follow: true, connector, audit: false };
-        let told = self.admin.stream_events(call(caller, request)).await?.into_inner();
-        let events: Vec<admin::Event> = told.try_filter_map(async |told| Ok(told.event)).try_collect().await?;
+        let reported = self.admin.stream_events(call(caller, request)).await?.into_inner();
+        let events: Vec<admin::Event> =
+            reported.try_filter_map(async |reported| Ok(reported.event)).try_collect().await?;
         let takeovers = takeovers::latest(&events);
         let shown = events.into_iter().rev().take(EVENTS_SHOWN).map(Event::of).collect::<Vec<_>>();
         Ok(ok(&json!({"events": shown, "takeovers": takeovers})))
@@ -207,7 +208,7 @@ impl Page {
 /// The connector whose events are requested. Empty selects all events that the caller may see.
 #[derive(Debug, Default, serde::Deserialize)]
 #[serde(default)]
-struct Told {
+struct EventsQuery {
     connector: String,
 }
 
@@ -280,13 +281,13 @@ mod tests {
     #[test]
     fn every_endpoint_maps_to_an_admin_method_and_only_posts_make_changes() {
         for path in ["status", "events", "streams/a", "streams/a/failover", "nodes/n1/drain", "nodes/n1/undrain"] {
-            let resource = Resource::find(path).expect("a resource");
-            let asked = method(resource.does()).expect("in the table");
+            let resource = PageResource::find(path).expect("a resource");
+            let asked = method(resource.admin_method()).expect("in the table");
             assert_eq!(asked.changes, resource.method() == Method::POST, "{path} does {asked:?}");
         }
-        assert_eq!(Resource::find("streams/a%2Fb"), Some(Resource::Stream("a/b".to_owned())));
+        assert_eq!(PageResource::find("streams/a%2Fb"), Some(PageResource::Stream("a/b".to_owned())));
         for path in ["", "status/", "streams", "streams/a/b", "streams/%ff"] {
-            assert_eq!(Resource::find(path), None, "{path}");
+            assert_eq!(PageResource::find(path), None, "{path}");
         }
     }
 

@@ -6,11 +6,11 @@ use std::cmp::Ordering;
 use serde::{Deserialize, Serialize};
 use twinfeed_proto::admin::ConnectorState;
 
-use super::answers::{Head, Stream};
+use super::responses::{PageHeader, Stream};
 use crate::{
     access::Principal,
     api::{
-        condition::{Condition, Scene, cluster_problems},
+        condition::{ClusterSnapshot, Condition, cluster_problems},
         convert,
     },
     model::connector::Connector,
@@ -21,7 +21,7 @@ const PAGE_ROWS: usize = 50;
 /// The requested filter, order and page.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Wanted {
+pub(super) struct StreamsQuery {
     /// Part of the name or topic, or the full name of an assigned node. Case-insensitive.
     search: String,
     show: Show,
@@ -62,7 +62,7 @@ enum Sort {
 /// The data of the overview page.
 #[derive(Debug, Serialize)]
 pub(super) struct Overview {
-    head: Head,
+    head: PageHeader,
     /// Problems of the cluster itself.
     problems: Vec<String>,
     totals: Totals,
@@ -83,12 +83,12 @@ struct Totals {
 }
 
 /// A stream with the data needed to filter and sort it.
-struct Judged<'a> {
+struct StreamRow<'a> {
     connector: &'a Connector,
     condition: Condition<'a>,
 }
 
-impl Judged<'_> {
+impl StreamRow<'_> {
     fn is_troubled(&self) -> bool {
         !self.condition.message.is_empty()
     }
@@ -125,7 +125,7 @@ impl Judged<'_> {
         lines.map(|line| line.subscription.last_message_ms).max().unwrap_or(0)
     }
 
-    fn fits(&self, scene: &Scene, wanted: &Wanted, search: &str) -> bool {
+    fn matches(&self, scene: &ClusterSnapshot, wanted: &StreamsQuery, search: &str) -> bool {
         let is_shown = match wanted.show {
             Show::All => true,
             Show::Trouble => self.is_troubled(),
@@ -153,27 +153,27 @@ impl Judged<'_> {
 }
 
 impl Overview {
-    pub(super) fn of(scene: &Scene, head: Head, caller: &Principal, wanted: &Wanted) -> Self {
-        let reached = scene.state.connectors().values().filter(|connector| caller.reaches(&connector.name));
-        let judge = |connector| Judged { condition: Condition::of(scene, connector), connector };
+    pub(super) fn of(scene: &ClusterSnapshot, head: PageHeader, caller: &Principal, wanted: &StreamsQuery) -> Self {
+        let reached = scene.state.connectors().values().filter(|connector| caller.can_access(&connector.name));
+        let judge = |connector| StreamRow { condition: Condition::of(scene, connector), connector };
         // Connectors come in name order, which the stable sort keeps for ties.
-        let mut streams: Vec<Judged<'_>> = reached.map(|connector| judge(connector)).collect();
+        let mut streams: Vec<StreamRow<'_>> = reached.map(|connector| judge(connector)).collect();
         let totals = totals(&streams);
         let search = wanted.search.trim().to_lowercase();
-        streams.retain(|stream| stream.fits(scene, wanted, &search));
+        streams.retain(|stream| stream.matches(scene, wanted, &search));
         streams.sort_by(|a, b| a.order(b, wanted.sort));
         if wanted.reverse {
             streams.reverse();
         }
         let (found, pages) = (streams.len(), streams.len().div_ceil(PAGE_ROWS).max(1));
         let page = wanted.page.min(pages - 1);
-        let row = |stream: &Judged<'_>| Stream::of(convert::without_config(scene, stream.connector));
+        let row = |stream: &StreamRow<'_>| Stream::of(convert::without_config(scene, stream.connector));
         let streams = streams.iter().skip(page * PAGE_ROWS).take(PAGE_ROWS).map(row).collect();
         Self { head, problems: cluster_problems(scene), totals, streams, found, page, pages }
     }
 }
 
-fn totals(streams: &[Judged<'_>]) -> Totals {
+fn totals(streams: &[StreamRow<'_>]) -> Totals {
     let mut totals = Totals { streams: streams.len(), ..Totals::default() };
     for stream in streams {
         totals.troubled += usize::from(stream.is_troubled());

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use twinfeed_proto::admin::Event;
 
-use super::answers::millis;
+use super::responses::millis;
 
 const SHOWN_MAX: usize = 10;
 /// Takeovers within this interval form one row, because all streams of a failed node move at once.
@@ -71,9 +71,13 @@ mod tests {
             Event { time: timestamp(60_150), node: "n2".to_owned(), ..Event::default() },
             event(60_200, "n3", "c", "20"),
         ];
-        let told: Vec<_> = latest(&events).into_iter().map(|t| (t.node, t.streams, t.stream, t.longest_ms)).collect();
+        let reported: Vec<_> =
+            latest(&events).into_iter().map(|t| (t.node, t.streams, t.stream, t.longest_ms)).collect();
         let expected = [("n3", 1, "c", 20), ("n2", 2, "b", 90), ("n1", 1, "a", 40)];
-        assert_eq!(told, expected.map(|(node, streams, stream, ms)| (node.to_owned(), streams, stream.to_owned(), ms)));
+        assert_eq!(
+            reported,
+            expected.map(|(node, streams, stream, ms)| (node.to_owned(), streams, stream.to_owned(), ms))
+        );
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::{State, no_node, no_writer, refused};
 use crate::model::{
     command::Outcome,
-    connector::{Assignment, Line},
+    connector::{Assignment, UrlSide},
     ids::{Epoch, NodeId, WriterId},
 };
 
@@ -52,7 +52,8 @@ impl State {
         let promoted = owner.is_some() && current.and_then(|a| a.standby) == owner;
         let epoch = if same_owner { epoch } else { next };
         // A promoted standby keeps its connection, so the new standby gets the other URL.
-        let owner_line = current.map_or(Line::Primary, |a| if promoted { a.owner_line.other() } else { a.owner_line });
+        let owner_line =
+            current.map_or(UrlSide::Primary, |a| if promoted { a.owner_line.other() } else { a.owner_line });
         let by_hand = writer.wanted_owner == owner || (same_owner && current.is_some_and(|a| a.by_hand));
         // The second standby stays, unless it has become owner or standby.
         let reserve = current.and_then(|a| a.reserve).filter(|id| owner != Some(*id) && standby != Some(*id));
@@ -61,7 +62,13 @@ impl State {
         Outcome::Done { revision: log_index }
     }
 
-    pub(super) fn reserve(&mut self, log_index: u64, id: &WriterId, epoch: Epoch, node: Option<NodeId>) -> Outcome {
+    pub(super) fn set_second_standby(
+        &mut self,
+        log_index: u64,
+        id: &WriterId,
+        epoch: Epoch,
+        node: Option<NodeId>,
+    ) -> Outcome {
         if let Some(stranger) = node.filter(|id| !self.nodes.contains_key(id)) {
             return no_node(stranger);
         }

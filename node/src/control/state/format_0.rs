@@ -12,7 +12,7 @@ use crate::{
     control::requests::Requests,
     model::{
         command::Command,
-        connector::{Assignment, Config, Connector, Line, NodeRecord, TargetState, Writer},
+        connector::{Assignment, Config, Connector, NodeRecord, TargetState, UrlSide, Writer},
         ids::{ClusterId, Epoch, NodeId, WriterId},
     },
 };
@@ -83,7 +83,7 @@ struct StoredAssignment {
     owner: NodeId,
     standby: Option<NodeId>,
     epoch: Epoch,
-    owner_line: Line,
+    owner_line: UrlSide,
 }
 
 impl From<Snapshot> for State {

@@ -4,7 +4,8 @@
 use super::State;
 use crate::{
     control::limits::{
-        CROWD_FOR_TOPIC, FILLED_FOR_TOPIC, LATEST_LOOKED_AT, SHARED_WRITERS_PER_NODE, WRITERS_FOR_TOPIC_MIN,
+        RECENT_CONNECTORS_CHECKED, SHARED_WRITERS_PER_NODE, TOPIC_AFFINITY_SLACK, TOPIC_WRITER_CONNECTORS_MAX,
+        WRITERS_FOR_TOPIC_MIN,
     },
     model::{
         connector::{Config, Writer},
@@ -23,7 +24,7 @@ impl State {
         let is_alike =
             |writer: &Writer| self.members(writer).next().is_some_and(|first| first.config.redundancy() == redundancy);
         let writes_there = |writer: &Writer| {
-            let mut latest = self.members(writer).rev().take(LATEST_LOOKED_AT);
+            let mut latest = self.members(writer).rev().take(RECENT_CONNECTORS_CHECKED);
             topic.is_some() && latest.any(|connector| connector.config.topic() == topic)
         };
         let size = |(_, writer): &(&WriterId, &Writer)| writer.connectors.len();
@@ -34,11 +35,11 @@ impl State {
         let joined = if pool.len() < SHARED_WRITERS_PER_NODE * nodes {
             // Consumers wait for every open transaction: more writers than nodes add latency and spread no load.
             smallest.filter(|writer| {
-                size(writer) < FILLED_FOR_TOPIC && 1 + beside.count() >= nodes.max(WRITERS_FOR_TOPIC_MIN)
+                size(writer) < TOPIC_WRITER_CONNECTORS_MAX && 1 + beside.count() >= nodes.max(WRITERS_FOR_TOPIC_MIN)
             })
         } else {
             let mean = pool.iter().map(size).sum::<usize>() / pool.len();
-            smallest.filter(|writer| size(writer) <= 2 * mean + CROWD_FOR_TOPIC).or(pool.first())
+            smallest.filter(|writer| size(writer) <= 2 * mean + TOPIC_AFFINITY_SLACK).or(pool.first())
         };
         joined.map(|(id, _)| *id)
     }

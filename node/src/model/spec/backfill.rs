@@ -1,7 +1,7 @@
 //! Backfill settings: where to fetch messages that neither subscription delivered, and how to convert the response.
 
-use super::Reader;
-use crate::model::{feed_url::FeedUrl, message_match::Pointer, reply::Reply, spec_keys as keys};
+use super::ConfigReader;
+use crate::model::{feed_url::FeedUrl, message_match::Pointer, reply::ReplyTemplate, spec_keys as keys};
 
 /// Placeholder for the value that identifies a sequence, such as a channel or symbol.
 pub const CHANNEL: &str = "{channel}";
@@ -14,10 +14,10 @@ pub struct BackfillSpec {
     /// The list of messages in a response; None: the response is the list.
     pub list: Option<Pointer>,
     /// The template applied to each list item; None: items are used unchanged.
-    pub message: Option<Reply>,
+    pub message: Option<ReplyTemplate>,
 }
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     pub(super) fn backfill(&mut self) -> Option<BackfillSpec> {
         let (list, message) = (self.pointer(keys::BACKFILL_LIST), self.backfilled_message());
         let Some(text) = self.present(keys::BACKFILL_URL) else {
@@ -50,9 +50,9 @@ impl Reader<'_> {
         }
     }
 
-    fn backfilled_message(&mut self) -> Option<Reply> {
+    fn backfilled_message(&mut self) -> Option<ReplyTemplate> {
         let key = keys::BACKFILL_MESSAGE;
-        match Reply::parse(&self.present(key)?) {
+        match ReplyTemplate::parse(&self.present(key)?) {
             Ok(message) => Some(message),
             Err(why) => {
                 let message = format!("Invalid value for configuration {key}: {why}");

@@ -2,7 +2,7 @@
 
 use twinfeed_writer::WhenFull;
 
-use super::Reader;
+use super::ConfigReader;
 use crate::model::{connector::Config, spec_keys as keys};
 
 const SPILL: &str = "spill";
@@ -12,7 +12,7 @@ pub fn spills(config: &Config) -> bool {
     config.get(keys::BUFFER_FULL).is_some_and(|policy| policy.trim().eq_ignore_ascii_case(SPILL))
 }
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     pub(super) fn when_full(&mut self) -> WhenFull {
         let policy = self.text(keys::BUFFER_FULL).unwrap_or_default();
         if policy != SPILL && self.is_given(keys::SPILL_BYTES_MAX) {

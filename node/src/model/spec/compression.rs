@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::Reader;
+use super::ConfigReader;
 use crate::model::feed_keys::PAYLOAD_COMPRESSION;
 
 /// A compression format supported by zlib.
@@ -24,7 +24,7 @@ impl fmt::Display for Compression {
     }
 }
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     /// Returns None if frames are not compressed.
     pub(super) fn payload_compression(&mut self) -> Option<Compression> {
         match self.text(PAYLOAD_COMPRESSION).as_deref() {

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use super::Reader;
+use super::ConfigReader;
 use crate::model::{secret::Secret, sensitive::sensitive, spec_keys as keys};
 
 /// Maximum number of headers in the upgrade request. Servers accept about a hundred.
 const HEADERS_MAX: usize = 64;
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     pub(super) fn headers(&mut self) -> Vec<(String, Secret)> {
         let mut headers = Vec::new();
         for pair in self.present(keys::HEADERS).unwrap_or_default().split(',') {

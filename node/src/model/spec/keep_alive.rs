@@ -1,11 +1,11 @@
 //! Application-level keep-alive settings: ping messages and replies, ignored messages, quiet hours and connection age.
 
-use super::Reader;
+use super::ConfigReader;
 use crate::model::{
     feed_keys as keys,
     message_match::MessageMatch,
     quiet_hours::QuietHours,
-    reply::Reply,
+    reply::ReplyTemplate,
     secret::Secret,
     spec_keys::{IDLE_TIMEOUT_MS, REDUNDANCY},
 };
@@ -19,7 +19,7 @@ pub struct KeepAliveSpec {
     /// The reply to `ping`.
     pub pong: Option<MessageMatch>,
     /// The messages that need a reply, and the reply.
-    pub reply: Option<(MessageMatch, Reply)>,
+    pub reply: Option<(MessageMatch, ReplyTemplate)>,
     /// Messages that are not data.
     pub ignored: Option<MessageMatch>,
     /// Ignored messages reset the idle timeout.
@@ -30,7 +30,7 @@ pub struct KeepAliveSpec {
     pub age_ms_max: u64,
 }
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     pub(super) fn keep_alive(&mut self) -> KeepAliveSpec {
         let ping = self.present(keys::PING_MESSAGE).map(Secret::new);
         let pong = self.message_match(keys::PONG_MATCH);
@@ -54,14 +54,14 @@ impl Reader<'_> {
         }
     }
 
-    fn reply(&mut self) -> Option<(MessageMatch, Reply)> {
+    fn reply(&mut self) -> Option<(MessageMatch, ReplyTemplate)> {
         let (asks, text) = (self.message_match(keys::REPLY_MATCH), self.present(keys::REPLY_MESSAGE));
         match (self.present(keys::REPLY_MATCH), &text) {
             (Some(_), None) => self.lacks(keys::REPLY_MATCH, keys::REPLY_MESSAGE),
             (None, Some(_)) => self.lacks(keys::REPLY_MESSAGE, keys::REPLY_MATCH),
             _ => {}
         }
-        match Reply::parse(&text?) {
+        match ReplyTemplate::parse(&text?) {
             Ok(reply) => Some((asks?, reply)),
             Err(why) => {
                 let key = keys::REPLY_MESSAGE;

@@ -1,7 +1,7 @@
 //! Authentication and subprotocols of the upgrade request: a static token, a token from `oauth2`, or a user name and
 //! password. Other headers, such as cookies or an origin, are in `headers`.
 
-use super::{OAuth2Spec, Reader};
+use super::{ConfigReader, OAuth2Spec};
 use crate::model::{
     feed_keys as keys,
     secret::{Secret, TOKEN_REFERENCE},
@@ -21,7 +21,7 @@ pub struct LoginSpec {
     pub subprotocols: Option<Secret>,
 }
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     /// `has_protocol_header` means that the other headers already include the subprotocols.
     pub(super) fn login(&mut self, has_protocol_header: bool) -> LoginSpec {
         let mut token = self.present(AUTH_TOKEN).map(Secret::new);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Reader;
+use super::ConfigReader;
 use crate::model::{
     feed_keys as keys,
     feed_url::{Endpoint, FeedUrl},
@@ -11,7 +11,7 @@ use crate::model::{
 };
 
 /// The keys whose values are sent to the feed, and so may contain the token.
-const PLACES: [&str; 11] = [
+const TOKEN_KEYS: [&str; 11] = [
     others::WEBSOCKET_URL,
     others::SECONDARY_URL,
     others::SUBSCRIPTION_MESSAGE,
@@ -38,7 +38,7 @@ pub struct OAuth2Spec {
     pub parameters: BTreeMap<String, Secret>,
 }
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     pub(super) fn oauth2(&mut self) -> Option<OAuth2Spec> {
         let token_url = self.present(keys::OAUTH2_TOKEN_URL);
         let client_id = self.present(keys::OAUTH2_CLIENT_ID).map(Secret::new);
@@ -106,7 +106,7 @@ impl Reader<'_> {
 
     /// Returns the value with token references replaced, if the key allows them. In other keys they are never resolved.
     pub(super) fn without_token(&mut self, key: &str, value: &str) -> Secret {
-        if !PLACES.contains(&key) || !value.contains(TOKEN_REFERENCE) {
+        if !TOKEN_KEYS.contains(&key) || !value.contains(TOKEN_REFERENCE) {
             return Secret::new(value);
         }
         if !self.config.contains_key(keys::OAUTH2_TOKEN_URL) {
@@ -119,6 +119,6 @@ impl Reader<'_> {
 
     /// Returns whether the configuration contains an explicit reference to the token.
     pub(super) fn places_token(&self) -> bool {
-        PLACES.iter().any(|key| self.config.get(*key).is_some_and(|value| value.contains(TOKEN_REFERENCE)))
+        TOKEN_KEYS.iter().any(|key| self.config.get(*key).is_some_and(|value| value.contains(TOKEN_REFERENCE)))
     }
 }

@@ -8,8 +8,8 @@ use std::{
 
 use twinfeed_transform::{Chain, KeyError, is_key};
 
-use super::{FieldError, Reader, TopicSpec, Warning, check_topic_name};
-use crate::model::{calendar::Calendar, connector::Config, message_match::Pointer, spec_keys as keys};
+use super::{ConfigReader, FieldError, TopicSpec, Warning, check_topic_name};
+use crate::model::{calendar::TopicCalendar, connector::Config, message_match::Pointer, spec_keys as keys};
 
 /// Maximum number of entries in `twinfeed.topic.values`.
 const TOPICS_MAX: usize = 1_000;
@@ -60,8 +60,8 @@ impl RecordSpec {
     }
 
     /// Returns the calendar if records are routed by time. Its topics are not in `other_topics`.
-    pub fn calendar(&self) -> Option<Calendar> {
-        Calendar::new(self.chain().filter(Chain::routes_by_time)?, self.inputs())
+    pub fn calendar(&self) -> Option<TopicCalendar> {
+        TopicCalendar::new(self.chain().filter(Chain::routes_by_time)?, self.inputs())
     }
 
     fn inputs(&self) -> BTreeSet<String> {
@@ -70,7 +70,7 @@ impl RecordSpec {
     }
 }
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     /// Also updates `topic` if transforms route all records to another topic.
     pub(super) fn records(&mut self, topic: &mut TopicSpec) -> RecordSpec {
         let conversion = self.config.iter().filter(|(key, _)| is_key(key));
@@ -86,7 +86,7 @@ impl Reader<'_> {
         self.route(&mut spec, topic);
         spec.dead_letters = self.dead_letters(&spec, topic);
         spec.other_topics.extend(spec.dead_letters.iter().map(|letters| letters.topic.clone()));
-        spec.gap_topic = self.topic_beside(keys::GAP_TOPIC, &spec, topic);
+        spec.gap_topic = self.side_topic(keys::GAP_TOPIC, &spec, topic);
         spec.other_topics.extend(spec.gap_topic.clone());
         spec
     }
@@ -149,7 +149,7 @@ impl Reader<'_> {
     fn dead_letters(&mut self, spec: &RecordSpec, own: &TopicSpec) -> Option<DeadLetterSpec> {
         let has_context = self.flag(keys::DEAD_LETTER_HEADERS);
         let key = keys::DEAD_LETTER_TOPIC;
-        let topic = self.topic_beside(key, spec, own)?;
+        let topic = self.side_topic(key, spec, own)?;
         if !spec.tolerates_failures {
             self.warn(
                 key,
@@ -161,7 +161,7 @@ impl Reader<'_> {
     }
 
     /// Reads the name of a topic for anything other than the feed's records.
-    fn topic_beside(&mut self, key: &str, spec: &RecordSpec, own: &TopicSpec) -> Option<String> {
+    fn side_topic(&mut self, key: &str, spec: &RecordSpec, own: &TopicSpec) -> Option<String> {
         let topic = self.present(key)?;
         if let Err(why) = check_topic_name(&topic) {
             self.invalid(key, &topic, why, "use 1 to 249 characters of a-z A-Z 0-9 . _ -");

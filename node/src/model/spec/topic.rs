@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use twinfeed_transform::JavaRegex;
 
-use super::Reader;
+use super::ConfigReader;
 use crate::model::{foreign_keys::foreign_key, spec_keys as keys};
 
 /// The group of topics that are in no other group.
@@ -119,7 +119,7 @@ impl TopicSettings {
     }
 }
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     pub(super) fn topic(&mut self) -> TopicSpec {
         let name = self.text(keys::KAFKA_TOPIC);
         if let Some(Err(why)) = name.as_deref().map(check_topic_name) {

@@ -1,13 +1,13 @@
 //! Checks for keys that are not in the table (unimplemented framework keys, typos and third-party keys), and for
 //! references that would not be resolved.
 
-use super::Reader;
+use super::ConfigReader;
 use crate::model::{
     feed_keys::{
         AUTH_PASSWORD, AUTH_USER, CLIENT_PEM, OAUTH2_CLIENT_ID, OAUTH2_CLIENT_SECRET, OAUTH2_PARAMETERS, OAUTH2_SCOPE,
         OAUTH2_TOKEN_URL, PING_MESSAGE, PROXY_URL, REPLY_MESSAGE, SUBPROTOCOLS,
     },
-    foreign_keys::{FOREIGN_KEYS, Fate, foreign_key},
+    foreign_keys::{FOREIGN_KEYS, KeyHandling, foreign_key},
     secret::PROVIDERS_HINT,
     spec_keys as keys,
 };
@@ -43,7 +43,7 @@ const RESOLVED: [&str; 21] = [
 const OF_CONVERSION: [&str; 5] =
     [keys::TRANSFORMS, "predicates", "key.converter", "value.converter", "header.converter"];
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     pub(super) fn check_unknown(&mut self) {
         let config = self.config;
         for (key, value) in config {
@@ -53,7 +53,7 @@ impl Reader<'_> {
             }
             match foreign_key(key) {
                 Some(rule) if value.split(',').all(|item| rule.same.contains(&item.trim())) => {}
-                Some(rule) if rule.fate == Fate::Refused => {
+                Some(rule) if rule.fate == KeyHandling::Refused => {
                     let message = format!("Configuration {key} cannot be accepted: it {}", rule.why);
                     self.error(key, message, "remove it");
                 }

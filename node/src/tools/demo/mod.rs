@@ -4,8 +4,8 @@
 
 mod children;
 mod kafka;
+mod scenario;
 mod screen;
-mod story;
 
 use std::{path::PathBuf, time::Duration};
 
@@ -69,7 +69,7 @@ pub async fn run(args: Args) -> Result<bool, Error> {
         }
     };
     tokio::select! {
-        outcome = story::tell(args) => outcome,
+        outcome = scenario::run(args) => outcome,
         () = interrupted => Err(Error::Interrupted),
     }
 }

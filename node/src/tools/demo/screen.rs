@@ -23,7 +23,7 @@ impl Screen {
     }
 
     /// Prints a permanent line.
-    pub(super) fn say(&mut self, text: &str) {
+    pub(super) fn print_line(&mut self, text: &str) {
         self.clear();
         let seconds = self.began.elapsed().as_secs_f64();
         self.print(&format!("{seconds:7.2}s  {}\n", text.replace('\n', "\n          ")));
@@ -48,7 +48,7 @@ impl Screen {
             self.drawn = true;
         } else if self.last_plain.elapsed() >= PLAIN_EVERY {
             self.last_plain = Instant::now();
-            self.say(&line);
+            self.print_line(&line);
         }
     }
 

@@ -5,19 +5,20 @@
 
 mod archive;
 mod ledger;
-mod line;
+mod own_messages;
+mod path_state;
 mod request;
 mod schedule;
 mod server;
 mod subscriber;
 mod tempo;
-mod voice;
 
 use std::{net::SocketAddr, time::Duration};
 
+pub use crate::deprecated::tools_feed::*;
 pub use ledger::{Ledger, Refusal, SubscriberEntry};
 pub use server::FeedServer;
-pub use tempo::{Spell, Tempo, Timetable};
+pub use tempo::{RatePeriod, Tempo, Timetable};
 
 use super::pattern::{Pattern, PatternArgs, PatternError};
 use crate::supervise::Supervisor;
@@ -145,7 +146,7 @@ pub struct Faults {
     #[arg(long, requires = "silence_every_ms")]
     pub silence_for_ms: Option<u64>,
     #[command(flatten)]
-    pub manners: Manners,
+    pub manners: ConnectionMessageArgs,
 }
 
 impl Faults {
@@ -159,7 +160,7 @@ impl Faults {
 /// Options for per-connection messages, such as greetings and heartbeats, on every path. The verifier counts these
 /// messages separately and does not require them in the topic.
 #[derive(Debug, Clone, Default, clap::Args)]
-pub struct Manners {
+pub struct ConnectionMessageArgs {
     /// Start each connection with a greeting that contains the connection number.
     #[arg(long, conflicts_with = "greet_after_ms")]
     pub welcome: bool,

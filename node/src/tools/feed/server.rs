@@ -20,7 +20,7 @@ use tracing::debug;
 use super::{
     Args, Error,
     ledger::{Ledger, Refusal, SubscriberEntry},
-    line::{Admission, Line, Obeyed, Order, Withheld},
+    path_state::{Admission, ConnectionCommand, FeedCommandResult, FeedPathState, Withheld},
     request::{Request, answer, refuse, upgrade},
     schedule::Schedule,
     subscriber::Subscriber,
@@ -38,7 +38,7 @@ const REQUEST_MAX: Duration = Duration::from_secs(5);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Capacity of the command channel. A busy connection that falls further behind misses commands, like a slow peer.
-const ORDERS_MAX: usize = 16;
+const COMMANDS_MAX: usize = 16;
 
 /// A running feed. Dropping it leaves it running; `stop` or its supervisor ends it.
 #[derive(Debug)]
@@ -61,9 +61,9 @@ pub(super) struct Shared {
     finished: watch::Sender<bool>,
     stopped: watch::Sender<bool>,
     /// Commands for connections, tagged with the path index.
-    orders: broadcast::Sender<(usize, Order)>,
+    orders: broadcast::Sender<(usize, ConnectionCommand)>,
     /// The state of each path, by path index.
-    lines: Mutex<Vec<Line>>,
+    path_states: Mutex<Vec<FeedPathState>>,
     /// The bearer token that subscribers must present, if any.
     token: Mutex<Option<String>>,
     next_id: AtomicU64,
@@ -85,8 +85,8 @@ impl FeedServer {
             started: watch::Sender::new(None),
             finished: watch::Sender::new(false),
             stopped: watch::Sender::new(false),
-            orders: broadcast::Sender::new(ORDERS_MAX),
-            lines: Mutex::new(args.paths.iter().map(|path| Line::new(&args.faults.on(path))).collect()),
+            orders: broadcast::Sender::new(COMMANDS_MAX),
+            path_states: Mutex::new(args.paths.iter().map(|path| FeedPathState::new(&args.faults.on(path))).collect()),
             token: Mutex::new(args.token.clone()),
             next_id: AtomicU64::new(1),
             pattern,
@@ -187,7 +187,10 @@ impl Shared {
     }
 
     /// Waits for the next command for `path`. Never returns once the feed has been dropped.
-    pub(super) async fn order(orders: &mut broadcast::Receiver<(usize, Order)>, path: usize) -> Order {
+    pub(super) async fn order(
+        orders: &mut broadcast::Receiver<(usize, ConnectionCommand)>,
+        path: usize,
+    ) -> ConnectionCommand {
         loop {
             match orders.recv().await {
                 Ok((ordered, order)) if ordered == path => return order,
@@ -197,23 +200,23 @@ impl Shared {
         }
     }
 
-    pub(super) fn orders(&self) -> broadcast::Receiver<(usize, Order)> {
+    pub(super) fn orders(&self) -> broadcast::Receiver<(usize, ConnectionCommand)> {
         self.orders.subscribe()
     }
 
     /// Decides whether a path accepts a subscriber now. Checked again after the connection subscribes to commands, so
     /// that it cannot miss a `down` in between.
     pub(super) fn admission(&self, path: usize) -> Admission {
-        self.lines().get(path).map_or(Admission::Down, |line| line.admission(Instant::now()))
+        self.path_states().get(path).map_or(Admission::Down, |line| line.admission(Instant::now()))
     }
 
     /// Returns the messages that a path currently withholds.
     pub(super) fn withheld(&self, path: usize) -> Withheld {
-        self.lines().get(path).map(|line| line.withheld).unwrap_or_default()
+        self.path_states().get(path).map(|line| line.withheld).unwrap_or_default()
     }
 
     pub(super) fn subscribe_delay_ms(&self, path: usize) -> u32 {
-        self.lines().get(path).map_or(0, |line| line.subscribe_delay_ms)
+        self.path_states().get(path).map_or(0, |line| line.subscribe_delay_ms)
     }
 
     /// Pauses the feed periodically, forever. A pause is skipped if it falls within a surge or a pause requested over HTTP.
@@ -228,12 +231,12 @@ impl Shared {
         }
     }
 
-    fn lines(&self) -> std::sync::MutexGuard<'_, Vec<Line>> {
-        self.lines.lock().unwrap_or_else(PoisonError::into_inner)
+    fn path_states(&self) -> std::sync::MutexGuard<'_, Vec<FeedPathState>> {
+        self.path_states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Executes a POST to `surge/<times>`, `<verb>/<path>` or `<verb>/<path>/<number>`. Returns false if it is invalid.
-    fn obey(&self, order: &str) -> bool {
+    fn execute(&self, order: &str) -> bool {
         if let Some(times) = order.strip_prefix("surge/") {
             return times.parse().is_ok_and(|times| self.set_tempo(Some(times)));
         }
@@ -241,10 +244,10 @@ impl Shared {
         let (Some(verb), Some(name), number) = (parts.next(), parts.next(), parts.next()) else { return false };
         let Some(path) = self.args.paths.iter().position(|path| path == name) else { return false };
         let Ok(number) = number.map(str::parse).transpose() else { return false };
-        match self.lines()[path].obey(verb, number, Instant::now()) {
-            Obeyed::Unknown => return false,
-            Obeyed::Done => {}
-            Obeyed::Tell(order) => {
+        match self.path_states()[path].execute(verb, number, Instant::now()) {
+            FeedCommandResult::Unknown => return false,
+            FeedCommandResult::Done => {}
+            FeedCommandResult::Forward(order) => {
                 // Sending fails only if there are no connections, and then there is nothing to notify.
                 let _ = self.orders.send((path, order));
             }
@@ -253,7 +256,7 @@ impl Shared {
     }
 
     /// Returns true if a client with this `Authorization` header may subscribe.
-    fn lets_in(&self, authorization: Option<&str>) -> bool {
+    fn is_authorised(&self, authorization: Option<&str>) -> bool {
         let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
         token.as_ref().is_none_or(|token| authorization == Some(&format!("Bearer {token}")))
     }
@@ -347,7 +350,7 @@ impl Shared {
         let name = request.path.trim_start_matches('/').to_owned();
         let path = self.args.paths.iter().position(|path| *path == name);
         match (request.method.as_str(), request.websocket_key.clone(), path) {
-            ("GET", Some(_), Some(_)) if !self.lets_in(request.authorization.as_deref()) => {
+            ("GET", Some(_), Some(_)) if !self.is_authorised(request.authorization.as_deref()) => {
                 answer(&mut stream, "401 Unauthorized", "{\"message\":\"missing or invalid token\"}").await
             }
             ("GET", Some(key), Some(path)) => self.welcome(stream, path, &key, request.rest).await,
@@ -373,7 +376,7 @@ impl Shared {
                 let done = self.set_tempo((name == "pause").then_some(0));
                 answer(&mut stream, if done { "200 OK" } else { "409 Conflict" }, "{}").await
             }
-            ("POST", None, _) if self.obey(&name) => answer(&mut stream, "200 OK", "{}").await,
+            ("POST", None, _) if self.execute(&name) => answer(&mut stream, "200 OK", "{}").await,
             _ => {
                 let paths = self.args.paths.join(", ");
                 let body = format!(

@@ -18,11 +18,11 @@ use tokio_tungstenite::{
 };
 
 use super::{
-    Faults, Manners,
-    line::{Admission, Order},
+    ConnectionMessageArgs, Faults,
+    own_messages::OwnMessageSource,
+    path_state::{Admission, ConnectionCommand},
     schedule::Schedule,
     server::Shared,
-    voice::Voice,
 };
 use crate::{clock::wall_ms, tools::book::Snapshot};
 
@@ -58,7 +58,7 @@ struct Connection {
     is_delayed: bool,
     /// True after a `mute` command: no more feed messages are sent.
     muted: bool,
-    voice: Voice,
+    voice: OwnMessageSource,
     /// Time of the last non-empty message sent.
     sent_at: Instant,
     /// Time of the next schedule check.
@@ -89,9 +89,11 @@ impl Subscriber {
         let id = self.shared.opened(name, position, connected_at_ms);
         let now = Instant::now();
         let args = &self.shared.args;
-        let manners =
-            Manners { subscribe_delay_ms: self.shared.subscribe_delay_ms(self.path), ..args.faults.manners.clone() };
-        let voice = Voice::new(id, args.pattern.seed, &manners, now);
+        let manners = ConnectionMessageArgs {
+            subscribe_delay_ms: self.shared.subscribe_delay_ms(self.path),
+            ..args.faults.manners.clone()
+        };
+        let voice = OwnMessageSource::new(id, args.pattern.seed, &manners, now);
         let is_delayed = manners.await_subscription || manners.subscribe_delay_ms > 0;
         let connection = Connection { id, position, is_delayed, muted: false, voice, sent_at: now, next: now };
         let why = match self.serve(&mut socket, &mut orders, connection).await {
@@ -104,7 +106,7 @@ impl Subscriber {
     async fn serve(
         &self,
         socket: &mut Socket,
-        orders: &mut broadcast::Receiver<(usize, Order)>,
+        orders: &mut broadcast::Receiver<(usize, ConnectionCommand)>,
         mut connection: Connection,
     ) -> Result<&'static str, tungstenite::Error> {
         let schedule = self.shared.schedule(self.path);
@@ -113,23 +115,23 @@ impl Subscriber {
         let idle_max = faults.close_idle_ms.map_or(NEVER, Duration::from_millis);
         let mut is_started = false;
         let welcome = faults.manners.welcome.then(|| connection.voice.welcome());
-        say(socket, &mut connection, welcome).await?;
+        send_own_message(socket, &mut connection, welcome).await?;
         loop {
             self.subscribe(socket, &schedule, &mut connection).await?;
             let says_at = connection.voice.due();
             tokio::select! {
                 biased;
                 () = self.shared.stopped() => return Ok("the feed stopped"),
-                () = sleep_until(fault_at) => return self.play(fault, socket).await,
-                () = sleep_until(connection.sent_at + idle_max) => return self.play(Fault::Close, socket).await,
+                () = sleep_until(fault_at) => return self.inject(fault, socket).await,
+                () = sleep_until(connection.sent_at + idle_max) => return self.inject(Fault::Close, socket).await,
                 order = Shared::order(orders, self.path) => match order {
-                    Order::Close => return self.play(Fault::Close, socket).await,
-                    Order::Reset => return self.play(Fault::Drop, socket).await,
-                    Order::Mute => connection.muted = true,
+                    ConnectionCommand::Close => return self.inject(Fault::Close, socket).await,
+                    ConnectionCommand::Reset => return self.inject(Fault::Drop, socket).await,
+                    ConnectionCommand::Mute => connection.muted = true,
                 },
                 () = sleep_until(says_at.unwrap_or(fault_at)), if says_at.is_some() => {
                     let said = connection.voice.take(Instant::now());
-                    say(socket, &mut connection, said).await?;
+                    send_own_message(socket, &mut connection, said).await?;
                 }
                 _ = self.shared.started(), if !is_started => is_started = true,
                 () = sleep_until(connection.next), if is_started => {
@@ -139,8 +141,8 @@ impl Subscriber {
                 message = socket.next() => match message {
                     None => return Ok("closed by the subscriber"),
                     Some(Ok(Message::Text(_))) => {
-                        let answer = connection.voice.hear(Instant::now());
-                        say(socket, &mut connection, answer).await?;
+                        let answer = connection.voice.on_text(Instant::now());
+                        send_own_message(socket, &mut connection, answer).await?;
                     }
                     Some(Ok(_)) => {}
                     Some(Err(error)) => return Err(error),
@@ -163,7 +165,7 @@ impl Subscriber {
         }
         let snapshot = Snapshot::at(&self.shared.pattern, connection.position);
         for text in acks.into_iter().chain(snapshot.as_ref().map(Snapshot::payload)) {
-            say(socket, connection, Some(text)).await?;
+            send_own_message(socket, connection, Some(text)).await?;
         }
         Ok(())
     }
@@ -179,7 +181,7 @@ impl Subscriber {
         let batch = ((BATCH_BYTES_MAX / pattern.args().size.max(1)) as u64).clamp(1, BATCH_MESSAGES_MAX);
         let due = self.shared.due(schedule);
         let withheld = self.shared.withheld(self.path);
-        let speaks = !connection.muted && connection.voice.may_speak();
+        let speaks = !connection.muted && connection.voice.is_subscribed();
         while connection.position < due {
             let until = due.min(connection.position + batch);
             let messages = (connection.position..until).map(|position| schedule.message(position, end));
@@ -199,7 +201,7 @@ impl Subscriber {
         Ok(())
     }
 
-    async fn play(&self, fault: Fault, socket: &mut Socket) -> Result<&'static str, tungstenite::Error> {
+    async fn inject(&self, fault: Fault, socket: &mut Socket) -> Result<&'static str, tungstenite::Error> {
         match fault {
             Fault::Close => {
                 let frame = CloseFrame { code: CloseCode::Away, reason: "the feed restarts".into() };
@@ -236,7 +238,11 @@ fn first_fault(faults: &Faults) -> (Fault, Instant) {
 }
 
 /// Sends a per-connection message, if there is one.
-async fn say(socket: &mut Socket, connection: &mut Connection, said: Option<String>) -> Result<(), tungstenite::Error> {
+async fn send_own_message(
+    socket: &mut Socket,
+    connection: &mut Connection,
+    said: Option<String>,
+) -> Result<(), tungstenite::Error> {
     let Some(text) = said else { return Ok(()) };
     if !text.is_empty() {
         connection.sent_at = Instant::now();

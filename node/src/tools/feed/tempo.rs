@@ -6,11 +6,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of pauses and surges. Further ones are refused.
-const SPELLS_MAX: usize = 1_000;
+const RATE_PERIODS_MAX: usize = 1_000;
 
 /// A pause or a surge, in milliseconds since message 0 was due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Spell {
+pub struct RatePeriod {
     pub from_ms: u64,
     /// None while it is in progress.
     pub to_ms: Option<u64>,
@@ -21,14 +21,14 @@ pub struct Spell {
 /// All pauses and surges so far, in order and without overlaps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Tempo(Vec<Spell>);
+pub struct Tempo(Vec<RatePeriod>);
 
 impl Tempo {
     /// Starts a pause or surge. Returns false if one is in progress or the limit has been reached.
     pub(super) fn begin(&mut self, elapsed: Duration, times: u16) -> bool {
-        let may = self.0.len() < SPELLS_MAX && self.0.last().is_none_or(|last| last.to_ms.is_some());
+        let may = self.0.len() < RATE_PERIODS_MAX && self.0.last().is_none_or(|last| last.to_ms.is_some());
         if may {
-            self.0.push(Spell { from_ms: next_ms(elapsed), to_ms: None, times });
+            self.0.push(RatePeriod { from_ms: next_ms(elapsed), to_ms: None, times });
         }
         may
     }
@@ -51,7 +51,7 @@ impl Tempo {
     /// The inverse of `active`, in milliseconds.
     fn wall_ms(&self, active_ms: u64) -> u64 {
         let mut ms = active_ms;
-        for &Spell { from_ms, to_ms, times } in &self.0 {
+        for &RatePeriod { from_ms, to_ms, times } in &self.0 {
             let Some(into_ms) = ms.checked_sub(from_ms) else { break };
             let behind = |to_ms: u64| Some(to_ms + into_ms.checked_sub((to_ms - from_ms) * u64::from(times))?);
             match to_ms.and_then(behind) {
@@ -137,6 +137,6 @@ mod tests {
     fn the_number_of_pauses_and_surges_is_bounded() {
         let mut tempo = Tempo::default();
         let began = (0..2_000).filter(|n| tempo.begin(ms(*n), 0) && tempo.end(ms(*n))).count();
-        assert_eq!(began, SPELLS_MAX);
+        assert_eq!(began, RATE_PERIODS_MAX);
     }
 }

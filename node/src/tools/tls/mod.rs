@@ -1,13 +1,14 @@
 //! `twinfeed tls`: creates a CA and certificates in a directory, for a cluster without an existing CA. It runs on the
 //! machine that keeps the CA key and only writes files; nodes reload changed certificates automatically.
 
-mod office;
+mod ca_directory;
 
+pub use crate::deprecated::tools_tls::*;
 use std::{io, path::PathBuf, process::ExitCode};
 
+use ca_directory::CaDirectory;
 use clap::Subcommand;
-use office::Office;
-use twinfeed_wire::{Certificate, Kind, is_name};
+use twinfeed_wire::{Certificate, HolderKind, is_name};
 
 /// Default output directory.
 const DIRECTORY: &str = "tls";
@@ -25,7 +26,7 @@ pub enum Command {
         #[arg(value_name = "NAME=HOST[,HOST…]", value_parser = node, required = true)]
         nodes: Vec<(String, Vec<String>)>,
         #[command(flatten)]
-        place: Place,
+        place: CertificateOutputArgs,
     },
     /// Create a client certificate for a person or program that administers the cluster
     #[command(after_help = "Examples:\n  twinfeed tls client alice")]
@@ -34,7 +35,7 @@ pub enum Command {
         #[arg(value_parser = name)]
         name: String,
         #[command(flatten)]
-        place: Place,
+        place: CertificateOutputArgs,
     },
     /// Issue new certificates and keys for all nodes and clients, or for the named ones
     #[command(after_help = "Examples:\n  twinfeed tls renew")]
@@ -42,7 +43,7 @@ pub enum Command {
         /// Names of nodes and clients. Default: all
         names: Vec<String>,
         #[command(flatten)]
-        place: Place,
+        place: CertificateOutputArgs,
     },
     /// Rotate the CA: add a new CA that is trusted alongside the old one, then remove the old one with --finish
     #[command(after_help = "Examples:\n  twinfeed tls rotate")]
@@ -51,7 +52,7 @@ pub enum Command {
         #[arg(long)]
         finish: bool,
         #[command(flatten)]
-        place: Place,
+        place: CertificateOutputArgs,
     },
     /// Show the subject, expiry and issuer of certificates
     #[command(after_help = "Examples:\n  twinfeed tls show tls/n1/certificate.pem")]
@@ -64,7 +65,7 @@ pub enum Command {
 
 /// The output directory and the validity of new certificates.
 #[derive(Debug, Clone, clap::Args)]
-pub struct Place {
+pub struct CertificateOutputArgs {
     /// CA directory, with a subdirectory for each node and client
     #[arg(long, value_name = "DIR", default_value = DIRECTORY)]
     out: PathBuf,
@@ -126,10 +127,10 @@ pub fn run(command: Command) -> ExitCode {
 fn act(command: Command) -> Result<String, Error> {
     match command {
         Command::Init { cluster, nodes, place } => {
-            let office = Office::open_or_make(&place.out, &cluster)?;
+            let office = CaDirectory::open_or_create(&place.out, &cluster)?;
             let mut said = String::new();
             for (name, hosts) in &nodes {
-                let made = office.admit(Kind::Node, name, hosts, place.days)?;
+                let made = office.issue_if_missing(HolderKind::Node, name, hosts, place.days)?;
                 said += &match made {
                     Some(directory) => format!("created {}\n", directory.display()),
                     None => format!("{name} already has a certificate; `twinfeed tls renew {name}` issues a new one\n"),
@@ -138,19 +139,19 @@ fn act(command: Command) -> Result<String, Error> {
             Ok(said + &instructions(&place.out))
         }
         Command::Client { name, place } => {
-            let made = Office::open(&place.out)?.admit(Kind::Client, &name, &[], place.days)?;
+            let made = CaDirectory::open(&place.out)?.issue_if_missing(HolderKind::Client, &name, &[], place.days)?;
             let made = made.ok_or_else(|| {
                 Error::Unusable(format!("{name} already has a certificate; renew it with `twinfeed tls renew {name}`"))
             })?;
             Ok(format!("created {}: certificate, key, and the cluster's CA certificate\n", made.display()))
         }
         Command::Renew { names, place } => {
-            let renewed = Office::open(&place.out)?.renew(&names, place.days)?;
+            let renewed = CaDirectory::open(&place.out)?.renew(&names, place.days)?;
             let lines: String = renewed.iter().map(|directory| format!("renewed {}\n", directory.display())).collect();
             Ok(lines + "Copy them to where they are used; nodes reload them within seconds, without a restart.\n")
         }
         Command::Rotate { finish: false, place } => {
-            Office::open(&place.out)?.rotate()?;
+            CaDirectory::open(&place.out)?.rotate()?;
             Ok(format!(
                 "created a new CA. {0}/*/authority.pem now contains both CAs.\n\
                  1. Copy it to every node and client.\n\
@@ -160,7 +161,7 @@ fn act(command: Command) -> Result<String, Error> {
             ))
         }
         Command::Rotate { finish: true, place } => {
-            Office::open(&place.out)?.finish_rotation()?;
+            CaDirectory::open(&place.out)?.finish_rotation()?;
             Ok(format!(
                 "{}/*/authority.pem now contains only the new CA: copy it to every node and client.\n",
                 place.out.display()
@@ -183,7 +184,7 @@ fn instructions(out: &std::path::Path) -> String {
 
 fn show(file: &std::path::Path) -> Result<String, Error> {
     let mut said = String::new();
-    for certificate in office::certificates(file)? {
+    for certificate in ca_directory::certificates(file)? {
         let Certificate { issuer, not_after, .. } = &certificate;
         let until = humantime::format_rfc3339_seconds(*not_after);
         let state = if *not_after < std::time::SystemTime::now() { "EXPIRED" } else { "valid until" };

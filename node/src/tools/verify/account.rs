@@ -12,11 +12,11 @@ use serde::{Serialize, Serializer};
 use super::{
     book::BookCheck,
     feed_order::FeedOrder,
-    order::{Disorder, Order, Provenance, Stream},
+    order::{Disorder, OrderCheck, Provenance, Stream},
 };
 use crate::tools::{
     book::Snapshot,
-    own_message::{Ack, Occasion, OwnMessage},
+    own_message::{Ack, OwnMessage, OwnMessageKind},
     pattern::{Identity, Pattern},
 };
 
@@ -164,7 +164,7 @@ impl Verdict {
 
 /// The number of times a message was seen, and where it was first seen.
 #[derive(Debug, Clone, Copy, Default)]
-struct Sighting {
+struct MessageOccurrences {
     times: u32,
     /// Low 32 bits of the first record's offset. Used only as context in findings.
     offset: u32,
@@ -175,14 +175,14 @@ struct Sighting {
 pub struct Verifier {
     pattern: Pattern,
     /// Keyed by message number / CHUNK, so that a foreign record with a huge number costs only one chunk of memory.
-    unique: HashMap<u64, Vec<Sighting>>,
+    unique: HashMap<u64, Vec<MessageOccurrences>>,
     shared: Vec<u64>,
     written: u64,
     foreign: u64,
     empty: u64,
     /// By connection and number.
     own: HashSet<(u64, u64)>,
-    own_doubled: u64,
+    own_duplicated: u64,
     greetings: u64,
     acks: u64,
     snapshots: u64,
@@ -203,7 +203,7 @@ pub struct Verifier {
     /// The only stream to verify, if one is selected.
     only: Option<u64>,
     left_aside: u64,
-    order: Order,
+    order: OrderCheck,
     /// Last message number by partition, for records without provenance.
     last_n: HashMap<Partition, u64>,
     last_arrival_ms: Option<u64>,
@@ -223,7 +223,7 @@ impl Verifier {
             foreign: 0,
             empty: 0,
             own: HashSet::new(),
-            own_doubled: 0,
+            own_duplicated: 0,
             greetings: 0,
             acks: 0,
             snapshots: 0,
@@ -239,7 +239,7 @@ impl Verifier {
             sequence_breaks: 0,
             only: None,
             left_aside: 0,
-            order: Order::default(),
+            order: OrderCheck::default(),
             last_n: HashMap::new(),
             last_arrival_ms: None,
             silences: Vec::new(),
@@ -284,15 +284,15 @@ impl Verifier {
             self.left_aside += 1;
             return;
         }
-        self.listen(record);
+        self.track_silence(record);
         let Some(identity) = self.pattern.recognise(record.payload) else {
-            self.book_aside(record);
+            self.record_other(record);
             return;
         };
         match identity {
             Identity::Shared(index) => self.shared[index] += 1,
             Identity::Unique(n) if self.is_copy(n, record.payload) => self.copies += 1,
-            Identity::Unique(n) => self.sight(n, record.offset),
+            Identity::Unique(n) => self.record_occurrence(n, record.offset),
         }
         self.written += 1;
         let reordered = self.reordered;
@@ -336,13 +336,13 @@ impl Verifier {
     }
 
     /// Accounts for a record that is not a message of the pattern.
-    fn book_aside(&mut self, record: &Record<'_>) {
+    fn record_other(&mut self, record: &Record<'_>) {
         if record.payload.is_empty() {
             self.empty += 1;
         } else if let Some(own) = OwnMessage::recognise(record.payload, self.pattern.args().seed) {
-            self.greetings += u64::from(own.own == Occasion::Greeting);
+            self.greetings += u64::from(own.own == OwnMessageKind::Greeting);
             if !self.own.insert((own.connection, own.number)) {
-                self.own_doubled += 1;
+                self.own_duplicated += 1;
                 let OwnMessage { connection, number, .. } = own;
                 let text =
                     || format!("offset {}: own message {number} of connection {connection} again", record.offset);
@@ -367,7 +367,7 @@ impl Verifier {
     /// Returns true if message `n` was already seen from another connection, but not yet from this payload's connection.
     fn is_copy(&mut self, n: u64, payload: &[u8]) -> bool {
         let Some(connection) = self.pattern.connection(payload) else { return false };
-        self.marked.insert((connection, n)) && self.sighting(n).times > 0
+        self.marked.insert((connection, n)) && self.occurrences(n).times > 0
     }
 
     /// Returns the number of messages in these ranges that have not arrived.
@@ -378,7 +378,7 @@ impl Verifier {
 
     fn unseen(&self, ranges: &[(u64, u64)]) -> impl Iterator<Item = u64> {
         let is_unseen =
-            |n: &u64| matches!(self.pattern.identity(*n), Identity::Unique(n) if self.sighting(n).times == 0);
+            |n: &u64| matches!(self.pattern.identity(*n), Identity::Unique(n) if self.occurrences(n).times == 0);
         numbers(ranges).filter(is_unseen)
     }
 
@@ -391,14 +391,14 @@ impl Verifier {
     pub fn verdict(&self, owed: &[(u64, u64)], sent: &[(u64, u64)]) -> Verdict {
         let (owed, mut findings) = (&self.owed(owed), self.findings.clone());
         let lost_repeats = self.unseen_repeats(owed);
-        let (mut lost, mut duplicated, mut met) = (lost_repeats, self.own_doubled, self.copies);
+        let (mut lost, mut duplicated, mut met) = (lost_repeats, self.own_duplicated, self.copies);
         for n in self.unseen(owed) {
             lost += 1;
             find(&mut findings, || self.describe_lost(n));
         }
         for n in numbers(sent) {
             if let Identity::Unique(n) = self.pattern.identity(n) {
-                let times = u64::from(self.sighting(n).times);
+                let times = u64::from(self.occurrences(n).times);
                 duplicated += times.saturating_sub(1);
                 met += times;
             }
@@ -484,7 +484,7 @@ impl Verifier {
             for n in from..to {
                 match self.pattern.identity(n) {
                     Identity::Shared(_) => pending += u64::from(open),
-                    Identity::Unique(n) if self.sighting(n).times == 0 => {
+                    Identity::Unique(n) if self.occurrences(n).times == 0 => {
                         add(n, n, &mut open);
                         repeats += std::mem::take(&mut pending);
                     }
@@ -500,7 +500,7 @@ impl Verifier {
         (runs, repeats)
     }
 
-    fn listen(&mut self, record: &Record<'_>) {
+    fn track_silence(&mut self, record: &Record<'_>) {
         let now = record.arrived_at_ms;
         let before = self.last_arrival_ms.replace(now);
         let Some((from_ms, ms)) = before.map(|before| (before, now.saturating_sub(before))) else { return };
@@ -513,8 +513,8 @@ impl Verifier {
         self.silences.truncate(SILENCES_MAX);
     }
 
-    fn sight(&mut self, n: u64, offset: i64) {
-        let chunk = self.unique.entry(n / CHUNK).or_insert_with(|| vec![Sighting::default(); CHUNK as usize]);
+    fn record_occurrence(&mut self, n: u64, offset: i64) {
+        let chunk = self.unique.entry(n / CHUNK).or_insert_with(|| vec![MessageOccurrences::default(); CHUNK as usize]);
         let sighting = &mut chunk[(n % CHUNK) as usize];
         if sighting.times == 0 {
             sighting.offset = offset as u32;
@@ -525,13 +525,13 @@ impl Verifier {
         sighting.times = sighting.times.saturating_add(1);
     }
 
-    fn sighting(&self, n: u64) -> Sighting {
-        self.unique.get(&(n / CHUNK)).map_or(Sighting::default(), |chunk| chunk[(n % CHUNK) as usize])
+    fn occurrences(&self, n: u64) -> MessageOccurrences {
+        self.unique.get(&(n / CHUNK)).map_or(MessageOccurrences::default(), |chunk| chunk[(n % CHUNK) as usize])
     }
 
     fn describe_lost(&self, n: u64) -> String {
-        let place = |n: Option<u64>| match n.map(|n| (n, self.pattern.identity(n), self.sighting(n))) {
-            Some((n, Identity::Unique(_), Sighting { times: 0, .. })) => format!("{n} is lost too"),
+        let place = |n: Option<u64>| match n.map(|n| (n, self.pattern.identity(n), self.occurrences(n))) {
+            Some((n, Identity::Unique(_), MessageOccurrences { times: 0, .. })) => format!("{n} is lost too"),
             Some((n, Identity::Unique(_), sighting)) => format!("{n} is at offset {}", sighting.offset),
             Some((n, Identity::Shared(_), _)) => format!("{n} is a repeat"),
             None => "it is the first".to_owned(),

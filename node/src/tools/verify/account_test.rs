@@ -274,8 +274,8 @@ fn streams_of_a_topic_have_their_own_epochs_sequences_and_order() {
     let verdict = judge_stream(&records, None);
     assert_eq!((verdict.reordered, verdict.zombies, verdict.sequence_breaks), (0, 0, 0), "{:?}", verdict.findings);
     assert_eq!((verdict.lost, verdict.duplicated), (0, SENT), "both write every message");
-    let told: Vec<_> = verdict.streams.iter().map(|s| (s.id.as_str(), s.records, s.epochs.len())).collect();
-    assert_eq!(told, [("0000000000000001", SENT, 2), ("0000000000000002", SENT, 2)]);
+    let reported: Vec<_> = verdict.streams.iter().map(|s| (s.id.as_str(), s.records, s.epochs.len())).collect();
+    assert_eq!(reported, [("0000000000000001", SENT, 2), ("0000000000000002", SENT, 2)]);
     assert!(verdict.line().ends_with(" epochs=4 streams=2"), "{}", verdict.line());
     assert!(!judge(&faultless()).line().contains("streams"), "one stream needs no name");
 }
@@ -335,11 +335,11 @@ fn a_stream_is_named_by_its_sixteen_digits() {
 
 #[test]
 fn per_connection_messages_are_neither_lost_nor_foreign_but_must_not_be_duplicated() {
-    use crate::tools::own_message::{Occasion, OwnMessage};
+    use crate::tools::own_message::{OwnMessage, OwnMessageKind};
     let book = |own: &[(u64, u64)]| {
         let mut verifier = Verifier::new(pattern());
         let said = |&(connection, number): &(u64, u64)| {
-            OwnMessage { own: Occasion::Heartbeat, connection, number, seed: 5 }.payload().into_bytes()
+            OwnMessage { own: OwnMessageKind::Heartbeat, connection, number, seed: 5 }.payload().into_bytes()
         };
         let mut payloads: Vec<Vec<u8>> = (0..3).map(|n| pattern().payload(n).to_vec()).collect();
         payloads.extend(own.iter().map(said));

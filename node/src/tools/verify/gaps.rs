@@ -45,8 +45,8 @@ impl Reported {
 
     /// Describes the first loss that no reported gap covers.
     pub(super) fn lacks(&self, verdict: &Verdict) -> Option<String> {
-        let told = |at: u64| self.gaps.iter().any(|(from, to)| *from <= at + SLACK_MS && at <= *to + SLACK_MS);
-        let silent = verdict.missing.iter().find(|missing| !told(missing.from_ms) || !told(missing.to_ms));
+        let reported = |at: u64| self.gaps.iter().any(|(from, to)| *from <= at + SLACK_MS && at <= *to + SLACK_MS);
+        let silent = verdict.missing.iter().find(|missing| !reported(missing.from_ms) || !reported(missing.to_ms));
         if let Some(missing) = silent {
             let (first, last, from_ms, to_ms) = (missing.first, missing.last, missing.from_ms, missing.to_ms);
             let gaps: Vec<String> = self.gaps.iter().map(|(from, to)| format!("{from}..{to}")).collect();

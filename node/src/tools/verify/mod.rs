@@ -36,7 +36,7 @@ const STEP: Duration = Duration::from_millis(50);
 /// Time to wait for messages still in flight after a stop request. Below the 10 s after which a container is killed.
 const LAST_WAIT: Duration = Duration::from_secs(3);
 /// Interval between checks for those messages.
-const LAST_LOOK: Duration = Duration::from_millis(100);
+const LAST_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -122,7 +122,7 @@ pub struct Args {
 
 /// The messages known to have been sent.
 #[derive(Debug, Clone)]
-struct Truth {
+struct SentMessages {
     covered: Vec<(u64, u64)>,
     sent: u64,
     /// True if nothing more will be sent.
@@ -131,7 +131,7 @@ struct Truth {
     schedule: Option<Timetable>,
 }
 
-impl From<&Ledger> for Truth {
+impl From<&Ledger> for SentMessages {
     fn from(ledger: &Ledger) -> Self {
         let (covered, sent) = (ledger.covered.clone(), ledger.sent());
         Self { covered, sent, finished: ledger.finished, schedule: ledger.timetable() }
@@ -180,19 +180,19 @@ pub async fn verify(args: &Args, stop: impl Future<Output = ()>) -> Result<Verdi
     let (pattern, truth) = match &args.feed {
         Some(url) => {
             let ledger = remote::ledger(url).await?;
-            (Pattern::new(ledger.pattern.clone())?, Truth::from(&ledger))
+            (Pattern::new(ledger.pattern.clone())?, SentMessages::from(&ledger))
         }
         None => {
             let covered = vec![(args.first, args.last.unwrap_or(args.first).saturating_add(1))];
             let sent = covered[0].1.saturating_sub(args.first);
-            (Pattern::new(args.pattern.clone())?, Truth { covered, sent, finished: true, schedule: None })
+            (Pattern::new(args.pattern.clone())?, SentMessages { covered, sent, finished: true, schedule: None })
         }
     };
     let wait = Duration::from_millis(args.topic_wait_ms);
     let mut reader = TopicReaders::open(&args.bootstrap, &args.topic, args.partition, wait).await?;
     let verifier =
         Verifier::new(pattern).only(args.stream).in_order(args.in_order).since_first_record(args.from_first_record);
-    let mut books = Books { verifier, clock: ArrivalClock::new() };
+    let mut books = TimedVerifier { verifier, clock: ArrivalClock::new() };
     let known = watch::Sender::new(truth);
     let stopped = tokio::select! {
         () = read(args, &mut reader, &mut books, known.subscribe()) => false,
@@ -203,9 +203,9 @@ pub async fn verify(args: &Args, stop: impl Future<Output = ()>) -> Result<Verdi
     let mut sent = owed.clone();
     if stopped && !owed.finished {
         // The feed is still running. Messages sent so far are required; those sent until the last read are allowed.
-        owed = look(args, owed).await;
+        owed = refresh_ledger(args, owed).await;
         read_last(&owed, &mut reader, &mut books).await;
-        sent = look(args, owed.clone()).await;
+        sent = refresh_ledger(args, owed.clone()).await;
     }
     let mut verdict = books.verifier.verdict(&owed.covered, &sent.covered);
     if let Some(table) = owed.schedule {
@@ -221,13 +221,13 @@ pub async fn verify(args: &Args, stop: impl Future<Output = ()>) -> Result<Verdi
 }
 
 /// Keeps `known` up to date with the ledger. Never returns: the reader decides when to stop.
-async fn watch_ledger(url: Option<&str>, known: &watch::Sender<Truth>) {
+async fn watch_ledger(url: Option<&str>, known: &watch::Sender<SentMessages>) {
     let Some(url) = url else { return std::future::pending().await };
     loop {
         sleep(LEDGER_INTERVAL).await;
         match remote::ledger(url).await {
             Ok(ledger) => {
-                known.send_replace(Truth::from(&ledger));
+                known.send_replace(SentMessages::from(&ledger));
             }
             Err(error) => tracing::debug!(%error, "cannot refresh the ledger; keeping the previous one"),
         }
@@ -235,15 +235,15 @@ async fn watch_ledger(url: Option<&str>, known: &watch::Sender<Truth>) {
 }
 
 /// Fetches the current ledger, falling back to `known`.
-async fn look(args: &Args, known: Truth) -> Truth {
+async fn refresh_ledger(args: &Args, known: SentMessages) -> SentMessages {
     match &args.feed {
-        Some(url) => remote::ledger(url).await.map_or(known, |ledger| Truth::from(&ledger)),
+        Some(url) => remote::ledger(url).await.map_or(known, |ledger| SentMessages::from(&ledger)),
         None => known,
     }
 }
 
 /// Continues reading until all required messages have arrived, or for at most `LAST_WAIT`.
-async fn read_last(owed: &Truth, reader: &mut TopicReaders, books: &mut Books) {
+async fn read_last(owed: &SentMessages, reader: &mut TopicReaders, books: &mut TimedVerifier) {
     let began = Instant::now();
     // Check every message only once the record count is high enough.
     let lacks = |verifier: &Verifier| {
@@ -251,7 +251,7 @@ async fn read_last(owed: &Truth, reader: &mut TopicReaders, books: &mut Books) {
     };
     while lacks(&books.verifier) && began.elapsed() < LAST_WAIT {
         let look = Instant::now();
-        while look.elapsed() < LAST_LOOK {
+        while look.elapsed() < LAST_POLL_INTERVAL {
             if let Some(message) = reader.next(STEP).await {
                 books.record(message);
             }
@@ -259,7 +259,7 @@ async fn read_last(owed: &Truth, reader: &mut TopicReaders, books: &mut Books) {
     }
 }
 
-async fn read(args: &Args, reader: &mut TopicReaders, books: &mut Books, truth: watch::Receiver<Truth>) {
+async fn read(args: &Args, reader: &mut TopicReaders, books: &mut TimedVerifier, truth: watch::Receiver<SentMessages>) {
     let (mut last_arrival, mut last_progress) = (Instant::now(), Instant::now());
     // Counting losses scans every message, so do it only once per record count.
     let mut closed_at = None;
@@ -303,12 +303,12 @@ async fn read(args: &Args, reader: &mut TopicReaders, books: &mut Books, truth: 
 }
 
 /// The verifier, and the clock that timestamps its records.
-struct Books {
+struct TimedVerifier {
     verifier: Verifier,
     clock: ArrivalClock,
 }
 
-impl Books {
+impl TimedVerifier {
     fn record(&mut self, (topic, message): (usize, BorrowedMessage<'_>)) {
         self.verifier.record(&Record {
             partition: (topic, message.partition()),

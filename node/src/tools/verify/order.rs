@@ -46,7 +46,7 @@ pub(super) enum Disorder {
 
 /// The state of the order checks.
 #[derive(Debug, Default)]
-pub(super) struct Order {
+pub(super) struct OrderCheck {
     /// Epoch, sequence and sub-index of the last record, by stream and partition.
     last_sequence: HashMap<(u64, Partition), (u64, u64, u32)>,
     /// The furthest frame and its sub-index, by stream, partition and subscription.
@@ -63,7 +63,7 @@ struct Seen {
     epochs: Vec<u64>,
 }
 
-impl Order {
+impl OrderCheck {
     /// Adds a record and returns its ordering violations.
     pub(super) fn record(&mut self, partition: Partition, record: Provenance) -> Vec<Disorder> {
         self.see(record.stream, record.epoch);
@@ -109,8 +109,9 @@ impl Order {
 
     /// Returns the streams seen, in order of their first record.
     pub(super) fn streams(&self) -> Vec<Stream> {
-        let told = |seen: &Seen| Stream { id: name(seen.stream), records: seen.records, epochs: seen.epochs.clone() };
-        self.streams.iter().map(told).collect()
+        let reported =
+            |seen: &Seen| Stream { id: name(seen.stream), records: seen.records, epochs: seen.epochs.clone() };
+        self.streams.iter().map(reported).collect()
     }
 }
 

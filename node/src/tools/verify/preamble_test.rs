@@ -3,7 +3,7 @@
 use super::{Record, Verdict, Verifier};
 use crate::tools::{
     book::Snapshot,
-    own_message::{Ack, Occasion, OwnMessage},
+    own_message::{Ack, OwnMessage, OwnMessageKind},
     pattern::{Pattern, PatternArgs},
 };
 
@@ -44,7 +44,7 @@ fn judge(mut verifier: Verifier, parts: &[Vec<Vec<u8>>]) -> Verdict {
 
 #[test]
 fn a_preamble_is_counted_and_a_book_that_starts_with_its_snapshot_passes() {
-    let welcome = OwnMessage { own: Occasion::Greeting, connection: 1, number: 1, seed: 1 }.payload();
+    let welcome = OwnMessage { own: OwnMessageKind::Greeting, connection: 1, number: 1, seed: 1 }.payload();
     let preamble = [welcome, Ack { ack: 1, seed: 1 }.payload(), Ack { ack: 2, seed: 1 }.payload()];
     let parts = [preamble.map(String::into_bytes).to_vec(), snapshot(0), updates(0..SENT)];
     let verdict = judge(Verifier::new(book()).in_order(true), &parts);

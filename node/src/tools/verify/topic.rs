@@ -20,7 +20,7 @@ use super::{Error, order::Provenance};
 use crate::kafka::record::{HEADER_KEY, Stamp};
 
 /// Time without events after which the consumer is checked: it may have lost its brokers, or may just be idle.
-const DEAF_AFTER: Duration = Duration::from_secs(5);
+const BROKER_CHECK_AFTER: Duration = Duration::from_secs(5);
 /// Timeout of one metadata request.
 const METADATA_STEP: Duration = Duration::from_millis(500);
 
@@ -71,7 +71,7 @@ struct TopicReader {
     /// The next offset to read, by partition.
     next: BTreeMap<i32, i64>,
     /// Time of the consumer's last event, or of the last check for brokers.
-    heard_at: Instant,
+    last_event_at: Instant,
     /// Partitions read up to what was their end at that moment.
     at_end: BTreeSet<i32>,
 }
@@ -93,8 +93,8 @@ impl TopicReader {
         };
         let partitions: BTreeSet<i32> = partitions.into_iter().filter(|p| only.is_none_or(|o| o == *p)).collect();
         let (bootstrap, topic) = (bootstrap.to_owned(), topic.to_owned());
-        let (next, at_end, heard_at) = (BTreeMap::new(), BTreeSet::new(), Instant::now());
-        let reader = Self { consumer, bootstrap, topic, partitions, next, heard_at, at_end };
+        let (next, at_end, received_at) = (BTreeMap::new(), BTreeSet::new(), Instant::now());
+        let reader = Self { consumer, bootstrap, topic, partitions, next, last_event_at: received_at, at_end };
         reader.assign()?;
         Ok(reader)
     }
@@ -111,7 +111,7 @@ impl TopicReader {
     /// Replaces a consumer that has lost its brokers. After a stall, a cluster may briefly list no brokers, and
     /// librdkafka 2.12 then forgets all known brokers and sends no more requests.
     async fn find_brokers(&mut self) {
-        if self.heard_at.elapsed() < DEAF_AFTER {
+        if self.last_event_at.elapsed() < BROKER_CHECK_AFTER {
             return;
         }
         if partitions(&self.consumer, &self.topic).await.is_empty() {
@@ -123,13 +123,13 @@ impl TopicReader {
                 tracing::debug!(%error, "cannot create a new consumer");
             }
         }
-        self.heard_at = Instant::now();
+        self.last_event_at = Instant::now();
     }
 
     /// Returns the next record, or None if the consumer returned an error or the end of a partition.
     async fn next(&mut self) -> Option<BorrowedMessage<'_>> {
         let received = self.consumer.recv().await;
-        self.heard_at = Instant::now();
+        self.last_event_at = Instant::now();
         match received {
             Ok(message) => {
                 self.at_end.remove(&message.partition());

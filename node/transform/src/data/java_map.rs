@@ -11,8 +11,8 @@ const CAPACITY: u32 = 16;
 /// Java's maximum table size.
 const CAPACITY_MAX: u32 = 1 << 30;
 /// Bucket size at which Java grows a small table, or converts the bucket to a tree in a large one.
-const CROWD: usize = 8;
-const CROWDED_CAPACITY: u32 = 64;
+const TREEIFY_THRESHOLD: usize = 8;
+const MIN_TREEIFY_CAPACITY: u32 = 64;
 /// Up to this many entries, a linear search is faster than an index.
 const INDEXED: usize = 16;
 
@@ -111,7 +111,7 @@ impl<V> JavaMap<V> {
         if let Some(capacity) = self.capacity {
             let in_place = |entry: &&Entry<V>| (entry.hash ^ hash) & (capacity - 1) == 0;
             let mut capacity = capacity;
-            if capacity < CROWDED_CAPACITY && self.entries.iter().filter(in_place).count() >= CROWD {
+            if capacity < MIN_TREEIFY_CAPACITY && self.entries.iter().filter(in_place).count() >= TREEIFY_THRESHOLD {
                 capacity *= 2;
             }
             if self.entries.len() as u64 + 1 > u64::from(capacity) * 3 / 4 && capacity < CAPACITY_MAX {

@@ -7,7 +7,7 @@ pub(super) const DAY_MS: i64 = 86_400_000;
 
 /// A timestamp split into calendar fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Moment {
+pub(super) struct CalendarFields {
     /// 0 is the year before 1.
     pub(super) year: i64,
     /// From 1.
@@ -36,7 +36,7 @@ pub(super) fn days_of(year: i64, month: i64, day: i64) -> i64 {
     if gregorian >= GREGORIAN_FROM_DAY { gregorian } else { march_first(year, false) + days }
 }
 
-impl Moment {
+impl CalendarFields {
     pub(super) fn of(ms: i64) -> Self {
         let days = ms.div_euclid(DAY_MS);
         let is_gregorian = days >= GREGORIAN_FROM_DAY;
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     fn date(days: i64) -> (i64, u8, u8) {
-        let moment = Moment::of(days * DAY_MS);
+        let moment = CalendarFields::of(days * DAY_MS);
         (moment.year, moment.month, moment.day)
     }
 

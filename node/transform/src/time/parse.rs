@@ -2,7 +2,7 @@
 //! ignored. Week-based fields are not supported.
 
 use super::{
-    calendar::{DAY_MS, Moment, days_of},
+    calendar::{CalendarFields, DAY_MS, days_of},
     pattern::{DateFormat, MONTHS, Part, SHORT, WEEKDAYS},
 };
 use crate::data::number::digit;
@@ -14,7 +14,7 @@ const UNREAD: [char; 5] = ['Y', 'w', 'W', 'F', 'u'];
 
 /// The fields parsed so far. If two fields conflict, the later one in the pattern wins.
 #[derive(Debug, Default)]
-struct Said {
+struct ParsedDateFields {
     is_before_christ: bool,
     year: Option<i64>,
     /// True if the two-digit year is the window's first year, so that it may belong to either century.
@@ -48,7 +48,7 @@ impl DateFormat {
     /// `now_ms`, the time of the message, so that the result is the same after a takeover.
     pub(crate) fn parse(&self, text: &str, now_ms: i64) -> Option<i64> {
         let century_from = century_start(now_ms);
-        let mut said = Said::default();
+        let mut said = ParsedDateFields::default();
         let mut cursor = Cursor { text };
         for (place, part) in self.parts.iter().enumerate() {
             match part {
@@ -70,7 +70,7 @@ impl DateFormat {
 }
 
 fn century_start(now_ms: i64) -> i64 {
-    let now = Moment::of(now_ms);
+    let now = CalendarFields::of(now_ms);
     let day = if (now.month, now.day) == (2, 29) { 28 } else { now.day };
     days_of(now.year - CENTURY_FROM_YEARS, now.month.into(), day.into()) * DAY_MS + i64::from(now.ms_of_day)
 }
@@ -165,7 +165,7 @@ impl Cursor<'_> {
     }
 }
 
-impl Said {
+impl ParsedDateFields {
     fn read(
         &mut self,
         cursor: &mut Cursor<'_>,
@@ -205,7 +205,7 @@ impl Said {
         let year = cursor.number(digits_max)?;
         let read = before[..before.len() - cursor.text.len()].trim_start_matches([' ', '\t']);
         let is_short = count <= 2 && read.chars().count() == 2 && read.chars().all(|letter| digit(letter).is_some());
-        let from_year = Moment::of(from).year;
+        let from_year = CalendarFields::of(from).year;
         self.is_ambiguous = is_short && year == from_year % 100;
         let century = from_year / 100 * 100 + if year < from_year % 100 { 100 } else { 0 };
         self.year = Some(if is_short { century + year } else { year });

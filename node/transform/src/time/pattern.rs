@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::calendar::{Moment, days_of};
+use super::calendar::{CalendarFields, days_of};
 
 pub(super) const MONTHS: [&str; 12] = [
     "January",
@@ -77,7 +77,7 @@ impl DateFormat {
     }
 
     pub(crate) fn print(&self, ms: i64) -> String {
-        let moment = Moment::of(ms);
+        let moment = CalendarFields::of(ms);
         let mut text = String::new();
         for part in &self.parts {
             match part {
@@ -100,7 +100,7 @@ fn name(name: &'static str, count: usize) -> &'static str {
     if count > SHORT { name } else { &name[..SHORT] }
 }
 
-fn print_field(text: &mut String, moment: &Moment, letter: char, count: usize) {
+fn print_field(text: &mut String, moment: &CalendarFields, letter: char, count: usize) {
     let hour = moment.ms_of_day / 3_600_000;
     let or = |hour: u32, zero: u32| if hour == 0 { zero } else { hour };
     let number = match letter {
@@ -148,15 +148,15 @@ fn week_of(day: i64, weekday: u8) -> i64 {
 }
 
 /// Returns true for the last days of December if their week contains 1 January: they belong to week 1 of the next year.
-fn is_in_next_year(moment: &Moment) -> bool {
+fn is_in_next_year(moment: &CalendarFields) -> bool {
     let left = days_of(moment.year + 1, 1, 1) - days_of(moment.year, moment.month.into(), moment.day.into());
     left + i64::from(moment.weekday) <= 6
 }
 
-fn week_of_year(moment: &Moment) -> i64 {
+fn week_of_year(moment: &CalendarFields) -> i64 {
     if is_in_next_year(moment) { 1 } else { week_of(moment.day_of_year.into(), moment.weekday) }
 }
 
-fn week_year(moment: &Moment) -> i64 {
+fn week_year(moment: &CalendarFields) -> i64 {
     moment.year + i64::from(is_in_next_year(moment))
 }

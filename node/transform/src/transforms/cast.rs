@@ -11,7 +11,7 @@ use crate::{
     },
     exception::{Exception, data},
     json::base64,
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::{Section, print_list},
     time::{date_as_int, print_iso, time_as_int},
 };
@@ -20,7 +20,7 @@ const PURPOSE: &str = "cast types";
 
 #[derive(Debug)]
 struct Cast {
-    side: Side,
+    side: RecordPart,
     casts: JavaMap<Type>,
     whole: Option<Type>,
 }
@@ -39,7 +39,7 @@ fn list(is_in: fn(Type) -> bool) -> String {
     print_list(&names)
 }
 
-pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     section.flag("replace.null.with.default", true);
     let specs = section.list("spec")?;
     match parse_specs(&specs) {

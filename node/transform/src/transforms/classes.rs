@@ -6,14 +6,14 @@ use super::{
     Transform, cast, extract_field, flatten, header_from, headers, hoist_field, insert_field, mask_field,
     replace_field, routers, set_schema_metadata, timestamp_converter, value_to_key,
 };
-use crate::{record::Side, section::Section};
+use crate::{record::RecordPart, section::Section};
 
 /// Reads the keys of a transform. Returns None after recording an error.
-type Reader = fn(&mut Section<'_>, Side) -> Option<Arc<dyn Transform>>;
+type Reader = fn(&mut Section<'_>, RecordPart) -> Option<Arc<dyn Transform>>;
 
 pub(crate) struct Class {
     pub(crate) name: &'static str,
-    side: Side,
+    side: RecordPart,
     /// None for a filter, which drops every record that it is applied to.
     reader: Option<Reader>,
     /// True if it cannot process a plain text value.
@@ -23,53 +23,53 @@ pub(crate) struct Class {
 
 pub(crate) const PACKAGE: &str = "org.apache.kafka.connect.transforms.";
 
-const fn class(name: &'static str, side: Side, reader: Reader) -> Class {
+const fn class(name: &'static str, side: RecordPart, reader: Reader) -> Class {
     Class { name, side, reader: Some(reader), needs_fields: false, is_router: false }
 }
 
 /// Describes a transform that needs fields.
-const fn fields(name: &'static str, side: Side, reader: Reader) -> Class {
+const fn fields(name: &'static str, side: RecordPart, reader: Reader) -> Class {
     Class { needs_fields: true, ..class(name, side, reader) }
 }
 
 const fn router(name: &'static str, reader: Reader) -> Class {
-    Class { is_router: true, ..class(name, Side::Value, reader) }
+    Class { is_router: true, ..class(name, RecordPart::Value, reader) }
 }
 
 /// All transform classes.
 pub(crate) const CLASSES: [Class; 26] = [
-    class("org.apache.kafka.connect.transforms.Cast$Key", Side::Key, cast::read),
-    class("org.apache.kafka.connect.transforms.Cast$Value", Side::Value, cast::read),
-    class("org.apache.kafka.connect.transforms.DropHeaders", Side::Value, headers::read_drop),
-    fields("org.apache.kafka.connect.transforms.ExtractField$Key", Side::Key, extract_field::read),
-    fields("org.apache.kafka.connect.transforms.ExtractField$Value", Side::Value, extract_field::read),
+    class("org.apache.kafka.connect.transforms.Cast$Key", RecordPart::Key, cast::read),
+    class("org.apache.kafka.connect.transforms.Cast$Value", RecordPart::Value, cast::read),
+    class("org.apache.kafka.connect.transforms.DropHeaders", RecordPart::Value, headers::read_drop),
+    fields("org.apache.kafka.connect.transforms.ExtractField$Key", RecordPart::Key, extract_field::read),
+    fields("org.apache.kafka.connect.transforms.ExtractField$Value", RecordPart::Value, extract_field::read),
     Class {
         name: "org.apache.kafka.connect.transforms.Filter",
-        side: Side::Value,
+        side: RecordPart::Value,
         reader: None,
         needs_fields: false,
         is_router: false,
     },
-    fields("org.apache.kafka.connect.transforms.Flatten$Key", Side::Key, flatten::read),
-    fields("org.apache.kafka.connect.transforms.Flatten$Value", Side::Value, flatten::read),
-    fields("org.apache.kafka.connect.transforms.HeaderFrom$Key", Side::Key, header_from::read),
-    fields("org.apache.kafka.connect.transforms.HeaderFrom$Value", Side::Value, header_from::read),
-    class("org.apache.kafka.connect.transforms.HoistField$Key", Side::Key, hoist_field::read),
-    class("org.apache.kafka.connect.transforms.HoistField$Value", Side::Value, hoist_field::read),
-    fields("org.apache.kafka.connect.transforms.InsertField$Key", Side::Key, insert_field::read),
-    fields("org.apache.kafka.connect.transforms.InsertField$Value", Side::Value, insert_field::read),
-    class("org.apache.kafka.connect.transforms.InsertHeader", Side::Value, headers::read_insert),
-    fields("org.apache.kafka.connect.transforms.MaskField$Key", Side::Key, mask_field::read),
-    fields("org.apache.kafka.connect.transforms.MaskField$Value", Side::Value, mask_field::read),
+    fields("org.apache.kafka.connect.transforms.Flatten$Key", RecordPart::Key, flatten::read),
+    fields("org.apache.kafka.connect.transforms.Flatten$Value", RecordPart::Value, flatten::read),
+    fields("org.apache.kafka.connect.transforms.HeaderFrom$Key", RecordPart::Key, header_from::read),
+    fields("org.apache.kafka.connect.transforms.HeaderFrom$Value", RecordPart::Value, header_from::read),
+    class("org.apache.kafka.connect.transforms.HoistField$Key", RecordPart::Key, hoist_field::read),
+    class("org.apache.kafka.connect.transforms.HoistField$Value", RecordPart::Value, hoist_field::read),
+    fields("org.apache.kafka.connect.transforms.InsertField$Key", RecordPart::Key, insert_field::read),
+    fields("org.apache.kafka.connect.transforms.InsertField$Value", RecordPart::Value, insert_field::read),
+    class("org.apache.kafka.connect.transforms.InsertHeader", RecordPart::Value, headers::read_insert),
+    fields("org.apache.kafka.connect.transforms.MaskField$Key", RecordPart::Key, mask_field::read),
+    fields("org.apache.kafka.connect.transforms.MaskField$Value", RecordPart::Value, mask_field::read),
     router("org.apache.kafka.connect.transforms.RegexRouter", routers::read_regex),
-    fields("org.apache.kafka.connect.transforms.ReplaceField$Key", Side::Key, replace_field::read),
-    fields("org.apache.kafka.connect.transforms.ReplaceField$Value", Side::Value, replace_field::read),
-    class("org.apache.kafka.connect.transforms.SetSchemaMetadata$Key", Side::Key, set_schema_metadata::read),
-    fields("org.apache.kafka.connect.transforms.SetSchemaMetadata$Value", Side::Value, set_schema_metadata::read),
-    class("org.apache.kafka.connect.transforms.TimestampConverter$Key", Side::Key, timestamp_converter::read),
-    class("org.apache.kafka.connect.transforms.TimestampConverter$Value", Side::Value, timestamp_converter::read),
+    fields("org.apache.kafka.connect.transforms.ReplaceField$Key", RecordPart::Key, replace_field::read),
+    fields("org.apache.kafka.connect.transforms.ReplaceField$Value", RecordPart::Value, replace_field::read),
+    class("org.apache.kafka.connect.transforms.SetSchemaMetadata$Key", RecordPart::Key, set_schema_metadata::read),
+    fields("org.apache.kafka.connect.transforms.SetSchemaMetadata$Value", RecordPart::Value, set_schema_metadata::read),
+    class("org.apache.kafka.connect.transforms.TimestampConverter$Key", RecordPart::Key, timestamp_converter::read),
+    class("org.apache.kafka.connect.transforms.TimestampConverter$Value", RecordPart::Value, timestamp_converter::read),
     router("org.apache.kafka.connect.transforms.TimestampRouter", routers::read_timestamp),
-    fields("org.apache.kafka.connect.transforms.ValueToKey", Side::Value, value_to_key::read),
+    fields("org.apache.kafka.connect.transforms.ValueToKey", RecordPart::Value, value_to_key::read),
 ];
 
 impl Class {
@@ -87,7 +87,7 @@ impl Class {
 
     /// Returns true if it works on the record's value rather than its key.
     pub(crate) fn is_of_value(&self) -> bool {
-        self.side == Side::Value
+        self.side == RecordPart::Value
     }
 
     /// Reads the transform's keys. Returns `Some(None)` for a filter, which has none.

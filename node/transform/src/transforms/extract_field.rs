@@ -7,7 +7,7 @@ use crate::{
     data::{Schema, Struct, Value},
     exception::{Exception, illegal_argument},
     field_path::{FieldPath, read_path},
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::Section,
 };
 
@@ -16,11 +16,11 @@ const NESTED: &str = "nested field access";
 
 #[derive(Debug)]
 struct ExtractField {
-    side: Side,
+    side: RecordPart,
     path: FieldPath,
 }
 
-pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     section.flag("replace.null.with.default", true);
     let path = read_path(section, "field")?;
     Some(Arc::new(ExtractField { side, path }))

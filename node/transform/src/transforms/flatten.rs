@@ -6,7 +6,7 @@ use super::{Transform, require_map, require_struct};
 use crate::{
     data::{JavaMap, Schema, Struct, Type, Value},
     exception::{Exception, data},
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::Section,
 };
 
@@ -16,11 +16,11 @@ const NAMES_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 #[derive(Debug)]
 struct Flatten {
-    side: Side,
+    side: RecordPart,
     delimiter: String,
 }
 
-pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     let delimiter = section.optional("delimiter").unwrap_or_else(|| ".".to_owned());
     Some(Arc::new(Flatten { side, delimiter }))
 }

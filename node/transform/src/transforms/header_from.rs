@@ -10,13 +10,13 @@ use super::{
 use crate::{
     data::{JavaMap, Schema, Struct, Type, Value},
     exception::{Exception, null_pointer},
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::{Section, print_list},
 };
 
 #[derive(Debug)]
 struct HeaderFrom {
-    side: Side,
+    side: RecordPart,
     /// Pairs of field name and header name.
     pairs: Vec<(Arc<str>, Arc<str>)>,
     operation: &'static str,
@@ -33,7 +33,7 @@ fn read_names(section: &mut Section<'_>, name: &'static str) -> Option<Vec<Arc<s
     Some(names)
 }
 
-pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     section.flag("replace.null.with.default", true);
     let fields = read_names(section, "fields");
     let headers = read_names(section, "headers").and_then(|names| free_names(section, "headers", names));

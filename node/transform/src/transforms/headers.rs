@@ -7,7 +7,7 @@ use crate::{
     data::Value,
     exception::{Exception, data},
     literal::parse_literal,
-    record::{Data, Header, Side, SourceRecord},
+    record::{Data, Header, RecordPart, SourceRecord},
     section::Section,
 };
 
@@ -43,7 +43,7 @@ pub(super) fn free_names(section: &mut Section<'_>, key: &str, names: Vec<Arc<st
     Some(names)
 }
 
-pub(super) fn read_insert(section: &mut Section<'_>, _side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read_insert(section: &mut Section<'_>, _side: RecordPart) -> Option<Arc<dyn Transform>> {
     let name = section.required("header").map(Arc::from);
     let name = name.and_then(|name| free_names(section, "header", vec![name])?.pop());
     let text = section.required("value.literal")?;
@@ -60,7 +60,7 @@ pub(super) fn read_insert(section: &mut Section<'_>, _side: Side) -> Option<Arc<
     }
 }
 
-pub(super) fn read_drop(section: &mut Section<'_>, _side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read_drop(section: &mut Section<'_>, _side: RecordPart) -> Option<Arc<dyn Transform>> {
     let names = section.names("headers", None)?;
     Some(Arc::new(DropHeaders { names }))
 }

@@ -6,17 +6,17 @@ use super::Transform;
 use crate::{
     data::{JavaMap, Schema, Struct, Type, Value},
     exception::Exception,
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::Section,
 };
 
 #[derive(Debug)]
 struct HoistField {
-    side: Side,
+    side: RecordPart,
     field: Arc<str>,
 }
 
-pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     let field = Arc::from(section.required("field")?);
     Some(Arc::new(HoistField { side, field }))
 }

@@ -6,7 +6,7 @@ use super::{Transform, require_map, require_struct};
 use crate::{
     data::{JavaMap, Schema, Struct, Type, Value, schema::Logical},
     exception::{Exception, data},
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::Section,
 };
 
@@ -31,12 +31,12 @@ struct Insertion {
 
 #[derive(Debug)]
 struct InsertField {
-    side: Side,
+    side: RecordPart,
     /// In Connect's order.
     insertions: Vec<Insertion>,
 }
 
-pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     section.flag("replace.null.with.default", true);
     let text = section.optional("static.value");
     let mut insertions = Vec::new();

@@ -6,7 +6,7 @@ use super::{Transform, require_map, require_struct};
 use crate::{
     data::{Decimal, JavaMap, Struct, Value},
     exception::{Exception, data},
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::Section,
 };
 
@@ -14,13 +14,13 @@ const PURPOSE: &str = "mask fields";
 
 #[derive(Debug)]
 struct MaskField {
-    side: Side,
+    side: RecordPart,
     /// In Java's iteration order, which matters because a field missing from a Map is added as null.
     fields: Vec<Arc<str>>,
     replacement: Option<String>,
 }
 
-pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     section.flag("replace.null.with.default", true);
     let replacement = section.optional("replacement");
     if replacement.as_deref() == Some("") {

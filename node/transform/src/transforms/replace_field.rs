@@ -6,7 +6,7 @@ use super::{Transform, require_map, require_struct};
 use crate::{
     data::{JavaMap, Schema, Struct, Type, Value},
     exception::Exception,
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::{Section, print_list},
 };
 
@@ -14,7 +14,7 @@ const PURPOSE: &str = "field replacement";
 
 #[derive(Debug)]
 struct ReplaceField {
-    side: Side,
+    side: RecordPart,
     exclude: Vec<Arc<str>>,
     include: Vec<Arc<str>>,
     renames: JavaMap<Arc<str>>,
@@ -22,7 +22,7 @@ struct ReplaceField {
     originals: JavaMap<Arc<str>>,
 }
 
-pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     section.flag("replace.null.with.default", true);
     let exclude = section.names("exclude", Some(""));
     let include = section.names("include", Some(""));

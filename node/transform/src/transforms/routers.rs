@@ -6,7 +6,7 @@ use super::Transform;
 use crate::{
     exception::Exception,
     java_regex::{JavaRegex, Replacement},
-    record::{Side, SourceRecord},
+    record::{RecordPart, SourceRecord},
     section::Section,
     time::DateFormat,
 };
@@ -23,7 +23,7 @@ struct TimestampRouter {
     timestamp_format: DateFormat,
 }
 
-pub(super) fn read_regex(section: &mut Section<'_>, _side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read_regex(section: &mut Section<'_>, _side: RecordPart) -> Option<Arc<dyn Transform>> {
     let regex = section.regex("regex");
     let text = section.required("replacement")?;
     let regex = regex?;
@@ -36,7 +36,7 @@ pub(super) fn read_regex(section: &mut Section<'_>, _side: Side) -> Option<Arc<d
     }
 }
 
-pub(super) fn read_timestamp(section: &mut Section<'_>, _side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read_timestamp(section: &mut Section<'_>, _side: RecordPart) -> Option<Arc<dyn Transform>> {
     let topic_format = section.optional("topic.format").unwrap_or_else(|| "${topic}-${timestamp}".to_owned());
     let pattern = section.optional("timestamp.format").unwrap_or_else(|| "yyyyMMdd".to_owned());
     match DateFormat::compile(&pattern) {

@@ -6,18 +6,18 @@ use super::Transform;
 use crate::{
     data::{Schema, Struct, Value},
     exception::{Exception, data},
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::Section,
 };
 
 #[derive(Debug)]
 struct SetSchemaMetadata {
-    side: Side,
+    side: RecordPart,
     name: Option<Arc<str>>,
     version: Option<i32>,
 }
 
-pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     section.flag("replace.null.with.default", true);
     let name = section.optional("schema.name").map(Arc::from);
     let text = section.optional("schema.version");

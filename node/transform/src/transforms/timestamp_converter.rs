@@ -6,7 +6,7 @@ use super::{Transform, require_map, require_struct};
 use crate::{
     data::{JavaMap, Schema, Struct, Type, Value, schema::Logical},
     exception::{Exception, connect, data, null_pointer},
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::Section,
     time::DateFormat,
 };
@@ -33,7 +33,7 @@ enum Precision {
 
 #[derive(Debug)]
 struct TimestampConverter {
-    side: Side,
+    side: RecordPart,
     /// The field to convert; empty for the whole value.
     field: Arc<str>,
     target: Form,
@@ -60,7 +60,7 @@ fn pick<T: Copy>(table: &[(&str, T)], name: &str) -> Option<T> {
     table.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
 }
 
-pub(super) fn read(section: &mut Section<'_>, side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     section.flag("replace.null.with.default", true);
     let field = Arc::from(section.optional("field").unwrap_or_default());
     let precision = section.choice("unix.precision", &PRECISIONS.map(|(name, _)| name), "milliseconds");

@@ -6,7 +6,7 @@ use super::{Transform, require_map, require_struct};
 use crate::{
     data::{JavaMap, Schema, Struct, Type, Value},
     exception::{Exception, data},
-    record::{Data, Side, SourceRecord},
+    record::{Data, RecordPart, SourceRecord},
     section::Section,
 };
 
@@ -17,7 +17,7 @@ struct ValueToKey {
     fields: Vec<Arc<str>>,
 }
 
-pub(super) fn read(section: &mut Section<'_>, _side: Side) -> Option<Arc<dyn Transform>> {
+pub(super) fn read(section: &mut Section<'_>, _side: RecordPart) -> Option<Arc<dyn Transform>> {
     section.flag("replace.null.with.default", true);
     let fields = section.names("fields", None)?;
     Some(Arc::new(ValueToKey { fields }))
@@ -25,7 +25,7 @@ pub(super) fn read(section: &mut Section<'_>, _side: Side) -> Option<Arc<dyn Tra
 
 impl Transform for ValueToKey {
     fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
-        let Data { schema, value } = record.get(Side::Value);
+        let Data { schema, value } = record.get(RecordPart::Value);
         let key = if schema.is_none() {
             let value = require_map(value, PURPOSE)?;
             let mut key = JavaMap::with_capacity(self.fields.len());
@@ -48,7 +48,7 @@ impl Transform for ValueToKey {
             }
             Data { schema: Some(schema), value: Value::structure(key) }
         };
-        record.set(Side::Key, key);
+        record.set(RecordPart::Key, key);
         Ok(())
     }
 }

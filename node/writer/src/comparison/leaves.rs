@@ -13,7 +13,7 @@ const LEAVES_MAX: usize = 1_024;
 pub(super) struct Leaves<'a> {
     values: BTreeMap<String, &'a str>,
     /// The document's structure: its pointers without array indices.
-    build: BTreeSet<String>,
+    structure: BTreeSet<String>,
 }
 
 impl<'a> Leaves<'a> {
@@ -23,9 +23,9 @@ impl<'a> Leaves<'a> {
         if !document.get().starts_with(['{', '[']) {
             return None;
         }
-        let mut leaves = Self { values: BTreeMap::new(), build: BTreeSet::new() };
+        let mut leaves = Self { values: BTreeMap::new(), structure: BTreeSet::new() };
         leaves.add(String::new(), document, 0);
-        leaves.build = leaves.values.keys().map(|pointer| without_places(pointer)).collect();
+        leaves.structure = leaves.values.keys().map(|pointer| without_indices(pointer)).collect();
         Some(leaves)
     }
 
@@ -51,7 +51,7 @@ impl<'a> Leaves<'a> {
 
     /// Returns whether both documents have the same structure.
     pub(super) fn is_like(&self, other: &Self) -> bool {
-        self.build == other.build
+        self.structure == other.structure
     }
 
     /// Returns the percentage of leaves that are equal in both.
@@ -87,7 +87,7 @@ impl<'a> Leaves<'a> {
 }
 
 /// Replaces each array index in a pointer with `*`. A member whose name is a number is replaced too.
-fn without_places(pointer: &str) -> String {
+fn without_indices(pointer: &str) -> String {
     let parts = pointer
         .split('/')
         .map(|part| if part.bytes().all(|byte| byte.is_ascii_digit()) && !part.is_empty() { "*" } else { part });

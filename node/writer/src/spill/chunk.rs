@@ -5,16 +5,16 @@
 //! payload. Integers are big-endian.
 
 use bytes::{Buf, BufMut, Bytes};
-use twinfeed_dedup::{Frame, Identity, RecordId, SubscriptionId};
+use twinfeed_dedup::{Frame, MessageIdentity, RecordId, SubscriptionId};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
     frame::{self, FrameKind},
-    payload::{self, Payload},
     record::OutRecord,
+    stream::payload::{self, Payload},
 };
 
-const MARK: [u8; 4] = *b"TFS1";
+const MAGIC: [u8; 4] = *b"TFS1";
 pub(super) const HEAD_BYTES: usize = 16;
 const FRAME_HEAD_BYTES: usize = 45;
 const TEXT: u8 = 1;
@@ -22,7 +22,7 @@ const NOTICE: u8 = 2;
 
 /// A frame as stored in a segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Spilled {
+pub(crate) struct SpilledFrame {
     /// The record id that an owner has assigned to it.
     pub(crate) record: Option<RecordId>,
     pub(crate) subscription: SubscriptionId,
@@ -32,7 +32,7 @@ pub(crate) struct Spilled {
     payload: Bytes,
 }
 
-impl Spilled {
+impl SpilledFrame {
     pub(crate) fn of_frame(frame: &Frame<Payload>, record: Option<RecordId>) -> Self {
         let Payload { bytes, kind, received_at_ns, is_notice } = &frame.payload;
         let (subscription, flags) = (frame.subscription, flags(*kind == FrameKind::Text, *is_notice));
@@ -58,11 +58,11 @@ impl Spilled {
     }
 
     /// Converts to a merge frame. The fingerprint is recomputed, as the connector's identity may have changed.
-    pub(crate) fn into_frame(self, identity: &Identity) -> Frame<Payload> {
+    pub(crate) fn into_frame(self, identity: &MessageIdentity) -> Frame<Payload> {
         let Self { subscription, index, received_at_ns, flags, payload, .. } = self;
         let kind = if flags & TEXT == 0 { FrameKind::Binary } else { FrameKind::Text };
         let is_notice = flags & NOTICE != 0;
-        let identity = if is_notice { &Identity::Content } else { identity };
+        let identity = if is_notice { &MessageIdentity::Content } else { identity };
         let mut frame =
             payload::numbered(identity, (subscription, index), frame::Frame { kind, payload, received_at_ns });
         frame.payload.is_notice = is_notice;
@@ -82,8 +82,8 @@ fn flags(is_text: bool, is_notice: bool) -> u8 {
     u8::from(is_text) * TEXT + u8::from(is_notice) * NOTICE
 }
 
-pub(super) fn encode(frames: &[Spilled]) -> Bytes {
-    let mut chunk = Vec::with_capacity(HEAD_BYTES + frames.iter().map(Spilled::bytes).sum::<usize>());
+pub(super) fn encode(frames: &[SpilledFrame]) -> Bytes {
+    let mut chunk = Vec::with_capacity(HEAD_BYTES + frames.iter().map(SpilledFrame::bytes).sum::<usize>());
     chunk.put_bytes(0, HEAD_BYTES);
     for frame in frames {
         let RecordId { epoch, sequence } = frame.record.unwrap_or(RecordId::UNKNOWN);
@@ -95,7 +95,7 @@ pub(super) fn encode(frames: &[Spilled]) -> Bytes {
         chunk.put_slice(&frame.payload);
     }
     let (mut head, body) = chunk.split_at_mut(HEAD_BYTES);
-    head.put_slice(&MARK);
+    head.put_slice(&MAGIC);
     head.put_u32(body.len() as u32);
     head.put_u64(xxh3_64(body));
     chunk.into()
@@ -103,7 +103,7 @@ pub(super) fn encode(frames: &[Spilled]) -> Bytes {
 
 /// Returns the frames of a segment up to its first damaged chunk, and whether it is intact. Frames are identified by
 /// their positions, so nothing after the damage is usable.
-pub(crate) fn decode(mut segment: Bytes) -> (Vec<Spilled>, bool) {
+pub(crate) fn decode(mut segment: Bytes) -> (Vec<SpilledFrame>, bool) {
     let mut frames = Vec::new();
     while !segment.is_empty() {
         let Some(mut body) = body(&mut segment) else { return (frames, false) };
@@ -115,15 +115,15 @@ pub(crate) fn decode(mut segment: Bytes) -> (Vec<Spilled>, bool) {
 fn body(segment: &mut Bytes) -> Option<Bytes> {
     let mut head = take(segment, HEAD_BYTES)?;
     let (mark, length, sum) = (head.get_u32().to_be_bytes(), head.get_u32(), head.get_u64());
-    take(segment, length as usize).filter(|body| mark == MARK && xxh3_64(body) == sum)
+    take(segment, length as usize).filter(|body| mark == MAGIC && xxh3_64(body) == sum)
 }
 
-fn frame(body: &mut Bytes) -> Option<Spilled> {
+fn frame(body: &mut Bytes) -> Option<SpilledFrame> {
     let mut head = take(body, FRAME_HEAD_BYTES)?;
     let [epoch, sequence, subscription, index, received_at_ns] = [(); 5].map(|()| head.get_u64());
     let (flags, payload) = (head.get_u8(), take(body, head.get_u32() as usize)?);
     let record = (epoch > 0).then_some(RecordId { epoch, sequence });
-    Some(Spilled { record, subscription: SubscriptionId(subscription), index, received_at_ns, flags, payload })
+    Some(SpilledFrame { record, subscription: SubscriptionId(subscription), index, received_at_ns, flags, payload })
 }
 
 fn take(from: &mut Bytes, bytes: usize) -> Option<Bytes> {
@@ -134,9 +134,9 @@ fn take(from: &mut Bytes, bytes: usize) -> Option<Bytes> {
 mod tests {
     use super::*;
 
-    fn spilled() -> Spilled {
+    fn spilled() -> SpilledFrame {
         let (record, payload) = (Some(RecordId { epoch: 1, sequence: 2 }), Bytes::from_static(b"hi"));
-        Spilled { record, subscription: SubscriptionId(3), index: 4, received_at_ns: 5, flags: TEXT, payload }
+        SpilledFrame { record, subscription: SubscriptionId(3), index: 4, received_at_ns: 5, flags: TEXT, payload }
     }
 
     #[test]
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn any_flipped_bit_or_truncation_is_detected_and_spares_the_earlier_chunks() {
-        let (first, other) = (encode(&[spilled()]), Spilled { record: None, flags: NOTICE, ..spilled() });
+        let (first, other) = (encode(&[spilled()]), SpilledFrame { record: None, flags: NOTICE, ..spilled() });
         let whole = [first.clone(), encode(&[other.clone(), spilled()])].concat();
         assert_eq!(decode(whole.clone().into()), (vec![spilled(), other, spilled()], true));
         for bit in first.len() * 8..whole.len() * 8 {

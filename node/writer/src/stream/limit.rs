@@ -1,22 +1,22 @@
 //! Enforces a stream's buffer limit while Kafka is down or slow. Every lost message is part of a reported gap.
 
-use super::Stream;
+use super::WriterStream;
 use crate::{
-    phase::Phase,
-    port::{Now, Output},
+    io::{Now, Output},
     settings::WhenFull,
+    stream::phase::StreamPhase,
 };
 
 #[derive(Debug, Default)]
-pub(super) struct Limit {
+pub(super) struct BufferLimitState {
     /// Reading from the feed is paused.
     is_blocked: bool,
     order: Option<Output>,
 }
 
-impl Stream {
+impl WriterStream {
     pub(super) fn limit(&mut self, now: Now) {
-        self.look_at_spill(now);
+        self.tick_spill(now);
         let bytes_max = self.settings.buffer_bytes_max.saturating_add(self.grace_bytes());
         if self.settings.when_full == WhenFull::Block {
             // Resume at half the limit: resuming at the limit would flap with every batch.
@@ -29,10 +29,10 @@ impl Stream {
 
     pub(super) fn held_bytes(&self) -> usize {
         match &self.phase {
-            Phase::Standing(standby) => standby.retention.bytes(),
-            Phase::Opening(opening) => opening.retention.bytes(),
-            Phase::Owning(owner) => owner.merge.bytes().ready,
-            Phase::Deposed => 0,
+            StreamPhase::Standby(standby) => standby.retention.bytes(),
+            StreamPhase::Initialising(opening) => opening.retention.bytes(),
+            StreamPhase::Owner(owner) => owner.merge.bytes().ready,
+            StreamPhase::Fenced => 0,
         }
     }
 
@@ -40,22 +40,24 @@ impl Stream {
     fn drop_one(&mut self) -> bool {
         let is_newest = self.settings.when_full == WhenFull::DropNewest;
         let dropped = match &mut self.phase {
-            Phase::Standing(standby) if is_newest => standby.drop_newest(),
-            Phase::Standing(standby) => standby.retention.drop_oldest(),
-            Phase::Opening(opening) if is_newest => opening.retention.drop_newest(None),
-            Phase::Opening(opening) => opening.retention.drop_oldest(),
-            Phase::Owning(owner) => {
+            StreamPhase::Standby(standby) if is_newest => standby.drop_newest(),
+            StreamPhase::Standby(standby) => standby.retention.drop_oldest(),
+            StreamPhase::Initialising(opening) if is_newest => opening.retention.drop_newest(None),
+            StreamPhase::Initialising(opening) => opening.retention.drop_oldest(),
+            StreamPhase::Owner(owner) => {
                 let record = if is_newest { owner.merge.drop_newest() } else { owner.merge.drop_oldest() };
                 record.iter().for_each(|record| self.account.overflow(record.payload.received_at_ns));
                 return record.is_some();
             }
-            Phase::Deposed => return false,
+            StreamPhase::Fenced => return false,
         };
         // A frame is not lost if the owner has it too and does not rely on this copy; otherwise only if the owner fails.
         if let Some(dropped) = dropped.as_ref().filter(|dropped| dropped.is_gap) {
             let received_at_ns = dropped.frame.payload.received_at_ns;
             match &self.phase {
-                Phase::Standing(standby) => self.account.let_go(received_at_ns, standby.retention.missing()),
+                StreamPhase::Standby(standby) => {
+                    self.account.standby_dropped(received_at_ns, standby.retention.missing())
+                }
                 _ => self.account.overflow(received_at_ns),
             }
         }
@@ -70,7 +72,7 @@ impl Stream {
     }
 
     /// Takes the pending output that pauses or resumes the feed.
-    pub(crate) fn order_reading(&mut self) -> Option<Output> {
+    pub(crate) fn take_block_output(&mut self) -> Option<Output> {
         self.limit.order.take()
     }
 }

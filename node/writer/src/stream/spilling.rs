@@ -6,12 +6,12 @@
 use bytes::Bytes;
 use twinfeed_dedup::{RecordId, SubscriptionId};
 
-use super::Stream;
+use super::WriterStream;
 use crate::{
-    phase::Phase,
-    port::{Now, SpillNews, SpillOrder},
+    io::{Now, SpillRequest, SpillResult},
     settings::WhenFull,
-    spill::{self, Holds, Segment, Spilled},
+    spill::{self, Segment, SegmentContents, SpilledFrame},
+    stream::phase::StreamPhase,
 };
 
 /// Time after which a waiting frame starts a spill; far longer than a normal commit.
@@ -21,21 +21,21 @@ const COPY_EVERY_MS: u64 = 200;
 
 /// The state that schedules the next copy.
 #[derive(Debug, Default)]
-pub(super) struct Copying {
+pub(super) struct CopySchedule {
     at_ms: u64,
     /// The oldest waiting frame at `at_ms`.
     oldest: Option<(SubscriptionId, u64)>,
 }
 
-impl Stream {
-    pub(crate) fn spilled(&mut self, news: SpillNews, now: Now) {
+impl WriterStream {
+    pub(crate) fn spilled(&mut self, news: SpillResult, now: Now) {
         match news {
-            SpillNews::Found(segments) => self.spill.found(segments),
-            SpillNews::Written(bytes) => self.spill.written(bytes),
-            SpillNews::Refused(why) => self.account.spill_failed(&why, now),
-            SpillNews::Read(Ok(bytes)) if self.sifting.is_some() => self.sift(bytes, now),
-            SpillNews::Read(Ok(bytes)) => self.restore(bytes, now),
-            SpillNews::Read(Err(why)) => {
+            SpillResult::Found(segments) => self.spill.found(segments),
+            SpillResult::Written(bytes) => self.spill.written(bytes),
+            SpillResult::Refused(why) => self.account.spill_failed(&why, now),
+            SpillResult::Read(Ok(bytes)) if self.sifting.is_some() => self.reconcile_segment(bytes, now),
+            SpillResult::Read(Ok(bytes)) => self.restore(bytes, now),
+            SpillResult::Read(Err(why)) => {
                 self.spill.was_not_read(now.ms());
                 self.account.spill_failed(&why, now);
             }
@@ -43,19 +43,19 @@ impl Stream {
     }
 
     /// Takes the pending file operations, including the next read.
-    pub(crate) fn order_spill(&mut self, now: Now) -> impl Iterator<Item = SpillOrder> {
+    pub(crate) fn take_spill_requests(&mut self, now: Now) -> impl Iterator<Item = SpillRequest> {
         let holder = |sequence| self.spill.segments.partition_point(|of| of.holds.last_sequence() < Some(sequence));
         let next = match (&self.sifting, &self.phase) {
             (Some(sifting), _) => Some(sifting.segments()),
-            (None, Phase::Owning(owner)) if !self.is_leaving => owner.merge.awaited().map(holder),
+            (None, StreamPhase::Owner(owner)) if !self.is_leaving => owner.merge.awaited().map(holder),
             (None, _) => None,
         };
         next.into_iter().for_each(|position| self.spill.read(position, now.ms()));
-        self.spill.take_orders()
+        self.spill.take_requests()
     }
 
     /// Brings memory use within the buffer limit, as far as the spill has space.
-    pub(super) fn look_at_spill(&mut self, now: Now) {
+    pub(super) fn tick_spill(&mut self, now: Now) {
         self.release_spilled();
         let bytes_max = self.spill_bytes_max();
         if bytes_max > 0 && self.is_copy_due(now.ms()) {
@@ -88,14 +88,14 @@ impl Stream {
             return false;
         }
         let oldest = uncopied(&self.phase, 0).next().map(|frame| (frame.subscription, frame.index));
-        let before = std::mem::replace(&mut self.copying, Copying { at_ms: now_ms, oldest });
+        let before = std::mem::replace(&mut self.copying, CopySchedule { at_ms: now_ms, oldest });
         is_pressed || is_in_use || before.oldest == oldest
     }
 
     fn copy(&mut self) {
         let (bytes_max, buffer_bytes_max) = (self.spill_bytes_max(), self.settings.buffer_bytes_max);
         let mut frames = uncopied(&self.phase, self.spill.last_sequence()).peekable();
-        let ends: Vec<Spilled> =
+        let ends: Vec<SpilledFrame> =
             std::iter::from_fn(|| self.spill.append(&mut frames, bytes_max, buffer_bytes_max)).collect();
         drop(frames);
         if let Some(retention) = self.phase.retention() {
@@ -106,7 +106,7 @@ impl Stream {
     /// Evicts the next spilled data from memory. Returns whether there was any.
     pub(super) fn evict(&mut self) -> bool {
         match &mut self.phase {
-            Phase::Owning(owner) => owner.merge.evict(self.spill.last_sequence()),
+            StreamPhase::Owner(owner) => owner.merge.evict(self.spill.last_sequence()),
             phase => phase.retention().is_some_and(|retention| retention.evict()),
         }
     }
@@ -114,26 +114,27 @@ impl Stream {
     /// Removes the segments whose frames are all in the topic.
     pub(super) fn release_spilled(&mut self) {
         match &self.phase {
-            Phase::Owning(owner) => {
+            StreamPhase::Owner(owner) => {
                 self.spill.keep(|holds| holds.last_sequence() > Some(owner.merge.committed_through()))
             }
-            Phase::Standing(standby) => self.spill.keep(|holds| match holds {
-                Holds::Frames(subscription, indices) => standby.retention.needs(*subscription, indices),
+            StreamPhase::Standby(standby) => self.spill.keep(|holds| match holds {
+                SegmentContents::Frames(subscription, indices) => standby.retention.needs(*subscription, indices),
                 // Once the topic has reached this node's subscription, it is past everything read earlier.
-                _ => !standby.retention.is_redundant() && !standby.retention.has_place(),
+                _ => !standby.retention.is_redundant() && !standby.retention.has_position(),
             }),
-            Phase::Opening(_) | Phase::Deposed => {}
+            StreamPhase::Initialising(_) | StreamPhase::Fenced => {}
         }
     }
 
     fn restore(&mut self, bytes: Bytes, now: Now) {
-        let (Some(Segment { holds, read_ms, .. }), Phase::Owning(owner)) = (self.spill.was_read(), &mut self.phase)
+        let (Some(Segment { holds, read_ms, .. }), StreamPhase::Owner(owner)) =
+            (self.spill.was_read(), &mut self.phase)
         else {
             return;
         };
         let (frames, _) = spill::decode(bytes);
-        let numbered: Vec<(u64, Spilled)> = match &*holds {
-            Holds::Adopted { positions, sequences } => {
+        let numbered: Vec<(u64, SpilledFrame)> = match &*holds {
+            SegmentContents::Adopted { positions, sequences } => {
                 let kept = positions.iter().cloned().flatten().map_while(|at| frames.get(at as usize).cloned());
                 sequences.clone().zip(kept).collect()
             }
@@ -147,18 +148,18 @@ impl Stream {
 }
 
 /// Returns the pending frames that are not on disk, oldest first, including the batch in flight: its commit may fail.
-fn uncopied(phase: &Phase, last_sequence: u64) -> Box<dyn Iterator<Item = Spilled> + '_> {
+fn uncopied(phase: &StreamPhase, last_sequence: u64) -> Box<dyn Iterator<Item = SpilledFrame> + '_> {
     let retention = match phase {
-        Phase::Standing(standby) => &standby.retention,
-        Phase::Opening(opening) => &opening.retention,
-        Phase::Owning(owner) => {
+        StreamPhase::Standby(standby) => &standby.retention,
+        StreamPhase::Initialising(opening) => &opening.retention,
+        StreamPhase::Owner(owner) => {
             let in_flight = owner.in_flight.iter().filter(move |record| record.sequence > last_sequence);
             let record = |sequence| Some(RecordId { epoch: owner.epoch.0, sequence });
             let waiting = owner.merge.waiting_after(last_sequence);
-            let waiting = waiting.map(move |(sequence, frame)| Spilled::of_frame(frame, record(sequence)));
-            return Box::new(in_flight.map(Spilled::of_record).chain(waiting));
+            let waiting = waiting.map(move |(sequence, frame)| SpilledFrame::of_frame(frame, record(sequence)));
+            return Box::new(in_flight.map(SpilledFrame::of_record).chain(waiting));
         }
-        Phase::Deposed => return Box::new(std::iter::empty()),
+        StreamPhase::Fenced => return Box::new(std::iter::empty()),
     };
-    Box::new(retention.uncopied().map(|frame| Spilled::of_frame(frame, None)))
+    Box::new(retention.uncopied().map(|frame| SpilledFrame::of_frame(frame, None)))
 }

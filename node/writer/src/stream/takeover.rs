@@ -1,50 +1,50 @@
 //! Takes one stream from an initialised producer to a live owner: in a first start, a takeover, or a recovery within
 //! the same epoch. All decisions that depend on the topic's tail are made here.
 
-use twinfeed_dedup::{Handover, Merge, Side, TailRecord, Takeover};
+use twinfeed_dedup::{Merge, Side, TailRecord, TakeoverContinuity, TakeoverTimes};
 
-use super::Stream;
+use super::WriterStream;
 use crate::{
-    coverage::{Coverage, Gap},
-    owner::Owner,
-    payload::{INSPECTOR, Payload},
-    phase::{Opening, Phase},
-    port::{InTopic, Now, TailFrom},
+    gaps::coverage::{Coverage, Gap},
+    io::{Now, StreamTopicState, TailFrom},
+    owner::StreamOwner,
+    stream::payload::{INSPECTOR, Payload},
+    stream::phase::{InitPhase, StreamPhase},
 };
 
 /// Maximum age of a responsive owner's unwritten messages, in milliseconds. If Kafka hangs they can be older, but then
 /// the owner is soon replaced.
 const UNWRITTEN_MS_MAX: u64 = 1_000;
 
-impl Stream {
+impl WriterStream {
     /// Resumes the stream from the state of its topic, once the producer is initialised.
-    pub(crate) fn opened(&mut self, mut found: InTopic, now: Now) {
-        let opening = if let Phase::Opening(opening) = &self.phase { Some(opening) } else { None };
+    pub(crate) fn opened(&mut self, mut found: StreamTopicState, now: Now) {
+        let opening = if let StreamPhase::Initialising(opening) = &self.phase { Some(opening) } else { None };
         let follows_preamble = opening.is_some_and(|opening| opening.follows_preamble(&found.tail));
-        if opening.is_some_and(|opening| opening.tail_from == TailFrom::End) && !self.spill.has_left() {
+        if opening.is_some_and(|opening| opening.tail_from == TailFrom::End) && !self.spill.has_leftovers() {
             // The last record was read only to bound the gap.
             found.tail.clear();
         }
         let tail_records = found.tail.len();
-        match std::mem::replace(&mut self.phase, Phase::Deposed) {
-            Phase::Opening(opening) if opening.retention.has_evicted() || self.spill.has_left() => {
-                self.begin_sifting(&opening, found);
-                self.phase = Phase::Opening(opening);
+        match std::mem::replace(&mut self.phase, StreamPhase::Fenced) {
+            StreamPhase::Initialising(opening) if opening.retention.has_evicted() || self.spill.has_leftovers() => {
+                self.begin_reconciliation(&opening, found);
+                self.phase = StreamPhase::Initialising(opening);
             }
-            Phase::Opening(opening) => {
+            StreamPhase::Initialising(opening) => {
                 // Everything is in memory. It is spilled again, as records, if it has to keep waiting.
                 self.spill.keep(|_| false);
                 let gap = opening.gap(found.last_received_at_ms.or(self.read_since_ms), now.wall_ms());
                 let gap = gap.map(|gap| if follows_preamble { gap.with_preamble() } else { gap });
                 self.go_live(opening, (found, tail_records), gap, now);
             }
-            Phase::Owning(mut owner) => {
-                let InTopic { tail, offsets, payload_bytes_max, .. } = found;
+            StreamPhase::Owner(mut owner) => {
+                let StreamTopicState { tail, offsets, payload_bytes_max, .. } = found;
                 owner.payload_bytes_max = payload_bytes_max;
                 // Recovery within the same epoch: the tail shows whether the batch in flight was committed. If not, it
                 // stays in flight and is written again.
-                owner.looked_at(offsets);
-                if owner.landed(&tail) {
+                owner.set_end_offsets(offsets);
+                if owner.batch_is_in_tail(&tail) {
                     let committed = owner.committed([]);
                     self.account.committed(&committed, None, now);
                 }
@@ -52,7 +52,7 @@ impl Stream {
                 if self.account.is_troubled() {
                     self.account.live(owner.epoch, (tail_records, owner.merge.status().ready_records), now);
                 }
-                self.phase = Phase::Owning(owner);
+                self.phase = StreamPhase::Owner(owner);
             }
             other => self.phase = other,
         }
@@ -62,12 +62,12 @@ impl Stream {
     /// prove that there is none.
     pub(super) fn go_live(
         &mut self,
-        opening: Opening,
-        (found, tail_records): (InTopic, usize),
+        opening: InitPhase,
+        (found, tail_records): (StreamTopicState, usize),
         gap: Option<Gap>,
         now: Now,
     ) {
-        let InTopic { tail, offsets, last_received_at_ms, payload_bytes_max } = found;
+        let StreamTopicState { tail, offsets, last_received_at_ms, payload_bytes_max } = found;
         let (epoch, lacking, live) = (opening.epoch, opening.lacking, self.numbering.live());
         let is_unbroken = opening.lost_at_ms.is_none() && lacking.is_none();
         let mut coverage = Coverage::default();
@@ -75,23 +75,23 @@ impl Stream {
         let on_disk = gap.and_then(|gap| gap.subscription);
         let retained =
             live.filter(|_| on_disk.is_none()).into_iter().flat_map(|id| opening.retention.retained_from(id, 0));
-        let is_heard = retained.map(|frame| coverage.received(Side::Own, frame)).count() > 0 || on_disk.is_some();
-        let heard_ms = opening.heard_ms;
+        let is_reporting = retained.map(|frame| coverage.received(Side::Own, frame)).count() > 0 || on_disk.is_some();
+        let received_ms = opening.last_owner_message_ms;
         let other_ms = last_received_at_ms.map(|at_ms| now.ms_at(at_ms));
         // The topic's times come from another node's clock, and that node cannot have received much after its last message.
         let written_ms = last_received_at_ms
-            .map(|at_ms| heard_ms.map_or(at_ms, |ms| at_ms.min(now.wall_ms_at(ms + UNWRITTEN_MS_MAX))));
+            .map(|at_ms| received_ms.map_or(at_ms, |ms| at_ms.min(now.wall_ms_at(ms + UNWRITTEN_MS_MAX))));
         let (mut merge, handover) = self.merge(opening, tail, written_ms.unwrap_or(0), now);
-        let other_ms = other_ms.or(heard_ms.map(|heard_ms| heard_ms.saturating_sub(UNWRITTEN_MS_MAX)));
+        let other_ms = other_ms.or(received_ms.map(|received_ms| received_ms.saturating_sub(UNWRITTEN_MS_MAX)));
         merge.delivered_until(self.account.last_received_at_ms().map(|at_ms| now.ms_at(at_ms)), other_ms);
         if let Some(gap) = gap.filter(|_| !(handover.is_continuous && is_unbroken)) {
             let (from_ms, to_ms) = handover.doubt_ms.unwrap_or((gap.from_ms, gap.to_ms));
-            let subscription = live.filter(|id| is_heard && lacking != Some(*id));
+            let subscription = live.filter(|id| is_reporting && lacking != Some(*id));
             let (from_ms, to_ms) = (from_ms.min(gap.from_ms), to_ms.max(gap.to_ms));
             let to_ms = if subscription.is_some() { to_ms } else { to_ms.max(now.wall_ms()) };
             coverage.open(Gap { from_ms, to_ms, duplicates_max: handover.duplicates_max, subscription }, lacking);
         }
-        let mut owner = Owner::new((epoch, &self.settings), merge, offsets, payload_bytes_max);
+        let mut owner = StreamOwner::new((epoch, &self.settings), merge, offsets, payload_bytes_max);
         (owner.coverage, owner.order) = (coverage, self.numbers.take());
         if let Some(order) = &mut owner.order {
             order.configure(self.settings.order);
@@ -100,15 +100,21 @@ impl Stream {
         owner.own_subscription(live, now.ms());
         owner.coverage.take_gap(now.wall_ms()).into_iter().for_each(|gap| self.account.gap(gap, now));
         self.account.live(epoch, (tail_records, owner.merge.status().ready_records), now);
-        self.phase = Phase::Owning(Box::new(owner));
+        self.phase = StreamPhase::Owner(Box::new(owner));
     }
 
     /// Builds the merge. A first start takes nothing over: its subscription is the beginning of the stream.
-    fn merge(&self, opened: Opening, tail: Vec<TailRecord>, written_ms: u64, now: Now) -> (Merge<Payload>, Handover) {
+    fn merge(
+        &self,
+        opened: InitPhase,
+        tail: Vec<TailRecord>,
+        written_ms: u64,
+        now: Now,
+    ) -> (Merge<Payload>, TakeoverContinuity) {
         let (options, now_ms) = (self.settings.merge.clone(), now.ms());
-        let Opening { epoch, retention, tail_from, is_sifted, .. } = opened;
+        let InitPhase { epoch, retention, tail_from, is_reconciled: is_sifted, .. } = opened;
         if is_sifted || !matches!(tail_from, TailFrom::End) {
-            let times = Takeover { now_ms, wall_ms: now.wall_ms(), written_ms };
+            let times = TakeoverTimes { now_ms, wall_ms: now.wall_ms(), written_ms };
             return Merge::take_over_at(options, epoch.0, *retention, tail, times);
         }
         let mut merge = Merge::new(options, epoch.0);
@@ -122,6 +128,6 @@ impl Stream {
             }
             merge.frame(frame, at_ms);
         }
-        (merge, Handover::default())
+        (merge, TakeoverContinuity::default())
     }
 }

@@ -3,26 +3,26 @@
 //! A stream that joins an owner needs no new producer: its previous writer has released it, or is fenced. Its topic is
 //! looked up while the current producer continues, and until then the stream retains its frames, as in a takeover.
 
-use super::{Stage, Writer};
+use super::{Writer, WriterStage};
 use crate::{
     StreamId,
-    port::{Assigned, Now, Output},
-    settings::Settings,
-    stream::Stream,
+    io::{AssignedRole, Now, Output},
+    settings::StreamSettings,
+    stream::WriterStream,
 };
 
 impl Writer {
-    pub(super) fn join(&mut self, settings: Settings, now: Now) {
+    pub(super) fn join(&mut self, settings: StreamSettings, now: Now) {
         let id = settings.stream;
-        self.streams.entry(id).or_insert_with(|| Box::new(Stream::new(settings)));
-        self.look_at_intervals();
+        self.streams.entry(id).or_insert_with(|| Box::new(WriterStream::new(settings)));
+        self.update_commit_interval();
         let assigned = match self.stage {
-            Stage::Deposed => return,
-            Stage::Standing(epoch) => Assigned::Standby { epoch },
-            Stage::Opening(epoch) | Stage::Owning(epoch) => Assigned::Owner { epoch },
+            WriterStage::Fenced => return,
+            WriterStage::Standby(epoch) => AssignedRole::Standby { epoch },
+            WriterStage::Initialising(epoch) | WriterStage::Owner(epoch) => AssignedRole::Owner { epoch },
         };
-        if matches!(assigned, Assigned::Owner { .. }) {
-            self.outsiders.expect(id);
+        if matches!(assigned, AssignedRole::Owner { .. }) {
+            self.excluded.expect(id);
         }
         let has_owner = self.has_owner;
         self.with(id, now, |stream, entropy| {
@@ -33,19 +33,20 @@ impl Writer {
         });
     }
 
-    pub(super) fn configure(&mut self, settings: Settings, now: Now) {
+    pub(super) fn configure(&mut self, settings: StreamSettings, now: Now) {
         self.with(settings.stream, now, |stream, _| stream.configure(settings, now));
-        self.look_at_intervals();
+        self.update_commit_interval();
     }
 
     /// Changes a stream's topic. A lookup of the former topic that is still in progress is ignored.
     pub(super) fn retarget(&mut self, id: StreamId, topic: String, now: Now) {
-        if matches!(self.stage, Stage::Opening(_) | Stage::Owning(_)) && self.streams.contains_key(&id) {
-            self.outsiders.remove(id);
-            self.outsiders.expect(id);
+        if matches!(self.stage, WriterStage::Initialising(_) | WriterStage::Owner(_)) && self.streams.contains_key(&id)
+        {
+            self.excluded.remove(id);
+            self.excluded.expect(id);
         }
         self.with(id, now, |stream, _| stream.retarget(topic));
-        self.find(now);
+        self.request_lookups(now);
     }
 
     pub(super) fn leave(&mut self, id: StreamId, at_once: bool, now: Now) {
@@ -60,13 +61,13 @@ impl Writer {
     pub(super) fn remove(&mut self, id: StreamId) {
         if self.streams.remove(&id).is_some() {
             self.ready.remove(&id);
-            self.outsiders.forget(id);
-            self.look_at_intervals();
+            self.excluded.forget(id);
+            self.update_commit_interval();
             self.outputs.push(Output::Left(id));
         }
     }
 
-    fn look_at_intervals(&mut self) {
+    fn update_commit_interval(&mut self) {
         self.asked_interval_us = self.streams.values().filter_map(|stream| stream.commit_interval_us()).min();
     }
 }

@@ -1,24 +1,24 @@
 //! Stage changes of a writer, and their effect on the producer, the relay and the streams.
 
-use super::{Stage, Writer, outsiders::Outsiders};
+use super::{Writer, WriterStage, excluded::ExcludedStreams};
 use crate::{
     Epoch, StreamId,
-    port::{Assigned, Now, Output, Plan},
+    io::{AssignedRole, InitPlan, Now, Output},
 };
 
 impl Writer {
-    pub(super) fn assume(&mut self, assigned: Assigned, now: Now) {
+    pub(super) fn assume(&mut self, assigned: AssignedRole, now: Now) {
         let was = self.stage;
         let next = match assigned {
-            Assigned::Owner { epoch } if was == Stage::Owning(epoch) => was,
-            Assigned::Owner { epoch } => Stage::Opening(epoch),
-            Assigned::Standby { epoch } => Stage::Standing(epoch),
+            AssignedRole::Owner { epoch } if was == WriterStage::Owner(epoch) => was,
+            AssignedRole::Owner { epoch } => WriterStage::Initialising(epoch),
+            AssignedRole::Standby { epoch } => WriterStage::Standby(epoch),
         };
         match (was, next) {
             _ if was == next => {}
-            (Stage::Standing(_), _) => self.let_go_of_relay(),
+            (WriterStage::Standby(_), _) => self.drop_relay(),
             // The new initialisation replaces the one in progress.
-            (Stage::Opening(_), Stage::Opening(_)) => {}
+            (WriterStage::Initialising(_), WriterStage::Initialising(_)) => {}
             _ => self.close(),
         }
         self.stage = next;
@@ -30,8 +30,8 @@ impl Writer {
         }
         match next {
             _ if was == next => {}
-            Stage::Opening(epoch) => self.open(epoch, matches!(was, Stage::Standing(_)), false),
-            Stage::Standing(_) if self.has_read && !matches!(was, Stage::Standing(_)) => {
+            WriterStage::Initialising(epoch) => self.open(epoch, matches!(was, WriterStage::Standby(_)), false),
+            WriterStage::Standby(_) if self.has_read && !matches!(was, WriterStage::Standby(_)) => {
                 self.outputs.push(Output::WarmUp)
             }
             _ => {}
@@ -45,16 +45,16 @@ impl Writer {
         // here; it is looked up after its backoff, unless it needs the reinitialisation.
         let (mut streams, has_others) = (Vec::new(), self.has_others());
         for (id, stream) in &self.streams {
-            if !has_others || !stream.account.is_apart() || self.outsiders.needs_opening(*id) {
-                self.outsiders.expect(*id);
+            if !has_others || !stream.account.is_quarantined() || self.excluded.needs_reinit(*id) {
+                self.excluded.expect(*id);
                 streams.extend(stream.plan());
             }
         }
         self.ready.clear();
-        self.outputs.push(Output::Open(Plan { epoch, streams, warm, ask_first }));
+        self.outputs.push(Output::Open(InitPlan { epoch, streams, warm, ask_first }));
     }
 
-    fn let_go_of_relay(&mut self) {
+    fn drop_relay(&mut self) {
         (self.standby, self.has_owner) = (None, false);
         self.outputs.push(Output::EndRelay);
     }
@@ -62,21 +62,21 @@ impl Writer {
     /// Drops the relay, the producer and pending work. Any write still in flight is fenced by the next owner's init.
     pub(super) fn close(&mut self) {
         self.in_flight.clear();
-        self.outsiders = Outsiders::default();
+        self.excluded = ExcludedStreams::default();
         self.reopen_at_us = None;
-        self.pace.begin_anew();
+        self.backoff.reset();
         self.close_producer();
-        self.let_go_of_relay();
+        self.drop_relay();
     }
 
     /// Ends the role because the assignment has changed; nothing more may be written. The worker supplies the next role.
     pub(super) fn depose(&mut self, now: Now) {
         let epoch = match self.stage {
-            Stage::Opening(epoch) | Stage::Owning(epoch) | Stage::Standing(epoch) => epoch,
-            Stage::Deposed => return,
+            WriterStage::Initialising(epoch) | WriterStage::Owner(epoch) | WriterStage::Standby(epoch) => epoch,
+            WriterStage::Fenced => return,
         };
         self.close();
-        self.stage = Stage::Deposed;
+        self.stage = WriterStage::Fenced;
         self.all(now, |stream, _| {
             stream.account.fenced(epoch, now);
             stream.depose();

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Producer, Writer};
+use super::{Writer, WriterProducerState};
 use crate::{
     StreamId,
-    interval::Load,
-    port::{Committed, Failure, Now, Output, Remedy},
+    io::{CommittedBatch, Now, Output, Remedy, WriterFailure},
+    writer::commit_interval::TransactionLoad,
 };
 
 /// Limits of one transaction; the rest waits for the next.
@@ -16,28 +16,28 @@ const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 const TRIAL_MAX: (usize, usize) = (100, 256 * 1024);
 
 impl Writer {
-    pub(super) fn cut(&mut self, now: Now) {
-        if self.producer != Producer::Idle {
+    pub(super) fn flush(&mut self, now: Now) {
+        if self.producer != WriterProducerState::Idle {
             return;
         }
-        if self.outsiders.need_opening() && !self.is_draining {
+        if self.excluded.any_needs_reinit() && !self.is_draining {
             self.close_producer();
             return self.reopen();
         }
-        let batch = match self.outsiders.next(!self.ready.is_empty()) {
-            Some(id) => self.cut_alone(id, now),
-            None => self.cut_together(now),
+        let batch = match self.excluded.next(!self.ready.is_empty()) {
+            Some(id) => self.take_trial_batch(id, now),
+            None => self.take_shared_batch(now),
         };
         let interval_us = self.asked_interval_us.unwrap_or(self.interval.us());
         // A pause makes the next transaction larger. If this one is full, a pause would only grow the backlog.
         let is_full = batch.iter().any(|id| self.streams.get(id).is_some_and(|stream| stream.ready_records() > 0));
-        self.next_cut_us = if is_full { now.us } else { beat_after(self.next_cut_us, now.us, interval_us) };
+        self.next_flush_us = if is_full { now.us } else { next_flush_after(self.next_flush_us, now.us, interval_us) };
         self.write(batch, now);
     }
 
-    fn cut_together(&mut self, now: Now) -> Vec<StreamId> {
+    fn take_shared_batch(&mut self, now: Now) -> Vec<StreamId> {
         // Uncommitted batches are retried first and unchanged: they already filled a transaction.
-        let was_cut = |id: &StreamId| self.streams.get(id).is_some_and(|stream| stream.has_cut());
+        let was_cut = |id: &StreamId| self.streams.get(id).is_some_and(|stream| stream.has_uncommitted_batch());
         let again: Vec<StreamId> = self.ready.iter().copied().filter(was_cut).collect();
         if !again.is_empty() {
             return again;
@@ -49,7 +49,7 @@ impl Writer {
         let mut batch = Vec::new();
         for ((id, _), records_max) in ready.into_iter().zip(shares) {
             self.with(id, now, |stream, _| {
-                if stream.cut((records_max, bytes_max), now) {
+                if stream.take_batch((records_max, bytes_max), now) {
                     batch.push(id);
                 }
             });
@@ -58,12 +58,12 @@ impl Writer {
     }
 
     /// Takes a quarantined stream's trial batch. A batch that it already has in flight cannot be split.
-    fn cut_alone(&mut self, id: StreamId, now: Now) -> Vec<StreamId> {
+    fn take_trial_batch(&mut self, id: StreamId, now: Now) -> Vec<StreamId> {
         let mut has_cut = false;
-        self.with(id, now, |stream, _| has_cut = stream.has_cut() || stream.cut(TRIAL_MAX, now));
+        self.with(id, now, |stream, _| has_cut = stream.has_uncommitted_batch() || stream.take_batch(TRIAL_MAX, now));
         if !has_cut {
             // All its records were dropped meanwhile, so there is nothing to try.
-            self.join_others(id, now);
+            self.rejoin_shared_batches(id, now);
         }
         has_cut.then_some(id).into_iter().collect()
     }
@@ -78,12 +78,12 @@ impl Writer {
         }
         self.records_in_flight = records.iter().map(|records| records.len()).sum();
         self.in_flight = streams;
-        self.producer = Producer::Writing;
+        self.producer = WriterProducerState::Writing;
         self.outputs.push(Output::Write(records));
     }
 
-    pub(super) fn written(&mut self, result: Result<Committed, Failure>, now: Now) {
-        if self.producer != Producer::Writing {
+    pub(super) fn written(&mut self, result: Result<CommittedBatch, WriterFailure>, now: Now) {
+        if self.producer != WriterProducerState::Writing {
             return;
         }
         let in_flight = std::mem::take(&mut self.in_flight);
@@ -93,15 +93,15 @@ impl Writer {
         }
     }
 
-    fn committed(&mut self, in_flight: Vec<StreamId>, committed: &Committed, now: Now) {
-        self.producer = Producer::Idle;
+    fn committed(&mut self, in_flight: Vec<StreamId>, committed: &CommittedBatch, now: Now) {
+        self.producer = WriterProducerState::Idle;
         self.timestamps.accepted(committed.timestamp_ms_max, now.ms());
         self.interval.committed(self.load(committed), committed.took_us + committed.settled_us, now.us);
         let next_offsets: BTreeMap<StreamId, &[(i32, i64)]> =
             committed.next_offsets.iter().map(|(id, offsets)| (*id, offsets.as_slice())).collect();
         for id in in_flight {
-            if self.outsiders.tries(id) {
-                self.outsiders.remove(id);
+            if self.excluded.is_on_trial(id) {
+                self.excluded.remove(id);
             }
             let offsets = next_offsets.get(&id).copied().unwrap_or_default();
             let unwritten =
@@ -115,69 +115,69 @@ impl Writer {
     }
 
     /// Returns the load of a transaction. A partition shared by several streams counts once.
-    fn load(&self, committed: &Committed) -> Load {
+    fn load(&self, committed: &CommittedBatch) -> TransactionLoad {
         let places = committed.next_offsets.iter().flat_map(|(id, offsets)| {
             let topic = self.streams.get(id).map(|stream| stream.topic());
             offsets.iter().map(move |(partition, _)| (topic, partition))
         });
         let partitions = places.collect::<BTreeSet<_>>().len();
         let streams = self.streams.values().filter(|stream| stream.account.report().records_per_second >= 1.0).count();
-        Load { streams, partitions, records: self.records_in_flight }
+        TransactionLoad { streams, partitions, records: self.records_in_flight }
     }
 
     /// Handles a failed write. If the transaction was aborted, the streams not at fault retry with the same producer.
     /// Otherwise (a fence or a timeout) the outcome is unknown: a new producer's init settles it, the assignment check
     /// shows whether this node may continue, and each stream's tail shows whether its records are in the topic.
-    fn not_written(&mut self, in_flight: Vec<StreamId>, failure: Failure, now: Now) {
+    fn not_written(&mut self, in_flight: Vec<StreamId>, failure: WriterFailure, now: Now) {
         let remedy = self.remedy(&failure, now);
-        let failure = Failure { remedy, ..failure };
+        let failure = WriterFailure { remedy, ..failure };
         let is_cured = matches!(remedy, Remedy::LeaveOut { .. } | Remedy::Restamp);
         // In a trial batch, only the stream on trial can be at fault.
         let own = |id: &StreamId| failure.at_fault.iter().find(|(stream, _)| stream == id).map(|(_, own)| own);
-        let is_at_fault = |id: &StreamId| !is_cured && (self.outsiders.tries(*id) || own(id).is_some());
+        let is_at_fault = |id: &StreamId| !is_cured && (self.excluded.is_on_trial(*id) || own(id).is_some());
         let (at_fault, others): (Vec<StreamId>, Vec<StreamId>) = in_flight.into_iter().partition(is_at_fault);
         // The failure may last indefinitely, and a draining writer does not wait for it.
         let is_given_up = self.is_draining && !is_cured && at_fault.is_empty();
         if failure.undone && !is_given_up {
-            self.producer = Producer::Idle;
-            self.next_cut_us = now.us;
+            self.producer = WriterProducerState::Idle;
+            self.next_flush_us = now.us;
             if !is_cured && at_fault.is_empty() {
-                self.next_cut_us = self.pace.lost(remedy, now.ms(), self.entropy.unit()) * 1_000;
+                self.next_flush_us = self.backoff.lost(remedy, now.ms(), self.entropy.unit()) * 1_000;
             }
         } else {
             self.close_producer();
         }
         // No event for a stream that merely has to retry because of another stream's fault.
-        let is_told = !failure.undone || at_fault.is_empty() && !is_cured;
+        let is_reported = !failure.undone || at_fault.is_empty() && !is_cured;
         for id in others {
-            self.with(id, now, |stream, _| stream.write_failed(&failure, is_told, now));
-            if self.outsiders.tries(id) {
-                self.outsiders.admit(id);
+            self.with(id, now, |stream, _| stream.write_failed(&failure, is_reported, now));
+            if self.excluded.is_on_trial(id) {
+                self.excluded.admit(id);
             }
         }
         let has_others = self.has_others();
         for id in &at_fault {
             let own = own(id).map(|own| match own.remedy {
                 // New timestamps have already been tried, without success.
-                Remedy::Restamp => Failure { remedy, ..own.clone() },
+                Remedy::Restamp => WriterFailure { remedy, ..own.clone() },
                 _ => own.clone(),
             });
-            self.set_apart(*id, own.as_ref().unwrap_or(&failure), now);
+            self.quarantine(*id, own.as_ref().unwrap_or(&failure), now);
         }
-        if self.producer == Producer::None {
+        if self.producer == WriterProducerState::None {
             // The other streams do not wait for a quarantined one; its own backoff keeps this rare.
             if has_others && !at_fault.is_empty() { self.reopen() } else { self.lost(remedy, now) }
         }
     }
 
     /// Returns the remedy for a failure, and applies it if it concerns records (restamping or skipping).
-    fn remedy(&mut self, failure: &Failure, now: Now) -> Remedy {
+    fn remedy(&mut self, failure: &WriterFailure, now: Now) -> Remedy {
         match failure.remedy {
             // New timestamps did not help, so the records are rejected for another reason, and a retry would fail too.
             Remedy::Restamp if !self.timestamps.refused(now.ms()) => Remedy::Operator,
             Remedy::LeaveOut { stream, sequence } => {
                 let mut is_known = false;
-                self.with(stream, now, |stream, _| is_known = stream.leave_out(sequence));
+                self.with(stream, now, |stream, _| is_known = stream.skip_record(sequence));
                 if is_known { failure.remedy } else { Remedy::Wait }
             }
             remedy => remedy,
@@ -186,18 +186,18 @@ impl Writer {
 
     /// Closes the producer and cancels all work that depends on it.
     pub(super) fn close_producer(&mut self) {
-        self.producer = Producer::None;
-        self.outsiders.start_over();
+        self.producer = WriterProducerState::None;
+        self.excluded.start_over();
         self.outputs.push(Output::Close);
     }
 }
 
 /// Divides `room` records among streams, given how many each has ready (max-min fairness). A stream that needs less
 /// than an even share gets all it needs and leaves the rest, so a busy feed slows no other. Each gets at least one.
-fn shares(ready: &[usize], room: usize) -> Vec<usize> {
+fn shares(ready: &[usize], space: usize) -> Vec<usize> {
     let mut order: Vec<usize> = (0..ready.len()).collect();
     order.sort_unstable_by_key(|position| ready[*position]);
-    let (mut left, mut shares) = (room, vec![0; ready.len()]);
+    let (mut left, mut shares) = (space, vec![0; ready.len()]);
     for (taken, position) in order.into_iter().enumerate() {
         let even = left / (ready.len() - taken);
         shares[position] = ready[position].min(even).max(1);
@@ -209,7 +209,7 @@ fn shares(ready: &[usize], room: usize) -> Vec<usize> {
 /// Returns when the next batch is due, after one that was due at `due` and is taken `now`, in microseconds. The
 /// runtime's timer fires up to a millisecond late; keeping the schedule avoids drift, and a missed slot is not made up
 /// for.
-fn beat_after(due: u64, now: u64, interval: u64) -> u64 {
+fn next_flush_after(due: u64, now: u64, interval: u64) -> u64 {
     if now.saturating_sub(due) < interval { due + interval } else { now + interval }
 }
 
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn the_schedule_does_not_drift_and_a_missed_slot_is_not_made_up_for() {
-        let after = |late_ms: u64| beat_after(1_000_000, 1_000_000 + late_ms * 1_000, 10_000) - 1_000_000;
+        let after = |late_ms: u64| next_flush_after(1_000_000, 1_000_000 + late_ms * 1_000, 10_000) - 1_000_000;
         assert_eq!([0, 1, 9].map(after), [10_000; 3]);
         assert_eq!([10, 5_000].map(after), [20_000, 5_010_000]);
     }

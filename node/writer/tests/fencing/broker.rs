@@ -47,7 +47,7 @@ pub(crate) struct Stamped {
 
 /// Producer id and epoch, as a client carries them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Identity {
+pub(crate) struct ProducerIdentity {
     producer: u64,
     epoch: u32,
 }
@@ -55,15 +55,15 @@ pub(crate) struct Identity {
 #[derive(Debug, Clone)]
 pub(crate) enum Request {
     InitProducerId,
-    AddPartition(Identity, PartitionNo),
+    AddPartition(ProducerIdentity, PartitionNo),
     Produce {
-        who: Identity,
+        who: ProducerIdentity,
         partition: PartitionNo,
         first_sequence: u32,
         records: Rc<[Stamped]>,
     },
     EndTxn {
-        who: Identity,
+        who: ProducerIdentity,
         commit: bool,
     },
     /// ListOffsets, `read_committed`.
@@ -74,7 +74,7 @@ pub(crate) enum Request {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reply {
-    Initialised(Identity),
+    Initialised(ProducerIdentity),
     Done,
     /// Offset after the batch.
     Appended(usize),
@@ -92,12 +92,12 @@ pub(crate) enum Refusal {
     InvalidProducerIdMapping,
     OutOfOrderSequence,
     /// An error that concerns only this partition.
-    Partition(PartitionNo, Trouble),
+    Partition(PartitionNo, PartitionFault),
 }
 
 /// Why a partition refuses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Trouble {
+pub(crate) enum PartitionFault {
     /// TOPIC_AUTHORIZATION_FAILED for writing; it can be read.
     Forbidden,
     /// UNKNOWN_TOPIC_OR_PARTITION: its records are gone.
@@ -108,7 +108,7 @@ pub(crate) enum Trouble {
 
 /// A deferred action of the broker.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Later {
+pub(crate) enum DeferredAction {
     WriteMarkers(TransactionalId),
     Expire(TransactionalId, u64),
 }
@@ -123,7 +123,7 @@ enum State {
 
 #[derive(Debug)]
 struct Transaction {
-    who: Identity,
+    who: ProducerIdentity,
     state: State,
     /// Distinguishes one ongoing transaction from the next; Kafka compares start times.
     number: u64,
@@ -156,15 +156,15 @@ impl Broker {
     }
 
     /// Makes the partition refuse requests from now on, or with `None` accept them again.
-    pub(crate) fn trouble(&mut self, partition: PartitionNo, trouble: Option<Trouble>) {
+    pub(crate) fn trouble(&mut self, partition: PartitionNo, trouble: Option<PartitionFault>) {
         let partition = &mut self.partitions[partition];
         partition.trouble = trouble;
-        if trouble == Some(Trouble::Deleted) {
+        if trouble == Some(PartitionFault::Deleted) {
             partition.delete();
         }
     }
 
-    pub(crate) fn troubled(&self, partition: PartitionNo) -> Option<Trouble> {
+    pub(crate) fn troubled(&self, partition: PartitionNo) -> Option<PartitionFault> {
         self.partitions[partition].trouble
     }
 
@@ -174,7 +174,7 @@ impl Broker {
     }
 
     /// Handles a request that has just arrived.
-    pub(crate) fn handle(&mut self, id: TransactionalId, request: &Request) -> (Reply, Option<Later>) {
+    pub(crate) fn handle(&mut self, id: TransactionalId, request: &Request) -> (Reply, Option<DeferredAction>) {
         let handled = match request {
             Request::InitProducerId => return self.init(id),
             Request::StableOffset(of) => self.readable(*of).map(|of| (Reply::Stable(of.stable_offset()), None)),
@@ -200,15 +200,15 @@ impl Broker {
     fn readable(&self, partition: PartitionNo) -> Result<&Partition, Refusal> {
         let of = &self.partitions[partition];
         match of.trouble {
-            None | Some(Trouble::Forbidden) => Ok(of),
+            None | Some(PartitionFault::Forbidden) => Ok(of),
             Some(trouble) => Err(Refusal::Partition(partition, trouble)),
         }
     }
 
-    fn init(&mut self, id: TransactionalId) -> (Reply, Option<Later>) {
+    fn init(&mut self, id: TransactionalId) -> (Reply, Option<DeferredAction>) {
         let Some(transaction) = self.transactions.get_mut(&id) else {
             self.producers_made += 1;
-            let who = Identity { producer: self.producers_made, epoch: 0 };
+            let who = ProducerIdentity { producer: self.producers_made, epoch: 0 };
             self.transactions
                 .insert(id, Transaction { who, state: State::Empty, number: 0, partitions: BTreeSet::new() });
             return (Reply::Initialised(who), None);
@@ -218,12 +218,12 @@ impl Broker {
             State::Ongoing => {
                 transaction.who.epoch += 1;
                 transaction.state = State::Prepared { commit: false };
-                (Reply::Refused(Refusal::ConcurrentTransactions), Some(Later::WriteMarkers(id)))
+                (Reply::Refused(Refusal::ConcurrentTransactions), Some(DeferredAction::WriteMarkers(id)))
             }
             State::Empty | State::Completed { .. } => {
                 if transaction.who.epoch + 1 >= self.epoch_max {
                     self.producers_made += 1;
-                    transaction.who = Identity { producer: self.producers_made, epoch: 0 };
+                    transaction.who = ProducerIdentity { producer: self.producers_made, epoch: 0 };
                 } else {
                     transaction.who.epoch += 1;
                 }
@@ -233,7 +233,7 @@ impl Broker {
         }
     }
 
-    fn known(&mut self, id: TransactionalId, who: Identity) -> Result<&mut Transaction, Refusal> {
+    fn known(&mut self, id: TransactionalId, who: ProducerIdentity) -> Result<&mut Transaction, Refusal> {
         match self.transactions.get_mut(&id) {
             Some(transaction) if transaction.who.producer != who.producer => Err(Refusal::InvalidProducerIdMapping),
             Some(transaction) if transaction.who.epoch != who.epoch => Err(Refusal::Fenced),
@@ -245,11 +245,13 @@ impl Broker {
     fn add_partition(
         &mut self,
         id: TransactionalId,
-        who: Identity,
+        who: ProducerIdentity,
         partition: PartitionNo,
-    ) -> Result<(Reply, Option<Later>), Refusal> {
+    ) -> Result<(Reply, Option<DeferredAction>), Refusal> {
         // A partition without a leader still exists, so it can be added.
-        if let Some(trouble @ (Trouble::Forbidden | Trouble::Deleted)) = self.partitions[partition].trouble {
+        if let Some(trouble @ (PartitionFault::Forbidden | PartitionFault::Deleted)) =
+            self.partitions[partition].trouble
+        {
             return Err(Refusal::Partition(partition, trouble));
         }
         let number = self.transactions_begun + 1;
@@ -264,17 +266,22 @@ impl Broker {
                 transaction.partitions = BTreeSet::from([partition]);
                 (transaction.state, transaction.number) = (State::Ongoing, number);
                 self.transactions_begun = number;
-                Ok((Reply::Done, Some(Later::Expire(id, number))))
+                Ok((Reply::Done, Some(DeferredAction::Expire(id, number))))
             }
         }
     }
 
-    fn end(&mut self, id: TransactionalId, who: Identity, commit: bool) -> Result<(Reply, Option<Later>), Refusal> {
+    fn end(
+        &mut self,
+        id: TransactionalId,
+        who: ProducerIdentity,
+        commit: bool,
+    ) -> Result<(Reply, Option<DeferredAction>), Refusal> {
         let transaction = self.known(id, who)?;
         match transaction.state {
             State::Ongoing => {
                 transaction.state = State::Prepared { commit };
-                Ok((Reply::Done, Some(Later::WriteMarkers(id))))
+                Ok((Reply::Done, Some(DeferredAction::WriteMarkers(id))))
             }
             State::Prepared { commit: decided } if decided == commit => Err(Refusal::ConcurrentTransactions),
             State::Completed { commit: decided } if decided == commit => Ok((Reply::Done, None)),
@@ -283,16 +290,16 @@ impl Broker {
     }
 
     /// Performs a deferred action.
-    pub(crate) fn act(&mut self, later: Later) -> Option<Later> {
+    pub(crate) fn act(&mut self, later: DeferredAction) -> Option<DeferredAction> {
         match later {
-            Later::WriteMarkers(id) => {
+            DeferredAction::WriteMarkers(id) => {
                 if let Some(transaction) = self.transactions.get_mut(&id)
                     && let State::Prepared { commit } = transaction.state
                 {
                     transaction.state = State::Completed { commit };
                     for partition in std::mem::take(&mut transaction.partitions) {
                         let partition = &mut self.partitions[partition];
-                        if partition.trouble == Some(Trouble::Leaderless) {
+                        if partition.trouble == Some(PartitionFault::Leaderless) {
                             self.has_forgotten = true;
                         } else {
                             partition.write_marker(transaction.who, commit, self.now_us);
@@ -301,12 +308,12 @@ impl Broker {
                 }
                 None
             }
-            Later::Expire(id, number) => {
+            DeferredAction::Expire(id, number) => {
                 let ongoing = |t: &&mut Transaction| t.state == State::Ongoing && t.number == number;
                 let transaction = self.transactions.get_mut(&id).filter(ongoing)?;
                 transaction.who.epoch += 1;
                 transaction.state = State::Prepared { commit: false };
-                Some(Later::WriteMarkers(id))
+                Some(DeferredAction::WriteMarkers(id))
             }
         }
     }
@@ -409,7 +416,7 @@ enum Entry {
 
 #[derive(Debug, Default)]
 struct Partition {
-    trouble: Option<Trouble>,
+    trouble: Option<PartitionFault>,
     log: Vec<Entry>,
     /// Committed records at each deletion of the topic.
     deleted: Vec<Vec<Stamped>>,
@@ -459,7 +466,7 @@ impl Partition {
 
     fn append(
         &mut self,
-        who: Identity,
+        who: ProducerIdentity,
         first_sequence: u32,
         records: &[Stamped],
         is_verified: bool,
@@ -496,7 +503,7 @@ impl Partition {
         Ok(self.log.len())
     }
 
-    fn write_marker(&mut self, who: Identity, commit: bool, now_us: u64) {
+    fn write_marker(&mut self, who: ProducerIdentity, commit: bool, now_us: u64) {
         let state = self.producers.entry(who.producer).or_default();
         if who.epoch > state.epoch {
             (state.epoch, state.next_sequence) = (who.epoch, 0);

@@ -18,7 +18,7 @@ pub(crate) struct Pace {
     pub(crate) every_us: u64,
     pub(crate) events_max: usize,
     /// Capacity of the inbox, in events.
-    room: usize,
+    space: usize,
 }
 
 impl Pace {
@@ -27,7 +27,7 @@ impl Pace {
         Self {
             every_us: prng.between_ms(2.0, 25.0),
             events_max: [4, 16, 64][prng.below(3)],
-            room: [4, 16, 64][prng.below(3)],
+            space: [4, 16, 64][prng.below(3)],
         }
     }
 }
@@ -38,8 +38,8 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
-    pub(crate) fn has_room(&self, pace: &Pace) -> bool {
-        self.waiting.len() < pace.room
+    pub(crate) fn has_space(&self, pace: &Pace) -> bool {
+        self.waiting.len() < pace.space
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use twinfeed_dedup::{Fingerprint, FrameKind, Identity, Resolved, SubscriptionId};
+use twinfeed_dedup::{Fingerprint, FrameKind, MessageIdentity, Resolved, SubscriptionId};
 use twinfeed_writer::frame::Frame;
 use twinfeed_writer::record::OutRecord;
 use twinfeed_writer::relay::StandbyMessage;
@@ -23,7 +23,7 @@ pub(crate) enum Report {
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     /// How copies of a message are recognised.
-    pub(crate) identity: Identity,
+    pub(crate) identity: MessageIdentity,
     /// Fingerprint of each frame that a standby has relayed, by its index.
     pub(crate) frames: HashMap<SubscriptionId, BTreeMap<u64, Fingerprint>>,
     /// Subscriptions that an owner has aligned.

@@ -1,10 +1,10 @@
 //! A node's role for one writer: the last assignment that it has seen, and the writer that it runs as a result. Models
 //! `node/src/worker/`.
 
-use twinfeed_writer::{Assigned, Epoch};
+use twinfeed_writer::{AssignedRole, Epoch};
 
 use super::net::{Actor, Event, Input, Net, NodeId, WriterNo};
-use super::plan::Means;
+use super::plan::WriterSetup;
 use super::register::{Assignment, Streams};
 use super::writer::Writer;
 
@@ -18,14 +18,14 @@ pub(crate) struct Member {
     running: Option<Running>,
     /// The predecessor that is still draining. The next writer starts only after it has ended.
     draining: Option<Writer>,
-    means: Means,
+    means: WriterSetup,
 }
 
 /// Role, the node at the other end of the relay, and the second standby.
-type Spec = (Assigned, Option<NodeId>, Option<NodeId>);
+type Spec = (AssignedRole, Option<NodeId>, Option<NodeId>);
 
 struct Running {
-    role: Assigned,
+    role: AssignedRole,
     peer: Option<NodeId>,
     /// The second standby. Set at the owner and at the second standby itself.
     reserve: Option<NodeId>,
@@ -34,7 +34,7 @@ struct Running {
 }
 
 impl Member {
-    pub(crate) fn new((node, number): (NodeId, WriterNo), means: Means) -> Self {
+    pub(crate) fn new((node, number): (NodeId, WriterNo), means: WriterSetup) -> Self {
         let streams = Streams::from([]);
         Self { node, number, streams, seen: None, memory_starts_at: 0, running: None, draining: None, means }
     }
@@ -87,11 +87,11 @@ impl Member {
     fn reconcile(&mut self, net: &mut Net) {
         let Some(seen) = self.seen else { return };
         let desired = if seen.owner == self.node {
-            Some((Assigned::Owner { epoch: Epoch(seen.epoch) }, seen.standby, seen.reserve))
+            Some((AssignedRole::Owner { epoch: Epoch(seen.epoch) }, seen.standby, seen.reserve))
         } else if seen.standby == Some(self.node) {
-            Some((Assigned::Standby { epoch: Epoch(seen.epoch) }, Some(seen.owner), None))
+            Some((AssignedRole::Standby { epoch: Epoch(seen.epoch) }, Some(seen.owner), None))
         } else if seen.reserve == Some(self.node) {
-            Some((Assigned::Standby { epoch: Epoch(seen.epoch) }, Some(seen.owner), seen.reserve))
+            Some((AssignedRole::Standby { epoch: Epoch(seen.epoch) }, Some(seen.owner), seen.reserve))
         } else {
             None
         };
@@ -104,8 +104,8 @@ impl Member {
         }
     }
 
-    fn is_forgotten(&self, role: Assigned) -> bool {
-        matches!(role, Assigned::Owner { epoch } if epoch.0 <= self.memory_starts_at)
+    fn is_forgotten(&self, role: AssignedRole) -> bool {
+        matches!(role, AssignedRole::Owner { epoch } if epoch.0 <= self.memory_starts_at)
     }
 
     fn start(&mut self, (role, peer, reserve): Spec, net: &mut Net) {
@@ -149,7 +149,7 @@ impl Member {
         let sessions = net.sessions.iter().filter(|(_, session)| session.standby == actor);
         let former: Vec<u64> = sessions.map(|(number, _)| *number).collect();
         former.into_iter().for_each(|session| net.end_session(session));
-        if matches!(role, Assigned::Standby { .. }) {
+        if matches!(role, AssignedRole::Standby { .. }) {
             net.after_ms((1.0, 10.0), Event::To(actor, Input::Dial));
         }
     }

@@ -7,10 +7,10 @@ use std::fmt;
 
 use twinfeed_writer::relay::{OwnerMessage, StandbyMessage};
 
-use super::agenda::Agenda;
-use super::broker::{Later, PartitionNo, Reply, Request, Stamped, TransactionalId, Trouble};
+use super::agenda::EventQueue;
+use super::broker::{DeferredAction, PartitionFault, PartitionNo, Reply, Request, Stamped, TransactionalId};
 use super::journal::Journal;
-use super::plan::{Blow, Manners, Step};
+use super::plan::{NetworkBehaviour, NodeFailure, Step};
 use super::prng::Prng;
 use super::register::{Assignment, Streams};
 
@@ -41,7 +41,7 @@ pub(crate) enum Event {
         id: TransactionalId,
         request: Request,
     },
-    Broker(Later),
+    Broker(DeferredAction),
     /// The linearization point of a read of the assignment.
     ReadAssignment {
         by: Actor,
@@ -53,14 +53,14 @@ pub(crate) enum Event {
     Turn(StreamNo),
     EndSession(u64),
     Restart(NodeId),
-    Strike(NodeId, Blow),
+    Strike(NodeId, NodeFailure),
     Recognise(NodeId),
     /// An operator replaces a node whose subscription has ended permanently.
     Relieve(StreamNo),
     LeaderLooks,
     NextFault,
     /// A partition starts to refuse requests for this many microseconds; `Relent` ends that.
-    Refuse(PartitionNo, Trouble, u64),
+    Refuse(PartitionNo, PartitionFault, u64),
     Relent(PartitionNo),
 }
 
@@ -112,7 +112,7 @@ pub(crate) enum Input {
     TailHidden {
         opening: u64,
         partition: PartitionNo,
-        trouble: Option<Trouble>,
+        trouble: Option<PartitionFault>,
     },
     ReadTail {
         opening: u64,
@@ -175,34 +175,34 @@ pub(crate) enum Input {
 pub(crate) struct Session {
     pub(crate) owner: Actor,
     pub(crate) standby: Actor,
-    up: Way,
-    down: Way,
+    up: SessionDirection,
+    down: SessionDirection,
 }
 
 /// One direction of a session: a bounded channel.
 #[derive(Debug, Default)]
-struct Way {
+struct SessionDirection {
     free_us: u64,
     under_way: usize,
 }
 
 /// A pending fault that hits at a step: on the given writer's node, or on the first node to reach the step.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Ambush {
+pub(crate) struct PendingFailure {
     pub(crate) whom: Option<(NodeId, WriterNo)>,
     pub(crate) at: Step,
-    pub(crate) blow: Blow,
+    pub(crate) blow: NodeFailure,
 }
 
 pub(crate) struct Net {
     pub(crate) now_us: u64,
-    agenda: Agenda<Event>,
+    agenda: EventQueue<Event>,
     pub(crate) prng: Prng,
     journals: Vec<Journal>,
     pub(crate) sessions: BTreeMap<u64, Session>,
-    pub(crate) ambush: Option<Ambush>,
+    pub(crate) ambush: Option<PendingFailure>,
     pub(crate) kafka_answers_from_us: u64,
-    manners: Manners,
+    manners: NetworkBehaviour,
     /// Time after which connections no longer break, so that remaining work can finish.
     calm_from_us: u64,
     numbers: u64,
@@ -210,10 +210,15 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    pub(crate) fn new(prng: Prng, manners: Manners, streams: usize, (calm_from_us, is_traced): (u64, bool)) -> Self {
+    pub(crate) fn new(
+        prng: Prng,
+        manners: NetworkBehaviour,
+        streams: usize,
+        (calm_from_us, is_traced): (u64, bool),
+    ) -> Self {
         Self {
             now_us: 0,
-            agenda: Agenda::default(),
+            agenda: EventQueue::default(),
             prng,
             journals: (0..streams).map(|_| Journal::default()).collect(),
             sessions: BTreeMap::new(),
@@ -255,7 +260,7 @@ impl Net {
         self.numbers
     }
 
-    pub(crate) fn say(&self, line: impl FnOnce() -> String) {
+    pub(crate) fn trace(&self, line: impl FnOnce() -> String) {
         if self.is_traced {
             println!("{:>10.3} ms  {}", self.now_us as f64 / 1_000.0, line());
         }
@@ -263,12 +268,12 @@ impl Net {
 
     /// Notes that a writer has reached a step, and triggers any fault that is pending there.
     pub(crate) fn reach(&mut self, by: Actor, step: Step) {
-        if let Some(Ambush { whom, at, blow }) = self.ambush
+        if let Some(PendingFailure { whom, at, blow }) = self.ambush
             && at == step
             && whom.is_none_or(|whom| whom == (by.node, by.writer))
         {
             self.ambush = None;
-            self.say(|| format!("{by} is ambushed at {step:?}"));
+            self.trace(|| format!("{by} is ambushed at {step:?}"));
             self.at(self.now_us, Event::Strike(by.node, blow));
         }
     }
@@ -288,7 +293,7 @@ impl Net {
             1 => Some(arrives_us),
             _ => Some(arrives_us + self.prng.between_ms(1.0, 1_500.0)),
         };
-        self.say(|| format!("{by}: the connection breaks under {request:?}, arrives {arrives_us:?}"));
+        self.trace(|| format!("{by}: the connection breaks under {request:?}, arrives {arrives_us:?}"));
         if let Some(arrives_us) = arrives_us {
             self.at(arrives_us, Event::Arrive { from: None, id, request });
         }
@@ -299,7 +304,7 @@ impl Net {
 
     pub(crate) fn open_session(&mut self, owner: Actor, standby: Actor) -> u64 {
         let session = self.number();
-        let way = || Way { free_us: self.now_us, under_way: 0 };
+        let way = || SessionDirection { free_us: self.now_us, under_way: 0 };
         let (up, down) = (way(), way());
         self.sessions.insert(session, Session { owner, standby, up, down });
         session
@@ -314,7 +319,7 @@ impl Net {
     }
 
     /// Returns true if the session has capacity for a message from this end.
-    pub(crate) fn has_room(&self, session: u64, by: Actor) -> bool {
+    pub(crate) fn has_space(&self, session: u64, by: Actor) -> bool {
         self.sessions.get(&session).is_some_and(|session| {
             let way = if session.owner == by { &session.down } else { &session.up };
             way.under_way < self.manners.relay_messages_max
@@ -349,7 +354,7 @@ impl Net {
     }
 }
 
-impl Way {
+impl SessionDirection {
     /// Returns the arrival time of a message sent now, preserving order.
     fn next_us(&mut self, at_us: u64) -> u64 {
         self.under_way += 1;

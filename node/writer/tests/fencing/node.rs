@@ -4,7 +4,7 @@
 
 use super::member::Member;
 use super::net::{Actor, Net, NodeId, WriterNo};
-use super::plan::Means;
+use super::plan::WriterSetup;
 use super::register::{Assignment, Streams};
 use super::writer::Writer;
 
@@ -17,7 +17,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(id: NodeId, writers: usize, means: &Means) -> Self {
+    pub(crate) fn new(id: NodeId, writers: usize, means: &WriterSetup) -> Self {
         let members = (0..writers).map(|number| Member::new((id, number), means.clone())).collect();
         Self { up: true, frozen_until_us: 0, suspected: false, members }
     }

@@ -1,10 +1,10 @@
 //! The parameters of a run, drawn from its seed: streams and feeds, network and channel behaviour, and faults.
 
-use twinfeed_dedup::{Distinct, Identity, Options};
+use twinfeed_dedup::{Distinct, MergeOptions, MessageIdentity};
 
-use super::broker::{PartitionNo, Trouble};
+use super::broker::{PartitionFault, PartitionNo};
 use super::bug::Bug;
-use super::feed::Shape;
+use super::feed::FeedParams;
 use super::inbox::Pace;
 use super::net::{StreamNo, WriterNo};
 use super::prng::Prng;
@@ -18,7 +18,7 @@ const EPOCHS_FEW: u32 = 4;
 
 /// A node failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Blow {
+pub(crate) enum NodeFailure {
     Crash,
     /// The node freezes. If `noticed`, the leader considers it dead.
     Pause {
@@ -48,11 +48,11 @@ impl Step {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    StrikeOwner(Blow),
-    StrikeStandby(Blow),
-    StrikeReserve(Blow),
+    StrikeOwner(NodeFailure),
+    StrikeStandby(NodeFailure),
+    StrikeReserve(NodeFailure),
     /// The failure hits the first node to reach the step.
-    AmbushAny(Step, Blow),
+    AmbushAny(Step, NodeFailure),
     /// The leader is wrong: it promotes the standby of a healthy owner.
     Promote,
     ReplaceStandby,
@@ -71,25 +71,25 @@ pub(crate) enum Fault {
     /// following transaction.
     ForgetMarker {
         lasts_us: u64,
-        blow: Option<(Step, Blow)>,
+        blow: Option<(Step, NodeFailure)>,
     },
     /// A stream's partition refuses requests for this many microseconds.
-    Refuse(Trouble, u64),
+    Refuse(PartitionFault, u64),
     /// The failure hits the owner when it reaches the step.
-    Ambush(Step, Blow),
+    Ambush(Step, NodeFailure),
     /// The leader promotes the standby, which then fails at a step of its producer initialisation.
-    AmbushOpening(Step, Blow),
+    AmbushOpening(Step, NodeFailure),
 }
 
 /// Settings shared by all writers of a node.
 #[derive(Debug, Clone)]
-pub(crate) struct Means {
+pub(crate) struct WriterSetup {
     pub(crate) bug: Bug,
     /// Number of nodes that read a stream's feed.
     pub(crate) feeds: u8,
     /// How copies of a message are recognised.
-    pub(crate) identity: Identity,
-    pub(crate) options: Options,
+    pub(crate) identity: MessageIdentity,
+    pub(crate) options: MergeOptions,
     pub(crate) buffer_bytes_max: usize,
     /// The rate at which feed inboxes are drained; `None` means immediately.
     pub(crate) pace: Option<Pace>,
@@ -113,7 +113,7 @@ pub(crate) enum Content {
 
 /// Behaviour of the simulated network.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Manners {
+pub(crate) struct NetworkBehaviour {
     /// Share of the requests to Kafka whose connection breaks.
     pub(crate) break_rate: f64,
     /// Capacity of a relay session in each direction, in messages.
@@ -123,7 +123,7 @@ pub(crate) struct Manners {
     pub(crate) down_ms: (f64, f64),
 }
 
-impl Manners {
+impl NetworkBehaviour {
     fn draw(prng: &mut Prng) -> Self {
         // With capacity 2 the slow direction carries about 70 messages a second, fewer than there are batches.
         let mut relay_ms = || if prng.chance(0.2) { (5.0, 40.0) } else { (0.2, 3.0) };
@@ -152,7 +152,7 @@ pub(crate) struct Plan {
     /// The writers start with different owners.
     pub(crate) is_spread: bool,
     /// Shape of each stream's feed. The more streams there are, the slower each is.
-    pub(crate) feed: Shape,
+    pub(crate) feed: FeedParams,
     /// A fifth of the frames is late by up to this much.
     pub(crate) reorder_ms: f64,
     pub(crate) faults: u32,
@@ -160,12 +160,12 @@ pub(crate) struct Plan {
     pub(crate) rough: bool,
     /// Subscriptions may end permanently.
     pub(crate) gives_up: bool,
-    pub(crate) manners: Manners,
+    pub(crate) manners: NetworkBehaviour,
     pub(crate) paces: [Option<Pace>; NODES],
     pub(crate) epoch_max: u32,
     pub(crate) expires_us: u64,
     pub(crate) bug: Bug,
-    pub(crate) options: Options,
+    pub(crate) options: MergeOptions,
 }
 
 /// Values for one, two and three streams, chosen to give about the same total of messages in about the same time.
@@ -178,7 +178,7 @@ impl Plan {
         // With many repeats, connections that interleave differently leave a residue (docs/adr/0004).
         let reorder_ms = if repeats <= 0.3 && prng.chance(0.4) { 3.0 } else { 0.0 };
         let rough = prng.chance(0.3);
-        let mut manners = Manners::draw(prng);
+        let mut manners = NetworkBehaviour::draw(prng);
         // A run with a seeded bug gets the conditions that expose it; a run without one gets all conditions.
         let forgets = bug.is_about_markers();
         if bug.is_about_storms() {
@@ -198,7 +198,7 @@ impl Plan {
         }
         let rough = rough && !calm;
         let writers = divide(streams, bug, prng);
-        let comings = if calm { Vec::new() } else { draw_comings(streams, bug, prng) };
+        let comings = if calm { Vec::new() } else { draw_joins(streams, bug, prng) };
         let content = [Content::Same, Content::Alike, Content::Own][prng.below(3)];
         let is_marked = prng.clone().chance(0.4) || bug == Bug::MarksMatter;
         // The mode makes no difference if no message repeats.
@@ -223,7 +223,7 @@ impl Plan {
             is_marked,
             paces: [pace(), pace(), pace()],
             is_spread: prng.chance(0.6),
-            feed: Shape { messages: MESSAGES[streams - 1], gap_ms: GAP_MS[streams - 1], repeats },
+            feed: FeedParams { messages: MESSAGES[streams - 1], gap_ms: GAP_MS[streams - 1], repeats },
             reorder_ms: if bug == Bug::PrefixAcks { 10.0 } else { reorder_ms },
             faults: 1 + prng.below(if rough { 6 } else { 3 }) as u32,
             rough,
@@ -232,12 +232,12 @@ impl Plan {
             epoch_max: if forgets { EPOCHS } else { [EPOCHS_FEW, EPOCHS][prng.below(2)] },
             expires_us: [700_000, 2_000_000, 10_000_000][prng.below(3)],
             bug,
-            options: Options { span_ms: 2_000, distinct, ..Options::default() },
+            options: MergeOptions { span_ms: 2_000, distinct, ..MergeOptions::default() },
         }
     }
 
     /// Returns this plan with a third subscription per stream, and faults in pairs.
-    pub(crate) fn with_reserves(self, prng: &mut Prng) -> Self {
+    pub(crate) fn with_second_standbys(self, prng: &mut Prng) -> Self {
         let messages = self.feed.messages * 4;
         Self {
             is_triple: true,
@@ -245,7 +245,7 @@ impl Plan {
             calm: false,
             gives_up: false,
             comings: Vec::new(),
-            feed: Shape { messages, ..self.feed },
+            feed: FeedParams { messages, ..self.feed },
             faults: 2 * (1 + prng.below(3) as u32),
             // Only an administrator can close a transaction that an exhausted producer id has left open.
             epoch_max: EPOCHS,
@@ -255,7 +255,7 @@ impl Plan {
 
     /// Draws the first or second fault of a pair. The second occurs at once or during recovery from the first.
     pub(crate) fn draw_of_pair(&self, is_second: bool, prng: &mut Prng) -> Fault {
-        let blow = |prng: &mut Prng| if prng.chance(0.7) { Blow::Crash } else { self.draw_pause(prng) };
+        let blow = |prng: &mut Prng| if prng.chance(0.7) { NodeFailure::Crash } else { self.draw_pause(prng) };
         match prng.below(8) {
             0..3 => Fault::StrikeOwner(blow(prng)),
             3 | 4 => Fault::StrikeStandby(blow(prng)),
@@ -267,8 +267,8 @@ impl Plan {
     }
 
     /// Returns how copies of a message are recognised.
-    pub(crate) fn identity(&self) -> Identity {
-        if self.is_marked { all_but_marks() } else { Identity::Content }
+    pub(crate) fn identity(&self) -> MessageIdentity {
+        if self.is_marked { all_but_marks() } else { MessageIdentity::Content }
     }
 
     /// Returns true if the stream is present from the start.
@@ -295,7 +295,7 @@ impl Plan {
     pub(crate) fn draw_fault(&self, prng: &mut Prng) -> Fault {
         if self.bug == Bug::LateStamps {
             // This bug needs a crash between two messages that are sent together.
-            return Fault::Ambush(Step::Committed, Blow::Crash);
+            return Fault::Ambush(Step::Committed, NodeFailure::Crash);
         }
         if self.bug.is_about_markers() {
             return self.draw_forgotten_marker(prng);
@@ -307,8 +307,8 @@ impl Plan {
             return [Fault::GiveUpOwner, Fault::GiveUpStandby][prng.below(2)];
         }
         match prng.below(16) {
-            0 | 1 => Fault::StrikeOwner(Blow::Crash),
-            2 => Fault::StrikeStandby(Blow::Crash),
+            0 | 1 => Fault::StrikeOwner(NodeFailure::Crash),
+            2 => Fault::StrikeStandby(NodeFailure::Crash),
             3 => Fault::StrikeOwner(self.draw_pause(prng)),
             4 => Fault::StrikeStandby(self.draw_pause(prng)),
             5 => Fault::Promote,
@@ -323,15 +323,17 @@ impl Plan {
             11 => Fault::BreakRelay,
             12 => Fault::ForgetStandby,
             13 | 14 => {
-                let blow = if prng.chance(0.5) { Blow::Crash } else { self.draw_pause(prng) };
+                let blow = if prng.chance(0.5) { NodeFailure::Crash } else { self.draw_pause(prng) };
                 Fault::Ambush(Step::WRITING[prng.below(4)], blow)
             }
             _ => {
                 // The crash of a new owner during producer initialisation counts as a second fault.
                 let blow = match self.draw_pause(prng) {
-                    _ if self.rough && prng.chance(0.3) => Blow::Crash,
-                    Blow::Pause { lasts_us, noticed } => Blow::Pause { lasts_us, noticed: noticed && self.rough },
-                    Blow::Crash => Blow::Crash,
+                    _ if self.rough && prng.chance(0.3) => NodeFailure::Crash,
+                    NodeFailure::Pause { lasts_us, noticed } => {
+                        NodeFailure::Pause { lasts_us, noticed: noticed && self.rough }
+                    }
+                    NodeFailure::Crash => NodeFailure::Crash,
                 };
                 Fault::AmbushOpening(Step::OPENING[prng.below(5)], blow)
             }
@@ -343,9 +345,9 @@ impl Plan {
         // A partition without a leader loses markers; see above.
         let may_forget = self.epoch_max > EPOCHS_FEW && self.shares_no_partition();
         let trouble = match prng.below(3) {
-            0 if may_forget => Trouble::Leaderless,
-            1 => Trouble::Deleted,
-            _ => Trouble::Forbidden,
+            0 if may_forget => PartitionFault::Leaderless,
+            1 => PartitionFault::Deleted,
+            _ => PartitionFault::Forbidden,
         };
         Fault::Refuse(trouble, lasts_us)
     }
@@ -357,12 +359,12 @@ impl Plan {
 
     fn draw_forgotten_marker(&self, prng: &mut Prng) -> Fault {
         let lasts_us = prng.between_ms(20.0, 900.0);
-        let blow = prng.chance(0.5).then(|| (Step::WRITING[prng.below(4)], Blow::Crash));
+        let blow = prng.chance(0.5).then(|| (Step::WRITING[prng.below(4)], NodeFailure::Crash));
         Fault::ForgetMarker { lasts_us, blow }
     }
 
-    fn draw_pause(&self, prng: &mut Prng) -> Blow {
-        Blow::Pause { lasts_us: prng.between_ms(5.0, 1_200.0), noticed: prng.chance(0.7) }
+    fn draw_pause(&self, prng: &mut Prng) -> NodeFailure {
+        NodeFailure::Pause { lasts_us: prng.between_ms(5.0, 1_200.0), noticed: prng.chance(0.7) }
     }
 }
 
@@ -384,7 +386,7 @@ fn divide(streams: usize, bug: Bug, prng: &mut Prng) -> Vec<Vec<StreamNo>> {
 }
 
 /// Draws join and leave times for all streams but the first. One time is a late join; two are a leave and a rejoin.
-fn draw_comings(streams: usize, bug: Bug, prng: &mut Prng) -> Vec<(StreamNo, Vec<u64>)> {
+fn draw_joins(streams: usize, bug: Bug, prng: &mut Prng) -> Vec<(StreamNo, Vec<u64>)> {
     let mut comings = Vec::new();
     for stream in 1..streams {
         let turns = if bug.is_about_comings() { 2 } else { [0, 0, 1, 2][prng.below(4)] };

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
 
-use super::broker::{Identity, PartitionNo, Refusal, Reply, Request, Stamped, TransactionalId, Trouble};
+use super::broker::{PartitionFault, PartitionNo, ProducerIdentity, Refusal, Reply, Request, Stamped, TransactionalId};
 use super::bug::Bug;
 
 /// `retry.backoff.ms` of the node is 500, less 20 % of jitter: `HIDDEN_RETRY_MS` in `node/src/kafka/options.rs`.
@@ -19,16 +19,16 @@ pub(crate) const HIDDEN_RETRY_US: u64 = 400_000;
 /// Retry delay after CONCURRENT_TRANSACTIONS (rdkafka_txnmgr.c:902).
 const BUSY_RETRY_US: u64 = 20_000;
 /// Poll interval while waiting for a transaction's marker.
-const MARKER_LOOK_US: u64 = 1_000;
+const MARKER_POLL_US: u64 = 1_000;
 /// Timeout for that wait: half the shortest transaction timeout, as in the node. A transaction begun by a late
 /// AddPartitionsToTxn after this commit is aborted at its timeout, and its marker would be mistaken for this one.
 const MARKER_MAX_US: u64 = 350_000;
 /// Maximum number of checks before a new producer's first commit; `CLEARS_MAX` in `node/src/kafka/client.rs`.
-const LOOKS_MAX: u32 = 3;
+const CHECKS_MAX: u32 = 3;
 /// Time allowed for an open transaction to end by itself, as those of other streams do; `OTHERS_MS_MAX` in that file.
 const OTHERS_MAX_US: u64 = 100_000;
 /// Poll interval during that wait.
-const OTHERS_LOOK_US: u64 = 5_000;
+const OTHERS_POLL_US: u64 = 5_000;
 /// Time that a partition may lack a leader before the transaction is given up. The node's `message.timeout.ms` is longer.
 const LEADERLESS_MAX_US: u64 = 60_000;
 
@@ -42,7 +42,7 @@ pub(crate) struct Producer {
     pub(crate) object: u64,
     /// Counts requests sent. A request on a broken connection is never answered.
     pub(crate) attempt: u64,
-    who: Option<Identity>,
+    who: Option<ProducerIdentity>,
     next_sequence: BTreeMap<PartitionNo, u32>,
     stage: Stage,
     batches: VecDeque<Batch>,
@@ -152,7 +152,7 @@ impl Producer {
             leaderless_since_us: None,
             is_hasty: false,
             opens,
-            looks: if bug == Bug::NoLookBefore { 0 } else { LOOKS_MAX },
+            looks: if bug == Bug::NoLookBefore { 0 } else { CHECKS_MAX },
             closes: BTreeMap::new(),
             has_closed: false,
             bug,
@@ -273,7 +273,7 @@ impl Producer {
                 let (first, next) = self.place();
                 let is_open = (first..next).contains(&stable);
                 if is_open && now_us - since_us < MARKER_MAX_US {
-                    return Next::SendAfter { delay_us: MARKER_LOOK_US };
+                    return Next::SendAfter { delay_us: MARKER_POLL_US };
                 }
                 if is_open {
                     return Next::Over(Outcome::Refused { partition, undone: false });
@@ -296,7 +296,7 @@ impl Producer {
                     return Next::Over(Outcome::Unknown);
                 }
                 if (first..next).contains(&stable) {
-                    return Next::SendAfter { delay_us: MARKER_LOOK_US };
+                    return Next::SendAfter { delay_us: MARKER_POLL_US };
                 }
                 self.ahead.pop_front();
                 if self.ahead.is_empty() { self.committed(slow) } else { Next::Send }
@@ -333,7 +333,7 @@ impl Producer {
     fn looked(&mut self, stable: usize, since_us: u64, now_us: u64) -> Next {
         let is_open = stable < self.place().0;
         if is_open && now_us - since_us < OTHERS_MAX_US {
-            return Next::SendAfter { delay_us: OTHERS_LOOK_US };
+            return Next::SendAfter { delay_us: OTHERS_POLL_US };
         }
         if is_open {
             self.looks -= 1;
@@ -370,7 +370,7 @@ impl Producer {
     /// aborting a dummy record, whose marker ends it. Anything still open is checked again before the first commit.
     fn awaited(&mut self, end: usize, stable: usize, waited_us: u64) -> Next {
         if stable < end && waited_us < OTHERS_MAX_US {
-            return Next::SendAfter { delay_us: OTHERS_LOOK_US };
+            return Next::SendAfter { delay_us: OTHERS_POLL_US };
         }
         let partition = self.ahead.pop_front();
         self.closes.extend(partition.filter(|_| stable < end).map(|partition| (partition, end)));
@@ -399,7 +399,7 @@ impl Producer {
     }
 
     /// Handles a refusal by one partition.
-    fn troubled(&mut self, partition: PartitionNo, trouble: Trouble, now_us: u64) -> Next {
+    fn troubled(&mut self, partition: PartitionNo, trouble: PartitionFault, now_us: u64) -> Next {
         match self.stage {
             // Its streams are checked once the others are open.
             Stage::Measuring | Stage::Awaiting { .. } => {
@@ -413,7 +413,7 @@ impl Producer {
             _ => {}
         }
         let since_us = *self.leaderless_since_us.get_or_insert(now_us);
-        if trouble == Trouble::Leaderless && now_us - since_us < LEADERLESS_MAX_US {
+        if trouble == PartitionFault::Leaderless && now_us - since_us < LEADERLESS_MAX_US {
             return Next::SendAfter { delay_us: BUSY_RETRY_US };
         }
         if !self.closes.is_empty() || self.is_hasty {

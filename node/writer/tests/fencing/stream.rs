@@ -4,16 +4,16 @@
 //! in their bytes.
 
 use bytes::Bytes;
-use twinfeed_dedup::{Fields, Fingerprint, FrameKind, Identity};
+use twinfeed_dedup::{Fields, Fingerprint, FrameKind, MessageIdentity};
 
-use super::feed::{Message, make_feed};
+use super::feed::{SimulatedMessage, make_feed};
 use super::plan::{Content, NODES, Plan};
 use super::prng::Prng;
 
 const SKEW_MS_MAX: f64 = 20.0;
 
 pub(crate) struct Stream {
-    pub(crate) feed: Vec<Message>,
+    pub(crate) feed: Vec<SimulatedMessage>,
     payloads: Vec<Bytes>,
     is_marked: bool,
     pub(crate) skews_us: [u64; NODES],
@@ -46,7 +46,7 @@ impl Stream {
     }
 
     /// Returns the payload that this connection delivers for a message.
-    pub(crate) fn said(&self, position: usize, socket: u64) -> Bytes {
+    pub(crate) fn payload_for(&self, position: usize, socket: u64) -> Bytes {
         let payload = &self.payloads[position];
         if self.is_marked { marked(payload, socket) } else { payload.clone() }
     }
@@ -83,8 +83,8 @@ impl Stream {
 }
 
 /// Returns the identity that recognises marked messages.
-pub(crate) fn all_but_marks() -> Identity {
-    Identity::Fields(Fields::all_but(&["/conn"]).expect("a pointer").into())
+pub(crate) fn all_but_marks() -> MessageIdentity {
+    MessageIdentity::Fields(Fields::all_but(&["/conn"]).expect("a pointer").into())
 }
 
 fn marked(payload: &Bytes, socket: u64) -> Bytes {
@@ -98,8 +98,8 @@ fn marked(payload: &Bytes, socket: u64) -> Bytes {
 }
 
 /// Gives each message a payload and the matching fingerprint, because the writer recognises frames by payload.
-fn with_payloads(feed: Vec<Message>, (tag, plan): (u8, &Plan)) -> (Vec<Message>, Vec<Bytes>) {
-    let payload = |message: &Message| {
+fn with_payloads(feed: Vec<SimulatedMessage>, (tag, plan): (u8, &Plan)) -> (Vec<SimulatedMessage>, Vec<Bytes>) {
+    let payload = |message: &SimulatedMessage| {
         let mut bytes = message.fingerprint.as_u128().to_be_bytes().to_vec();
         bytes.push(tag);
         Bytes::from(bytes)
@@ -110,6 +110,9 @@ fn with_payloads(feed: Vec<Message>, (tag, plan): (u8, &Plan)) -> (Vec<Message>,
         let said = if plan.is_marked { marked(payload, 0) } else { payload.clone() };
         identity.of(FrameKind::Text, &said)
     };
-    let named = |(message, payload): (Message, &Bytes)| Message { fingerprint: fingerprint(payload), ..message };
+    let named = |(message, payload): (SimulatedMessage, &Bytes)| SimulatedMessage {
+        fingerprint: fingerprint(payload),
+        ..message
+    };
     (feed.into_iter().zip(&payloads).map(named).collect(), payloads)
 }

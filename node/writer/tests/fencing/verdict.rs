@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
 
 use super::broker::{Broker, PartitionNo, Stamped};
-use super::feed::Message;
+use super::feed::SimulatedMessage;
 use super::journal::Journal;
 use super::plan::Plan;
 use super::stream::Stream;
@@ -19,7 +19,7 @@ use super::writer::identity;
 /// Maximum silence of other streams while the only fault is that Kafka refuses one partition.
 const SILENCE_US_MAX: u64 = 500_000;
 /// Duplicates allowed after a report: an overlap that is too short, or has too few unique messages, to be aligned.
-const DOUBLED_FEW: i64 = 24;
+const DUPLICATES_FEW: i64 = 24;
 /// Above this share of repeats, even long overlaps have too few unique messages.
 const REPEATS_FEW: f64 = 0.3;
 
@@ -75,10 +75,10 @@ pub(crate) fn judge(
             true => broker.topics().map(|topic| own(&topic)).collect(),
             false => vec![own(&topic)],
         };
-        let told = judge_stream((&own(&topic), &readings), (journal, stream), (is_reported, is_plain));
+        let reported = judge_stream((&own(&topic), &readings), (journal, stream), (is_reported, is_plain));
         verdict.is_reported |= is_reported && !is_restless;
         verdict.restless += u64::from(is_restless);
-        verdict.violations.extend(told.into_iter().map(|told| format!("stream {number}: {told}")));
+        verdict.violations.extend(reported.into_iter().map(|reported| format!("stream {number}: {reported}")));
         verdict.streams += 1;
         verdict.refused += u64::from(refused.contains_key(&plan.partitions[number]));
         verdict.given_up += u64::from(journal.has_given_up);
@@ -124,12 +124,13 @@ fn judge_stream(
     }
     let few = match (is_reported, is_plain) {
         (false, _) => 0,
-        (true, true) => DOUBLED_FEW,
+        (true, true) => DUPLICATES_FEW,
         (true, false) => i64::MAX,
     };
-    let doubled = readings.iter().map(|reading| balance(reading, &stream.feed, covered_from_us).1).max().unwrap_or(0);
-    if doubled > few {
-        violations.push(format!("I2: {doubled} duplicate messages"));
+    let duplicated =
+        readings.iter().map(|reading| balance(reading, &stream.feed, covered_from_us).1).max().unwrap_or(0);
+    if duplicated > few {
+        violations.push(format!("I2: {duplicated} duplicate messages"));
     }
     single_writer(topic, &mut violations);
     if let (count, Some(first)) = journal.released_early
@@ -141,7 +142,7 @@ fn judge_stream(
 }
 
 /// I1 and I2: every payload is in the topic as often as the feed sent it.
-fn balance(topic: &[TailRecord], feed: &[Message], covered_from_us: u64) -> (Option<String>, i64) {
+fn balance(topic: &[TailRecord], feed: &[SimulatedMessage], covered_from_us: u64) -> (Option<String>, i64) {
     let mut balance: HashMap<Fingerprint, i64> = HashMap::new();
     for message in feed.iter().filter(|message| message.sent_us >= covered_from_us) {
         *balance.entry(message.fingerprint).or_default() += 1;
@@ -150,13 +151,13 @@ fn balance(topic: &[TailRecord], feed: &[Message], covered_from_us: u64) -> (Opt
         *balance.entry(record.fingerprint).or_default() -= 1;
     }
     let lost: i64 = balance.values().filter(|rest| **rest > 0).sum();
-    let doubled: i64 = balance.values().filter(|rest| **rest < 0).sum();
+    let duplicated: i64 = balance.values().filter(|rest| **rest < 0).sum();
     let lost = (lost > 0).then(|| {
-        let is_lost = |message: &&Message| balance.get(&message.fingerprint).is_some_and(|rest| *rest > 0);
+        let is_lost = |message: &&SimulatedMessage| balance.get(&message.fingerprint).is_some_and(|rest| *rest > 0);
         let sent_us = feed.iter().find(is_lost).map_or(0, |message| message.sent_us);
         format!("I1: {lost} messages lost, the first sent about {} ms", sent_us / 1_000)
     });
-    (lost, -doubled)
+    (lost, -duplicated)
 }
 
 /// I4: epochs never decrease along the log, and each is dense from 1.

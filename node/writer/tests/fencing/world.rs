@@ -2,26 +2,26 @@
 //!
 //! It takes events from the network one by one and dispatches them. All behaviour outside the writers is decided here.
 
+mod connections;
 mod faults;
 mod leader;
-mod lines;
 
 use std::collections::BTreeMap;
 
 use twinfeed_dedup::{RecordId, Resolved, ToStandby};
 use twinfeed_writer::relay::OwnerMessage;
 
-use super::broker::{Broker, Later, PartitionNo, Request, Trouble};
+use super::broker::{Broker, DeferredAction, PartitionFault, PartitionNo, Request};
 use super::bug::Bug;
 use super::net::{Actor, Ends, Event, Input, Net, NodeId, StreamNo};
 use super::node::Node;
-use super::plan::{Means, NODES, Plan, Step};
+use super::plan::{NODES, Plan, Step, WriterSetup};
 use super::prng::Prng;
 use super::register::Register;
 use super::stream::Stream;
 use super::verdict::{self, Verdict};
 use super::writer::identity;
-use leader::LOOKS_MS;
+use leader::TICK_MS;
 
 /// Time after the feeds' last message for everything in flight to arrive. An owner waits up to ten seconds for a lost
 /// standby before it stops relying on it.
@@ -49,17 +49,17 @@ pub(crate) struct World {
 pub(crate) fn run(bug: Bug, seed: u64, is_traced: bool) -> Verdict {
     let mut prng = Prng::new(seed);
     let plan = Plan::draw(bug, &mut prng);
-    play(plan, prng, is_traced)
+    run_plan(plan, prng, is_traced)
 }
 
 /// Like `run`, with three subscriptions per stream and two nodes failing at a time.
 pub(crate) fn run_in_pairs(bug: Bug, seed: u64, is_traced: bool) -> Verdict {
     let mut prng = Prng::new(seed);
-    let plan = Plan::draw(bug, &mut prng).with_reserves(&mut prng);
-    play(plan, prng, is_traced)
+    let plan = Plan::draw(bug, &mut prng).with_second_standbys(&mut prng);
+    run_plan(plan, prng, is_traced)
 }
 
-fn play(plan: Plan, mut prng: Prng, is_traced: bool) -> Verdict {
+fn run_plan(plan: Plan, mut prng: Prng, is_traced: bool) -> Verdict {
     let streams = Stream::draw_all(&plan, &mut prng);
     let mut world = World::new(plan, streams, prng, is_traced);
     world.start();
@@ -71,7 +71,7 @@ fn play(plan: Plan, mut prng: Prng, is_traced: bool) -> Verdict {
 
 impl World {
     fn new(plan: Plan, streams: Vec<Stream>, mut prng: Prng, is_traced: bool) -> Self {
-        let means = |pace| Means {
+        let means = |pace| WriterSetup {
             bug: plan.bug,
             feeds: if plan.is_triple { 3 } else { 2 },
             identity: plan.identity(),
@@ -93,7 +93,7 @@ impl World {
         let register = Register::new(first.into_iter(), plan.writers.iter().map(present).collect());
         let feeds_end_us = streams.iter().map(Stream::ends_us).max().unwrap_or(0);
         let mut net = Net::new(prng, plan.manners, streams.len(), (feeds_end_us, is_traced));
-        net.say(|| format!("{plan:?}"));
+        net.trace(|| format!("{plan:?}"));
         (0..streams.len()).for_each(|stream| net.journal(stream).identity = plan.identity());
         Self {
             net,
@@ -119,7 +119,7 @@ impl World {
 
     fn start(&mut self) {
         (0..self.plan.writers.len()).for_each(|writer| self.announce(writer, self.register.read(writer)));
-        self.net.after_ms(LOOKS_MS, Event::LeaderLooks);
+        self.net.after_ms(TICK_MS, Event::LeaderLooks);
         self.net.after_ms((100.0, 300.0), Event::NextFault);
         for (at_us, stream) in self.plan.turns() {
             self.net.at(at_us, Event::Turn(stream));
@@ -132,7 +132,7 @@ impl World {
             Event::To(actor, input) => self.deliver(actor, input),
             Event::Arrive { from, id, request } => {
                 let (reply, later) = self.broker.handle(id, &request);
-                self.net.say(|| format!("kafka: {id}: {request:?} -> {reply:?}"));
+                self.net.trace(|| format!("kafka: {id}: {request:?} -> {reply:?}"));
                 if let Some(later) = later {
                     self.act_later(later);
                 }
@@ -140,9 +140,9 @@ impl World {
                     self.net.after_ms((0.2, 1.5), Event::To(actor, Input::Reply { object, attempt, reply }));
                 }
             }
-            Event::Broker(Later::WriteMarkers(id)) if self.forgets_for_us.is_some() => {
+            Event::Broker(DeferredAction::WriteMarkers(id)) if self.forgets_for_us.is_some() => {
                 let lasts_us = self.forgets_for_us.take().unwrap_or(0);
-                self.net.say(|| "kafka: loses a marker".to_owned());
+                self.net.trace(|| "kafka: loses a marker".to_owned());
                 self.broker.forget_markers(id);
                 self.net.kafka_answers_from_us = self.net.now_us + lasts_us;
             }
@@ -171,20 +171,20 @@ impl World {
             Event::Strike(node, blow) => self.strike(node, blow),
             Event::Recognise(node) => self.nodes[node].suspected = false,
             Event::Relieve(stream) => self.relieve(stream),
-            Event::LeaderLooks => self.leader_looks(),
+            Event::LeaderLooks => self.leader_tick(),
             Event::NextFault => self.next_fault(),
             Event::Refuse(partition, trouble, lasts_us) => self.refuse(partition, trouble, lasts_us),
             Event::Relent(partition) => {
-                self.net.say(|| format!("kafka: partition {partition} has recovered"));
+                self.net.trace(|| format!("kafka: partition {partition} has recovered"));
                 self.broker.trouble(partition, None);
             }
         }
     }
 
-    fn act_later(&mut self, later: Later) {
+    fn act_later(&mut self, later: DeferredAction) {
         let delay_ms = match later {
-            Later::WriteMarkers(_) => (0.2, 3.0),
-            Later::Expire(..) => {
+            DeferredAction::WriteMarkers(_) => (0.2, 3.0),
+            DeferredAction::Expire(..) => {
                 let expires_ms = self.plan.expires_us as f64 / 1_000.0;
                 (expires_ms, expires_ms + 10.0)
             }
@@ -227,19 +227,21 @@ impl World {
             }
             Input::MeasureTail { opening, partition, until } => self.measure_tail(actor, (opening, partition), until),
             Input::ReadTail { opening, partition, from } => {
-                if let trouble @ Some(Trouble::Deleted | Trouble::Leaderless) = self.broker.troubled(partition) {
-                    return self.tell_tail(actor, Input::TailHidden { opening, partition, trouble });
+                if let trouble @ Some(PartitionFault::Deleted | PartitionFault::Leaderless) =
+                    self.broker.troubled(partition)
+                {
+                    return self.deliver_tail(actor, Input::TailHidden { opening, partition, trouble });
                 }
                 let read = self.broker.read_from(partition, from);
                 let records = read.map(|(offset, stamped)| (offset, *stamped)).collect();
                 let ends = self.ends(actor, partition);
-                self.tell_tail(actor, Input::Tail { opening, partition, records, ends });
+                self.deliver_tail(actor, Input::Tail { opening, partition, records, ends });
             }
             Input::Connect { stream } => self.connect(actor, stream),
             Input::Frame { stream, socket, position } => self.frame((actor, stream), socket, position),
             Input::LateFrame { stream, socket, position } if writer.socket(stream) == Some(socket) => {
                 if self.streams[stream].take_late(socket, position) {
-                    writer.frame(stream, self.streams[stream].said(position, socket), net);
+                    writer.frame(stream, self.streams[stream].payload_for(position, socket), net);
                 }
             }
             Input::LateFrame { .. } => {}
@@ -252,15 +254,15 @@ impl World {
     /// Finds the end of the tail. Nothing can be read past other streams' open transactions, so it waits for them.
     fn measure_tail(&mut self, actor: Actor, (opening, partition): (u64, PartitionNo), until: Option<(usize, u64)>) {
         let now_us = self.net.now_us;
-        if let trouble @ Some(Trouble::Deleted | Trouble::Leaderless) = self.broker.troubled(partition) {
-            return self.tell_tail(actor, Input::TailHidden { opening, partition, trouble });
+        if let trouble @ Some(PartitionFault::Deleted | PartitionFault::Leaderless) = self.broker.troubled(partition) {
+            return self.deliver_tail(actor, Input::TailHidden { opening, partition, trouble });
         }
         let (end, since_us) = until.unwrap_or((self.broker.end_offset(partition), now_us));
         let stable = self.broker.stable_offset(partition);
         let Some(writer) = self.nodes[actor.node].writer_of(actor) else { return };
         if stable < end && writer.waits_for_others() {
             if now_us - since_us >= writer.hidden_max_us() {
-                return self.tell_tail(actor, Input::TailHidden { opening, partition, trouble: None });
+                return self.deliver_tail(actor, Input::TailHidden { opening, partition, trouble: None });
             }
             let again = Input::MeasureTail { opening, partition, until: Some((end, since_us)) };
             return self.net.after_ms((1.0, 20.0), Event::To(actor, again));
@@ -271,7 +273,7 @@ impl World {
             }
             None => {
                 let ends = self.ends(actor, partition);
-                self.tell_tail(actor, Input::Tail { opening, partition, records: Vec::new(), ends });
+                self.deliver_tail(actor, Input::Tail { opening, partition, records: Vec::new(), ends });
             }
         }
     }
@@ -284,9 +286,9 @@ impl World {
         Ends { next_offset: self.broker.stable_offset(partition), written }
     }
 
-    fn tell_tail(&mut self, actor: Actor, told: Input) {
+    fn deliver_tail(&mut self, actor: Actor, reported: Input) {
         if let Some(writer) = self.nodes[actor.node].writer_of(actor) {
-            writer.handle(told, &mut self.net);
+            writer.handle(reported, &mut self.net);
         }
     }
 
@@ -313,6 +315,6 @@ impl World {
         *first = first.or(early.first().copied());
         early
             .iter()
-            .for_each(|resolved: &Resolved| self.net.say(|| format!("I8: {actor} gets an ack for {resolved:?}")));
+            .for_each(|resolved: &Resolved| self.net.trace(|| format!("I8: {actor} gets an ack for {resolved:?}")));
     }
 }

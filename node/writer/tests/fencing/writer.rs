@@ -3,46 +3,47 @@
 //!
 //! The driver makes no decisions. It implements seeded bugs by falsifying the writer's inputs or outputs.
 
-mod lies;
-mod line;
-pub(crate) mod opening;
+mod relay_bugs;
+mod subscription;
+pub(crate) mod takeover;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use twinfeed_dedup::{Fingerprint, Identity, RecordId, SubscriptionId, TailRecord};
+use twinfeed_dedup::{Fingerprint, MessageIdentity, RecordId, SubscriptionId, TailRecord};
 use twinfeed_writer::event::Event as Told;
 use twinfeed_writer::record::OutRecord;
 use twinfeed_writer::relay::{OwnerMessage, StandbyMessage};
 use twinfeed_writer::{
-    Assigned, Committed, Epoch, Failure, Message, Now, OrderSettings, Output, Remedy, Settings, Sight, StreamId,
+    AssignedRole, CommittedBatch, Epoch, Now, OrderSettings, Output, RelayMessage, Remedy, StreamId, StreamSettings,
+    TickSnapshot, WriterFailure,
 };
 
 use super::broker::{PartitionNo, Stamped};
 use super::bug::Bug;
 use super::journal::Report;
 use super::net::{Actor, Event, Input, Net, StreamNo};
-use super::plan::{Means, Step};
+use super::plan::{Step, WriterSetup};
 use super::producer::{Batch, Next, Outcome, Producer, Stage};
 use super::register::Streams;
-use lies::Lies;
-use line::Line;
-use opening::{Look, Sequence};
+use relay_bugs::RelayBugs;
+use subscription::SimulatedSubscription;
+use takeover::{Sequence, TailLookup};
 
-const LOOKS_MS: (f64, f64) = (50.0, 51.0);
+const TICK_MS: (f64, f64) = (50.0, 51.0);
 
 pub(crate) struct Writer {
     pub(crate) actor: Actor,
     core: twinfeed_writer::Writer,
     /// Epoch of the last assigned role.
     epoch: Epoch,
-    means: Means,
+    means: WriterSetup,
     bug: Bug,
     /// The writer's streams, each with the log index at which it joined.
     wanted: Streams,
     joined: BTreeMap<StreamNo, u64>,
-    lines: BTreeMap<StreamNo, Line>,
-    lies: BTreeMap<StreamNo, Lies>,
+    lines: BTreeMap<StreamNo, SimulatedSubscription>,
+    lies: BTreeMap<StreamNo, RelayBugs>,
     session: Option<u64>,
     /// The owner's session with the second standby.
     reserve: Option<u64>,
@@ -51,7 +52,7 @@ pub(crate) struct Writer {
     producer: Option<Producer>,
     /// A stream has left, so another with the same name may join.
     has_left: bool,
-    findings: Vec<Look>,
+    findings: Vec<TailLookup>,
     /// The subscription whose frames the standby relayed last.
     frames_of: BTreeMap<StreamNo, u64>,
     is_writing: bool,
@@ -64,7 +65,12 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn start(actor: Actor, streams: &Streams, assigned: Assigned, (means, net): (&Means, &mut Net)) -> Self {
+    pub(crate) fn start(
+        actor: Actor,
+        streams: &Streams,
+        assigned: AssignedRole,
+        (means, net): (&WriterSetup, &mut Net),
+    ) -> Self {
         let mut writer = Self {
             actor,
             core: twinfeed_writer::Writer::new([], net.prng.next()),
@@ -89,7 +95,7 @@ impl Writer {
             is_draining: false,
             promoted_itself: false,
         };
-        net.after_ms(LOOKS_MS, Event::To(actor, Input::Look));
+        net.after_ms(TICK_MS, Event::To(actor, Input::Look));
         writer.join_wanted(net);
         writer.assume(assigned, net);
         writer
@@ -101,7 +107,7 @@ impl Writer {
         let gone = |(stream, since): &(&StreamNo, &u64)| !streams.contains(&(**stream, **since));
         let leaving: Vec<StreamNo> = self.joined.iter().filter(gone).map(|(stream, _)| *stream).collect();
         for stream in leaving {
-            self.lines.get_mut(&stream).into_iter().for_each(Line::stop);
+            self.lines.get_mut(&stream).into_iter().for_each(SimulatedSubscription::stop);
             let stream = StreamId(identity(stream));
             self.step(twinfeed_writer::Input::Leave { stream, at_once: false }, net);
         }
@@ -113,8 +119,8 @@ impl Writer {
         let new: Vec<_> = self.wanted.iter().filter(is_new).copied().collect();
         for (stream, since) in new {
             self.joined.insert(stream, since);
-            self.lines.insert(stream, Line::new(self.means.pace));
-            self.lies.insert(stream, Lies::new(self.bug));
+            self.lines.insert(stream, SimulatedSubscription::new(self.means.pace));
+            self.lies.insert(stream, RelayBugs::new(self.bug));
             net.after_ms((5.0, 30.0), Event::To(self.actor, Input::Connect { stream }));
             let settings = settings(self.actor, (stream, since), &self.means);
             self.step(twinfeed_writer::Input::Join(Box::new(settings)), net);
@@ -123,22 +129,22 @@ impl Writer {
 
     /// Returns true if this is an owner that can write and is redundant. Part of the world's health check.
     pub(crate) fn owns(&self, epoch: u64) -> bool {
-        let is_well = |(stream, line): (&StreamNo, &Line)| {
+        let is_well = |(stream, line): (&StreamNo, &SimulatedSubscription)| {
             let status = self.core.merge_status(StreamId(identity(*stream)));
             status.is_some_and(|status| status.own_aligned && status.redundant) && line.is_known()
         };
-        self.core.welcomes_standby(Epoch(epoch))
+        self.core.accepts_standby(Epoch(epoch))
             && self.lines.iter().all(is_well)
             && self.session.is_some()
             && self.producer.is_some()
     }
 
     pub(crate) fn stands_redundant(&self, epoch: u64) -> bool {
-        let is_well = |(stream, line): (&StreamNo, &Line)| {
+        let is_well = |(stream, line): (&StreamNo, &SimulatedSubscription)| {
             let report = self.core.report(StreamId(identity(*stream)));
             report.is_some_and(|report| report.redundant) && line.is_reported()
         };
-        self.core.welcomes_owner(Epoch(epoch)) && self.lines.iter().all(is_well) && self.session.is_some()
+        self.core.accepts_owner(Epoch(epoch)) && self.lines.iter().all(is_well) && self.session.is_some()
     }
 
     /// Returns true if this is a standby that reports it could take over without loss.
@@ -149,26 +155,26 @@ impl Writer {
     }
 
     pub(crate) fn welcomes_standby(&self, epoch: u64) -> bool {
-        self.core.welcomes_standby(Epoch(epoch))
+        self.core.accepts_standby(Epoch(epoch))
     }
 
     /// Returns the epoch of the owner that this standby needs to connect to.
     pub(crate) fn dials(&self) -> Option<u64> {
         let Epoch(epoch) = self.epoch;
-        (self.session.is_none() && self.core.welcomes_owner(Epoch(epoch))).then_some(epoch)
+        (self.session.is_none() && self.core.accepts_owner(Epoch(epoch))).then_some(epoch)
     }
 
     fn stands(&self) -> bool {
-        self.core.welcomes_owner(self.epoch)
+        self.core.accepts_owner(self.epoch)
     }
 
     fn owns_merges(&self) -> bool {
         self.lines.keys().any(|stream| self.core.merge_status(StreamId(identity(*stream))).is_some())
     }
 
-    pub(crate) fn assume(&mut self, assigned: Assigned, net: &mut Net) {
-        net.say(|| format!("{}: assumes {assigned:?}", self.actor));
-        let (Assigned::Owner { epoch } | Assigned::Standby { epoch }) = assigned;
+    pub(crate) fn assume(&mut self, assigned: AssignedRole, net: &mut Net) {
+        net.trace(|| format!("{}: assumes {assigned:?}", self.actor));
+        let (AssignedRole::Owner { epoch } | AssignedRole::Standby { epoch }) = assigned;
         self.epoch = epoch;
         self.step(twinfeed_writer::Input::Assume(assigned), net);
     }
@@ -176,7 +182,7 @@ impl Writer {
     /// Stops permanently: reads no more frames and, as owner, commits what it holds if possible.
     pub(crate) fn drain(&mut self, net: &mut Net) {
         self.is_draining = true;
-        self.lines.values_mut().for_each(Line::stop);
+        self.lines.values_mut().for_each(SimulatedSubscription::stop);
         self.sequence = None;
         if self.stands() {
             self.end_session(net);
@@ -198,8 +204,8 @@ impl Writer {
         if std::mem::take(&mut self.has_left) {
             self.join_wanted(net);
         }
-        self.speak(net);
-        if let Some(at_us) = self.core.cut_at_us().filter(|_| !self.is_cut_planned) {
+        self.send_pending(net);
+        if let Some(at_us) = self.core.flush_at_us().filter(|_| !self.is_cut_planned) {
             self.is_cut_planned = true;
             net.at(at_us.max(net.now_us), Event::To(self.actor, Input::CutBatch));
         }
@@ -239,12 +245,12 @@ impl Writer {
             Output::Backfill { .. } => {}
             // No outage is long enough for a spill; `steps/spilling.rs` covers those.
             Output::Spill { .. } => {}
-            // A run ends before an owner has lacked a standby for long enough; `steps/stand_in.rs` covers that.
+            // A run ends before an owner has lacked a standby for long enough; `steps/local_secondary.rs` covers that.
             Output::ConnectStandIn(_) | Output::DisconnectStandIn(_) | Output::Block { .. } => {}
             // Random disconnects may resemble an exclusive session for a while. Only reporting one is a violation.
             Output::StayAway { .. } => {}
             Output::AskKafka => net.after_ms((0.5, 2.0), Event::To(self.actor, Input::KafkaAnswers)),
-            Output::Event(told) => self.told(&told, net),
+            Output::Event(reported) => self.record_event(&reported, net),
         }
     }
 
@@ -258,11 +264,11 @@ impl Writer {
     }
 
     /// Records an event in the journal. The verdict relies on the same events as an operator.
-    fn told(&self, told: &Told, net: &mut Net) {
-        net.say(|| format!("{}: {} {}", self.actor, told.kind, told.message));
-        let stream: StreamNo = told.connector[1..].parse().expect("a stream's connector");
+    fn record_event(&self, reported: &Told, net: &mut Net) {
+        net.trace(|| format!("{}: {} {}", self.actor, reported.kind, reported.message));
+        let stream: StreamNo = reported.connector[1..].parse().expect("a stream's connector");
         let journal = net.journal(stream);
-        match told.kind.as_str() {
+        match reported.kind.as_str() {
             "line.excluded" => journal
                 .violations
                 .push("an exclusive session was reported for a server that allows both subscriptions".to_owned()),
@@ -270,12 +276,12 @@ impl Writer {
             "gap" => journal.reports.push(Report::Gap),
             "takeover.started" => {
                 journal.takeovers += 1;
-                if told.attributes["redundant"] == "false" {
+                if reported.attributes["redundant"] == "false" {
                     journal.reports.push(Report::TakeoverBeforeRedundancy);
                 }
             }
             "aligned" => {
-                let id = u64::from_str_radix(&told.attributes["subscription"], 16).expect("a subscription's name");
+                let id = u64::from_str_radix(&reported.attributes["subscription"], 16).expect("a subscription's name");
                 journal.aligned.insert(SubscriptionId(id));
             }
             "record.rejected" => journal.violations.push("a record was left out, though all are small".to_owned()),
@@ -284,22 +290,22 @@ impl Writer {
     }
 
     /// Sends queued messages while the sessions have capacity.
-    fn speak(&mut self, net: &mut Net) {
-        while let Some(session) = self.reserve.filter(|session| net.has_room(*session, self.actor)) {
+    fn send_pending(&mut self, net: &mut Net) {
+        while let Some(session) = self.reserve.filter(|session| net.has_space(*session, self.actor)) {
             let now = Now { us: net.now_us, wall_ns: net.now_us * 1_000 };
-            let Some(Message::ToStandby(stream, said)) = self.core.next_for_reserve(now) else { break };
+            let Some(RelayMessage::ToStandby(stream, said)) = self.core.next_for_second_standby(now) else { break };
             net.send_down(session, number(stream), said);
         }
-        while let Some(session) = self.session.filter(|session| net.has_room(*session, self.actor)) {
+        while let Some(session) = self.session.filter(|session| net.has_space(*session, self.actor)) {
             match self.core.next_message() {
-                Some(Message::ToOwner(stream, said)) => {
+                Some(RelayMessage::ToOwner(stream, said)) => {
                     let stream = number(stream);
                     net.journal(stream).sent(&said);
                     net.send_up(session, stream, said);
                 }
-                Some(Message::ToStandby(stream, said)) => {
+                Some(RelayMessage::ToStandby(stream, said)) => {
                     let stream = number(stream);
-                    if let Some(said) = self.lies.get_mut(&stream).and_then(|lies| lies.say(said)) {
+                    if let Some(said) = self.lies.get_mut(&stream).and_then(|lies| lies.owner_sends(said)) {
                         net.send_down(session, stream, said);
                     }
                 }
@@ -337,7 +343,7 @@ impl Writer {
             other => other,
         };
         self.is_writing = false;
-        let failure = |text: &str, remedy| Err(opening::failure(text, remedy));
+        let failure = |text: &str, remedy| Err(takeover::failure(text, remedy));
         let result = match outcome {
             Outcome::Committed { slow } => Ok(self.committed(slow, net)),
             Outcome::Aborted => {
@@ -349,16 +355,16 @@ impl Writer {
                 failure("fenced", Remedy::Fenced)
             }
             Outcome::Unknown if self.bug == Bug::UnknownIsUndone => {
-                Err(Failure { undone: true, ..opening::failure("unknown", Remedy::Wait) })
+                Err(WriterFailure { undone: true, ..takeover::failure("unknown", Remedy::Wait) })
             }
             Outcome::Unknown | Outcome::Opened => failure("unknown", Remedy::Reopen),
             Outcome::Refused { partition, undone } => Err(self.refused(partition, undone, net)),
         };
-        net.say(|| format!("{}: written {outcome:?}", self.actor));
+        net.trace(|| format!("{}: written {outcome:?}", self.actor));
         self.step(twinfeed_writer::Input::Written(result), net);
     }
 
-    fn committed(&mut self, slow: bool, net: &mut Net) -> Committed {
+    fn committed(&mut self, slow: bool, net: &mut Net) -> CommittedBatch {
         net.reach(self.actor, Step::Committed);
         let offsets: BTreeMap<PartitionNo, i64> =
             self.producer.iter().flat_map(Producer::next_offsets).map(|(of, next)| (of, next as i64)).collect();
@@ -372,7 +378,7 @@ impl Writer {
             }
             next_offsets.push((StreamId(identity(*stream)), vec![next]));
         }
-        Committed {
+        CommittedBatch {
             next_offsets,
             timestamp_ms_max: -1,
             took_us: 0,
@@ -383,7 +389,7 @@ impl Writer {
     }
 
     /// Handles a refusal by one partition. The node usually knows which streams are at fault.
-    fn refused(&mut self, partition: PartitionNo, undone: bool, net: &mut Net) -> Failure {
+    fn refused(&mut self, partition: PartitionNo, undone: bool, net: &mut Net) -> WriterFailure {
         let is_named = !net.prng.chance(self.means.unnamed_rate) && self.bug != Bug::NobodyAtFault;
         // Streams that are not named retry without reading their topic. So no records may remain in the refusing partition:
         // the abort could not be verified there, and without a leader its marker is lost.
@@ -393,9 +399,9 @@ impl Writer {
             self.abandon(net);
         }
         let at_fault = self.written.iter().filter(|stream| is_named && self.means.partitions[**stream] == partition);
-        let failure = || opening::failure("a partition refuses", Remedy::Wait);
+        let failure = || takeover::failure("a partition refuses", Remedy::Wait);
         let at_fault = at_fault.map(|stream| (StreamId(identity(*stream)), failure())).collect();
-        Failure { at_fault, undone, ..failure() }
+        WriterFailure { at_fault, undone, ..failure() }
     }
 
     /// Sends a best-effort abort for the abandoned transaction.
@@ -460,7 +466,7 @@ impl Writer {
             Input::Retry { object, attempt } if self.with_producer(object, Some(attempt)).is_some() => {
                 self.proceed(object, Next::Send, net);
             }
-            Input::OutOfPatience { object } => self.lose_patience(object, net),
+            Input::OutOfPatience { object } => self.init_timed_out(object, net),
             Input::Confirmed { opening, holds } => self.confirmed(opening, holds, net),
             Input::Tail { opening, partition, records, ends } => self.tail((opening, partition), (records, ends), net),
             Input::TailHidden { opening, partition, trouble } => self.tail_hidden((opening, partition), trouble, net),
@@ -472,17 +478,17 @@ impl Writer {
                 self.step(twinfeed_writer::Input::Cut, net);
             }
             Input::Look => {
-                net.after_ms(LOOKS_MS, Event::To(self.actor, Input::Look));
-                let lines = self.lines.iter().map(|(stream, line)| (StreamId(identity(*stream)), line.sight()));
-                let sight = Sight { kafka_connected: false, lines: lines.collect() };
-                self.step(twinfeed_writer::Input::Look(sight), net);
-                self.lines.values_mut().for_each(Line::looked);
+                net.after_ms(TICK_MS, Event::To(self.actor, Input::Look));
+                let lines = self.lines.iter().map(|(stream, line)| (StreamId(identity(*stream)), line.snapshot()));
+                let snapshot = TickSnapshot { kafka_connected: false, lines: lines.collect() };
+                self.step(twinfeed_writer::Input::Look(snapshot), net);
+                self.lines.values_mut().for_each(SimulatedSubscription::looked);
             }
-            Input::Up { session, stream, said } => self.hear_standby(session, stream, said, net),
+            Input::Up { session, stream, said } => self.receive_from_standby(session, stream, said, net),
             Input::Down { session, stream, said } if self.session == Some(session) => {
-                self.hear_owner(stream, said, net);
+                self.receive_from_owner(stream, said, net);
             }
-            Input::Room { session } if self.session == Some(session) => self.speak(net),
+            Input::Room { session } if self.session == Some(session) => self.send_pending(net),
             Input::SessionEnded { session } if self.session == Some(session) => self.session_ended(net),
             Input::SessionEnded { session } if self.reserve == Some(session) => self.reserve = None,
             // Handled by the world, or stale.
@@ -496,7 +502,7 @@ impl Writer {
     pub(crate) fn owner_connected(&mut self, session: u64, in_reserve: bool, net: &mut Net) {
         (self.session, self.stood) = (Some(session), false);
         if in_reserve {
-            self.lines.values_mut().for_each(Line::outdate);
+            self.lines.values_mut().for_each(SimulatedSubscription::outdate);
         }
         self.step(twinfeed_writer::Input::OwnerConnected { in_reserve }, net);
     }
@@ -509,12 +515,12 @@ impl Writer {
         self.step(twinfeed_writer::Input::ReserveConnected, net);
     }
 
-    fn hear_standby(&mut self, session: u64, stream: StreamNo, said: StandbyMessage, net: &mut Net) {
+    fn receive_from_standby(&mut self, session: u64, stream: StreamNo, said: StandbyMessage, net: &mut Net) {
         if self.reserve == Some(session) {
             return;
         }
         if matches!(said, StandbyMessage::Hello { .. }) && self.session != Some(session) {
-            if !self.core.welcomes_standby(self.epoch) {
+            if !self.core.accepts_standby(self.epoch) {
                 return net.end_session(session);
             }
             if let Some(former) = self.session.replace(session) {
@@ -526,19 +532,19 @@ impl Writer {
         if self.session != Some(session) || self.is_draining {
             return;
         }
-        if self.bug == Bug::GiveUpEndsStream && self.lines.get(&stream).is_some_and(Line::has_ended) {
+        if self.bug == Bug::GiveUpEndsStream && self.lines.get(&stream).is_some_and(SimulatedSubscription::has_ended) {
             return;
         }
         if let StandbyMessage::Frames { subscription, .. } | StandbyMessage::Digests { subscription, .. } = &said {
             self.frames_of.insert(stream, *subscription);
         }
-        let said = self.lies.entry(stream).or_insert_with(|| Lies::new(self.bug)).hear(said);
+        let said = self.lies.entry(stream).or_insert_with(|| RelayBugs::new(self.bug)).owner_receives(said);
         self.step(twinfeed_writer::Input::FromStandby { stream: StreamId(identity(stream)), message: said }, net);
     }
 
-    fn hear_owner(&mut self, stream: StreamNo, said: OwnerMessage, net: &mut Net) {
+    fn receive_from_owner(&mut self, stream: StreamNo, said: OwnerMessage, net: &mut Net) {
         self.stood = true;
-        let message = self.lies.entry(stream).or_insert_with(|| Lies::new(self.bug)).believe(said);
+        let message = self.lies.entry(stream).or_insert_with(|| RelayBugs::new(self.bug)).standby_receives(said);
         self.step(twinfeed_writer::Input::FromOwner { stream: StreamId(identity(stream)), message }, net);
     }
 
@@ -549,7 +555,7 @@ impl Writer {
         if stands && self.bug == Bug::SelfPromotion && self.stood {
             self.promoted_itself = true;
             let epoch = self.epoch;
-            self.assume(Assigned::Owner { epoch }, net);
+            self.assume(AssignedRole::Owner { epoch }, net);
         } else if stands {
             net.after_ms((20.0, 60.0), Event::To(self.actor, Input::Dial));
         }
@@ -564,8 +570,8 @@ impl Writer {
     }
 }
 
-fn settings(actor: Actor, (stream, since): (StreamNo, u64), means: &Means) -> Settings {
-    Settings {
+fn settings(actor: Actor, (stream, since): (StreamNo, u64), means: &WriterSetup) -> StreamSettings {
+    StreamSettings {
         connector: format!("c{stream}"),
         topic: "t".to_owned(),
         stream: StreamId(identity(stream)),
@@ -574,7 +580,7 @@ fn settings(actor: Actor, (stream, since): (StreamNo, u64), means: &Means) -> Se
         node: format!("n{}", actor.node),
         revision: 1,
         identity: if means.bug == Bug::MarksMatter && actor.node == 0 {
-            Identity::Content
+            MessageIdentity::Content
         } else {
             means.identity.clone()
         },

@@ -6,11 +6,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use twinfeed_dedup::{
-    Before, Distinct, Fingerprint, Identity, Numbered, Options, RecordId, SubscriptionId, TailRecord,
+    Distinct, Fingerprint, MergeOptions, MessageIdentity, Predecessor, RecordId, SequenceFields, SubscriptionId,
+    TailRecord,
 };
 use twinfeed_writer::{
-    Assigned, Committed, Epoch, InTopic, Input, LineSight, Message, Now, Opened, OrderSettings, Output, Plan, Settings,
-    Sight, StreamId, TailFrom, WhenFull, Writer,
+    AssignedRole, CommittedBatch, ConnectionSnapshot, Epoch, InitPlan, Input, Now, OrderSettings, Output, RelayMessage,
+    StreamId, StreamSettings, StreamTopicState, TailFrom, TickSnapshot, TopicLookups, WhenFull, Writer,
     event::Event,
     frame::{EndKind, FeedEvent, Frame, FrameKind},
     record::OutRecord,
@@ -18,7 +19,7 @@ use twinfeed_writer::{
 };
 
 use crate::{
-    agenda::Agenda,
+    agenda::EventQueue,
     prng::Prng,
     server::{self, Connection, Content, Feed, Health, Server},
 };
@@ -26,7 +27,7 @@ use crate::{
 pub(crate) const STREAM: StreamId = StreamId(1);
 /// The wall clock at the start of a run.
 pub(crate) const START_MS: u64 = 1_800_000_000_000;
-const LOOK_US: u64 = 50_000;
+const TICK_US: u64 = 50_000;
 const RECONNECT_US: u64 = 200_000;
 
 #[derive(Debug)]
@@ -38,7 +39,7 @@ enum Step {
     /// A step of one incarnation of a node.
     Node(usize, u64, NodeStep),
     Dial,
-    Relayed(u64, usize, Message),
+    Relayed(u64, usize, RelayMessage),
 }
 
 #[derive(Debug)]
@@ -46,7 +47,7 @@ enum NodeStep {
     Connect,
     Look,
     Cut,
-    Open(Plan),
+    Open(InitPlan),
     Commit(u64, Vec<Arc<Vec<OutRecord>>>),
 }
 
@@ -64,7 +65,7 @@ pub(crate) struct Cluster {
     pub(crate) server: Server,
     pub(crate) prng: Prng,
     pub(crate) now_us: u64,
-    pub(crate) options: Options,
+    pub(crate) options: MergeOptions,
     pub(crate) topic: Vec<OutRecord>,
     /// Retention has removed the records before this offset.
     pub(crate) log_start: usize,
@@ -76,7 +77,7 @@ pub(crate) struct Cluster {
     pub(crate) unaccounted: u64,
     pub(crate) is_verbose: bool,
     nodes: [Node; 2],
-    agenda: Agenda<Step>,
+    agenda: EventQueue<Step>,
     epoch: u64,
     producer: u64,
     /// The relay session, and whether it is open.
@@ -88,7 +89,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Creates a cluster whose feed starts at once; no node runs yet.
     pub(crate) fn new(feed: Feed, seed: u64) -> Self {
-        let mut agenda = Agenda::default();
+        let mut agenda = EventQueue::default();
         agenda.enter(0, Step::Dial);
         if feed.interval_us > 0 {
             agenda.enter(feed.interval_us / 3, Step::Publish);
@@ -97,7 +98,7 @@ impl Cluster {
             server: Server::new(feed),
             prng: Prng::new(seed),
             now_us: 0,
-            options: Options::default(),
+            options: MergeOptions::default(),
             topic: Vec::new(),
             log_start: 0,
             events: Vec::new(),
@@ -125,12 +126,14 @@ impl Cluster {
 
     pub(crate) fn start(&mut self, node: usize) {
         let mut merge = self.options.clone();
-        let mut identity = Identity::Content;
+        let mut identity = MessageIdentity::Content;
         if let Content::Numbered { .. } | Content::Recounted { .. } = self.server.feed.content {
-            identity = Identity::Numbered(Numbered::new("/n", Before::Nothing, &[]).expect("a pointer").into());
+            identity = MessageIdentity::Numbered(
+                SequenceFields::new("/n", Predecessor::Nothing, &[]).expect("a pointer").into(),
+            );
             merge.distinct = Distinct::Numbered;
         }
-        let settings = Settings {
+        let settings = StreamSettings {
             connector: "feed".to_owned(),
             topic: "feed".to_owned(),
             feeds: 2,
@@ -151,7 +154,7 @@ impl Cluster {
         self.nodes[node].writer = Some(Writer::new([settings], self.prng.next()));
         self.assume(node);
         self.plan(node, 0, NodeStep::Connect);
-        self.plan(node, LOOK_US, NodeStep::Look);
+        self.plan(node, TICK_US, NodeStep::Look);
     }
 
     // --- faults and planned changes ---
@@ -349,8 +352,8 @@ impl Cluster {
             Step::Node(node, life, step) if self.nodes[node].life == life => self.handle_node(node, step),
             Step::Dial => self.dial(),
             Step::Relayed(session, to, message) if self.session == (session, true) => match message {
-                Message::ToStandby(stream, message) => self.give(to, Input::FromOwner { stream, message }),
-                Message::ToOwner(stream, message) => self.give(to, Input::FromStandby { stream, message }),
+                RelayMessage::ToStandby(stream, message) => self.give(to, Input::FromOwner { stream, message }),
+                RelayMessage::ToOwner(stream, message) => self.give(to, Input::FromStandby { stream, message }),
             },
             Step::Publish | Step::Heartbeat(_) | Step::Node(..) | Step::Relayed(..) => {}
         }
@@ -361,10 +364,10 @@ impl Cluster {
             NodeStep::Connect if self.now_us < self.away_until_us => self.plan(node, RECONNECT_US, NodeStep::Connect),
             NodeStep::Connect => self.connect(node),
             NodeStep::Look => {
-                let lines = vec![(STREAM, LineSight::default())];
-                self.give(node, Input::Look(Sight { kafka_connected: true, lines }));
+                let lines = vec![(STREAM, ConnectionSnapshot::default())];
+                self.give(node, Input::Look(TickSnapshot { kafka_connected: true, lines }));
                 self.audit(node);
-                self.plan(node, LOOK_US, NodeStep::Look);
+                self.plan(node, TICK_US, NodeStep::Look);
             }
             NodeStep::Cut => {
                 self.nodes[node].is_cut_planned = false;
@@ -378,8 +381,14 @@ impl Cluster {
                 self.topic.extend(batch.iter().flat_map(|records| records.iter().cloned()));
                 let next_offsets = vec![(STREAM, vec![(0, self.topic.len() as i64)])];
                 let (recycle, unwritten) = (false, Vec::new());
-                let done =
-                    Committed { next_offsets, timestamp_ms_max: 1, took_us: 5_000, settled_us: 0, recycle, unwritten };
+                let done = CommittedBatch {
+                    next_offsets,
+                    timestamp_ms_max: 1,
+                    took_us: 5_000,
+                    settled_us: 0,
+                    recycle,
+                    unwritten,
+                };
                 if self.nodes[node].producer == producer {
                     self.give(node, Input::Written(Ok(done)));
                 }
@@ -410,7 +419,7 @@ impl Cluster {
         }
     }
 
-    fn open(&mut self, node: usize, plan: &Plan) {
+    fn open(&mut self, node: usize, plan: &InitPlan) {
         self.producer += 1;
         self.nodes[node].producer = self.producer;
         let (tail_from, end) = (&plan.streams[0].tail_from, self.topic.len());
@@ -428,16 +437,16 @@ impl Cluster {
             acknowledged: tail_from.is_acknowledged((0, offset as i64), &offsets),
         });
         let last_received_at_ms = self.topic[self.log_start..].last().map(|record| record.received_at_ns / 1_000_000);
-        let found = InTopic { tail: tail.collect(), offsets, last_received_at_ms, payload_bytes_max: 1 << 20 };
-        self.give(node, Input::Opened(Ok(Opened { streams: vec![(STREAM, Ok(found))] })));
+        let found = StreamTopicState { tail: tail.collect(), offsets, last_received_at_ms, payload_bytes_max: 1 << 20 };
+        self.give(node, Input::Opened(Ok(TopicLookups { streams: vec![(STREAM, Ok(found))] })));
     }
 
     fn dial(&mut self) {
         let (epoch, standby) = (Epoch(self.epoch), 1 - self.owner);
-        let welcomes = self.nodes[self.owner].writer.as_ref().is_some_and(|writer| writer.welcomes_standby(epoch));
+        let welcomes = self.nodes[self.owner].writer.as_ref().is_some_and(|writer| writer.accepts_standby(epoch));
         if !self.session.1
             && welcomes
-            && self.nodes[standby].writer.as_ref().is_some_and(|writer| writer.welcomes_owner(epoch))
+            && self.nodes[standby].writer.as_ref().is_some_and(|writer| writer.accepts_owner(epoch))
         {
             self.session = (self.session.0 + 1, true);
             self.give(self.owner, Input::StandbyConnected { node: standby as u64 });
@@ -453,7 +462,11 @@ impl Cluster {
         }
         self.give(
             node,
-            Input::Assume(if node == self.owner { Assigned::Owner { epoch } } else { Assigned::Standby { epoch } }),
+            Input::Assume(if node == self.owner {
+                AssignedRole::Owner { epoch }
+            } else {
+                AssignedRole::Standby { epoch }
+            }),
         );
     }
 
@@ -486,7 +499,7 @@ impl Cluster {
         while let Some(message) = self.session.1.then(|| writer.next_message()).flatten() {
             self.agenda.enter(self.now_us + 1_000, Step::Relayed(self.session.0, 1 - node, message));
         }
-        if let Some(at_us) = writer.cut_at_us()
+        if let Some(at_us) = writer.flush_at_us()
             && !std::mem::replace(&mut self.nodes[node].is_cut_planned, true)
         {
             self.plan(node, at_us.saturating_sub(now.us), NodeStep::Cut);

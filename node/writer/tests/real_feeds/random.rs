@@ -2,7 +2,7 @@
 
 use std::env;
 
-use twinfeed_dedup::Options;
+use twinfeed_dedup::MergeOptions;
 
 use crate::{
     cluster::Cluster,
@@ -22,7 +22,7 @@ struct Run {
 }
 
 /// With `is_rough`, faults do not wait for the stream to be redundant, and some hit both subscriptions.
-fn run(seed: u64, is_rough: bool, options: &Options) -> Run {
+fn run(seed: u64, is_rough: bool, options: &MergeOptions) -> Run {
     let mut prng = Prng::new(!seed);
     let feed = draw_feed(&mut prng);
     let mut cluster = Cluster::new(feed.clone(), seed);
@@ -83,7 +83,7 @@ fn inject(cluster: &mut Cluster, prng: &mut Prng, is_rough: bool) {
 fn check(name: &str, is_rough: bool, holds: impl Fn(&Verdict) -> bool) {
     let (mut total, mut faults, mut stalls, mut bad) = (Verdict::default(), 0, 0, Vec::new());
     for seed in seeds() {
-        let run = run(seed, is_rough, &Options::default());
+        let run = run(seed, is_rough, &MergeOptions::default());
         (faults, stalls) = (faults + run.faults, stalls + run.stalls);
         (total.lost, total.unreported) = (total.lost + run.verdict.lost, total.unreported + run.verdict.unreported);
         (total.duplicated, total.gaps) = (total.duplicated + run.verdict.duplicated, total.gaps + run.verdict.gaps);
@@ -121,10 +121,14 @@ fn any_faults_lose_nothing_outside_a_gap() {
 #[test]
 fn seeds_that_found_defects_pass() {
     for seed in [14_566, 15_276, 21_006, 22_308, 32_210, 38_802, 44_283, 116_265, 120_243] {
-        assert_eq!(run(seed, false, &Options::default()).verdict, Verdict::default(), "single_faults, seed {seed}");
+        assert_eq!(
+            run(seed, false, &MergeOptions::default()).verdict,
+            Verdict::default(),
+            "single_faults, seed {seed}"
+        );
     }
     for seed in [10_180, 10_606, 11_312, 13_848, 14_824, 15_695, 20_572, 36_366, 55_895, 62_698, 117_912, 126_888] {
-        let verdict = run(seed, true, &Options::default()).verdict;
+        let verdict = run(seed, true, &MergeOptions::default()).verdict;
         assert!(is_reported(&verdict), "any_faults, seed {seed}: {verdict:?}");
     }
 }
@@ -137,13 +141,13 @@ fn is_reported(verdict: &Verdict) -> bool {
 #[cfg(feature = "faults")]
 #[test]
 fn each_omitted_rule_is_detected() {
-    use twinfeed_dedup::Bug::{
+    use twinfeed_dedup::MergeBug::{
         NoGaps, NoHolding, NoQuietCut, NoTimeBound, NumberIsIdentity, WholeBuffer, WriteBackwards,
     };
     for bug in [NoTimeBound, WriteBackwards, NoHolding, NoGaps, NoQuietCut, WholeBuffer, NumberIsIdentity] {
-        let options = Options { bug: Some(bug), ..Options::default() };
+        let options = MergeOptions { bug: Some(bug), ..MergeOptions::default() };
         let is_noticed = |seed: &u64| {
-            let [with_rule, without] = [&Options::default(), &options]
+            let [with_rule, without] = [&MergeOptions::default(), &options]
                 .map(|options| [false, true].map(|is_rough| run(*seed, is_rough, options)));
             let holds = |[single, rough]: &[Run; 2]| {
                 single.verdict.is_exact() && single.stalls == 0 && is_reported(&rough.verdict)

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use twinfeed_dedup::ToStandby;
 use twinfeed_writer::{
-    Assigned, Epoch, InTopic, Input, Message, Now, Output, Writer,
+    AssignedRole, Epoch, Input, Now, Output, RelayMessage, StreamTopicState, Writer,
     frame::{FeedEvent, Frame, FrameKind},
     relay::{OwnerMessage, StandbyMessage},
 };
 
-use crate::usual;
+use crate::defaults;
 
 const EARLIER: u64 = 10;
 const BOTH: u64 = 200;
@@ -28,7 +28,7 @@ struct Rig {
 
 impl Rig {
     fn new() -> Self {
-        Self { writer: Writer::new([usual::settings()], 1), at_ms: 1_000, outputs: Vec::new() }
+        Self { writer: Writer::new([defaults::settings()], 1), at_ms: 1_000, outputs: Vec::new() }
     }
 
     fn give(&mut self, input: Input) {
@@ -40,7 +40,7 @@ impl Rig {
     /// Writes until nothing is left, and returns the number of records.
     fn commits(&mut self) -> usize {
         let mut records = 0;
-        while self.writer.cut_at_us().is_some() {
+        while self.writer.flush_at_us().is_some() {
             self.at_ms += 20;
             self.give(Input::Cut);
             let written = self.outputs.drain(..).filter_map(|output| match output {
@@ -48,7 +48,7 @@ impl Rig {
                 _ => None,
             });
             records += written.sum::<usize>();
-            self.give(usual::written(1));
+            self.give(defaults::written(1));
         }
         records
     }
@@ -57,7 +57,7 @@ impl Rig {
     fn says_redundant(&mut self) -> Option<bool> {
         let mut says = None;
         while let Some(message) = self.writer.next_message() {
-            if let Message::ToStandby(_, OwnerMessage::Merge { message: ToStandby::Ack(ack), .. }) = message {
+            if let RelayMessage::ToStandby(_, OwnerMessage::Merge { message: ToStandby::Ack(ack), .. }) = message {
                 says = Some(ack.redundant);
             }
         }
@@ -68,20 +68,25 @@ impl Rig {
 #[test]
 fn messages_that_the_owner_received_before_the_first_record_are_discarded_and_counted() {
     let mut rig = Rig::new();
-    rig.give(Input::Assume(Assigned::Owner { epoch: Epoch(1) }));
+    rig.give(Input::Assume(AssignedRole::Owner { epoch: Epoch(1) }));
     let (tail, offsets) = (Vec::new(), BTreeMap::new());
-    rig.give(usual::opened(InTopic { tail, offsets, last_received_at_ms: None, payload_bytes_max: 1 << 20 }));
-    usual::standby_connected(2, 9).into_iter().for_each(|input| rig.give(input));
-    rig.give(usual::from_standby(StandbyMessage::Subscription(Some(7))));
+    rig.give(defaults::opened(StreamTopicState {
+        tail,
+        offsets,
+        last_received_at_ms: None,
+        payload_bytes_max: 1 << 20,
+    }));
+    defaults::standby_connected(2, 9).into_iter().for_each(|input| rig.give(input));
+    rig.give(defaults::from_standby(StandbyMessage::Subscription(Some(7))));
     let of_both = frames(EARLIER..BOTH);
-    rig.give(usual::from_standby(StandbyMessage::Frames { subscription: 7, first_index: 1, frames: of_both }));
+    rig.give(defaults::from_standby(StandbyMessage::Frames { subscription: 7, first_index: 1, frames: of_both }));
     assert_eq!(rig.commits(), (BOTH - EARLIER) as usize);
-    rig.give(usual::fed(FeedEvent::Opened { subscription: 1, connect_ms: 1 }));
-    rig.give(usual::fed(FeedEvent::Frames { subscription: 1, frames: frames(0..1) }));
-    rig.give(usual::fed(FeedEvent::Frames { subscription: 1, frames: frames(1..BOTH) }));
+    rig.give(defaults::fed(FeedEvent::Opened { subscription: 1, connect_ms: 1 }));
+    rig.give(defaults::fed(FeedEvent::Frames { subscription: 1, frames: frames(0..1) }));
+    rig.give(defaults::fed(FeedEvent::Frames { subscription: 1, frames: frames(1..BOTH) }));
     assert_eq!(rig.commits(), 0);
-    assert_eq!(rig.writer.report(usual::STREAM).map(|report| report.discarded.preamble), Some(EARLIER));
-    rig.give(usual::look());
+    assert_eq!(rig.writer.report(defaults::STREAM).map(|report| report.discarded.preamble), Some(EARLIER));
+    rig.give(defaults::tick());
     assert_eq!(rig.says_redundant(), Some(true));
 }
 
@@ -89,18 +94,23 @@ fn messages_that_the_owner_received_before_the_first_record_are_discarded_and_co
 #[test]
 fn an_owner_that_dropped_messages_before_its_producer_was_ready_reports_a_gap_and_continues() {
     let mut rig = Rig::new();
-    rig.give(Input::Assume(Assigned::Owner { epoch: Epoch(1) }));
-    rig.give(usual::fed(FeedEvent::Opened { subscription: 1, connect_ms: 1 }));
+    rig.give(Input::Assume(AssignedRole::Owner { epoch: Epoch(1) }));
+    rig.give(defaults::fed(FeedEvent::Opened { subscription: 1, connect_ms: 1 }));
     let large = |n: u64| Frame {
         kind: FrameKind::Text,
         payload: Bytes::from(format!("{n:0>10000}")),
         received_at_ns: (1_000 + n) * 1_000_000,
     };
-    rig.give(usual::fed(FeedEvent::Frames { subscription: 1, frames: (0..300).map(large).collect() }));
-    rig.give(usual::look());
+    rig.give(defaults::fed(FeedEvent::Frames { subscription: 1, frames: (0..300).map(large).collect() }));
+    rig.give(defaults::tick());
     let (tail, offsets) = (Vec::new(), BTreeMap::new());
-    rig.give(usual::opened(InTopic { tail, offsets, last_received_at_ms: None, payload_bytes_max: 1 << 20 }));
-    rig.give(usual::look());
+    rig.give(defaults::opened(StreamTopicState {
+        tail,
+        offsets,
+        last_received_at_ms: None,
+        payload_bytes_max: 1 << 20,
+    }));
+    rig.give(defaults::tick());
     let gaps: Vec<String> = rig
         .outputs
         .iter()
@@ -112,6 +122,6 @@ fn an_owner_that_dropped_messages_before_its_producer_was_ready_reports_a_gap_an
     let kept = rig.commits();
     assert!((50..150).contains(&kept), "{kept} of 300 fit a mebibyte");
     assert_eq!(gaps, [(300 - kept).to_string()]);
-    rig.give(usual::fed(FeedEvent::Frames { subscription: 1, frames: frames(0..20) }));
+    rig.give(defaults::fed(FeedEvent::Frames { subscription: 1, frames: frames(0..20) }));
     assert_eq!(rig.commits(), 20);
 }

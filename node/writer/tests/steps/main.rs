@@ -1,18 +1,18 @@
 //! Step-by-step tests of the writer, mostly with one stream.
 
-mod apart;
-mod differing_lines;
+mod defaults;
+mod differing_subscriptions;
 mod first_start;
-mod house;
 mod limits;
+mod local_secondary;
 mod membership;
 mod numbered_feeds;
 mod outage;
+mod owner_fixture;
 mod pauses;
 #[path = "../../../../dedup/tests/simulation/prng.rs"]
 #[expect(dead_code, reason = "the larger simulations use the rest")]
 mod prng;
+mod quarantine;
 mod spilling;
-mod stand_in;
 mod takeovers;
-mod usual;

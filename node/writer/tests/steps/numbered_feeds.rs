@@ -4,15 +4,17 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use twinfeed_dedup::{Before, Distinct, FrameKind as Kind, Identity, Numbered, Options, ToStandby};
+use twinfeed_dedup::{
+    Distinct, FrameKind as Kind, MergeOptions, MessageIdentity, Predecessor, SequenceFields, ToStandby,
+};
 use twinfeed_writer::{
-    Assigned, Epoch, Input, Message, Now, Numbers, OrderSettings, Output, Settings, Writer,
+    AssignedRole, BackfillRange, Epoch, Input, Now, OrderSettings, Output, RelayMessage, StreamSettings, Writer,
     event::Event,
     frame::{FeedEvent, Frame, FrameKind},
     relay::{OwnerMessage, StandbyMessage},
 };
 
-use crate::{house::nothing, usual};
+use crate::{defaults, owner_fixture::nothing};
 
 const OWN: u64 = 1;
 const STANDBY: u64 = 2;
@@ -35,13 +37,13 @@ fn feed() -> Vec<Bytes> {
     (0..2_000).map(update).collect()
 }
 
-fn numbered() -> Numbered {
-    Numbered::new("/data/u", Before::Number("/data/pu"), &["/stream"]).expect("pointers")
+fn numbered() -> SequenceFields {
+    SequenceFields::new("/data/u", Predecessor::Number("/data/pu"), &["/stream"]).expect("pointers")
 }
 
 struct Scene {
     writer: Writer,
-    identity: Identity,
+    identity: MessageIdentity,
     now_ms: u64,
     /// Frames that the standby has sent, by index.
     sent: Vec<Frame>,
@@ -50,7 +52,7 @@ struct Scene {
     written: Vec<Bytes>,
     events: Vec<Event>,
     /// Numbers of unanswered backfill requests.
-    asked: Vec<Numbers>,
+    asked: Vec<BackfillRange>,
 }
 
 impl Scene {
@@ -58,19 +60,20 @@ impl Scene {
         Self::with(|settings| settings)
     }
 
-    fn with(change: impl Fn(Settings) -> Settings) -> Self {
-        let identity = Identity::Numbered(numbered().into());
+    fn with(change: impl Fn(StreamSettings) -> StreamSettings) -> Self {
+        let identity = MessageIdentity::Numbered(numbered().into());
         let order = OrderSettings { holdback_ms: HOLDBACK_MS, lost_wait_ms: LOST_WAIT_MS, backfills: true };
-        let merge = Options { distinct: Distinct::Numbered, ..Options::default() };
+        let merge = MergeOptions { distinct: Distinct::Numbered, ..MergeOptions::default() };
         let buffer_bytes_max = 64 << 20;
-        let settings = Settings { identity: identity.clone(), merge, order, buffer_bytes_max, ..usual::settings() };
+        let settings =
+            StreamSettings { identity: identity.clone(), merge, order, buffer_bytes_max, ..defaults::settings() };
         let writer = Writer::new([change(settings)], 7);
         let (sent, written, events, asked) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let mut scene = Self { writer, identity, now_ms: 1_000, sent, aligned: false, written, events, asked };
-        scene.put(Input::Assume(Assigned::Owner { epoch: Epoch(1) }));
-        scene.put(usual::fed(FeedEvent::Opened { subscription: OWN, connect_ms: 1 }));
-        usual::standby_connected(2, 9).into_iter().for_each(|input| scene.put(input));
-        scene.put(usual::from_standby(StandbyMessage::Subscription(Some(STANDBY))));
+        scene.put(Input::Assume(AssignedRole::Owner { epoch: Epoch(1) }));
+        scene.put(defaults::fed(FeedEvent::Opened { subscription: OWN, connect_ms: 1 }));
+        defaults::standby_connected(2, 9).into_iter().for_each(|input| scene.put(input));
+        scene.put(defaults::from_standby(StandbyMessage::Subscription(Some(STANDBY))));
         scene
     }
 
@@ -80,11 +83,11 @@ impl Scene {
             let now = Now { us: self.now_ms * 1_000, wall_ns: self.now_ms * 1_000_000 };
             for output in self.writer.step(input, now) {
                 match output {
-                    Output::Open(_) => inputs.push_back(usual::opened(nothing())),
+                    Output::Open(_) => inputs.push_back(defaults::opened(nothing())),
                     Output::Write(batch) => {
                         let records = batch.iter().flat_map(|records| records.iter());
                         self.written.extend(records.map(|record| record.payload.clone()));
-                        inputs.push_back(usual::written(1));
+                        inputs.push_back(defaults::written(1));
                     }
                     Output::Event(event) => self.events.push(event),
                     Output::Backfill { numbers, .. } => self.asked.push(numbers),
@@ -92,8 +95,8 @@ impl Scene {
                 }
             }
             while let Some(message) = self.writer.next_message() {
-                let Message::ToStandby(_, message) = message else { panic!("an owner") };
-                inputs.extend(self.answer(message).map(usual::from_standby));
+                let RelayMessage::ToStandby(_, message) = message else { panic!("an owner") };
+                inputs.extend(self.answer(message).map(defaults::from_standby));
             }
         }
     }
@@ -121,14 +124,14 @@ impl Scene {
 
     fn own_line(&mut self, payload: &Bytes) {
         let frames = vec![self.frame(payload)];
-        self.put(usual::fed(FeedEvent::Frames { subscription: OWN, frames }));
+        self.put(defaults::fed(FeedEvent::Frames { subscription: OWN, frames }));
     }
 
     fn standbys_line(&mut self, payload: &Bytes) {
         let frame = self.frame(payload);
         self.sent.push(frame.clone());
         let (first_index, received_at_ns) = (self.sent.len() as u64, frame.received_at_ns);
-        self.put(usual::from_standby(if self.aligned {
+        self.put(defaults::from_standby(if self.aligned {
             let fingerprints = vec![self.identity.of(Kind::Text, payload)];
             StandbyMessage::Digests { subscription: STANDBY, first_index, received_at_ns, fingerprints }
         } else {
@@ -139,11 +142,11 @@ impl Scene {
     fn passes(&mut self, ms: u64) {
         for _ in 0..ms {
             self.now_ms += 1;
-            if self.writer.cut_at_us().is_some_and(|at_us| at_us <= self.now_ms * 1_000) {
+            if self.writer.flush_at_us().is_some_and(|at_us| at_us <= self.now_ms * 1_000) {
                 self.put(Input::Cut);
             }
             if self.now_ms.is_multiple_of(50) {
-                self.put(usual::look());
+                self.put(defaults::tick());
             }
         }
     }
@@ -163,14 +166,14 @@ impl Scene {
     }
 
     /// Returns the numbers reported in events of this kind.
-    fn told(&self, kind: &str) -> BTreeSet<String> {
+    fn reported(&self, kind: &str) -> BTreeSet<String> {
         let events = self.events.iter().filter(|event| event.kind == kind);
         events.flat_map(|event| event.attributes["numbers"].split(", ").map(ToOwned::to_owned)).collect()
     }
 }
 
 fn name(payload: &Bytes) -> String {
-    let place = numbered().place(payload).expect("a number");
+    let place = numbered().range(payload).expect("a number");
     let document: serde_json::Value = serde_json::from_slice(payload).expect("JSON");
     let stream = document["stream"].as_str().expect("a stream");
     if place.from == place.to {
@@ -197,7 +200,7 @@ fn messages_of_either_subscription_are_written_in_order_and_the_missing_are_repo
     let by_stream = |messages: &mut dyn Iterator<Item = &Bytes>| {
         let mut streams: BTreeMap<u128, Vec<u64>> = BTreeMap::new();
         for message in messages {
-            let place = numbered().place(message).expect("a number");
+            let place = numbered().range(message).expect("a number");
             streams.entry(place.channel).or_default().push(place.to);
         }
         streams
@@ -206,8 +209,8 @@ fn messages_of_either_subscription_are_written_in_order_and_the_missing_are_repo
     assert_eq!(by_stream(&mut scene.written.iter()), by_stream(&mut expected.into_iter()));
     let missing: BTreeSet<String> = (0..feed.len()).filter(|n| !is_there(n)).map(|n| name(&feed[n])).collect();
     assert!(missing.len() > 10);
-    assert_eq!(scene.told("gap"), missing);
-    assert_eq!(scene.told("gap.filled"), BTreeSet::new());
+    assert_eq!(scene.reported("gap"), missing);
+    assert_eq!(scene.reported("gap.filled"), BTreeSet::new());
 }
 
 #[test]
@@ -225,12 +228,12 @@ fn a_late_message_is_reordered_or_reported_once_the_holdback_has_expired() {
     scene.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
     let place = |message: &Bytes| feed.iter().position(|other| other == message).expect("a message of the feed");
     assert_eq!(scene.written.iter().map(place).collect::<Vec<_>>(), [0, 1, 2, 3, 4, 6, 7]);
-    assert_eq!(scene.told("gap"), BTreeSet::from([name(&feed[5])]));
+    assert_eq!(scene.reported("gap"), BTreeSet::from([name(&feed[5])]));
     scene.own_line(&feed[5]);
     scene.own_line(&feed[5]);
     scene.passes(100);
     assert_eq!(scene.written.last(), Some(&feed[5]));
-    assert_eq!(scene.told("gap.filled"), BTreeSet::from([name(&feed[5])]));
+    assert_eq!(scene.reported("gap.filled"), BTreeSet::from([name(&feed[5])]));
 }
 
 /// Returns `count` updates of one symbol.
@@ -244,7 +247,7 @@ fn messages_that_neither_subscription_has_are_backfilled_and_written_once() {
     let feed = of_one(8);
     let mut scene = Scene::new();
     let found = |frames: &[&Bytes], scene: &Scene| Input::Backfilled {
-        stream: usual::STREAM,
+        stream: defaults::STREAM,
         found: Ok(frames.iter().map(|payload| scene.frame(payload)).collect()),
     };
     for n in [0, 1, 4, 5, 7] {
@@ -254,8 +257,8 @@ fn messages_that_neither_subscription_has_are_backfilled_and_written_once() {
     assert!(scene.asked.is_empty(), "the messages may still arrive");
     scene.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
     let numbers = |n: usize, m: usize| {
-        let place = |n: usize| numbered().place(&feed[n]).expect("a number");
-        Numbers { channel: "s3@depth@100ms".into(), from: place(n).from, to: place(m).to }
+        let place = |n: usize| numbered().range(&feed[n]).expect("a number");
+        BackfillRange { channel: "s3@depth@100ms".into(), from: place(n).from, to: place(m).to }
     };
     let asked = |scene: &mut Scene| {
         scene.passes(300);
@@ -283,16 +286,16 @@ fn messages_that_neither_subscription_has_are_backfilled_and_written_once() {
 fn gaps_are_written_as_records_if_configured() {
     let feed = of_one(4);
     for tells_gaps in [true, false] {
-        let mut scene = Scene::with(|settings| Settings { tells_gaps, ..settings });
+        let mut scene = Scene::with(|settings| StreamSettings { tells_gaps, ..settings });
         for n in [0, 1, 3] {
             scene.own_line(&feed[n]);
         }
         scene.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
-        let told: Vec<Event> =
+        let reported: Vec<Event> =
             scene.written.iter().filter_map(|payload| serde_json::from_slice(payload).ok()).collect();
         let gaps: Vec<Event> = scene.events.iter().filter(|event| event.kind == "gap").cloned().collect();
         assert_eq!(gaps.len(), 1);
-        assert_eq!(told, if tells_gaps { gaps } else { Vec::new() });
+        assert_eq!(reported, if tells_gaps { gaps } else { Vec::new() });
     }
 }
 

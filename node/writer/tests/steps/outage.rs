@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
 use twinfeed_writer::{
-    Assigned, Committed, Epoch, InTopic, Input, Message, Now, Offsets, Output, Plan, Settings, SpillNews, SpillOrder,
-    TailFrom, WhenFull, Writer,
+    AssignedRole, CommittedBatch, Epoch, InitPlan, Input, Now, Offsets, Output, RelayMessage, SpillRequest,
+    SpillResult, StreamSettings, StreamTopicState, TailFrom, WhenFull, Writer,
     event::Event,
     frame::{FeedEvent, Frame, FrameKind},
     record::OutRecord,
@@ -14,8 +14,8 @@ use twinfeed_writer::{
 };
 
 use crate::{
+    defaults::{self, STREAM},
     prng::Prng,
-    usual::{self, STREAM},
 };
 
 const TICK_MS: u64 = 10;
@@ -25,8 +25,8 @@ pub(crate) const BUFFER_BYTES: usize = 128 << 10;
 /// Number of records that a takeover without acks reads back.
 const RECENT: usize = 1_000;
 
-pub(crate) fn settings(bytes_max: u64) -> Settings {
-    Settings { buffer_bytes_max: BUFFER_BYTES, when_full: WhenFull::Spill { bytes_max }, ..usual::settings() }
+pub(crate) fn settings(bytes_max: u64) -> StreamSettings {
+    StreamSettings { buffer_bytes_max: BUFFER_BYTES, when_full: WhenFull::Spill { bytes_max }, ..defaults::settings() }
 }
 
 struct Process {
@@ -35,7 +35,7 @@ struct Process {
     /// The next message that its subscription delivers; `lag` is the subscription's delay in messages.
     next: usize,
     lag: usize,
-    opening: Option<Plan>,
+    opening: Option<InitPlan>,
     writing: Option<Vec<OutRecord>>,
     /// Inputs in flight to this process. Its disk takes at least one tick to respond.
     inbox: VecDeque<Input>,
@@ -43,7 +43,7 @@ struct Process {
 
 pub(crate) struct Outage {
     pub(crate) prng: Prng,
-    settings: Settings,
+    settings: StreamSettings,
     now_ms: u64,
     /// Sent messages, each with its send time.
     pub(crate) sent: Vec<(Bytes, u64)>,
@@ -62,10 +62,10 @@ pub(crate) struct Outage {
 
 impl Outage {
     /// Starts `nodes` nodes, lets them write for a while, and then takes Kafka down.
-    pub(crate) fn begin(seed: u64, nodes: usize, settings: Settings) -> Self {
+    pub(crate) fn begin(seed: u64, nodes: usize, settings: StreamSettings) -> Self {
         let mut outage = Self {
             prng: Prng::new(seed),
-            settings: Settings { feeds: nodes as u8, ..settings },
+            settings: StreamSettings { feeds: nodes as u8, ..settings },
             now_ms: 1_000_000,
             sent: Vec::new(),
             is_over: false,
@@ -82,7 +82,7 @@ impl Outage {
         (0..nodes).for_each(|node| outage.start(node));
         outage.assign(0);
         outage.pass(3_000..3_100);
-        assert_eq!((outage.report(0).covered, outage.told("spill.started")), (nodes == 2, 0));
+        assert_eq!((outage.report(0).covered, outage.count_events("spill.started")), (nodes == 2, 0));
         outage.is_kafka_up = false;
         outage
     }
@@ -90,11 +90,11 @@ impl Outage {
     /// Starts a node, which has no role until one is assigned.
     pub(crate) fn start(&mut self, node: usize) {
         let (writer, line) = (Writer::new([self.settings.clone()], self.prng.next()), self.prng.next());
-        let inbox = [usual::fed(FeedEvent::Opened { subscription: line, connect_ms: 1 })].into();
+        let inbox = [defaults::fed(FeedEvent::Opened { subscription: line, connect_ms: 1 })].into();
         let (next, lag) = (self.sent.len(), self.prng.below(40));
         self.nodes[node] = Some(Process { writer, line, next, lag, opening: None, writing: None, inbox });
         let found = self.disks[node].iter().map(|(number, bytes)| (*number, bytes.len() as u64)).collect();
-        self.give(node, Input::Spilled { stream: STREAM, news: SpillNews::Found(found) });
+        self.give(node, Input::Spilled { stream: STREAM, news: SpillResult::Found(found) });
     }
 
     /// Kills a node. Its last batch may or may not be in the topic.
@@ -107,12 +107,12 @@ impl Outage {
     pub(crate) fn assign(&mut self, owner: usize) {
         self.end_relay();
         (self.owner, self.epoch) = (owner, Epoch(self.epoch.0 + 1));
-        self.give(owner, Input::Assume(Assigned::Owner { epoch: self.epoch }));
+        self.give(owner, Input::Assume(AssignedRole::Owner { epoch: self.epoch }));
         self.stand_by();
     }
 
     pub(crate) fn stand_by(&mut self) {
-        self.give(1 - self.owner, Input::Assume(Assigned::Standby { epoch: self.epoch }));
+        self.give(1 - self.owner, Input::Assume(AssignedRole::Standby { epoch: self.epoch }));
     }
 
     /// Makes a node's subscription miss `messages` messages and then continue.
@@ -137,7 +137,7 @@ impl Outage {
         self.nodes[node].as_ref().and_then(|process| process.writer.report(STREAM)).expect("it runs")
     }
 
-    pub(crate) fn told(&self, kind: &str) -> usize {
+    pub(crate) fn count_events(&self, kind: &str) -> usize {
         self.events.iter().filter(|event| event.kind == kind).count()
     }
 
@@ -148,7 +148,7 @@ impl Outage {
             let message = repeated.map_or_else(|| self.sent.len().to_string().into(), |(message, _)| message.clone());
             self.sent.push((message, self.now_ms));
         }
-        let owner = self.nodes[self.owner].as_ref().filter(|owner| owner.writer.welcomes_standby(self.epoch));
+        let owner = self.nodes[self.owner].as_ref().filter(|owner| owner.writer.accepts_standby(self.epoch));
         if owner.is_some() && self.nodes[1 - self.owner].is_some() && !std::mem::replace(&mut self.is_relayed, true) {
             self.give(self.owner, Input::StandbyConnected { node: 2 });
             self.give(1 - self.owner, Input::OwnerConnected { in_reserve: false });
@@ -156,7 +156,7 @@ impl Outage {
         // The standby goes first, so that the owner's last messages are in flight when it dies.
         for node in [1 - self.owner, self.owner] {
             self.inputs(node).into_iter().for_each(|input| self.give(node, input));
-            self.speak(node);
+            self.relay_pending(node);
         }
     }
 
@@ -169,29 +169,29 @@ impl Outage {
             let frame =
                 |(payload, _): &(Bytes, u64)| Frame { kind: FrameKind::Text, payload: payload.clone(), received_at_ns };
             let frames = self.sent[std::mem::replace(&mut process.next, until)..until].iter().map(frame).collect();
-            inputs.push(usual::fed(FeedEvent::Frames { subscription: process.line, frames }));
+            inputs.push(defaults::fed(FeedEvent::Frames { subscription: process.line, frames }));
         }
         if let Some(plan) = process.opening.take_if(|_| self.is_kafka_up) {
-            inputs.push(usual::opened(found(&self.topic, &plan.streams[0].tail_from)));
+            inputs.push(defaults::opened(found(&self.topic, &plan.streams[0].tail_from)));
         }
         if let Some(records) = process.writing.take_if(|_| self.is_kafka_up && self.prng.chance(self.commits)) {
             self.topic.extend(records);
             let next_offsets = vec![(STREAM, vec![(0, self.topic.len() as i64)])];
-            inputs.push(Input::Written(Ok(Committed { next_offsets, ..usual::committed(-1) })));
+            inputs.push(Input::Written(Ok(CommittedBatch { next_offsets, ..defaults::committed(-1) })));
         }
         inputs.push(Input::Cut);
-        inputs.extend(self.now_ms.is_multiple_of(50).then(usual::look));
+        inputs.extend(self.now_ms.is_multiple_of(50).then(defaults::tick));
         inputs
     }
 
-    fn speak(&mut self, node: usize) {
+    fn relay_pending(&mut self, node: usize) {
         let Ok([Some(from), Some(to)]) = self.nodes.get_disjoint_mut([node, 1 - node]) else { return };
         while self.is_relayed
             && let Some(message) = from.writer.next_message()
         {
             to.inbox.push_back(match message {
-                Message::ToOwner(_, said) => usual::from_standby(said),
-                Message::ToStandby(_, said) => usual::from_owner(said),
+                RelayMessage::ToOwner(_, said) => defaults::from_standby(said),
+                RelayMessage::ToStandby(_, said) => defaults::from_owner(said),
             });
         }
     }
@@ -226,21 +226,23 @@ impl Outage {
     }
 }
 
-fn obey(disk: &mut BTreeMap<u64, Vec<u8>>, order: SpillOrder) -> Option<SpillNews> {
+fn obey(disk: &mut BTreeMap<u64, Vec<u8>>, order: SpillRequest) -> Option<SpillResult> {
     match order {
-        SpillOrder::Append(segment, chunk) => {
+        SpillRequest::Append(segment, chunk) => {
             disk.entry(segment).or_default().extend_from_slice(&chunk);
-            Some(SpillNews::Written(chunk.len()))
+            Some(SpillResult::Written(chunk.len()))
         }
-        SpillOrder::Read(segment) => Some(SpillNews::Read(Ok(disk.get(&segment).cloned().unwrap_or_default().into()))),
-        SpillOrder::Remove(segment) => {
+        SpillRequest::Read(segment) => {
+            Some(SpillResult::Read(Ok(disk.get(&segment).cloned().unwrap_or_default().into())))
+        }
+        SpillRequest::Remove(segment) => {
             disk.remove(&segment);
             None
         }
     }
 }
 
-fn found(topic: &[OutRecord], tail_from: &TailFrom) -> InTopic {
+fn found(topic: &[OutRecord], tail_from: &TailFrom) -> StreamTopicState {
     let offsets = Offsets::from([(0, topic.len() as i64)]);
     let from = match tail_from {
         TailFrom::End => topic.len(),
@@ -256,5 +258,5 @@ fn found(topic: &[OutRecord], tail_from: &TailFrom) -> InTopic {
     };
     let tail = topic.iter().enumerate().skip(from).map(named).collect();
     let last_received_at_ms = topic.last().map(|record| record.received_at_ns / 1_000_000);
-    InTopic { tail, offsets, last_received_at_ms, payload_bytes_max: usize::MAX }
+    StreamTopicState { tail, offsets, last_received_at_ms, payload_bytes_max: usize::MAX }
 }

@@ -3,8 +3,8 @@
 use std::{collections::HashSet, ops::Range};
 
 use bytes::Bytes;
-use twinfeed_dedup::{Distinct, Options};
-use twinfeed_writer::{Input, Settings};
+use twinfeed_dedup::{Distinct, MergeOptions};
+use twinfeed_writer::{Input, StreamSettings};
 
 use crate::outage::{BUFFER_BYTES, Outage, settings};
 
@@ -13,7 +13,7 @@ const PLENTY: u64 = 1 << 30;
 const SLACK_MS: u64 = 150;
 
 /// Returns one run per seed, each after Kafka has been down for a while.
-fn outages(nodes: usize, settings: Settings) -> impl Iterator<Item = Outage> {
+fn outages(nodes: usize, settings: StreamSettings) -> impl Iterator<Item = Outage> {
     let seeds = std::env::var("TWINFEED_SEEDS").map_or(20, |seeds| seeds.parse().expect("a number"));
     (0..seeds).map(move |seed| {
         println!("seed {seed}");
@@ -47,14 +47,14 @@ fn missing(outage: &Outage) -> Range<usize> {
 }
 
 fn assert_whole(outage: &Outage) {
-    assert_eq!((missing(outage).len(), outage.told("gap")), (0, 0));
+    assert_eq!((missing(outage).len(), outage.count_events("gap")), (0, 0));
     for epoch in outage.topic.chunk_by(|a, b| a.epoch == b.epoch) {
         assert!(epoch.iter().map(|record| record.sequence).eq(1..=epoch.len() as u64));
     }
 }
 
 /// Asserts that gaps cover the missing messages, and returns the time from the first gap's start to the last one's end.
-fn assert_told(outage: &Outage, missing: Range<usize>) -> u64 {
+fn assert_reported(outage: &Outage, missing: Range<usize>) -> u64 {
     let gaps = || outage.events.iter().filter(|event| event.kind == "gap");
     let bounds = |name: &'static str| gaps().map(move |gap| gap.attributes[name].parse::<u64>().expect("a number"));
     let (from_ms, to_ms) = bounds("from_ms").min().zip(bounds("to_ms").max()).expect("a gap");
@@ -125,8 +125,8 @@ fn messages_that_only_the_standby_read_are_part_of_the_owners_backlog() {
 
 #[test]
 fn distinct_messages_stay_distinct_through_a_takeover() {
-    let merge = Options { distinct: Distinct::All, ..Options::default() };
-    for mut outage in outages(2, Settings { merge, ..settings(PLENTY) }) {
+    let merge = MergeOptions { distinct: Distinct::All, ..MergeOptions::default() };
+    for mut outage in outages(2, StreamSettings { merge, ..settings(PLENTY) }) {
         perhaps_drain(&mut outage);
         outage.kill(0);
         outage.assign(1);
@@ -155,7 +155,7 @@ fn a_restart_costs_only_what_was_sent_meanwhile() {
         let missing = missing(&outage);
         assert!(missing.start + 150 >= died_at && missing.len() <= back_at - died_at + 150, "{missing:?}, {died_at}");
         // If the topic is ahead of the spill, the gap begins with the last segment.
-        assert!(assert_told(&outage, missing) < 7_500, "the gap is not the whole outage");
+        assert!(assert_reported(&outage, missing) < 7_500, "the gap is not the whole outage");
     }
 }
 
@@ -170,7 +170,7 @@ fn if_both_nodes_die_the_former_standbys_disk_suffices() {
         let firsts = outage.sent.iter().enumerate().filter(|(at, (message, _))| *message == at.to_string());
         let all: HashSet<&Bytes> = written(&outage).collect();
         assert!(firsts.filter(|(_, (message, _))| !all.contains(message)).count() < 150);
-        assert!(outage.sent.len().abs_diff(outage.topic.len()) < 150 && outage.told("gap") > 0);
+        assert!(outage.sent.len().abs_diff(outage.topic.len()) < 150 && outage.count_events("gap") > 0);
     }
 }
 
@@ -202,7 +202,7 @@ fn beyond_its_limit_a_spill_keeps_the_oldest_and_reports_the_dropped() {
         let missing = missing(&outage);
         assert!(missing.start > 3_000 && !missing.is_empty());
         assert_eq!(outage.report(0).tally.gap_messages, missing.len() as u64);
-        assert_told(&outage, missing);
+        assert_reported(&outage, missing);
     }
 }
 
@@ -219,6 +219,6 @@ fn a_damaged_file_loses_only_its_own_messages_and_their_exact_count_is_reported(
         let missing = missing(&outage);
         assert!((1..2_800).contains(&missing.len()));
         assert_eq!(outage.report(node).tally.gap_messages, missing.len() as u64);
-        assert_told(&outage, missing);
+        assert_reported(&outage, missing);
     }
 }

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use twinfeed_dedup::{Ack, Identity, RecordId, SubscriptionId, TailRecord, ToStandby};
+use twinfeed_dedup::{Ack, MessageIdentity, RecordId, SubscriptionId, TailRecord, ToStandby};
 use twinfeed_writer::{
-    Assigned, Epoch, Failure, InTopic, Input, Now, OpenError, Output, Remedy, TailFrom, Writer,
+    AssignedRole, Epoch, Input, Now, Output, ProducerInitError, Remedy, StreamTopicState, TailFrom, Writer,
+    WriterFailure,
     frame::{EndKind, FeedEvent, Frame, FrameKind},
     relay::{OwnerMessage, StandbyMessage},
     report::WriterReport,
 };
 
-use crate::usual;
+use crate::defaults;
 
-const LINE: u64 = 7;
+const SUBSCRIPTION: u64 = 7;
 
 /// A standby that is about to take over, with its recorded outputs.
 struct Rig {
@@ -24,15 +25,15 @@ struct Rig {
 
 impl Rig {
     fn new() -> Self {
-        Self::of(usual::settings())
+        Self::of(defaults::settings())
     }
 
-    fn of(settings: twinfeed_writer::Settings) -> Self {
+    fn of(settings: twinfeed_writer::StreamSettings) -> Self {
         let mut rig = Self { writer: Writer::new([settings], 1), at_ms: 1_000, outputs: Vec::new() };
-        rig.give(Input::Assume(Assigned::Standby { epoch: Epoch(1) }));
-        rig.give(usual::fed(FeedEvent::Opened { subscription: LINE, connect_ms: 1 }));
+        rig.give(Input::Assume(AssignedRole::Standby { epoch: Epoch(1) }));
+        rig.give(defaults::fed(FeedEvent::Opened { subscription: SUBSCRIPTION, connect_ms: 1 }));
         rig.give(Input::OwnerConnected { in_reserve: false });
-        rig.give(usual::from_owner(OwnerMessage::Welcome { next: Vec::new() }));
+        rig.give(defaults::from_owner(OwnerMessage::Welcome { next: Vec::new() }));
         rig
     }
 
@@ -50,15 +51,15 @@ impl Rig {
         let received_at_ns = self.at_ms * 1_000_000;
         let payload = Bytes::from(format!("{subscription} at {}", self.at_ms));
         let frames = vec![Frame { kind: FrameKind::Text, payload, received_at_ns }];
-        self.give(usual::fed(FeedEvent::Frames { subscription, frames }));
+        self.give(defaults::fed(FeedEvent::Frames { subscription, frames }));
     }
 
     fn closed(&mut self, subscription: u64) {
-        self.give(usual::fed(FeedEvent::Closed { subscription, kind: EndKind::Closed, reason: String::new() }));
+        self.give(defaults::fed(FeedEvent::Closed { subscription, kind: EndKind::Closed, reason: String::new() }));
     }
 
     fn connected(&mut self, subscription: u64) {
-        self.give(usual::fed(FeedEvent::Opened { subscription, connect_ms: 1 }));
+        self.give(defaults::fed(FeedEvent::Opened { subscription, connect_ms: 1 }));
     }
 
     /// Acks the standby's subscription as redundant, so that a takeover loses nothing.
@@ -72,19 +73,19 @@ impl Rig {
         let (unseen, resolved) = (Vec::new(), Vec::new());
         let ack = Ack { subscription: id, unseen, resolved, aligned, whole: aligned, redundant: aligned };
         let message = OwnerMessage::Merge { number: 1, committed: vec![(0, 5)], message: ToStandby::Ack(ack) };
-        self.give(usual::from_owner(message));
+        self.give(defaults::from_owner(message));
     }
 
     fn behind(&mut self, behind_ms: u64) {
         let SubscriptionId(subscription) = self.announced();
         let asked_at_ms = self.at_ms;
-        self.give(usual::from_owner(OwnerMessage::Question { asked_at_ms, subscription, behind_ms, away_ms: 0 }));
+        self.give(defaults::from_owner(OwnerMessage::Question { asked_at_ms, subscription, behind_ms, away_ms: 0 }));
     }
 
     /// Returns the id that the standby announced for its live subscription.
     fn announced(&mut self) -> SubscriptionId {
         while let Some(message) = self.writer.next_message() {
-            if let twinfeed_writer::Message::ToOwner(_, StandbyMessage::Subscription(Some(id))) = message {
+            if let twinfeed_writer::RelayMessage::ToOwner(_, StandbyMessage::Subscription(Some(id))) = message {
                 return SubscriptionId(id);
             }
         }
@@ -92,15 +93,15 @@ impl Rig {
     }
 
     fn takes_over(&mut self) {
-        self.give(Input::Assume(Assigned::Owner { epoch: Epoch(2) }));
+        self.give(Input::Assume(AssignedRole::Owner { epoch: Epoch(2) }));
     }
 
     /// Completes producer initialisation. The topic's last message was received at `last_ms`; 0 means unknown.
     fn opened(&mut self, last_ms: u64) {
         let (tail, offsets, payload_bytes_max) = (Vec::new(), BTreeMap::new(), 1 << 20);
         let last_received_at_ms = Some(last_ms).filter(|last_ms| *last_ms > 0);
-        self.give(usual::opened(InTopic { tail, offsets, last_received_at_ms, payload_bytes_max }));
-        self.give(usual::look());
+        self.give(defaults::opened(StreamTopicState { tail, offsets, last_received_at_ms, payload_bytes_max }));
+        self.give(defaults::tick());
     }
 
     fn gaps(&self) -> Vec<(u64, u64)> {
@@ -122,7 +123,7 @@ impl Rig {
     }
 
     fn report(&self) -> &WriterReport {
-        self.writer.report(usual::STREAM).expect("a stream")
+        self.writer.report(defaults::STREAM).expect("a stream")
     }
 
     fn renewals(&self) -> usize {
@@ -134,21 +135,21 @@ impl Rig {
 fn a_redundant_takeover_reports_no_gap() {
     let mut rig = Rig::new();
     rig.promised();
-    rig.at(2_000).frame(LINE);
+    rig.at(2_000).frame(SUBSCRIPTION);
     rig.takes_over();
     rig.at(2_100).opened(2_000);
-    rig.at(9_000).frame(LINE);
+    rig.at(9_000).frame(SUBSCRIPTION);
     assert_eq!((rig.gaps(), rig.renewals()), (vec![], 0));
 }
 
 /// A full standby buffer loses nothing while the owner is alive.
 #[test]
 fn messages_dropped_by_a_full_standby_are_a_gap_once_the_owner_is_gone() {
-    let mut rig = Rig::of(twinfeed_writer::Settings { buffer_bytes_max: 700, ..usual::settings() });
+    let mut rig = Rig::of(twinfeed_writer::StreamSettings { buffer_bytes_max: 700, ..defaults::settings() });
     rig.promised();
-    (1..=8).for_each(|n| rig.at(2_000 + n).frame(LINE));
-    rig.give(usual::look());
-    rig.give(usual::look());
+    (1..=8).for_each(|n| rig.at(2_000 + n).frame(SUBSCRIPTION));
+    rig.give(defaults::tick());
+    rig.give(defaults::tick());
     let full = rig.outputs.iter().find_map(|output| match output {
         Output::Event(event) if event.kind == "standby.full" => Some(event.attributes["messages"].clone()),
         _ => None,
@@ -179,7 +180,7 @@ fn records_acked_before_the_subscription_had_a_position_are_read_again() {
     let acked = BTreeMap::from([(0, 5)]);
     for (aligned, expected) in [(true, TailFrom::Offsets(acked.clone())), (false, TailFrom::Recent(acked))] {
         let mut rig = Rig::new();
-        rig.at(2_000).frame(LINE);
+        rig.at(2_000).frame(SUBSCRIPTION);
         rig.acked(aligned);
         rig.takes_over();
         assert_eq!(rig.tail_from(), &expected, "aligned: {aligned}");
@@ -192,19 +193,20 @@ fn an_ack_for_a_deleted_topic_does_not_apply_to_the_recreated_one() {
     // Acked up to offset 5. If the topic extends beyond that, its record at 0 is an older message with equal content.
     for (end, is_written) in [(2, false), (9, true)] {
         let mut rig = Rig::new();
-        rig.at(2_000).frame(LINE);
+        rig.at(2_000).frame(SUBSCRIPTION);
         rig.promised();
         rig.takes_over();
         let offsets = BTreeMap::from([(0, end)]);
         let found = TailRecord {
             id: RecordId { epoch: 1, sequence: 8 },
-            fingerprint: Identity::Content.of(twinfeed_dedup::FrameKind::Text, format!("{LINE} at 2000").as_bytes()),
+            fingerprint: MessageIdentity::Content
+                .of(twinfeed_dedup::FrameKind::Text, format!("{SUBSCRIPTION} at 2000").as_bytes()),
             subscription: SubscriptionId(99),
             index: 1,
             acknowledged: rig.tail_from().is_acknowledged((0, 0), &offsets),
         };
         let (tail, last_received_at_ms) = (vec![found], Some(2_000));
-        rig.give(usual::opened(InTopic { tail, offsets, last_received_at_ms, payload_bytes_max: 1 << 20 }));
+        rig.give(defaults::opened(StreamTopicState { tail, offsets, last_received_at_ms, payload_bytes_max: 1 << 20 }));
         rig.at(3_000).give(Input::Cut);
         let has_written = rig.outputs.iter().any(|output| matches!(output, Output::Write(_)));
         assert_eq!(has_written, is_written, "the topic ends at {end}");
@@ -217,44 +219,44 @@ fn an_owner_that_restarts_with_an_older_subscription_reads_the_tail() {
     let mut rig = Rig::new();
     rig.takes_over();
     rig.at(2_000).opened(1_000);
-    rig.give(Input::Assume(Assigned::Owner { epoch: Epoch(5) }));
+    rig.give(Input::Assume(AssignedRole::Owner { epoch: Epoch(5) }));
     assert_eq!(rig.tail_from(), &TailFrom::Recent(BTreeMap::new()));
-    rig.closed(LINE);
-    rig.give(Input::Assume(Assigned::Owner { epoch: Epoch(7) }));
+    rig.closed(SUBSCRIPTION);
+    rig.give(Input::Assume(AssignedRole::Owner { epoch: Epoch(7) }));
     assert_eq!(
         rig.tail_from(),
         &TailFrom::Recent(BTreeMap::new()),
         "its producer is not ready yet, and it holds the same frames"
     );
-    let mut fresh = Rig { writer: Writer::new([usual::settings()], 1), at_ms: 1_000, outputs: Vec::new() };
-    fresh.give(Input::Assume(Assigned::Owner { epoch: Epoch(1) }));
+    let mut fresh = Rig { writer: Writer::new([defaults::settings()], 1), at_ms: 1_000, outputs: Vec::new() };
+    fresh.give(Input::Assume(AssignedRole::Owner { epoch: Epoch(1) }));
     assert_eq!(fresh.tail_from(), &TailFrom::End, "a first start has nothing to read");
 }
 
 #[test]
 fn a_subscription_that_delivers_ends_the_gap_with_its_first_message() {
     let mut rig = Rig::new();
-    rig.at(3_000).frame(LINE);
+    rig.at(3_000).frame(SUBSCRIPTION);
     rig.takes_over();
     rig.at(3_100).opened(2_000);
-    (1..=10).for_each(|n| rig.at(3_100 + n * 500).frame(LINE));
+    (1..=10).for_each(|n| rig.at(3_100 + n * 500).frame(SUBSCRIPTION));
     assert_eq!(rig.gaps(), [(2_000, 3_000)]);
 }
 
 #[test]
 fn an_isolated_first_message_may_be_a_welcome_so_the_gap_is_extended() {
     let mut rig = Rig::new();
-    rig.at(3_000).frame(LINE);
+    rig.at(3_000).frame(SUBSCRIPTION);
     rig.takes_over();
     rig.at(3_100).opened(2_000);
-    rig.at(9_000).frame(LINE);
+    rig.at(9_000).frame(SUBSCRIPTION);
     assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 7_000)]);
 }
 
 #[test]
 fn an_overlap_without_a_match_is_part_of_the_gap() {
     let mut rig = Rig::new();
-    rig.at(1_500).frame(LINE);
+    rig.at(1_500).frame(SUBSCRIPTION);
     rig.takes_over();
     rig.at(3_100).opened(2_000);
     assert_eq!(rig.gaps(), [(1_500, 2_000)]);
@@ -266,8 +268,8 @@ fn the_gap_continues_while_no_subscription_delivers() {
     rig.takes_over();
     rig.at(3_000).opened(2_000);
     assert_eq!(rig.gaps(), [(2_000, 3_000)], "known at once");
-    rig.at(8_000).frame(LINE);
-    rig.at(9_000).frame(LINE);
+    rig.at(8_000).frame(SUBSCRIPTION);
+    rig.at(9_000).frame(SUBSCRIPTION);
     assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 8_000)]);
 }
 
@@ -281,17 +283,17 @@ fn a_standby_whose_frames_are_never_written_does_not_end_the_gap() {
         (from_ms..until_ms).step_by(10).map(frame).collect::<Vec<_>>()
     };
     let relayed =
-        |first_index, frames| usual::from_standby(StandbyMessage::Frames { subscription: 9, first_index, frames });
+        |first_index, frames| defaults::from_standby(StandbyMessage::Frames { subscription: 9, first_index, frames });
     let mut rig = Rig::new();
     rig.takes_over();
     rig.at(3_000).opened(2_000);
-    usual::standby_connected(3, 5).into_iter().for_each(|input| rig.give(input));
-    rig.give(usual::from_standby(StandbyMessage::Subscription(Some(9))));
+    defaults::standby_connected(3, 5).into_iter().for_each(|input| rig.give(input));
+    rig.give(defaults::from_standby(StandbyMessage::Subscription(Some(9))));
     rig.at(3_500).give(relayed(1, frames(2_500, 3_500)));
     // The owner's subscription delivers before the standby's is accepted, which is then aligned with it.
-    rig.at(3_600).give(usual::fed(FeedEvent::Frames { subscription: LINE, frames: frames(3_500, 5_500) }));
+    rig.at(3_600).give(defaults::fed(FeedEvent::Frames { subscription: SUBSCRIPTION, frames: frames(3_500, 5_500) }));
     rig.at(5_500).give(relayed(101, frames(3_500, 5_500)));
-    rig.give(usual::look());
+    rig.give(defaults::tick());
     assert!(rig.report().aligned);
     assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 3_500)]);
 }
@@ -299,8 +301,8 @@ fn a_standby_whose_frames_are_never_written_does_not_end_the_gap() {
 #[test]
 fn a_subscription_that_was_down_before_the_owner_died_ends_the_gap_when_it_is_back() {
     let mut rig = Rig::new();
-    rig.at(1_500).frame(LINE);
-    rig.closed(LINE);
+    rig.at(1_500).frame(SUBSCRIPTION);
+    rig.closed(SUBSCRIPTION);
     rig.at(2_500).takes_over();
     rig.at(3_000).opened(2_400);
     rig.at(7_000).connected(8);
@@ -312,9 +314,9 @@ fn a_subscription_that_was_down_before_the_owner_died_ends_the_gap_when_it_is_ba
 fn a_subscription_lost_during_a_redundant_takeover_leaves_a_gap() {
     let mut rig = Rig::new();
     rig.promised();
-    rig.at(2_000).frame(LINE);
+    rig.at(2_000).frame(SUBSCRIPTION);
     rig.takes_over();
-    rig.at(2_100).closed(LINE);
+    rig.at(2_100).closed(SUBSCRIPTION);
     rig.at(3_000).opened(2_000);
     rig.at(4_000).connected(8);
     rig.at(5_000).frame(8);
@@ -325,14 +327,14 @@ fn a_subscription_lost_during_a_redundant_takeover_leaves_a_gap() {
 fn a_subscription_that_was_behind_is_reconnected_and_its_remaining_frames_end_no_gap() {
     let mut rig = Rig::new();
     rig.behind(3_000);
-    rig.at(2_000).frame(LINE);
+    rig.at(2_000).frame(SUBSCRIPTION);
     assert_eq!(rig.renewals(), 0, "the behind timeout has not expired");
     rig.takes_over();
     assert_eq!(rig.renewals(), 1);
     rig.at(3_000).opened(2_000);
-    rig.at(4_000).frame(LINE);
+    rig.at(4_000).frame(SUBSCRIPTION);
     assert_eq!(rig.gaps(), [(2_000, 3_000)]);
-    rig.closed(LINE);
+    rig.closed(SUBSCRIPTION);
     rig.at(5_000).connected(8);
     rig.at(6_000).frame(8);
     assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 6_000)]);
@@ -343,20 +345,20 @@ fn a_subscription_that_was_behind_is_reconnected_and_its_remaining_frames_end_no
 fn the_gap_of_an_undetected_silent_subscription_begins_before_the_takeover() {
     let mut rig = Rig::new();
     rig.promised();
-    rig.at(5_000).frame(LINE);
+    rig.at(5_000).frame(SUBSCRIPTION);
     let question = OwnerMessage::Question { asked_at_ms: 1, subscription: 0, behind_ms: 0, away_ms: 0 };
-    rig.at(6_500).give(usual::from_owner(question));
+    rig.at(6_500).give(defaults::from_owner(question));
     rig.at(7_000).takes_over();
     rig.at(7_100).opened(0);
     rig.at(7_200);
-    usual::standby_connected(3, 5).into_iter().for_each(|input| rig.give(input));
-    rig.give(usual::from_standby(StandbyMessage::Subscription(Some(9))));
+    defaults::standby_connected(3, 5).into_iter().for_each(|input| rig.give(input));
+    rig.give(defaults::from_standby(StandbyMessage::Subscription(Some(9))));
     for n in 0..60 {
         let received_at_ns = rig.at(7_600 + n * 100).at_ms * 1_000_000;
         let payload = Bytes::from(format!("of the new standby {n}"));
         let frames = vec![Frame { kind: FrameKind::Text, payload, received_at_ns }];
-        rig.give(usual::from_standby(StandbyMessage::Frames { subscription: 9, first_index: n + 1, frames }));
-        rig.give(usual::look());
+        rig.give(defaults::from_standby(StandbyMessage::Frames { subscription: 9, first_index: n + 1, frames }));
+        rig.give(defaults::tick());
     }
     // The gap begins at the last frame that was received while the former owner was certainly writing.
     assert_eq!(rig.gaps(), [(5_000, 7_600)]);
@@ -368,17 +370,17 @@ fn only_a_refusal_by_kafka_counts_as_fenced() {
     rig.promised();
     rig.takes_over();
     rig.at(2_000).opened(1_900);
-    rig.frame(LINE);
+    rig.frame(SUBSCRIPTION);
     rig.at(3_000).give(Input::Cut);
     assert!(rig.outputs.iter().any(|output| matches!(output, Output::Write(_))));
-    rig.give(Input::Written(Err(Failure {
+    rig.give(Input::Written(Err(WriterFailure {
         text: "a newer producer".to_owned(),
         remedy: Remedy::Fenced,
         at_fault: Vec::new(),
         undone: false,
     })));
     assert_eq!(rig.report().tally.fenced, 1);
-    rig.give(Input::Opened(Err(OpenError::NotOwner)));
+    rig.give(Input::Opened(Err(ProducerInitError::NotOwner)));
     assert_eq!(rig.report().tally.fenced, 1, "the assignment has moved: Kafka has refused nothing");
 }
 
@@ -386,13 +388,13 @@ fn only_a_refusal_by_kafka_counts_as_fenced() {
 #[test]
 fn a_standby_renews_an_old_connection_only_while_redundant() {
     for (redundant, expected) in [(true, 1), (false, 0)] {
-        let settings = twinfeed_writer::Settings { age_ms_max: 60_000, ..usual::settings() };
+        let settings = twinfeed_writer::StreamSettings { age_ms_max: 60_000, ..defaults::settings() };
         let mut rig = Rig::of(settings);
         rig.acked(redundant);
-        rig.at(60_000).give(usual::look());
+        rig.at(60_000).give(defaults::tick());
         assert_eq!(rig.renewals(), 0, "not old enough");
         for at_ms in [90_000, 90_050, 91_000] {
-            rig.at(at_ms).give(usual::look());
+            rig.at(at_ms).give(defaults::tick());
         }
         assert_eq!(rig.renewals(), expected, "redundant: {redundant}");
     }
@@ -405,15 +407,15 @@ fn a_feed_is_not_idle_between_two_messages_because_a_standby_has_just_connected(
         let mut rig = Rig::new();
         rig.promised();
         if has_spoken {
-            rig.frame(LINE);
+            rig.frame(SUBSCRIPTION);
         }
         rig.takes_over();
         rig.opened(0);
-        let written = [Input::Cut, usual::written(1)];
-        written.into_iter().chain(usual::standby_connected(2, 9)).for_each(|input| rig.give(input));
-        rig.give(usual::from_standby(StandbyMessage::Subscription(Some(LINE + 1))));
+        let written = [Input::Cut, defaults::written(1)];
+        written.into_iter().chain(defaults::standby_connected(2, 9)).for_each(|input| rig.give(input));
+        rig.give(defaults::from_standby(StandbyMessage::Subscription(Some(SUBSCRIPTION + 1))));
         let idle = [2_900, 3_000].map(|at_ms| {
-            rig.at(at_ms).give(usual::look());
+            rig.at(at_ms).give(defaults::tick());
             rig.report().lines.idle
         });
         assert_eq!(idle, [!has_spoken, true]);
@@ -422,17 +424,17 @@ fn a_feed_is_not_idle_between_two_messages_because_a_standby_has_just_connected(
 
 #[test]
 fn a_standby_that_was_full_and_forgotten_is_redundant_again_once_realigned() {
-    let mut rig = Rig::of(twinfeed_writer::Settings { buffer_bytes_max: 4_096, ..usual::settings() });
+    let mut rig = Rig::of(twinfeed_writer::StreamSettings { buffer_bytes_max: 4_096, ..defaults::settings() });
     rig.promised();
-    (1_001..1_100).for_each(|at_ms| rig.at(at_ms).frame(LINE));
-    (0..2).for_each(|_| rig.give(usual::look()));
+    (1_001..1_100).for_each(|at_ms| rig.at(at_ms).frame(SUBSCRIPTION));
+    (0..2).for_each(|_| rig.give(defaults::tick()));
     assert!(!rig.report().redundant && rig.report().retained_frames > 0, "{:?}", rig.report());
-    let forgotten = usual::from_owner(OwnerMessage::Welcome { next: Vec::new() });
+    let forgotten = defaults::from_owner(OwnerMessage::Welcome { next: Vec::new() });
     [Input::RelayEnded, Input::OwnerConnected { in_reserve: false }, forgotten]
         .into_iter()
         .for_each(|input| rig.give(input));
     rig.promised();
-    rig.give(usual::look());
+    rig.give(defaults::tick());
     assert_eq!((rig.report().redundant, rig.report().retained_frames), (true, 0), "a takeover would write them again");
     rig.takes_over();
     rig.opened(0);

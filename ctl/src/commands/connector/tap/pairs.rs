@@ -10,71 +10,71 @@ use std::{
 use twinfeed_proto::admin::TappedMessage;
 
 /// Time to wait for the other copies before a message is shown as unmatched. Skew is rarely larger.
-const APART_MAX: Duration = Duration::from_millis(1_000);
+const MATCH_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// Maximum number of messages waiting for a match. A faster feed is too fast to read anyway.
 const WAITING_MAX: usize = 100_000;
 
 /// A message and the subscriptions that delivered it.
 #[derive(Debug)]
-pub(super) struct Heard {
+pub(super) struct MatchedMessage {
     pub(super) lines: Vec<String>,
     pub(super) message: TappedMessage,
     at: Instant,
     payload: Rc<[u8]>,
 }
 
-pub(super) struct Pairs {
+pub(super) struct CopyMatcher {
     /// Number of subscriptions.
     lines: usize,
     /// Unmatched messages, in arrival order.
-    waiting: BTreeMap<u64, Heard>,
+    waiting: BTreeMap<u64, MatchedMessage>,
     by_payload: HashMap<Rc<[u8]>, VecDeque<u64>>,
     count: u64,
 }
 
-impl Pairs {
+impl CopyMatcher {
     pub(super) fn new(lines: usize) -> Self {
         Self { lines, waiting: BTreeMap::new(), by_payload: HashMap::new(), count: 0 }
     }
 
     /// Records a copy of a message. Returns the message once all subscriptions have delivered it.
-    pub(super) fn heard(&mut self, line: String, message: TappedMessage, now: Instant) -> Option<Heard> {
+    pub(super) fn receive(&mut self, line: String, message: TappedMessage, now: Instant) -> Option<MatchedMessage> {
         let payload: Rc<[u8]> = message.payload.as_slice().into();
         let same = self.by_payload.get(&payload).into_iter().flatten().copied();
         // If the feed repeats a payload, the nth copy on one subscription matches the nth copy on the other.
-        let lacks = |id: &u64| self.waiting.get(id).is_some_and(|heard| !heard.lines.contains(&line));
+        let lacks = |id: &u64| self.waiting.get(id).is_some_and(|received| !received.lines.contains(&line));
         let id = match same.into_iter().find(lacks) {
             Some(id) => id,
             None => {
                 self.count += 1;
                 self.by_payload.entry(payload.clone()).or_default().push_back(self.count);
-                self.waiting.insert(self.count, Heard { lines: Vec::new(), message, at: now, payload });
+                self.waiting.insert(self.count, MatchedMessage { lines: Vec::new(), message, at: now, payload });
                 self.count
             }
         };
-        let heard = self.waiting.get_mut(&id)?;
-        heard.lines.push(line);
-        (heard.lines.len() >= self.lines).then(|| self.take(id)).flatten()
+        let received = self.waiting.get_mut(&id)?;
+        received.lines.push(line);
+        (received.lines.len() >= self.lines).then(|| self.take(id)).flatten()
     }
 
     /// Removes and returns the messages that the other subscriptions did not deliver in time.
-    pub(super) fn overdue(&mut self, now: Instant) -> Vec<Heard> {
+    pub(super) fn overdue(&mut self, now: Instant) -> Vec<MatchedMessage> {
         let surplus = self.waiting.len().saturating_sub(WAITING_MAX);
         let old = self.waiting.iter().enumerate();
-        let old = old.take_while(|(n, (_, heard))| *n < surplus || now.duration_since(heard.at) >= APART_MAX);
+        let old = old.take_while(|(n, (_, received))| *n < surplus || now.duration_since(received.at) >= MATCH_TIMEOUT);
         let ids: Vec<u64> = old.map(|(_, (id, _))| *id).collect();
         ids.into_iter().filter_map(|id| self.take(id)).collect()
     }
 
-    fn take(&mut self, id: u64) -> Option<Heard> {
-        let heard = self.waiting.remove(&id)?;
-        if let Some(ids) = self.by_payload.get_mut(&heard.payload) {
+    fn take(&mut self, id: u64) -> Option<MatchedMessage> {
+        let received = self.waiting.remove(&id)?;
+        if let Some(ids) = self.by_payload.get_mut(&received.payload) {
             ids.retain(|other| *other != id);
             if ids.is_empty() {
-                self.by_payload.remove(&heard.payload);
+                self.by_payload.remove(&received.payload);
             }
         }
-        Some(heard)
+        Some(received)
     }
 }
 
@@ -88,23 +88,23 @@ mod tests {
 
     #[test]
     fn a_message_is_shown_once_with_the_subscriptions_that_delivered_it() {
-        let (mut pairs, now) = (Pairs::new(2), Instant::now());
+        let (mut pairs, now) = (CopyMatcher::new(2), Instant::now());
         let mut hear =
-            |line: &str, text: &str, at| pairs.heard(line.into(), message(text), at).map(|heard| heard.lines);
+            |line: &str, text: &str, at| pairs.receive(line.into(), message(text), at).map(|received| received.lines);
         assert_eq!(hear("n1", "a", now), None);
         assert_eq!(hear("n1", "a", now), None, "the feed sent it twice");
         assert_eq!(hear("n2", "a", now), Some(vec!["n1".to_owned(), "n2".to_owned()]));
         assert_eq!(hear("n2", "b", now), None);
         assert_eq!(hear("n2", "a", now), Some(vec!["n1".to_owned(), "n2".to_owned()]));
         assert!(pairs.overdue(now).is_empty());
-        let alone = pairs.overdue(now + APART_MAX);
-        assert_eq!(alone.iter().map(|heard| heard.lines.clone()).collect::<Vec<_>>(), [["n2"]]);
+        let alone = pairs.overdue(now + MATCH_TIMEOUT);
+        assert_eq!(alone.iter().map(|received| received.lines.clone()).collect::<Vec<_>>(), [["n2"]]);
         assert!(pairs.waiting.is_empty() && pairs.by_payload.is_empty());
     }
 
     #[test]
     fn a_single_subscription_does_not_wait_for_a_match() {
-        let mut pairs = Pairs::new(1);
-        assert!(pairs.heard("n1".into(), message("a"), Instant::now()).is_some());
+        let mut pairs = CopyMatcher::new(1);
+        assert!(pairs.receive("n1".into(), message("a"), Instant::now()).is_some());
     }
 }

@@ -1,10 +1,10 @@
 //! Fault injection: when a fault may occur, which node it hits, and how an operator responds.
 
 use super::World;
-use crate::fencing::broker::{PartitionNo, Trouble};
-use crate::fencing::net::{Ambush, Event, NodeId, Session, StreamNo, WriterNo};
+use crate::fencing::broker::{PartitionFault, PartitionNo};
+use crate::fencing::net::{Event, NodeId, PendingFailure, Session, StreamNo, WriterNo};
 use crate::fencing::node::Node;
-use crate::fencing::plan::{Blow, Fault};
+use crate::fencing::plan::{Fault, NodeFailure};
 use crate::fencing::register::Assignment;
 
 /// Fault-free time before the feeds end, because a gap is detected and reported only with the first frame after it.
@@ -81,7 +81,7 @@ impl World {
         } else {
             self.plan.draw_fault(&mut self.net.prng)
         };
-        self.net.say(|| format!("fault: {fault:?}"));
+        self.net.trace(|| format!("fault: {fault:?}"));
         self.inflict(fault);
         let is_with_next = self.plan.is_triple && !self.faults.is_multiple_of(2) && self.net.prng.chance(0.3);
         self.net.after_ms(if is_with_next { (0.0, 3.0) } else { (20.0, 300.0) }, Event::NextFault);
@@ -99,7 +99,7 @@ impl World {
                 let reserve = self.register.read(writer).reserve;
                 reserve.into_iter().for_each(|reserve| self.strike(reserve, blow));
             }
-            Fault::AmbushAny(at, blow) => self.net.ambush = Some(Ambush { whom: None, at, blow }),
+            Fault::AmbushAny(at, blow) => self.net.ambush = Some(PendingFailure { whom: None, at, blow }),
             Fault::Promote => self.promote(writer),
             Fault::ReplaceStandby => self.replace_standby(writer),
             Fault::FlapOwner => self.flap(stream, owner),
@@ -114,28 +114,28 @@ impl World {
             Fault::StallKafka { lasts_us } => self.net.kafka_answers_from_us = self.net.now_us + lasts_us,
             Fault::ForgetMarker { lasts_us, blow } => {
                 self.forgets_for_us = Some(lasts_us);
-                self.net.ambush = blow.map(|(at, blow)| Ambush { whom: Some((owner, writer)), at, blow });
+                self.net.ambush = blow.map(|(at, blow)| PendingFailure { whom: Some((owner, writer)), at, blow });
             }
             Fault::Refuse(trouble, lasts_us) => self.refuse(self.plan.partitions[stream], trouble, lasts_us),
-            Fault::Ambush(at, blow) => self.net.ambush = Some(Ambush { whom: Some((owner, writer)), at, blow }),
+            Fault::Ambush(at, blow) => self.net.ambush = Some(PendingFailure { whom: Some((owner, writer)), at, blow }),
             Fault::AmbushOpening(at, blow) => {
                 let whom = standby.map(|standby| (standby, writer));
-                self.net.ambush = Some(Ambush { whom, at, blow });
+                self.net.ambush = Some(PendingFailure { whom, at, blow });
                 self.promote(writer);
             }
         }
     }
 
     /// Makes a partition refuse. A deletion waits until nothing is in flight to the topic, as that loss would be unavoidable.
-    pub(super) fn refuse(&mut self, partition: PartitionNo, trouble: Trouble, lasts_us: u64) {
-        if trouble == Trouble::Deleted && !self.broker.is_quiet(partition) {
+    pub(super) fn refuse(&mut self, partition: PartitionNo, trouble: PartitionFault, lasts_us: u64) {
+        if trouble == PartitionFault::Deleted && !self.broker.is_quiet(partition) {
             return self.net.after_ms((0.1, 1.0), Event::Refuse(partition, trouble, lasts_us));
         }
         // One fault per partition at a time.
         if self.broker.troubled(partition).is_none() {
-            self.net.say(|| format!("kafka: partition {partition}: {trouble:?}"));
+            self.net.trace(|| format!("kafka: partition {partition}: {trouble:?}"));
             self.broker.trouble(partition, Some(trouble));
-            *self.refused.entry(partition).or_default() |= trouble == Trouble::Deleted;
+            *self.refused.entry(partition).or_default() |= trouble == PartitionFault::Deleted;
             self.net.at(self.net.now_us + lasts_us, Event::Relent(partition));
         }
     }
@@ -219,14 +219,14 @@ impl World {
         }
     }
 
-    pub(super) fn strike(&mut self, node: NodeId, blow: Blow) {
+    pub(super) fn strike(&mut self, node: NodeId, blow: NodeFailure) {
         // Events queued for a frozen node keep their order only if the freeze is not extended.
-        if !self.nodes[node].up || (blow != Blow::Crash && self.frozen_until(node).is_some()) {
+        if !self.nodes[node].up || (blow != NodeFailure::Crash && self.frozen_until(node).is_some()) {
             return;
         }
-        self.net.say(|| format!("node {node}: {blow:?}"));
+        self.net.trace(|| format!("node {node}: {blow:?}"));
         match blow {
-            Blow::Crash => {
+            NodeFailure::Crash => {
                 self.nodes[node].crash();
                 let ends = |session: &Session| session.owner.node == node || session.standby.node == node;
                 let sessions = self.net.sessions.iter().filter(|(_, session)| ends(session));
@@ -235,7 +235,7 @@ impl World {
                 broken.into_iter().for_each(|session| self.net.after_ms((0.0, 3.0), Event::EndSession(session)));
                 self.net.after_ms((30.0, 800.0), Event::Restart(node));
             }
-            Blow::Pause { lasts_us, noticed } => {
+            NodeFailure::Pause { lasts_us, noticed } => {
                 let thaws_us = self.net.now_us + lasts_us;
                 self.nodes[node].frozen_until_us = thaws_us;
                 if noticed {

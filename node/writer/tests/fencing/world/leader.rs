@@ -7,11 +7,11 @@ use crate::fencing::plan::NODES;
 use crate::fencing::register::Assignment;
 
 /// Interval between the leader's placement checks.
-pub(super) const LOOKS_MS: (f64, f64) = (80.0, 120.0);
+pub(super) const TICK_MS: (f64, f64) = (80.0, 120.0);
 
 impl World {
     pub(super) fn announce(&mut self, writer: WriterNo, assignment: Assignment) {
-        self.net.say(|| format!("raft: writer {writer}: {assignment:?}"));
+        self.net.trace(|| format!("raft: writer {writer}: {assignment:?}"));
         for node in 0..NODES {
             let streams = self.register.streams(writer);
             self.net.after_ms((0.5, 20.0), Event::Apply(node, writer, assignment, streams));
@@ -35,8 +35,8 @@ impl World {
         if first == last { free.next().or(Some(first)) } else { Some(first) }
     }
 
-    pub(super) fn leader_looks(&mut self) {
-        self.net.after_ms(LOOKS_MS, Event::LeaderLooks);
+    pub(super) fn leader_tick(&mut self) {
+        self.net.after_ms(TICK_MS, Event::LeaderLooks);
         (0..self.plan.writers.len()).for_each(|writer| self.place(writer));
     }
 

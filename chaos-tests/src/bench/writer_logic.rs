@@ -1,0 +1,226 @@
+//! CPU cost of the writer logic in isolation: owner and standby of one stream run on one thread, the relay is a function
+//! call, and a simulated Kafka accepts everything. The rest of a node's CPU time goes to sockets, threads and clients.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use twinfeed_dedup::{MergeOptions, MessageIdentity};
+use twinfeed_writer::{
+    AssignedRole, CommittedBatch, ConnectionSnapshot, Epoch, Input, Now, OrderSettings, Output, RelayMessage, StreamId,
+    StreamSettings, StreamTopicState, TickSnapshot, TopicLookups, Writer,
+    frame::{FeedEvent, Frame, FrameKind},
+};
+
+use super::figure::Figure;
+
+const STREAM: StreamId = StreamId(1);
+const EPOCH: Epoch = Epoch(1);
+const OWNER: usize = 0;
+const STANDBY: usize = 1;
+/// 80,000 messages a second, batched as a socket would deliver them.
+const FRAMES_PER_MS: u64 = 80;
+/// Time from a flush until its records are in the topic.
+const COMMIT_MS: u64 = 5;
+const TICK_EVERY_MS: u64 = 50;
+const ROUNDS: usize = 5;
+const ROUND_MS: u64 = 1_000;
+
+/// Microseconds per message. There is no standby figure with a single subscription.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct WriterLogicCost {
+    pub(super) owner_us: Option<Figure>,
+    pub(super) standby_us: Option<Figure>,
+}
+
+/// Measures the writer logic on unique messages of `size_bytes` that arrive on one or two subscriptions.
+pub(super) fn measure(lines: usize, size_bytes: usize) -> Result<WriterLogicCost> {
+    let mut fixture = WriterPair::new(lines, size_bytes);
+    // Warm up: until the subscriptions are aligned, the standby retains and the owner compares more than usual.
+    fixture.run_for(ROUND_MS);
+    let report = fixture.writers[OWNER].report(STREAM);
+    ensure!(report.is_some_and(|report| report.records_committed > 0), "nothing was written: {report:?}");
+    ensure!(lines == 1 || report.is_some_and(|report| report.covered), "the subscriptions do not align: {report:?}");
+    let mut costs = [const { Vec::new() }; 2];
+    for _ in 0..ROUNDS {
+        fixture.spent = [Duration::ZERO; 2];
+        fixture.run_for(ROUND_MS);
+        let messages = (ROUND_MS * FRAMES_PER_MS) as f64;
+        costs.iter_mut().zip(fixture.spent).for_each(|(costs, spent)| costs.push(spent.as_secs_f64() * 1e6 / messages));
+    }
+    let [owner, standby] = costs;
+    Ok(WriterLogicCost { owner_us: Figure::of(owner), standby_us: Figure::of(standby).filter(|_| lines > 1) })
+}
+
+struct WriterPair {
+    /// The owner, and the standby if there is one.
+    writers: Vec<Writer>,
+    spent: [Duration; 2],
+    at_ms: u64,
+    sent: u64,
+    size_bytes: usize,
+    /// Commit time of the batch in flight.
+    committed_at_ms: Option<u64>,
+}
+
+impl WriterPair {
+    fn new(lines: usize, size_bytes: usize) -> Self {
+        let writer = |seed| Writer::new([settings(lines as u8)], seed);
+        let writers = (1..=lines as u64).map(writer).collect();
+        let mut fixture =
+            Self { writers, spent: [Duration::ZERO; 2], at_ms: 1, sent: 0, size_bytes, committed_at_ms: None };
+        fixture.step(OWNER, Input::Assume(AssignedRole::Owner { epoch: EPOCH }));
+        fixture.step(OWNER, Input::Opened(Ok(TopicLookups { streams: vec![(STREAM, Ok(empty()))] })));
+        if lines > 1 {
+            fixture.step(STANDBY, Input::Assume(AssignedRole::Standby { epoch: EPOCH }));
+            fixture.step(OWNER, Input::StandbyConnected { node: 2 });
+            fixture.step(STANDBY, Input::OwnerConnected { in_reserve: false });
+        }
+        for side in 0..lines {
+            let subscription = 1 + side as u64;
+            let event = FeedEvent::Opened { subscription, connect_ms: 1 };
+            fixture.step(side, Input::Fed { stream: STREAM, event });
+        }
+        fixture.relay();
+        fixture
+    }
+
+    fn run_for(&mut self, ms: u64) {
+        for _ in 0..ms {
+            self.at_ms += 1;
+            self.feed();
+            self.relay();
+            self.write();
+            if self.at_ms.is_multiple_of(TICK_EVERY_MS) {
+                for side in 0..self.writers.len() {
+                    let lines = vec![(STREAM, ConnectionSnapshot::default())];
+                    self.step(side, Input::Look(TickSnapshot { kafka_connected: true, lines }));
+                }
+            }
+        }
+    }
+
+    /// Delivers the same frames to both subscriptions.
+    fn feed(&mut self) {
+        let received_at_ns = self.at_ms * 1_000_000;
+        let frame = |n: u64| {
+            let mut payload = vec![b'x'; self.size_bytes];
+            payload[..8].copy_from_slice(&n.to_le_bytes());
+            Frame { kind: FrameKind::Binary, payload: Bytes::from(payload), received_at_ns }
+        };
+        let frames: Vec<Frame> = (self.sent..self.sent + FRAMES_PER_MS).map(frame).collect();
+        self.sent += FRAMES_PER_MS;
+        for side in 0..self.writers.len() {
+            let event = FeedEvent::Frames { subscription: 1 + side as u64, frames: frames.clone() };
+            self.step(side, Input::Fed { stream: STREAM, event });
+        }
+    }
+
+    /// Exchanges relay messages until neither side has any left.
+    fn relay(&mut self) {
+        if self.writers.len() == 1 {
+            return;
+        }
+        loop {
+            let said: Vec<RelayMessage> =
+                [STANDBY, OWNER].into_iter().filter_map(|side| self.next_message(side)).collect();
+            if said.is_empty() {
+                return;
+            }
+            for message in said {
+                match message {
+                    RelayMessage::ToOwner(stream, message) => self.step(OWNER, Input::FromStandby { stream, message }),
+                    RelayMessage::ToStandby(stream, message) => {
+                        self.step(STANDBY, Input::FromOwner { stream, message })
+                    }
+                };
+            }
+        }
+    }
+
+    fn write(&mut self) {
+        if self.committed_at_ms.take_if(|at_ms| *at_ms <= self.at_ms).is_some() {
+            let committed = CommittedBatch {
+                next_offsets: vec![(STREAM, vec![(0, self.sent as i64)])],
+                timestamp_ms_max: self.at_ms as i64,
+                took_us: COMMIT_MS * 1_000,
+                settled_us: 0,
+                recycle: false,
+                unwritten: Vec::new(),
+            };
+            self.step(OWNER, Input::Written(Ok(committed)));
+            self.relay();
+        }
+        if self.writers[OWNER].flush_at_us().is_some_and(|at_us| at_us <= self.at_ms * 1_000) {
+            let outputs = self.step(OWNER, Input::Cut);
+            let writes = outputs.iter().any(|output| matches!(output, Output::Write(_)));
+            self.committed_at_ms = writes.then_some(self.at_ms + COMMIT_MS);
+        }
+    }
+
+    fn step(&mut self, side: usize, input: Input) -> Vec<Output> {
+        let now = Now { us: self.at_ms * 1_000, wall_ns: self.at_ms * 1_000_000 };
+        self.timed(side, |writer| writer.step(input, now))
+    }
+
+    fn next_message(&mut self, side: usize) -> Option<RelayMessage> {
+        self.timed(side, Writer::next_message)
+    }
+
+    fn timed<T>(&mut self, side: usize, act: impl FnOnce(&mut Writer) -> T) -> T {
+        let began = Instant::now();
+        let outcome = act(&mut self.writers[side]);
+        self.spent[side] += began.elapsed();
+        outcome
+    }
+}
+
+fn settings(feeds: u8) -> StreamSettings {
+    StreamSettings {
+        connector: "bench".to_owned(),
+        topic: "bench".to_owned(),
+        feeds,
+        stream: STREAM,
+        since: Epoch(0),
+        node: "n1".to_owned(),
+        revision: 1,
+        identity: MessageIdentity::Content,
+        merge: MergeOptions::default(),
+        commit_interval_us: None,
+        order: OrderSettings::default(),
+        behind_ms_max: 5_000,
+        age_ms_max: 0,
+        buffer_bytes_max: 256 << 20,
+        when_full: twinfeed_writer::WhenFull::DropOldest,
+        tells_gaps: false,
+    }
+}
+
+fn empty() -> StreamTopicState {
+    StreamTopicState {
+        tail: Vec::new(),
+        offsets: BTreeMap::new(),
+        last_received_at_ms: None,
+        payload_bytes_max: 1 << 20,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The measured stream must be flowing, and redundant if it has two subscriptions.
+    #[test]
+    fn single_and_dual_streams_flow() {
+        for lines in [1, 2] {
+            let mut fixture = WriterPair::new(lines, 100);
+            fixture.run_for(500);
+            let report = fixture.writers[OWNER].report(STREAM).expect("a stream");
+            assert!(report.records_committed > 300 * FRAMES_PER_MS, "{lines} subscriptions: {report:?}");
+            assert_eq!(report.covered, lines == 2, "{report:?}");
+        }
+    }
+}

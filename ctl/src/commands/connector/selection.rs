@@ -1,0 +1,124 @@
+//! Selection of several connectors, by name or by a pattern such as `btc-*`, and running one verb on each.
+
+use clap::Args;
+use tonic::Status;
+use uuid::Uuid;
+
+use super::names;
+use crate::{
+    completion,
+    error::Error,
+    invocation::Invocation,
+    output::{Item, Series},
+};
+
+/// Maximum number of names shown in a summary.
+const SHOWN_MAX: usize = 3;
+
+/// The connectors that a verb applies to.
+#[derive(Debug, Args)]
+pub(crate) struct ConnectorSelection {
+    /// Connector names; * matches any text, as in 'btc-*'
+    #[arg(value_name = "NAME", required = true, add = completion::connectors())]
+    names: Vec<String>,
+}
+
+impl ConnectorSelection {
+    /// Resolves the names and patterns to connector names, without duplicates.
+    pub(super) async fn find(&self, invocation: &mut Invocation) -> Result<Vec<String>, Error> {
+        let is_pattern = |name: &String| name.contains('*');
+        let known = if self.names.iter().any(is_pattern) { names(invocation).await? } else { Vec::new() };
+        let mut found: Vec<String> = Vec::new();
+        for wanted in &self.names {
+            let meant: Vec<&String> = match is_pattern(wanted) {
+                true => known.iter().filter(|name| matches_pattern(wanted, name)).collect(),
+                false => vec![wanted],
+            };
+            if meant.is_empty() {
+                let what = format!("no connector matches {wanted:?}; nothing was changed");
+                return Err(Error::from(Status::not_found(what)).hint("see: wsctl connector ls"));
+            }
+            meant.into_iter().for_each(|name| {
+                if !found.contains(name) {
+                    found.push(name.clone());
+                }
+            });
+        }
+        Ok(found)
+    }
+}
+
+/// The result for one connector: structured data and human-readable text.
+pub(super) type Done = (Item, String);
+
+/// Runs `verb` on each connector in turn and stops at the first failure. Earlier changes are not rolled back.
+pub(super) async fn each(
+    invocation: &mut Invocation,
+    names: &[String],
+    mut verb: impl AsyncFnMut(&mut Invocation, &str) -> Result<Done, Error>,
+) -> Result<(), Error> {
+    if let [only] = names {
+        let (item, text) = verb(invocation, only).await?;
+        return Ok(invocation.output.one(&item, &text)?);
+    }
+    let mut series = Series::new(invocation.output);
+    let mut ended = Ok(());
+    for (done, name) in names.iter().enumerate() {
+        match verb(invocation, name).await {
+            Ok((item, text)) => series.push(item, &text)?,
+            Err(error) => {
+                let hint = format!("failed at connector/{name}; {done} of {} are done", names.len());
+                ended = Err(error.hint(hint));
+                break;
+            }
+        }
+        // Each change needs its own request ID, or the cluster would treat the next change as a retry of this one.
+        invocation.request_id = Uuid::new_v4().to_string();
+    }
+    series.end()?;
+    ended
+}
+
+/// Summarises `names` as a count and the first few names.
+pub(super) fn described(names: &[String]) -> String {
+    match names {
+        [only] => format!("connector {only:?}"),
+        many => {
+            let more = if many.len() > SHOWN_MAX { ", ..." } else { "" };
+            let shown = &many[..many.len().min(SHOWN_MAX)];
+            format!("{} connectors ({}{more})", many.len(), shown.join(", "))
+        }
+    }
+}
+
+fn matches_pattern(pattern: &str, name: &str) -> bool {
+    let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
+    let Some(mut left) = name.strip_prefix(first) else { return false };
+    let (between, last) = rest.rsplit_once('*').unwrap_or(("", rest));
+    for part in between.split('*') {
+        let Some(at) = left.find(part) else { return false };
+        left = &left[at + part.len()..];
+    }
+    left.ends_with(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_star_matches_any_text_including_none() {
+        for (pattern, fitting, others) in [
+            ("btc-*", &["btc-", "btc-usd"][..], &["btc", "a-btc-usd"][..]),
+            ("*-usd", &["btc-usd"], &["btc-usdt"]),
+            ("b*c*d", &["bcd", "b-c-c-d"], &["bd", "bc"]),
+            ("a*a", &["aa", "aba"], &["a"]),
+            ("*", &["", "x"], &[]),
+            ("x**y", &["xy", "x-y"], &["x"]),
+            ("btc", &["btc"], &["btc-usd"]),
+        ] {
+            fitting.iter().for_each(|name| assert!(matches_pattern(pattern, name), "{pattern} {name}"));
+            others.iter().for_each(|name| assert!(!matches_pattern(pattern, name), "{pattern} {name}"));
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Detects an unaligned subscription that delivers almost nothing while the other one continues. Its messages cannot be
+//! compared individually, so the message counts are compared.
+//!
+//! This catches a subscription that was reconnected because it was silent, and is silent again.
+
+use super::clock::ReadClock;
+use super::{Behind, LagVerdict};
+
+/// Minimum number of the other side's messages for detecting silence, and for detecting a trickle.
+const OTHER_MESSAGES_MIN: u64 = 3;
+const TRICKLE_MESSAGES_MIN: u64 = 32;
+/// A side is behind below one in `STARVES_BELOW` of the other's messages, and has recovered from one in `RECOVERS_FROM`.
+const STARVES_BELOW: u64 = 10;
+const RECOVERS_FROM: u64 = 2;
+/// Initial period that is ignored, because the other side's messages may predate this subscription.
+const BEGINS_AFTER_MS: u64 = 5_000;
+/// Minimum counting period after that, to distinguish a side with only control messages from one that is late.
+const COUNTED_MS: u64 = 2_000;
+
+/// The alignment state and frame count of a side's current subscription.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SideProgress {
+    pub(crate) is_aligned: bool,
+    pub(crate) frames: u64,
+}
+
+/// The message counts of both sides since a starting point.
+#[derive(Debug, Default)]
+pub(crate) struct StarvationDetector {
+    began: Option<CountBaseline>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct CountBaseline {
+    at_ms: u64,
+    mine: u64,
+    other: u64,
+    /// When the other side had delivered enough messages for a verdict, and how many.
+    enough: Option<(u64, u64)>,
+}
+
+impl StarvationDetector {
+    /// Checks the side. `patience_ms` is the timeout for its copies of the other's messages, as no skew is known yet.
+    pub(crate) fn check(
+        &mut self,
+        (mine, other): (SideProgress, SideProgress),
+        clock: &ReadClock,
+        timeout_ms: u64,
+        now_ms: u64,
+    ) -> LagVerdict {
+        let fresh = CountBaseline { at_ms: now_ms, mine: mine.frames, other: other.frames, enough: None };
+        let began = self.began.get_or_insert(fresh);
+        if now_ms < began.at_ms.saturating_add(BEGINS_AFTER_MS) {
+            (began.mine, began.other) = (mine.frames, other.frames);
+            return LagVerdict::Unclear;
+        }
+        let came = mine.frames.saturating_sub(began.mine);
+        let there = other.frames.saturating_sub(began.other);
+        if there < OTHER_MESSAGES_MIN || now_ms < began.at_ms.saturating_add(BEGINS_AFTER_MS + COUNTED_MS) {
+            return LagVerdict::Unclear;
+        }
+        // Compare this side's current count with the other side's count of one timeout ago.
+        let (enough_at_ms, was_there) = *began.enough.get_or_insert((now_ms, there));
+        if clock.counted_since(enough_at_ms) < timeout_ms {
+            return LagVerdict::Unclear;
+        }
+        let drips = was_there >= TRICKLE_MESSAGES_MIN && came.saturating_mul(STARVES_BELOW) < was_there;
+        if came == 0 || drips {
+            return LagVerdict::Lacks(Behind { since_ms: began.at_ms, lacks: there - came });
+        }
+        if came.saturating_mul(STARVES_BELOW) < there {
+            began.enough = Some((now_ms, there));
+            return LagVerdict::Unclear;
+        }
+        self.began = Some(fresh);
+        if came.saturating_mul(RECOVERS_FROM) >= there { LagVerdict::KeepsUp } else { LagVerdict::Unclear }
+    }
+}

@@ -1,0 +1,32 @@
+//! Records that no subscription delivered: messages from another source, and records that the owner generates.
+
+use super::Merge;
+use crate::queue::NO_ENTRY;
+use crate::slots::SlotSet;
+use crate::window::WindowEntry;
+use crate::{Fingerprint, Frame, SubscriptionId};
+
+impl<P> Merge<P> {
+    /// Writes a message from another source unless it is already known; returns whether it was queued. If a subscription
+    /// delivers it later, that frame is a duplicate. Only messages that never repeat are accepted: others are ambiguous.
+    pub fn add(&mut self, fingerprint: Fingerprint, bytes: usize, payload: P, now_ms: u64) -> bool {
+        self.advance(now_ms);
+        if !self.options.distinct.holds_for(fingerprint) || self.window.has(fingerprint) {
+            return false;
+        }
+        let ordinal =
+            self.window.insert(WindowEntry::new(fingerprint, self.queue.next_record(), self.now_ms, SlotSet::EMPTY));
+        self.push(fingerprint, bytes, payload, ordinal);
+        true
+    }
+
+    /// Writes a record that is not a feed message, so no frame can ever match it.
+    pub fn add_generated(&mut self, fingerprint: Fingerprint, bytes: usize, payload: P) {
+        self.push(fingerprint, bytes, payload, NO_ENTRY);
+    }
+
+    fn push(&mut self, fingerprint: Fingerprint, bytes: usize, payload: P, ordinal: u64) {
+        let index = self.queue.next_record().sequence;
+        self.queue.push(Frame { subscription: SubscriptionId::NONE, index, fingerprint, bytes, payload }, ordinal);
+    }
+}

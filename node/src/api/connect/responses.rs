@@ -1,0 +1,158 @@
+//! Connectors in Kafka Connect's response format: configuration, tasks and states. Pure.
+//!
+//! A connector here is one stream with two subscriptions. The owner is task 0. If `tasks.max` is above 1, the secondary
+//! subscription appears as task 1, so that UIs for Connect show it.
+
+use serde::Serialize;
+use twinfeed_proto::admin::ConnectorState;
+
+use super::VERSION;
+use crate::{
+    api::condition::{ClusterSnapshot, Condition},
+    model::{
+        connector::{Config, Connector, Redundancy, TargetState},
+        ids::NodeId,
+        redaction::echoed_config,
+        spec_keys::TASKS_MAX,
+    },
+};
+
+const SOURCE: &str = "source";
+const RUNNING: &str = "RUNNING";
+const RESTARTING: &str = "RESTARTING";
+const UNASSIGNED: &str = "UNASSIGNED";
+
+/// `ConnectorInfo`.
+#[derive(Debug, Serialize)]
+pub(super) struct ConnectorInfo {
+    name: String,
+    config: Config,
+    pub(super) tasks: Vec<TaskId>,
+    #[serde(rename = "type")]
+    kind: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(super) struct TaskId {
+    connector: String,
+    task: u32,
+}
+
+/// `ConnectorStateInfo`.
+#[derive(Debug, Serialize)]
+pub(super) struct ConnectorStateInfo {
+    name: String,
+    connector: WorkerState,
+    pub(super) tasks: Vec<TaskState>,
+    #[serde(rename = "type")]
+    kind: &'static str,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub(super) struct TaskState {
+    pub(super) id: u32,
+    #[serde(flatten)]
+    part: WorkerState,
+}
+
+/// The state and worker of a connector or task.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+struct WorkerState {
+    state: &'static str,
+    /// The admin address of the node.
+    worker_id: String,
+    version: &'static str,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    trace: String,
+}
+
+impl ConnectorInfo {
+    pub(super) fn of(scene: &ClusterSnapshot, connector: &Connector) -> Self {
+        let tasks = ConnectorStateInfo::of(scene, connector).tasks.into_iter();
+        let tasks = tasks.map(|task| TaskId { connector: connector.name.clone(), task: task.id });
+        Self { name: connector.name.clone(), config: config(connector), tasks: tasks.collect(), kind: SOURCE }
+    }
+}
+
+/// Returns the submitted configuration plus `name`, as Connect does.
+pub(super) fn config(connector: &Connector) -> Config {
+    let mut config = echoed_config(&connector.config);
+    config.insert("name".to_owned(), connector.name.clone());
+    config
+}
+
+impl ConnectorStateInfo {
+    pub(super) fn of(scene: &ClusterSnapshot, connector: &Connector) -> Self {
+        let condition = Condition::of(scene, connector);
+        let owner = condition.assignment.map(|now| now.owner);
+        let state = connector_state(condition.state);
+        let is_failed = condition.state == ConnectorState::Failed;
+        let trace = if is_failed { condition.message.clone() } else { String::new() };
+        Self {
+            name: connector.name.clone(),
+            connector: part(scene, state, owner, trace),
+            tasks: tasks(scene, connector, &condition),
+            kind: SOURCE,
+        }
+    }
+
+    /// Marks the connector and all its tasks as restarting.
+    pub(super) fn restarting(mut self) -> Self {
+        self.connector.state = RESTARTING;
+        self.tasks.iter_mut().for_each(|task| task.part.state = RESTARTING);
+        self
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.connector.state == "FAILED"
+    }
+}
+
+fn part(scene: &ClusterSnapshot, state: &'static str, node: Option<NodeId>, trace: String) -> WorkerState {
+    let address = node.and_then(|id| scene.state.nodes().get(&id)).map(|node| node.admin_address.clone());
+    WorkerState { state, worker_id: address.unwrap_or_default(), version: VERSION, trace }
+}
+
+/// Maps to Connect's six states, the only ones that its tools know.
+fn connector_state(state: ConnectorState) -> &'static str {
+    match state {
+        // In Connect's model the connector is running, and only its task is starting.
+        ConnectorState::Running | ConnectorState::Starting => RUNNING,
+        ConnectorState::Paused => "PAUSED",
+        ConnectorState::Stopped => "STOPPED",
+        ConnectorState::Failed => "FAILED",
+        ConnectorState::Unassigned | ConnectorState::Unspecified => UNASSIGNED,
+    }
+}
+
+fn tasks(scene: &ClusterSnapshot, connector: &Connector, condition: &Condition<'_>) -> Vec<TaskState> {
+    // A stopped connector has no tasks, and one that was created paused has none yet.
+    let is_as_created =
+        connector.revision == connector.configured && connector.updated_at_ms == connector.created_at_ms;
+    if connector.target == TargetState::Stopped
+        || (connector.target == TargetState::Paused && (is_as_created || condition.assignment.is_none()))
+    {
+        return Vec::new();
+    }
+    // Connect reports a task as RUNNING from the start, and strict clients reject any other state for that.
+    let is_tried_again = condition.state == ConnectorState::Starting && !condition.is_starting_cleanly();
+    let state = if is_tried_again { RESTARTING } else { connector_state(condition.state) };
+    let why = if state == RUNNING { String::new() } else { condition.message.clone() };
+    let mut tasks = vec![TaskState { id: 0, part: part(scene, state, condition.assignment.map(|now| now.owner), why) }];
+    let asks_for_two =
+        connector.config.get(TASKS_MAX).and_then(|max| max.trim().parse().ok()).is_some_and(|max: u32| max > 1);
+    if asks_for_two && condition.redundancy == Redundancy::Dual {
+        let state = match condition.standby {
+            _ if connector.target == TargetState::Paused => "PAUSED",
+            Some(standby) if standby.failed.is_some() => "FAILED",
+            Some(standby) if standby.subscription.connected => RUNNING,
+            Some(standby) if standby.subscription.last_error.is_empty() => RUNNING,
+            Some(_) => RESTARTING,
+            None => UNASSIGNED,
+        };
+        let trace = condition.standby.and_then(|standby| standby.failed.clone()).unwrap_or_default();
+        let standby = condition.assignment.and_then(|now| now.standby);
+        tasks.push(TaskState { id: 1, part: part(scene, state, standby, trace) });
+    }
+    tasks
+}

@@ -1,0 +1,305 @@
+//! The non-data messages of a connection: the server's greeting, subscription messages and their acknowledgements, and
+//! pings in both directions. Decides what to send next and classifies the server's messages. Pure: time is an argument.
+//! `connection` owns it and does the I/O; `dial` resolves the references in the outgoing messages.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::Instant;
+use tokio_tungstenite::tungstenite::Message;
+
+use super::{
+    error::{DialStage, Error},
+    send_limit::SendLimiter,
+};
+use crate::model::{
+    frame::EndKind,
+    reply::ReplyTemplate,
+    spec::{FeedSpec, HandshakeSpec, KeepAliveSpec},
+};
+
+/// Classification of a message from the server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MessageClass {
+    Data,
+    /// A control message for this connection; it does not become a record.
+    Control,
+    /// Like `Control`, but it resets the idle timeout.
+    Heartbeat,
+    /// The server rejects the subscription.
+    Rejection,
+}
+
+/// The messages that a connection sends, with references resolved. No `Debug`: they may hold secrets.
+#[derive(Default)]
+pub(super) struct OutgoingMessages {
+    pub(super) subscription: Vec<String>,
+    pub(super) ping: Option<String>,
+    pub(super) reply: Option<ReplyTemplate<String>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Awaited {
+    Nothing,
+    Greeting,
+    Ack,
+}
+
+/// Protocol state of one connection. No `Debug`: its messages may hold secrets.
+pub(super) struct FeedProtocol<'a> {
+    spec: &'a HandshakeSpec,
+    keep_alive: &'a KeepAliveSpec,
+    pong_timeout_ms: u64,
+    /// Subscription messages that are still to be sent.
+    messages: std::vec::IntoIter<String>,
+    /// Number of those messages that need an acknowledgement.
+    acks_left: usize,
+    awaited: Awaited,
+    awaited_since: Instant,
+    /// A WebSocket ping is due.
+    pings: bool,
+    /// The periodic text ping, and when it is next due.
+    ping: Option<(String, Instant)>,
+    /// When the oldest unanswered text ping was sent.
+    pinged_since: Option<Instant>,
+    reply: Option<ReplyTemplate<String>>,
+    /// The pending reply to a text ping from the server. As with pongs, only the latest is sent.
+    answer: Option<String>,
+    pace: SendLimiter,
+}
+
+impl<'a> FeedProtocol<'a> {
+    pub(super) fn new(feed: &'a FeedSpec, words: OutgoingMessages, now: Instant) -> Self {
+        let (spec, keep_alive) = (&feed.conversation, &feed.keep_alive);
+        Self {
+            spec,
+            keep_alive,
+            pong_timeout_ms: feed.pong_timeout_ms,
+            messages: words.subscription.into_iter(),
+            acks_left: spec.acks,
+            awaited: if spec.greeting.is_some() { Awaited::Greeting } else { Awaited::Nothing },
+            awaited_since: now,
+            pings: false,
+            ping: words.ping.map(|text| (text, now + Duration::from_millis(keep_alive.ping_interval_ms))),
+            pinged_since: None,
+            reply: words.reply,
+            answer: None,
+            pace: SendLimiter::new(spec.messages_per_second, now),
+        }
+    }
+
+    /// Returns true once every subscription message has been sent, and acknowledged where that is required.
+    pub(super) fn is_subscribed(&self) -> bool {
+        self.awaited == Awaited::Nothing && self.messages.as_slice().is_empty()
+    }
+
+    /// Schedules a WebSocket ping for as soon as the rate limit allows.
+    pub(super) fn ping(&mut self) {
+        self.pings = true;
+    }
+
+    /// Charges the rate limit for a pong that tungstenite has sent automatically.
+    pub(super) fn ponged(&mut self, now: Instant) {
+        self.pace.sent(now);
+    }
+
+    /// Returns when the next message is due, or `None` if there is nothing to send.
+    pub(super) fn next_send_at(&self) -> Option<Instant> {
+        let has_message = self.awaited == Awaited::Nothing && !self.messages.as_slice().is_empty();
+        if self.pings || self.answer.is_some() || has_message {
+            return Some(self.pace.free_at());
+        }
+        self.ping_at().map(|at| at.max(self.pace.free_at()))
+    }
+
+    /// Returns when the next text ping is due. None is sent before an expected greeting has arrived.
+    fn ping_at(&self) -> Option<Instant> {
+        self.ping.as_ref().filter(|_| self.awaited != Awaited::Greeting).map(|(_, at)| *at)
+    }
+
+    /// Returns the message to send now, if any.
+    pub(super) fn next(&mut self, now: Instant) -> Option<Message> {
+        if self.next_send_at()? > now {
+            return None;
+        }
+        self.pace.sent(now);
+        if let Some(answer) = self.answer.take() {
+            return Some(Message::text(answer));
+        }
+        if std::mem::take(&mut self.pings) {
+            return Some(Message::Ping(Bytes::new()));
+        }
+        if self.ping_at().is_some_and(|at| at <= now) {
+            return self.text_ping(now);
+        }
+        let message = self.messages.next()?;
+        if self.acks_left > 0 {
+            self.acks_left -= 1;
+            (self.awaited, self.awaited_since) = (Awaited::Ack, now);
+        }
+        Some(Message::text(message))
+    }
+
+    fn text_ping(&mut self, now: Instant) -> Option<Message> {
+        let (text, at) = self.ping.as_mut()?;
+        *at = now + Duration::from_millis(self.keep_alive.ping_interval_ms);
+        if self.keep_alive.pong.is_some() {
+            self.pinged_since.get_or_insert(now);
+        }
+        Some(Message::text(text.as_str()))
+    }
+
+    /// Classifies a message from the server and updates the state.
+    pub(super) fn classify(&mut self, message: &[u8]) -> MessageClass {
+        let HandshakeSpec { greeting, ack, reject, .. } = self.spec;
+        if reject.as_ref().is_some_and(|reject| reject.is(message)) {
+            return MessageClass::Rejection;
+        }
+        if self.awaited == Awaited::Greeting && greeting.as_ref().is_some_and(|greeting| greeting.is(message)) {
+            self.awaited = Awaited::Nothing;
+            return MessageClass::Control;
+        }
+        if ack.as_ref().is_some_and(|ack| ack.is(message)) {
+            if self.awaited == Awaited::Ack {
+                self.awaited = Awaited::Nothing;
+            }
+            return MessageClass::Control;
+        }
+        self.classify_keep_alive(message)
+    }
+
+    fn classify_keep_alive(&mut self, message: &[u8]) -> MessageClass {
+        let KeepAliveSpec { pong, reply, ignored, ignored_resets_idle, .. } = self.keep_alive;
+        if pong.as_ref().is_some_and(|pong| pong.is(message)) {
+            self.pinged_since = None;
+            return MessageClass::Control;
+        }
+        if reply.as_ref().is_some_and(|(asks, _)| asks.is(message)) {
+            self.answer = self.reply.as_ref().map(|reply| reply.to(message));
+            return MessageClass::Control;
+        }
+        match ignored {
+            Some(ignored) if ignored.is(message) => {
+                if *ignored_resets_idle {
+                    MessageClass::Heartbeat
+                } else {
+                    MessageClass::Control
+                }
+            }
+            _ => MessageClass::Data,
+        }
+    }
+
+    /// Extends the deadlines by a time in which the socket was not read: replies may have arrived meanwhile.
+    pub(super) fn extend_deadlines(&mut self, wait: Duration) {
+        self.awaited_since += wait;
+        self.pinged_since = self.pinged_since.map(|since| since + wait);
+    }
+
+    /// Returns an error if an expected reply has timed out.
+    pub(super) fn overdue(&self, now: Instant) -> Option<Error> {
+        let pong_ms = self.pong_timeout_ms;
+        if self.pinged_since.is_some_and(|since| now.duration_since(since) >= Duration::from_millis(pong_ms)) {
+            let why = format!(
+                "twinfeed.websocket.ping.message was not answered within {pong_ms} ms (twinfeed.websocket.pong.timeout.ms)"
+            );
+            return Some(Error::ended(EndKind::Idle, why));
+        }
+        let limit_ms = self.spec.answer_timeout_ms;
+        let stage = match self.awaited {
+            Awaited::Nothing => return None,
+            Awaited::Greeting => DialStage::Greeting,
+            Awaited::Ack => DialStage::Acknowledgement,
+        };
+        let waited_ms = now.duration_since(self.awaited_since).as_millis();
+        (waited_ms >= u128::from(limit_ms)).then_some(Error::TimedOut { stage, limit_ms })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{connector::Config, spec::ConnectorSpec};
+
+    fn feed(pairs: &[(&str, &str)]) -> FeedSpec {
+        let least = [("websocket.url", "ws://h/x"), ("kafka.topic", "t")];
+        let config: Config = least.iter().chain(pairs).map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+        ConnectorSpec::parse("c", &config).expect("valid").0.feed
+    }
+
+    fn words(messages: &[&str]) -> OutgoingMessages {
+        OutgoingMessages {
+            subscription: messages.iter().map(|text| (*text).to_owned()).collect(),
+            ..OutgoingMessages::default()
+        }
+    }
+
+    #[test]
+    fn pings_and_pongs_count_against_the_send_rate() {
+        // One message every 275 ms, which leaves a slot for a pong.
+        let feed = feed(&[("twinfeed.websocket.messages.per.second", "5")]);
+        let began = Instant::now();
+        let at = |ms| began + Duration::from_millis(ms);
+        let mut conversation = FeedProtocol::new(&feed, words(&["0", "1", "2"]), began);
+        assert_eq!(conversation.next(began), Some(Message::text("0")));
+        conversation.ping();
+        assert_eq!((conversation.next(at(274)), conversation.next_send_at()), (None, Some(at(275))));
+        assert_eq!(conversation.next(at(275)), Some(Message::Ping(Bytes::new())));
+        conversation.ponged(at(300));
+        assert_eq!((conversation.next(at(824)), conversation.next(at(825))), (None, Some(Message::text("1"))));
+        assert!(!conversation.is_subscribed());
+        assert_eq!(conversation.next(at(2_000)), Some(Message::text("2")));
+        assert!(conversation.is_subscribed() && conversation.next_send_at().is_none());
+    }
+
+    #[test]
+    fn repeated_acknowledgements_release_only_one_message() {
+        let messages = ("twinfeed.websocket.subscription.messages", r#"["0","1"]"#);
+        let feed = feed(&[messages, ("twinfeed.websocket.subscription.ack.match", "=ok")]);
+        let began = Instant::now();
+        let mut conversation = FeedProtocol::new(&feed, words(&["0", "1"]), began);
+        assert_eq!(conversation.classify(b"ok"), MessageClass::Control, "an unsolicited acknowledgement");
+        assert_eq!(conversation.next(began), Some(Message::text("0")));
+        assert_eq!((conversation.next(began), conversation.classify(b"data")), (None, MessageClass::Data));
+        assert_eq!(
+            (conversation.classify(b"ok"), conversation.classify(b"ok")),
+            (MessageClass::Control, MessageClass::Control)
+        );
+        assert_eq!(conversation.next(began), Some(Message::text("1")));
+        assert!(!conversation.is_subscribed() && conversation.overdue(began).is_none());
+        assert!(conversation.overdue(began + Duration::from_secs(10)).is_some());
+        assert_eq!((conversation.classify(b"ok"), conversation.is_subscribed()), (MessageClass::Control, true));
+        assert!(conversation.overdue(began + Duration::from_secs(99)).is_none());
+    }
+
+    #[test]
+    fn a_text_ping_repeats_and_times_out_from_the_first_unanswered_one() {
+        let feed = feed(&[
+            ("twinfeed.websocket.ping.message", "ping"),
+            ("twinfeed.websocket.pong.match", "=pong"),
+            ("twinfeed.websocket.subscribe.after.match", "=hello"),
+        ]);
+        let began = Instant::now();
+        let at = |seconds| began + Duration::from_secs(seconds);
+        let mut conversation = FeedProtocol::new(
+            &feed,
+            OutgoingMessages { ping: Some("ping".into()), ..OutgoingMessages::default() },
+            began,
+        );
+        assert_eq!((conversation.next(at(21)), conversation.next_send_at()), (None, None), "no greeting yet");
+        assert_eq!(
+            (conversation.classify(b"hello"), conversation.next_send_at()),
+            (MessageClass::Control, Some(at(20)))
+        );
+        assert_eq!(conversation.next(at(21)), Some(Message::text("ping")));
+        assert_eq!((conversation.next(at(40)), conversation.next_send_at()), (None, Some(at(41))));
+        assert_eq!(
+            (conversation.classify(b"pong"), conversation.overdue(at(40)).is_some()),
+            (MessageClass::Control, false)
+        );
+        assert_eq!(conversation.next(at(41)), Some(Message::text("ping")));
+        assert!(conversation.overdue(at(55)).is_none() && conversation.overdue(at(56)).is_some());
+        conversation.extend_deadlines(Duration::from_secs(30));
+        assert!(conversation.overdue(at(85)).is_none() && conversation.overdue(at(86)).is_some());
+    }
+}

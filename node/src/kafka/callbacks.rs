@@ -1,0 +1,194 @@
+//! Callbacks from librdkafka: delivery reports, broker errors and log lines. `client`, `tail` and `topics` give each
+//! librdkafka client its own `KafkaCallbacks` and read it from their own threads. It makes no decisions.
+
+use std::{
+    ops::Range,
+    sync::{Condvar, Mutex, MutexGuard, PoisonError},
+    time::Instant,
+};
+
+use super::{
+    error::{ErrorClass, class},
+    markers::widen,
+    options::KafkaPartition,
+};
+use rdkafka::{
+    ClientContext, Message as _,
+    config::RDKafkaLogLevel,
+    consumer::ConsumerContext,
+    error::{KafkaError, RDKafkaErrorCode as Code},
+    message::DeliveryResult,
+    producer::ProducerContext,
+};
+
+/// Code for a record reported as delivered that no broker has acknowledged. It puts no stream at fault.
+pub(super) const UNCONFIRMED: Code = Code::Inconsistent;
+
+/// The callback context of one librdkafka client. Its methods may be called from any thread.
+#[derive(Debug, Default)]
+pub(super) struct KafkaCallbacks {
+    board: Mutex<DeliveryTracker>,
+    settled: Condvar,
+    trouble: Mutex<Option<(Code, String)>>,
+}
+
+/// Delivery reports of the write in flight. There is one write at a time, and the next begins only when librdkafka
+/// holds no record of the previous one, so a report is never counted for the wrong write.
+#[derive(Debug, Default)]
+struct DeliveryTracker {
+    /// Position of each batch's first record in the write.
+    starts: Vec<usize>,
+    reports: DeliveryReports,
+}
+
+/// A record that librdkafka gave up on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Undelivered {
+    /// Position of the record in the write.
+    pub(super) position: usize,
+    pub(super) code: Code,
+}
+
+/// The delivery reports of a write so far.
+#[derive(Debug, Default, Clone)]
+pub(super) struct DeliveryReports {
+    /// For each batch, the offsets of its records and the number of records not reported as delivered.
+    pub(super) batches: Vec<(Range<i64>, usize)>,
+    pub(super) failed: Vec<Undelivered>,
+    /// Partitions that this producer is not authorised to write to.
+    pub(super) forbidden: Vec<KafkaPartition>,
+    /// Number of records without a report.
+    pub(super) missing: usize,
+}
+
+impl KafkaCallbacks {
+    /// Resets the reports for a new write with batches of these sizes.
+    pub(super) fn expect(&self, sizes: impl IntoIterator<Item = usize>) {
+        let batches: Vec<_> = sizes.into_iter().map(|size| (0..0, size)).collect();
+        let next = |at: &mut usize, (_, size): &(_, usize)| Some(std::mem::replace(at, *at + size));
+        let starts = batches.iter().scan(0, next).collect();
+        let missing = batches.iter().map(|(_, size)| size).sum();
+        *lock(&self.board) =
+            DeliveryTracker { starts, reports: DeliveryReports { batches, missing, ..DeliveryReports::default() } };
+    }
+
+    /// Blocks until every expected report has arrived or `deadline` has passed, and returns the reports so far.
+    pub(super) fn wait_until(&self, deadline: Instant) -> DeliveryReports {
+        let mut board = lock(&self.board);
+        while board.reports.missing > 0 {
+            let left = deadline.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                break;
+            }
+            board = self.settled.wait_timeout(board, left).unwrap_or_else(PoisonError::into_inner).0;
+        }
+        board.reports.clone()
+    }
+
+    /// Returns the last reported error.
+    pub(super) fn last_error(&self) -> Option<(Code, String)> {
+        lock(&self.trouble).clone()
+    }
+
+    /// Returns and clears the last reported error. A rejection, such as failed authentication, outlives later lesser
+    /// errors.
+    pub(super) fn take_last_error(&self) -> Option<(Code, String)> {
+        lock(&self.trouble).take()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // No code under these locks can panic half-way through a change.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl ProducerContext for KafkaCallbacks {
+    type DeliveryOpaque = usize;
+
+    fn delivery(&self, result: &DeliveryResult<'_>, position: usize) {
+        let mut board = lock(&self.board);
+        let DeliveryTracker { starts, reports } = &mut *board;
+        match result {
+            // librdkafka treats the success of a request as success of all earlier ones (rd_kafka_dr_implicit_ack), and
+            // has no offset for those. But a partition accepts any first sequence number from a new producer
+            // (KAFKA-14312). So records that a broker rejected just before it became leader would be committed without
+            // being in the log.
+            Ok(message) if message.offset() < 0 => reports.failed.push(Undelivered { position, code: UNCONFIRMED }),
+            Ok(message) => {
+                let batch = starts.partition_point(|start| *start <= position).saturating_sub(1);
+                if let Some((span, undelivered)) = reports.batches.get_mut(batch) {
+                    widen(span, message.offset());
+                    *undelivered = undelivered.saturating_sub(1);
+                }
+            }
+            Err((error, _)) => {
+                let code = error.rdkafka_error_code().unwrap_or(Code::Unknown);
+                reports.failed.push(Undelivered { position, code });
+            }
+        }
+        reports.missing = reports.missing.saturating_sub(1);
+        if reports.missing == 0 {
+            self.settled.notify_all();
+        }
+    }
+}
+
+impl ConsumerContext for KafkaCallbacks {}
+
+impl ClientContext for KafkaCallbacks {
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
+        if let Some(partition) = forbidden(facility, message) {
+            lock(&self.board).reports.forbidden.push(partition);
+        }
+        match level {
+            RDKafkaLogLevel::Emerg | RDKafkaLogLevel::Alert | RDKafkaLogLevel::Critical | RDKafkaLogLevel::Error => {
+                tracing::warn!(target: "twinfeed::kafka", facility, "{message}");
+            }
+            RDKafkaLogLevel::Warning | RDKafkaLogLevel::Notice => {
+                tracing::info!(target: "twinfeed::kafka", facility, "{message}");
+            }
+            RDKafkaLogLevel::Info | RDKafkaLogLevel::Debug => {
+                tracing::debug!(target: "twinfeed::kafka", facility, "{message}");
+            }
+        }
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        let code = error.rdkafka_error_code().unwrap_or(Code::Unknown);
+        let mut trouble = lock(&self.trouble);
+        let refused = |code| class(code) == ErrorClass::Rejected;
+        // "All brokers down" is less informative than the error of an individual broker.
+        let is_news = trouble.as_ref().is_none_or(|(known, _)| !refused(*known) && code != Code::AllBrokersDown);
+        if refused(code) || is_news {
+            *trouble = Some((code, reason.to_owned()));
+        }
+        tracing::debug!(target: "twinfeed::kafka", ?code, "{reason}");
+    }
+}
+
+/// Extracts the partition that a producer is not authorised to write to. Kafka rejects the whole transaction, and
+/// librdkafka names the partition only in its log (rd_kafka_txn_handle_AddPartitionsToTxn).
+fn forbidden(facility: &str, message: &str) -> Option<KafkaPartition> {
+    if facility != "ADDPARTS" || !message.ends_with("Topic authorization failed") {
+        return None;
+    }
+    let (topic, rest) = message.split_once("Failed to add partition \"")?.1.split_once("\" [")?;
+    Some(KafkaPartition { topic: topic.to_owned(), number: rest.split_once(']')?.0.parse().ok()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_unauthorised_partition_is_at_fault() {
+        let line = |why| {
+            let line =
+                format!("[thrd:main]: 127.0.0.1:9092/1: Failed to add partition \"a.b\" [3] to transaction: {why}");
+            forbidden("ADDPARTS", &line)
+        };
+        let partition = KafkaPartition { topic: "a.b".to_owned(), number: 3 };
+        assert_eq!(line("Broker: Topic authorization failed"), Some(partition));
+        assert_eq!(line("Broker: Operation not attempted"), None);
+    }
+}

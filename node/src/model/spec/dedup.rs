@@ -1,0 +1,122 @@
+//! Deduplication settings: `twinfeed.dedup.mode`, and the fields or sequence numbers that identify a message.
+
+use twinfeed_dedup::{Distinct, Fields, MessageIdentity, PointerError, Predecessor, SequenceFields};
+
+use super::ConfigReader;
+use crate::model::spec_keys as keys;
+
+const FIELDS: [&str; 2] = [keys::DEDUP_FIELDS_INCLUDE, keys::DEDUP_FIELDS_EXCLUDE];
+const NUMBERS: [&str; 9] = [
+    keys::DEDUP_SEQUENCE_FIELD,
+    keys::DEDUP_SEQUENCE_BY,
+    keys::DEDUP_SEQUENCE_PREVIOUS,
+    keys::DEDUP_SEQUENCE_FIRST,
+    keys::DEDUP_HOLDBACK_MS,
+    keys::DEDUP_LOST_WAIT_MS,
+    keys::BACKFILL_URL,
+    keys::BACKFILL_LIST,
+    keys::BACKFILL_MESSAGE,
+];
+
+/// Builds a field selection from JSON pointers.
+type Choose = fn(&[&str]) -> Result<Fields, PointerError>;
+
+impl ConfigReader<'_> {
+    /// Returns the identity of messages, and which of them are dropped even when one subscription repeats them.
+    pub(super) fn copies(&mut self) -> (MessageIdentity, Distinct) {
+        if self.config.get(keys::DEDUP_MODE).is_some_and(|mode| mode.trim() == "none") {
+            self.invalid(
+                keys::DEDUP_MODE,
+                "none",
+                "Without deduplication, two subscriptions would write every message twice",
+                "messages that the feed itself repeats are already kept; for a single subscription without deduplication, set \
+                 twinfeed.redundancy=single",
+            );
+            return (MessageIdentity::Content, Distinct::None);
+        }
+        let Some(mode) = self.text(keys::DEDUP_MODE) else { return (MessageIdentity::Content, Distinct::None) };
+        if mode != "sequence" {
+            self.refuse(&NUMBERS, &mode, "sequence");
+        }
+        if !matches!(mode.as_str(), "fields" | "distinct") {
+            self.refuse(&FIELDS, &mode, "fields");
+        }
+        match mode.as_str() {
+            "fields" => (self.by_fields(), Distinct::None),
+            "distinct" if FIELDS.iter().any(|key| self.is_given(key)) => (self.by_fields(), Distinct::All),
+            "distinct" => (MessageIdentity::Content, Distinct::All),
+            "sequence" => (self.by_numbers(), Distinct::Numbered),
+            _ => (MessageIdentity::Content, Distinct::None),
+        }
+    }
+
+    fn refuse(&mut self, keys: &[&str], mode: &str, needed: &str) {
+        for key in keys {
+            if self.is_given(key) {
+                let message = format!("Configuration {key} has no effect with {}={mode}", keys::DEDUP_MODE);
+                self.error(key, message, format!("set {}={needed}, or remove it", keys::DEDUP_MODE));
+            }
+        }
+    }
+
+    fn by_numbers(&mut self) -> MessageIdentity {
+        let key = keys::DEDUP_SEQUENCE_FIELD;
+        let Some(number) = self.present(key) else {
+            let message = format!("Missing required configuration \"{key}\" which has no default value.");
+            self.error(key, message, "the JSON pointer to a message's sequence number, such as /sequence");
+            return MessageIdentity::Content;
+        };
+        let by = self.present(keys::DEDUP_SEQUENCE_BY).unwrap_or_default();
+        let previous = self.present(keys::DEDUP_SEQUENCE_PREVIOUS);
+        let first = self.present(keys::DEDUP_SEQUENCE_FIRST);
+        let before = match (&previous, &first) {
+            (Some(_), Some(_)) => {
+                let message = "The previous and the first sequence number of a message cannot both be given";
+                self.error(keys::DEDUP_SEQUENCE_FIRST, message, format!("remove {}", keys::DEDUP_SEQUENCE_PREVIOUS));
+                return MessageIdentity::Content;
+            }
+            (Some(previous), None) => Predecessor::Number(previous),
+            (None, Some(first)) => Predecessor::First(first),
+            (None, None) => Predecessor::Nothing,
+        };
+        match SequenceFields::new(&number, before, &pointers(&by)) {
+            Ok(numbered) => MessageIdentity::Numbered(numbered.into()),
+            Err(why) => {
+                let given = [Some(&number), previous.as_ref(), first.as_ref(), Some(&by).filter(|by| !by.is_empty())];
+                let given = given.into_iter().flatten().map(String::as_str).collect::<Vec<_>>().join(",");
+                self.invalid(
+                    key,
+                    &given,
+                    &why.to_string(),
+                    "for example /data/u, with twinfeed.dedup.sequence.by=/stream",
+                );
+                MessageIdentity::Content
+            }
+        }
+    }
+
+    fn by_fields(&mut self) -> MessageIdentity {
+        let include = self.present(keys::DEDUP_FIELDS_INCLUDE);
+        let exclude = self.present(keys::DEDUP_FIELDS_EXCLUDE);
+        let (key, list, choose): (_, _, Choose) = match (include, exclude) {
+            (Some(_), Some(_)) => {
+                let message = "Fields to include and fields to exclude cannot both be given";
+                self.error(keys::DEDUP_FIELDS_EXCLUDE, message, format!("remove {}", keys::DEDUP_FIELDS_INCLUDE));
+                return MessageIdentity::Content;
+            }
+            (Some(list), None) => (keys::DEDUP_FIELDS_INCLUDE, list, Fields::only),
+            (None, list) => (keys::DEDUP_FIELDS_EXCLUDE, list.unwrap_or_default(), Fields::all_but),
+        };
+        match choose(&pointers(&list)) {
+            Ok(fields) => MessageIdentity::Fields(fields.into()),
+            Err(why) => {
+                self.invalid(key, &list, &why.to_string(), "for example /connection,/data/sent");
+                MessageIdentity::Content
+            }
+        }
+    }
+}
+
+fn pointers(list: &str) -> Vec<&str> {
+    list.split(',').map(str::trim).filter(|pointer| !pointer.is_empty()).collect()
+}

@@ -1,0 +1,63 @@
+//! Builds the authentication settings for the listeners' guard from `[access]`.
+
+use crate::{
+    access::{Authenticator, Issuer, IssuerKeys, hash_of},
+    config::NodeConfig,
+};
+
+/// Builds this node's authentication settings. The issuer's keys are loaded by a separate task.
+pub(super) fn authenticator(config: &NodeConfig, keys: &IssuerKeys) -> Authenticator {
+    let root = &config.access.root_token;
+    Authenticator {
+        cluster: config.cluster.name.clone(),
+        root: (!root.is_empty()).then(|| hash_of(root.expose())),
+        certificates: config.access.certificates.clone(),
+        issuer: config.access.issuer.as_ref().map(|issuer| Issuer {
+            url: issuer.url.clone(),
+            audience: issuer.audience.clone(),
+            rules: issuer.rules.clone(),
+            keys: keys.clone(),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::{access::PresentedCredentials, config};
+
+    #[test]
+    fn the_configured_credentials_authenticate() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let text = "cluster.name = \"prod\"\naccess.root_token = \"0123456789abcdef\"\naccess.certificates = [\"al*=operate:btc-*\"]\n\
+                    access.issuer = \"https://login.example\"\naccess.issuer_keys = \"keys.json\"\naccess.audience = \"ops\"\n\
+                    access.claims = [\"groups:ops=admin\"]\n";
+        std::fs::write(file.path(), text).expect("written");
+        let gate = authenticator(&config::load(Some(file.path())).expect("valid").config, &IssuerKeys::default());
+        let said = |shown| {
+            let known = gate.authenticate(&BTreeMap::new(), shown, 1).map_err(|denial| denial.reason())?;
+            Ok(format!("{} {} {}", known.name, known.role, known.connectors.as_str()))
+        };
+        let header = Some("Bearer 0123456789abcdef");
+        assert_eq!(
+            said(PresentedCredentials { authorization: header, certificate: &[] }).as_deref(),
+            Ok("root admin ")
+        );
+        let shown = |uri: &str| [uri.to_owned()];
+        let alice = shown("twinfeed://prod/client/alice");
+        assert_eq!(
+            said(PresentedCredentials { certificate: &alice, ..PresentedCredentials::default() }).as_deref(),
+            Ok("alice operate btc-*")
+        );
+        let other = shown("twinfeed://test/client/alice");
+        assert_eq!(
+            said(PresentedCredentials { certificate: &other, ..PresentedCredentials::default() }),
+            Err("CERTIFICATE_WITHOUT_ROLE")
+        );
+        let issuer = gate.issuer.as_ref().expect("an issuer");
+        assert_eq!((issuer.url.as_str(), issuer.audience.as_str()), ("https://login.example", "ops"));
+        assert_eq!(issuer.rules, ["groups:ops=admin".parse().expect("a rule")]);
+    }
+}

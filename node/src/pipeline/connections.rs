@@ -1,0 +1,152 @@
+//! The feed connections of a writer's streams: one per stream, plus a local secondary where the writer requests it.
+//! Each has its own bounded inbox and they are polled in turn, so a faster feed only fills its own inbox.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream, SelectAll},
+};
+use tokio::sync::watch;
+use twinfeed_writer::ConnectionSnapshot;
+
+use crate::{
+    feed,
+    model::{frame::FeedEvent, ids::StreamId, report::SubscriptionReport},
+    queue,
+    supervise::{Spawner, TaskHandle, TaskKind},
+};
+
+/// Identifies one of a stream's two connections on this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ConnectionSlot {
+    Primary,
+    LocalSecondary,
+}
+
+/// An event and the connection that it came from.
+struct ConnectionEvent {
+    id: (StreamId, ConnectionSlot),
+    /// The connection's [`FeedConnection::number`].
+    number: u64,
+    event: FeedEvent,
+}
+
+pub(super) struct FeedConnections {
+    lines: BTreeMap<(StreamId, ConnectionSlot), FeedConnection>,
+    events: SelectAll<BoxStream<'static, ConnectionEvent>>,
+    opened: u64,
+    /// Streams whose feeds are not being read.
+    blocked: watch::Sender<BTreeSet<StreamId>>,
+    spawner: Spawner,
+}
+
+struct FeedConnection {
+    /// Distinguishes this connection from the stream's earlier ones, whose remaining events are discarded.
+    number: u64,
+    handle: feed::SessionHandle,
+    session: TaskHandle,
+    status: watch::Receiver<SubscriptionReport>,
+    inbox: queue::Gauge,
+}
+
+impl FeedConnection {
+    fn snapshot(&self) -> ConnectionSnapshot {
+        ConnectionSnapshot {
+            subscription: self.status.borrow().clone(),
+            waiting: self.inbox.waiting() as u64,
+            stand_in: None,
+        }
+    }
+}
+
+impl FeedConnections {
+    pub(super) fn new(spawner: Spawner) -> Self {
+        Self { lines: BTreeMap::new(), events: SelectAll::new(), opened: 0, blocked: watch::Sender::default(), spawner }
+    }
+
+    /// Opens a connection, replacing any earlier one with the same `id`.
+    pub(super) fn connect(
+        &mut self,
+        id: (StreamId, ConnectionSlot),
+        connector: &str,
+        subscription: feed::Subscription,
+    ) {
+        self.opened += 1;
+        let number = self.opened;
+        let (feed_in, inbox) = feed::inbox(&subscription.spec);
+        let gauge = inbox.gauge();
+        let (session, handle) = feed::Session::new(subscription, feed_in);
+        let session = self.spawner.spawn(TaskKind::FeedSession, format!("feed of {connector}"), |_| async move {
+            session.run().await;
+            Ok(())
+        });
+        let waits = (inbox, self.blocked.subscribe());
+        let brought = stream::unfold(waits, move |(mut inbox, mut blocked)| async move {
+            // An error means that `FeedConnections` was dropped, and then nothing polls this stream.
+            let _ = blocked.wait_for(|blocked| !blocked.contains(&id.0)).await;
+            let event = inbox.recv().await?;
+            Some((ConnectionEvent { id, number, event }, (inbox, blocked)))
+        });
+        self.events.push(brought.boxed());
+        let status = handle.status();
+        // Dropping a replaced handle ends its session.
+        self.lines.insert(id, FeedConnection { number, handle, session, status, inbox: gauge });
+    }
+
+    pub(super) fn disconnect(&mut self, stream: StreamId) {
+        self.lines.remove(&(stream, ConnectionSlot::Primary));
+        self.disconnect_local_secondary(stream);
+        self.block(stream, false);
+    }
+
+    /// Pauses or resumes reading a stream. While it is paused, its connections fill their inboxes and then stop reading.
+    pub(super) fn block(&self, stream: StreamId, is_blocked: bool) {
+        self.blocked
+            .send_if_modified(|blocked| if is_blocked { blocked.insert(stream) } else { blocked.remove(&stream) });
+    }
+
+    pub(super) fn disconnect_local_secondary(&mut self, stream: StreamId) {
+        self.lines.remove(&(stream, ConnectionSlot::LocalSecondary));
+    }
+
+    pub(super) fn reconnect(&self, stream: StreamId, reason: &str) {
+        if let Some(line) = self.lines.get(&(stream, ConnectionSlot::Primary)) {
+            line.handle.reconnect(reason);
+        }
+    }
+
+    pub(super) fn suspend_reconnects(&self, stream: StreamId, wait: Duration) {
+        if let Some(line) = self.lines.get(&(stream, ConnectionSlot::Primary)) {
+            line.handle.delay_dials(wait);
+        }
+    }
+
+    /// Returns the next event of any stream, or `None` while there is no connection. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<((StreamId, ConnectionSlot), FeedEvent)> {
+        loop {
+            let ConnectionEvent { id, number, event } = self.events.next().await?;
+            if self.lines.get(&id).is_some_and(|line| line.number == number) {
+                return Some((id, event));
+            }
+        }
+    }
+
+    /// Returns a snapshot of a stream's connections.
+    pub(super) fn snapshot(&self, stream: StreamId) -> Option<ConnectionSnapshot> {
+        let stand_in = self.lines.get(&(stream, ConnectionSlot::LocalSecondary)).map(|line| Box::new(line.snapshot()));
+        Some(ConnectionSnapshot { stand_in, ..self.lines.get(&(stream, ConnectionSlot::Primary))?.snapshot() })
+    }
+
+    /// Closes all connections and waits for their sockets to close. A close handshake takes as long as its server needs.
+    pub(super) async fn stop(self) {
+        let closing = self.lines.into_values().map(|line| async move {
+            line.handle.stop().await;
+            line.session.ended().await;
+        });
+        futures_util::future::join_all(closing).await;
+    }
+}

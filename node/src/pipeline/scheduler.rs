@@ -1,0 +1,96 @@
+//! Fair scheduling between feeds and relay when both are ready: they alternate by frame count, not by event count.
+//!
+//! A standby's messages hold more frames than a connection's events. Alternating by events, an overloaded owner would
+//! write the stream from the relay, its own subscription would fall behind by more than the window, and all of that
+//! would be written again once the standby's buffer is full.
+
+use super::{
+    connections::{ConnectionSlot, FeedConnections},
+    relay_end::{RelayEnd, RelayEvent, receive},
+};
+use crate::{
+    model::{frame::FeedEvent, ids::StreamId, relay::StandbyMessage},
+    relay_session::StreamMessage,
+};
+
+/// Maximum number of feed frames (about 0.2 s of work) that the relay yields to. It only yields to frames that are ready.
+const LEAD_MAX: usize = 65_536;
+
+/// An event from a feed connection or from the relay.
+pub(super) enum Traffic {
+    Fed((StreamId, ConnectionSlot), FeedEvent),
+    Relayed(RelayEvent),
+}
+
+#[derive(Default)]
+pub(super) struct TrafficScheduler {
+    /// How many more full frames the relay has delivered than the feeds. Fingerprints do not count: the feeds deliver
+    /// those frames.
+    lead: usize,
+}
+
+impl TrafficScheduler {
+    /// Cancel safe.
+    pub(super) async fn next(&mut self, lines: &mut FeedConnections, relay: &mut Option<RelayEnd>) -> Traffic {
+        let fed = async { lines.next().await.map(|(id, event)| Traffic::Fed(id, event)) };
+        self.first(fed, receive(relay)).await
+    }
+
+    async fn first(
+        &mut self,
+        fed: impl Future<Output = Option<Traffic>>,
+        relayed: impl Future<Output = RelayEvent>,
+    ) -> Traffic {
+        let traffic = if self.lead > 0 {
+            tokio::select! {
+                biased;
+                Some(fed) = fed => fed,
+                relayed = relayed => Traffic::Relayed(relayed),
+            }
+        } else {
+            tokio::select! {
+                Some(fed) = fed => fed,
+                relayed = relayed => Traffic::Relayed(relayed),
+            }
+        };
+        self.lead = match &traffic {
+            Traffic::Fed(_, event) => self.lead.saturating_sub(event.frames().max(1)),
+            Traffic::Relayed(RelayEvent::FromStandby(StreamMessage {
+                message: StandbyMessage::Frames { frames, .. },
+                ..
+            })) => LEAD_MAX.min(self.lead + frames.len()),
+            Traffic::Relayed(_) => self.lead,
+        };
+        traffic
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use super::*;
+    use crate::model::frame::{Frame, FrameKind};
+
+    fn frames(many: usize) -> Vec<Frame> {
+        vec![Frame { kind: FrameKind::Text, payload: "x".into(), received_at_ns: 1 }; many]
+    }
+
+    #[tokio::test]
+    async fn a_relay_that_is_ahead_yields_to_as_many_feed_frames_but_never_waits_for_silent_feeds() {
+        let (stream, mut junction) = (StreamId(1), TrafficScheduler::default());
+        let fed = || {
+            Traffic::Fed((stream, ConnectionSlot::Primary), FeedEvent::Frames { subscription: 1, frames: frames(4) })
+        };
+        let message = || StandbyMessage::Frames { subscription: 2, first_index: 1, frames: frames(256) };
+        let relayed = || ready(RelayEvent::FromStandby(StreamMessage { stream, message: message() }));
+        for _ in 0..2 {
+            junction.first(pending(), relayed()).await;
+        }
+        let mut are_fed = Vec::new();
+        for _ in 0..200 {
+            are_fed.push(matches!(junction.first(ready(Some(fed())), relayed()).await, Traffic::Fed(..)));
+        }
+        assert!(!are_fed[..128].contains(&false) && are_fed[128..].contains(&false));
+    }
+}

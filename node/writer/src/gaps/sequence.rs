@@ -1,0 +1,204 @@
+//! Ordering of messages by the feed's sequence numbers (`twinfeed.dedup.mode=sequence`): holds back early messages, and
+//! tracks the numbers that neither subscription has delivered.
+//!
+//! The owner passes its own subscription's frames through here and merges the output. Frames from the standby are noted
+//! when they are written. Nothing is dropped here: after a timeout a frame is released without its predecessors. Pure.
+
+mod backfill;
+mod channel;
+mod holes;
+mod standby;
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry},
+    sync::Arc,
+};
+
+use twinfeed_dedup::{Fingerprint, Frame, MessageIdentity, SequenceFields, SequenceRange};
+
+use crate::{io::Now, settings::OrderSettings, stream::payload::Payload};
+
+pub use backfill::BackfillRange;
+use backfill::BackfillState;
+use channel::{SequenceChannel, SequenceStep};
+pub(crate) use holes::SequenceReport;
+use holes::{Hole, SequenceHoles, name};
+
+/// Maximum number and bytes of held-back frames. A further frame releases the oldest.
+const WAITING_MAX: usize = 8_192;
+const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Maximum number of tracked channels. More suggest a channel field that differs in every message.
+const CHANNELS_MAX: usize = 65_536;
+
+#[derive(Debug)]
+pub(crate) struct SequenceOrder {
+    numbered: Arc<SequenceFields>,
+    settings: OrderSettings,
+    channels: BTreeMap<u128, SequenceChannel>,
+    /// The held-back frames, oldest first.
+    waits: VecDeque<HeldBackFrame>,
+    waiting: BTreeSet<u128>,
+    waiting_bytes: usize,
+    /// Frames that are ready to be merged.
+    ready: VecDeque<Frame<Payload>>,
+    missing: SequenceHoles,
+    backfill: BackfillState,
+    /// When a standby last reviewed its holes.
+    reviewed_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct HeldBackFrame {
+    since_ms: u64,
+    channel: u128,
+    /// The frame's key in [`SequenceChannel::waiting`].
+    key: (u64, u64),
+}
+
+impl SequenceOrder {
+    /// Returns `None` unless messages are identified by sequence numbers.
+    pub(crate) fn of(identity: &MessageIdentity, settings: OrderSettings) -> Option<Self> {
+        let MessageIdentity::Numbered(numbered) = identity else { return None };
+        Some(Self {
+            numbered: numbered.clone(),
+            settings,
+            channels: BTreeMap::new(),
+            waits: VecDeque::new(),
+            waiting: BTreeSet::new(),
+            waiting_bytes: 0,
+            ready: VecDeque::new(),
+            missing: SequenceHoles::default(),
+            backfill: BackfillState::default(),
+            reviewed_ms: 0,
+        })
+    }
+
+    pub(crate) fn configure(&mut self, settings: OrderSettings) {
+        self.settings = settings;
+    }
+
+    /// Adds the next frame of this node's subscription. [`SequenceOrder::next`] returns it when it is due.
+    pub(crate) fn push(&mut self, frame: Frame<Payload>, now_ms: u64) {
+        let Some(place) = self.numbered.range(&frame.payload.bytes) else { return self.pass(frame) };
+        let is_early = |channel: &SequenceChannel| channel.is_early(place);
+        if self.settings.holdback_ms == 0 || !self.channels.get(&place.channel).is_some_and(is_early) {
+            self.release(place, frame, now_ms);
+            return self.release_successors(place.channel, now_ms);
+        }
+        while !self.waits.is_empty()
+            && (self.waits.len() >= WAITING_MAX || self.waiting_bytes + frame.bytes > WAITING_BYTES_MAX)
+        {
+            self.release_oldest(now_ms);
+        }
+        // Frames with the same number keep their order.
+        let key = (place.from, frame.index);
+        self.waits.push_back(HeldBackFrame { since_ms: now_ms, channel: place.channel, key });
+        self.waiting.insert(frame.fingerprint.as_u128());
+        self.waiting_bytes += frame.bytes;
+        if let Some(channel) = self.channels.get_mut(&place.channel) {
+            channel.waiting.insert(key, (place, frame));
+        }
+    }
+
+    /// Passes through a frame whose number is irrelevant to the current sequence, such as a replayed one.
+    pub(crate) fn pass(&mut self, frame: Frame<Payload>) {
+        self.ready.push_back(frame);
+    }
+
+    /// Notes a written record that this node's connection did not deliver.
+    pub(crate) fn written(&mut self, payload: &Payload, now_ms: u64) {
+        if let Some(place) = self.numbered.range(&payload.bytes) {
+            self.note(place, payload, (now_ms, false));
+            self.release_successors(place.channel, now_ms);
+        }
+    }
+
+    /// Returns whether this node's subscription has delivered the frame and it is being held back.
+    pub(crate) fn holds(&self, fingerprint: Fingerprint) -> bool {
+        self.waiting.contains(&fingerprint.as_u128())
+    }
+
+    /// Returns the next frame that is ready to be merged.
+    pub(crate) fn next(&mut self, now_ms: u64) -> Option<Frame<Payload>> {
+        while self.ready.is_empty() {
+            let first = self.waits.front()?;
+            // The frame was already released when its predecessors arrived.
+            let is_over = !self.is_waiting(first);
+            if !is_over && now_ms.saturating_sub(first.since_ms) < self.settings.holdback_ms {
+                return None;
+            }
+            self.release_oldest(now_ms);
+        }
+        self.ready.pop_front()
+    }
+
+    /// Releases all held-back frames, because their connection has ended.
+    pub(crate) fn release_all(&mut self, now_ms: u64) {
+        while !self.waits.is_empty() {
+            self.release_oldest(now_ms);
+        }
+    }
+
+    /// Returns the due reports of numbers that neither subscription delivered, or that arrived late.
+    pub(crate) fn due_reports(&mut self, now: Now) -> Vec<SequenceReport> {
+        self.missing.due_reports(self.settings.lost_wait_ms, now.ms())
+    }
+
+    fn is_waiting(&self, wait: &HeldBackFrame) -> bool {
+        self.channels.get(&wait.channel).is_some_and(|channel| channel.waiting.contains_key(&wait.key))
+    }
+
+    /// Releases the frame that has waited longest, after those with smaller numbers.
+    fn release_oldest(&mut self, now_ms: u64) {
+        let Some(HeldBackFrame { channel: id, key, .. }) = self.waits.pop_front() else { return };
+        while let Some(channel) = self.channels.get_mut(&id)
+            && let Some(first) = channel.waiting.first_entry().filter(|first| *first.key() <= key)
+        {
+            let (place, frame) = first.remove();
+            self.waiting_bytes -= frame.bytes;
+            self.release(place, frame, now_ms);
+            self.release_successors(id, now_ms);
+        }
+    }
+
+    fn release(&mut self, place: SequenceRange, frame: Frame<Payload>, now_ms: u64) {
+        self.waiting.remove(&frame.fingerprint.as_u128());
+        self.note(place, &frame.payload, (now_ms, true));
+        self.ready.push_back(frame);
+    }
+
+    /// Releases the frames of a channel that no longer have a missing predecessor.
+    fn release_successors(&mut self, id: u128, now_ms: u64) {
+        while let Some(channel) = self.channels.get_mut(&id)
+            && let Some((place, frame)) = channel.next_in_turn()
+        {
+            self.waiting_bytes -= frame.bytes;
+            self.release(place, frame, now_ms);
+        }
+    }
+
+    /// Records a message's numbers. Only with `is_own` can a sequence restart be detected, as that needs every frame.
+    fn note(&mut self, place: SequenceRange, payload: &Payload, (now_ms, is_own): (u64, bool)) {
+        let read_ms = payload.received_at_ns / 1_000_000;
+        let is_full = self.channels.len() >= CHANNELS_MAX;
+        let channel = match self.channels.entry(place.channel) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                if !is_full {
+                    new.insert(SequenceChannel::new(name(&self.numbered, &payload.bytes), place, (read_ms, now_ms)));
+                }
+                return;
+            }
+        };
+        let anew_ms = if is_own { self.settings.lost_wait_ms } else { u64::MAX };
+        match channel.note(place, (read_ms, now_ms), anew_ms) {
+            SequenceStep::InOrder => {}
+            SequenceStep::Skips { from, to, after_ms } => {
+                let hole = Hole { name: channel.name.clone(), to, read_ms: (after_ms, read_ms), since_ms: now_ms };
+                self.missing.push((place.channel, from), hole);
+            }
+            SequenceStep::Late => self.missing.fill(place),
+            SequenceStep::Restarted => self.missing.end(place.channel),
+        }
+    }
+}

@@ -1,0 +1,338 @@
+//! Missing sequence numbers: how long to wait for them, and how they are reported.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
+
+use twinfeed_dedup::{SequenceFields, SequenceRange};
+
+use crate::{reporting::summary::EventSummary, reporting::texts::between};
+
+/// Maximum number of tracked holes, reported or not. The oldest are dropped first.
+const HOLES_MAX: usize = 4_096;
+/// Maximum number of holes listed in one event.
+const NAMED_MAX: usize = 100;
+/// Holes within this many numbers are requested together. Archives typically return a thousand messages at once.
+const NUMBERS_ASKED: u64 = 1_000;
+/// Maximum length of a channel's name, in bytes.
+const NAME_BYTES_MAX: usize = 80;
+
+/// A range of missing sequence numbers.
+#[derive(Debug, Clone)]
+pub(super) struct Hole {
+    pub(super) name: Arc<str>,
+    pub(super) to: u64,
+    /// Receive times of the messages before and after the hole, in Unix ms.
+    pub(super) read_ms: (u64, u64),
+    /// When the hole was detected, on the writer's clock.
+    pub(super) since_ms: u64,
+}
+
+/// A report about sequence numbers.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct SequenceReport {
+    /// True: messages are missing. False: messages that were reported missing have arrived.
+    pub(crate) is_gap: bool,
+    pub(crate) text: String,
+    /// Such as `BTCUSDT 5 to 11, ETHUSDT 7`.
+    pub(crate) numbers: String,
+    /// Count of sequence numbers. One message may cover several.
+    pub(crate) count: u64,
+    /// Receive times of the messages around them, in Unix ms.
+    pub(crate) read_ms: (u64, u64),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct SequenceHoles {
+    /// By channel and first number.
+    holes: BTreeMap<(u128, u64), Hole>,
+    /// Unreported holes with their detection time, oldest first; then the reported ones.
+    unreported: VecDeque<(u64, (u128, u64))>,
+    reported: VecDeque<(u128, u64)>,
+    /// Reported holes that still need a backfill request.
+    to_ask: VecDeque<(u128, u64)>,
+    lost: RangeList,
+    late: RangeList,
+}
+
+/// The ranges to list in the next event.
+#[derive(Debug, Default)]
+struct RangeList {
+    named: Vec<String>,
+    unnamed: u64,
+    summed: EventSummary,
+}
+
+impl SequenceHoles {
+    pub(super) fn push(&mut self, (channel, from): (u128, u64), hole: Hole) {
+        while self.holes.len() >= HOLES_MAX {
+            if self.reported.is_empty() {
+                self.give_up(0);
+            }
+            let Some(key) = self.reported.pop_front() else { break };
+            self.holes.remove(&key);
+        }
+        let place = (hole.since_ms, (channel, from));
+        let at = self.unreported.partition_point(|other| *other <= place);
+        self.unreported.insert(at, place);
+        self.holes.insert((channel, from), hole);
+    }
+
+    /// Closes the holes, or parts of holes, that a late message covers.
+    pub(super) fn fill(&mut self, SequenceRange { channel, from, to }: SequenceRange) {
+        let touched = self.holes.range((channel, 0)..=(channel, to)).rev();
+        let touched: Vec<_> = touched.take_while(|(_, hole)| hole.to >= from).map(|(key, _)| *key).collect();
+        for key in touched {
+            let Some(hole) = self.holes.remove(&key) else { continue };
+            let (first, last) = (key.1.max(from), hole.to.min(to));
+            let was_reported = !self.unreported.iter().any(|(_, unreported)| *unreported == key);
+            if was_reported {
+                self.reported.retain(|reported| *reported != key);
+                self.late.add(&hole, (first, last));
+            } else {
+                self.unreported.retain(|(_, unreported)| *unreported != key);
+            }
+            let before = (key.1 < from).then(|| (key, Hole { to: from - 1, ..hole.clone() }));
+            let after = (hole.to > to).then(|| ((channel, to + 1), hole));
+            for (key, rest) in before.into_iter().chain(after) {
+                if was_reported {
+                    self.reported.push_back(key);
+                    self.holes.insert(key, rest);
+                } else {
+                    self.push(key, rest);
+                }
+            }
+        }
+    }
+
+    /// Returns the range of every hole.
+    pub(super) fn ranges(&self) -> impl Iterator<Item = SequenceRange> {
+        self.holes.iter().map(|((channel, from), hole)| SequenceRange { channel: *channel, from: *from, to: hole.to })
+    }
+
+    /// Forgets the holes found before this time, and anything that was to be reported: another node reports them.
+    pub(super) fn forget_before(&mut self, since_ms: u64) {
+        while let Some((_, key)) = self.unreported.pop_front_if(|(found_ms, _)| *found_ms < since_ms) {
+            self.holes.remove(&key);
+        }
+        (self.lost, self.late) = Default::default();
+    }
+
+    /// Ends a channel whose sequence has restarted: its missing numbers will never arrive.
+    pub(super) fn end(&mut self, channel: u128) {
+        while let Some(at) = self.unreported.iter().position(|(_, (of, _))| *of == channel) {
+            self.give_up(at);
+        }
+        self.reported.retain(|(of, _)| *of != channel);
+        self.holes.retain(|(of, _), _| *of != channel);
+    }
+
+    /// Stops waiting for the unreported hole at this position, and queues it for reporting and backfill.
+    fn give_up(&mut self, at: usize) {
+        let Some((_, key)) = self.unreported.remove(at) else { return };
+        if let Some(hole) = self.holes.get(&key) {
+            self.lost.add(hole, (key.1, hole.to));
+            self.reported.push_back(key);
+            self.to_ask.push_back(key);
+            self.to_ask.drain(..self.to_ask.len().saturating_sub(HOLES_MAX));
+        }
+    }
+
+    /// Returns the next range to backfill and the name of its channel. The range spans one hole and those near it. Each
+    /// hole is returned once.
+    pub(super) fn next_to_ask(&mut self) -> Option<(SequenceRange, Arc<str>)> {
+        let mut found: Option<(SequenceRange, Arc<str>)> = None;
+        while let Some(key @ (channel, from)) = self.to_ask.front() {
+            let Some(hole) = self.holes.get(key) else {
+                self.to_ask.pop_front();
+                continue;
+            };
+            match &mut found {
+                None => {
+                    found =
+                        Some((SequenceRange { channel: *channel, from: *from, to: hole.to }, Arc::clone(&hole.name)))
+                }
+                Some((place, _))
+                    if place.channel == *channel && *from > place.to && hole.to - place.from < NUMBERS_ASKED =>
+                {
+                    place.to = hole.to;
+                }
+                Some(_) => break,
+            }
+            self.to_ask.pop_front();
+        }
+        found
+    }
+
+    /// Queues the holes that remain in this range as the next to request.
+    pub(super) fn ask_again(&mut self, SequenceRange { channel, from, to }: SequenceRange) {
+        let rest = self.holes.range((channel, from)..=(channel, to)).map(|(key, _)| *key);
+        rest.rev().for_each(|key| self.to_ask.push_front(key));
+    }
+
+    pub(super) fn ask_for_none(&mut self) {
+        self.to_ask.clear();
+    }
+
+    /// Returns whether a message covers numbers that were reported missing.
+    pub(super) fn lacks(&self, SequenceRange { channel, from, to }: SequenceRange) -> bool {
+        let last = self.holes.range((channel, 0)..=(channel, to)).next_back();
+        last.is_some_and(|(key, hole)| {
+            hole.to >= from && !self.unreported.iter().any(|(_, unreported)| unreported == key)
+        })
+    }
+
+    /// Returns the due reports: of numbers missing for `wait_ms`, and of those that arrived after being reported.
+    pub(super) fn due_reports(&mut self, wait_ms: u64, now_ms: u64) -> Vec<SequenceReport> {
+        while self.unreported.front().is_some_and(|(since_ms, _)| now_ms.saturating_sub(*since_ms) >= wait_ms) {
+            self.give_up(0);
+        }
+        let lost = self.lost.due(now_ms).map(|(count, numbers, read_ms)| SequenceReport {
+            is_gap: true,
+            text: format!(
+                "no subscription has delivered these sequence numbers: {numbers}; their messages were sent {}",
+                between(read_ms.0, read_ms.1)
+            ),
+            numbers,
+            count,
+            read_ms,
+        });
+        let late = self.late.due(now_ms).map(|(count, numbers, read_ms)| SequenceReport {
+            is_gap: false,
+            text: format!("sequence numbers reported missing have arrived and are written out of order: {numbers}"),
+            numbers,
+            count,
+            read_ms,
+        });
+        lost.into_iter().chain(late).collect()
+    }
+}
+
+impl RangeList {
+    fn add(&mut self, hole: &Hole, (from, to): (u64, u64)) {
+        self.summed.add((to - from).saturating_add(1), hole.read_ms, "");
+        if self.named.len() >= NAMED_MAX {
+            self.unnamed += 1;
+            return;
+        }
+        let name = if hole.name.is_empty() { String::new() } else { format!("{} ", hole.name) };
+        self.named.push(if from == to { format!("{name}{from}") } else { format!("{name}{from} to {to}") });
+    }
+
+    fn due(&mut self, now_ms: u64) -> Option<(u64, String, (u64, u64))> {
+        let (count, from_ms, to_ms) = self.summed.due(now_ms)?;
+        let mut numbers = std::mem::take(&mut self.named).join(", ");
+        let unnamed = std::mem::take(&mut self.unnamed);
+        if unnamed > 0 {
+            numbers = format!("{numbers}, and {unnamed} more ranges");
+        }
+        Some((count, numbers, (from_ms, to_ms)))
+    }
+}
+
+/// Returns the display name of a message's channel: its values at the pointers that identify channels.
+pub(super) fn name(numbered: &SequenceFields, payload: &[u8]) -> Arc<str> {
+    let Some(document) = Some(numbered.by())
+        .filter(|by| !by.is_empty())
+        .and_then(|_| serde_json::from_slice::<serde_json::Value>(payload).ok())
+    else {
+        return Arc::default();
+    };
+    let values = numbered.by().iter().filter_map(|pointer| document.pointer(pointer));
+    let values = values.map(|value| value.as_str().map_or_else(|| value.to_string(), ToOwned::to_owned));
+    let mut name = values.collect::<Vec<_>>().join(" ");
+    name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
+    name.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WAIT_MS: u64 = 1_000;
+
+    fn hole(to: u64, since_ms: u64) -> Hole {
+        Hole { name: "btc".into(), to, read_ms: (since_ms, since_ms + 5), since_ms }
+    }
+
+    fn place(from: u64, to: u64) -> SequenceRange {
+        SequenceRange { channel: 1, from, to }
+    }
+
+    fn reported(missing: &mut SequenceHoles, now_ms: u64) -> Vec<(bool, u64, String)> {
+        missing
+            .due_reports(WAIT_MS, now_ms)
+            .into_iter()
+            .map(|reported| (reported.is_gap, reported.count, reported.numbers))
+            .collect()
+    }
+
+    #[test]
+    fn numbers_that_arrive_in_time_are_not_reported() {
+        let mut missing = SequenceHoles::default();
+        missing.push((1, 5), hole(9, 0));
+        missing.push((1, 12), hole(12, 10));
+        missing.push((2, 5), hole(5, 10));
+        missing.fill(place(7, 7));
+        missing.fill(place(1, 5));
+        missing.fill(place(12, 14));
+        assert_eq!(reported(&mut missing, WAIT_MS - 1), []);
+        assert_eq!(reported(&mut missing, WAIT_MS), [(true, 3, "btc 6, btc 8 to 9".to_owned())]);
+    }
+
+    #[test]
+    fn numbers_that_arrive_after_their_report_are_reported_again() {
+        let mut missing = SequenceHoles::default();
+        missing.push((1, 5), hole(9, 0));
+        assert_eq!(reported(&mut missing, WAIT_MS), [(true, 5, "btc 5 to 9".to_owned())]);
+        missing.fill(place(6, 7));
+        missing.fill(place(7, 8));
+        assert_eq!(reported(&mut missing, WAIT_MS + 1), [(false, 3, "btc 6 to 7, btc 8".to_owned())]);
+        missing.fill(place(1, 20));
+        assert_eq!(reported(&mut missing, 60_000), [(false, 2, "btc 9, btc 5".to_owned())]);
+        missing.fill(place(1, 20));
+        assert_eq!(reported(&mut missing, 120_000), []);
+    }
+
+    #[test]
+    fn no_hole_is_dropped_unreported_on_overflow_or_sequence_restart() {
+        let mut missing = SequenceHoles::default();
+        for number in 0..HOLES_MAX as u64 + 10 {
+            missing.push((1, number * 2), hole(number * 2, 0));
+        }
+        let reported_now = missing.due_reports(WAIT_MS, 1);
+        assert_eq!(reported_now.iter().map(|reported| reported.count).sum::<u64>(), 10);
+        missing.end(1);
+        let [rest] = &missing.due_reports(WAIT_MS, 60_000)[..] else { panic!("one event") };
+        assert_eq!(rest.count, HOLES_MAX as u64);
+        assert!(rest.numbers.ends_with("more ranges"), "{}", rest.numbers);
+        assert!(missing.holes.is_empty() && missing.unreported.is_empty() && missing.reported.is_empty());
+    }
+
+    #[test]
+    fn nearby_holes_are_requested_together() {
+        let mut missing = SequenceHoles::default();
+        for (channel, from, to) in [(1, 5, 9), (1, 700, 702), (1, 2_000, 2_000), (2, 5, 5), (1, 2_500, 2_500)] {
+            missing.push((channel, from), hole(to, 0));
+        }
+        missing.due_reports(WAIT_MS, WAIT_MS);
+        let mut asked = Vec::new();
+        while let Some((place, _)) = missing.next_to_ask() {
+            asked.push((place.channel, place.from, place.to));
+        }
+        assert_eq!(asked, [(1, 5, 702), (1, 2_000, 2_500), (2, 5, 5)], "in the order in which they were reported");
+        missing.fill(place(5, 8));
+        missing.ask_again(place(5, 702));
+        assert_eq!(missing.next_to_ask().map(|(place, _)| (place.from, place.to)), Some((9, 702)));
+        assert!(missing.lacks(place(1, 9)) && !missing.lacks(place(5, 8)) && !missing.lacks(place(703, 1_999)));
+    }
+
+    #[test]
+    fn a_channel_is_named_by_its_identifying_values() {
+        let numbered =
+            SequenceFields::new("/n", twinfeed_dedup::Predecessor::Nothing, &["/s", "/a/0"]).expect("pointers");
+        assert_eq!(&*name(&numbered, br#"{"s":"btc","a":[7],"n":1}"#), "btc 7");
+        assert_eq!(&*name(&numbered, br#"{"n":1}"#), "");
+    }
+}

@@ -1,0 +1,37 @@
+//! Records that come from neither subscription: backfilled messages, and notices about missing ones.
+
+use twinfeed_dedup::{Fingerprint, FrameKind as Kind, SubscriptionId};
+
+use super::StreamOwner;
+use crate::{
+    event::Event,
+    frame::{Frame, FrameKind},
+    io::Now,
+    settings::FRAME_OVERHEAD_BYTES,
+    stream::payload::{self, Payload},
+};
+
+impl StreamOwner {
+    /// Writes an event to the topic, for its consumers.
+    pub(crate) fn write_notice(&mut self, event: &Event, now: Now) {
+        let text = serde_json::to_vec(event).expect("an event holds only strings and numbers");
+        let (fingerprint, bytes) = (Fingerprint::of(Kind::Text, &text), text.len() + FRAME_OVERHEAD_BYTES);
+        let payload =
+            Payload { bytes: text.into(), kind: FrameKind::Text, received_at_ns: now.wall_ns, is_notice: true };
+        self.merge.add_generated(fingerprint, bytes, payload);
+    }
+
+    /// Writes the found messages whose sequence numbers are missing, and returns their count.
+    pub(crate) fn backfill(&mut self, found: Vec<Frame>, now_ms: u64) -> usize {
+        let Some(order) = &mut self.order else { return 0 };
+        let mut written = 0;
+        for frame in found {
+            let twinfeed_dedup::Frame { fingerprint, bytes, payload, .. } =
+                payload::numbered(&self.identity, (SubscriptionId::NONE, 0), frame);
+            if order.fills(&payload.bytes) && self.merge.add(fingerprint, bytes, payload, now_ms) {
+                written += 1;
+            }
+        }
+        written
+    }
+}

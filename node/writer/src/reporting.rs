@@ -1,0 +1,583 @@
+//! Reporting for one stream: its status report, and an event for every transition that matters to an operator.
+//!
+//! Events have stable kinds (docs/operations.md). Metrics, status and pages are derived from the report; nothing else is.
+
+mod buffer_full;
+mod counts;
+mod local_secondary;
+pub(crate) mod meter;
+mod sequence;
+mod spill;
+pub(crate) mod summary;
+pub(crate) mod texts;
+
+use std::collections::BTreeMap;
+
+use twinfeed_dedup::{MergeStatus, Notice, Retention};
+
+use self::spill::SpillEventState;
+use crate::{
+    Epoch,
+    comparison::sampler::DifferenceSampler,
+    event::Event,
+    frame::EndKind,
+    gaps::coverage::Gap,
+    io::{Now, Remedy, SkippedMessages, WriterFailure},
+    owner::StreamOwner,
+    record::OutRecord,
+    report::{
+        DropReason, FailoverReason, Role, StreamCounters, SubscriptionReport, SubscriptionStats, TakeoverReport,
+        WriterReport,
+    },
+    reporting::meter::{Latency, Rate, Stall},
+    reporting::summary::EventSummary,
+    reporting::texts::{between, describe, equal_ignoring_numbers, subscription},
+    settings::StreamSettings,
+    standby::StreamStandby,
+    stream::payload::Payload,
+    subscription::exclusive_session::SessionVerdict,
+};
+
+/// Time after which a continuous refusal by Kafka is a failure. librdkafka itself waits 3 s for a known topic.
+const REFUSED_MS_MAX: u64 = 3_000;
+const QUANTILES_EVERY_MS: u64 = 500;
+/// Silence after which a feed that has delivered counts as idle. It must exceed the usual pause between messages,
+/// because an idle stream is moved without waiting for its subscriptions to be aligned.
+const IDLE_AFTER_MS: u64 = 2_000;
+
+#[derive(Debug)]
+pub(crate) struct StreamReporter {
+    connector: String,
+    node: String,
+    report: WriterReport,
+    events: Vec<Event>,
+    latency: Latency,
+    quantiles_at_ms: u64,
+    rate: Rate,
+    stall: Stall,
+    was_live: bool,
+    /// When this node's subscription last delivered a frame, in any role.
+    last_frame_at_ms: Option<u64>,
+    /// Since when Kafka has continuously returned errors that only an operator can fix.
+    refused_since_ms: Option<u64>,
+    quarantine: Quarantine,
+    kafka_failed: Option<String>,
+    feed_failed: Option<String>,
+    dropped: EventSummary,
+    /// Messages that a standby dropped from its full buffer before the owner wrote them, summed per event; and the
+    /// receive times (Unix ms) spanned by all those that are still unconfirmed.
+    standby_dropped: EventSummary,
+    standby_dropped_ms: (u64, u64),
+    spilling: SpillEventState,
+    oversize: EventSummary,
+    /// Messages that failed in a transform or converter, with the first error.
+    failed: EventSummary,
+    /// The reason and start time of a takeover in progress.
+    takeover: Option<(FailoverReason, u64)>,
+    /// The initial counters for each new role or epoch.
+    initial_counters: StreamCounters,
+}
+
+/// Quarantine state: a stream that Kafka refuses is not written together with others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Quarantine {
+    No,
+    /// Quarantined, and the writer has no other streams.
+    Alone,
+    FromOthers,
+}
+
+impl StreamReporter {
+    pub(crate) fn new(settings: &StreamSettings) -> Self {
+        let tally = StreamCounters {
+            connector: settings.connector.as_str().into(),
+            topic: settings.topic.as_str().into(),
+            feeds: settings.feeds,
+            held_bytes_max: settings.buffer_bytes_max as u64,
+            ..StreamCounters::default()
+        };
+        Self {
+            connector: settings.connector.clone(),
+            node: settings.node.clone(),
+            report: WriterReport {
+                revision: settings.revision,
+                tally: tally.clone().into(),
+                ..WriterReport::default()
+            },
+            initial_counters: tally,
+            events: Vec::new(),
+            quantiles_at_ms: 0,
+            latency: Latency::default(),
+            rate: Rate::default(),
+            stall: Stall::default(),
+            was_live: false,
+            last_frame_at_ms: None,
+            refused_since_ms: None,
+            quarantine: Quarantine::No,
+            kafka_failed: None,
+            feed_failed: None,
+            dropped: EventSummary::default(),
+            standby_dropped: EventSummary::default(),
+            standby_dropped_ms: (0, 0),
+            spilling: SpillEventState::default(),
+            oversize: EventSummary::default(),
+            failed: EventSummary::default(),
+            takeover: None,
+        }
+    }
+
+    /// Applies new settings and keeps the counters. State that described the former connection is reset: under the new
+    /// revision, a reader of the report would otherwise rely on a standby that is reconnecting.
+    pub(crate) fn configure(&mut self, settings: &StreamSettings) {
+        self.report.subscription = SubscriptionReport::default();
+        (self.report.redundant, self.report.covered) = (false, false);
+        self.connector.clone_from(&settings.connector);
+        self.report.revision = settings.revision;
+        for tally in [&mut self.report.tally, &mut self.initial_counters] {
+            tally.connector = settings.connector.as_str().into();
+            tally.topic = settings.topic.as_str().into();
+            tally.feeds = settings.feeds;
+            tally.held_bytes_max = settings.buffer_bytes_max as u64;
+        }
+    }
+
+    pub(crate) fn report(&self) -> &WriterReport {
+        &self.report
+    }
+
+    pub(crate) fn take_events(&mut self) -> impl Iterator<Item = Event> + '_ {
+        self.events.drain(..)
+    }
+
+    fn event(&mut self, kind: &str, message: String, attributes: &[(&str, String)], now: Now) {
+        self.events.push(Event {
+            at_ms: now.wall_ms(),
+            kind: kind.to_owned(),
+            node: self.node.clone(),
+            connector: self.connector.clone(),
+            epoch: self.report.epoch.0,
+            message,
+            attributes: attributes.iter().map(|(k, v)| ((*k).to_owned(), v.clone())).collect::<BTreeMap<_, _>>(),
+        });
+    }
+
+    // --- roles -----------------------------------------------------------------------------------------------------
+
+    /// Sets the role and epoch. A change resets counters, rate and latency: a standby's frames are not an owner's.
+    pub(crate) fn role(&mut self, (role, epoch): (Role, Epoch)) {
+        if (self.report.role, self.report.epoch) != (role, epoch) {
+            self.report = WriterReport {
+                role,
+                epoch,
+                revision: self.report.revision,
+                subscription: self.report.subscription.clone(),
+                retained_frames: self.report.retained_frames,
+                spilled_bytes: self.report.spilled_bytes,
+                tally: self.lasting_counters().into(),
+                ..WriterReport::default()
+            };
+            self.rate = Rate::default();
+            self.latency = Latency::default();
+            self.stall = Stall::default();
+            self.refused_since_ms = None;
+            self.quarantine = Quarantine::No;
+            self.kafka_failed = None;
+        }
+        self.settle_failure();
+    }
+
+    pub(crate) fn retarget(&mut self, topic: &str) {
+        self.report.tally.topic = topic.into();
+        self.initial_counters.topic = topic.into();
+    }
+
+    pub(crate) fn set_feeds(&mut self, feeds: u8) {
+        (self.report.tally.feeds, self.initial_counters.feeds) = (feeds, feeds);
+    }
+
+    pub(crate) fn revise(&mut self, revision: u64) {
+        self.report.revision = revision;
+    }
+
+    /// Returns the counters that survive a change of role or epoch. Gaps are mostly reported around such a change, and
+    /// a counter that was reset with it could be missed by every scrape.
+    fn lasting_counters(&self) -> StreamCounters {
+        let StreamCounters { gap_events, gap_messages, last_gap_at_ms, fenced, .. } = *self.report.tally;
+        StreamCounters { gap_events, gap_messages, last_gap_at_ms, fenced, ..self.initial_counters.clone() }
+    }
+
+    pub(crate) fn takeover_started(&mut self, epoch: Epoch, redundant: bool, reason: FailoverReason, now: Now) {
+        self.takeover = Some((reason, now.us));
+        self.report.epoch = epoch;
+        let message = if redundant {
+            "taking over; every message that the former owner had is on this node or in the topic".to_owned()
+        } else {
+            "taking over before the subscriptions were aligned: messages around this time may be lost or duplicated"
+                .to_owned()
+        };
+        self.event("takeover.started", message, &[("redundant", redundant.to_string())], now);
+    }
+
+    pub(crate) fn gap(&mut self, gap: Gap, now: Now) {
+        let Gap { from_ms, to_ms, duplicates_max, subscription } = gap;
+        self.count_gap(now);
+        let mut text = format!(
+            "no subscription is known to have covered the feed {}: messages may be missing",
+            between(from_ms, to_ms)
+        );
+        let mut attributes = Vec::from(bounds(from_ms, to_ms));
+        attributes.extend(subscription.map(|id| ("subscription", format!("{:016x}", id.0))));
+        if duplicates_max > 0 {
+            text += &format!(
+                "; the subscriptions could not be aligned, so at most {duplicates_max} messages are duplicated if their skew is within \
+                 500 ms; if copies differ in some fields, set twinfeed.dedup.mode=fields"
+            );
+            attributes.push(("duplicates_max", duplicates_max.to_string()));
+        }
+        self.event("gap", text, &attributes, now);
+    }
+
+    fn count_gap(&mut self, now: Now) {
+        self.report.tally.gap_events += 1;
+        self.report.tally.last_gap_at_ms = now.wall_ms();
+    }
+
+    pub(crate) fn live(&mut self, epoch: Epoch, (tail_records, replayed): (usize, usize), now: Now) {
+        if self.is_quarantined() {
+            // The topic is readable; only the next commit shows whether it is writable.
+            return;
+        }
+        let is_takeover = self.takeover.is_some();
+        self.delivers(now);
+        let kind = if self.was_live { "writer.recovered" } else { "writer.live" };
+        self.was_live = true;
+        let text =
+            format!("producer ready at epoch {epoch}; {tail_records} records read back, {replayed} frames to write");
+        let mut attributes = vec![("tail_records", tail_records.to_string()), ("replayed", replayed.to_string())];
+        if let Some(TakeoverReport { reason, seconds }) = self.report.tally.takeover.filter(|_| is_takeover) {
+            attributes.push(("takeover_ms", format!("{:.0}", seconds * 1e3)));
+            attributes.push(("reason", reason.as_str().to_owned()));
+        }
+        self.event(kind, text, &attributes, now);
+    }
+
+    fn delivers(&mut self, now: Now) {
+        self.report.delivering = true;
+        self.report.trouble = None;
+        self.refused_since_ms = None;
+        self.kafka_failed = None;
+        self.settle_failure();
+        if let Some((reason, since_us)) = self.takeover.take() {
+            let seconds = now.us.saturating_sub(since_us) as f64 / 1e6;
+            self.report.tally.takeover = Some(TakeoverReport { reason, seconds });
+        }
+    }
+
+    /// Ends any trouble or quarantine, once the stream's records have been committed or could be.
+    pub(crate) fn delivers_again(&mut self, now: Now) {
+        let was_apart = std::mem::replace(&mut self.quarantine, Quarantine::No);
+        if was_apart == Quarantine::No && self.report.trouble.is_none() {
+            return;
+        }
+        self.delivers(now);
+        self.was_live = true;
+        let (kind, text) = match was_apart {
+            Quarantine::FromOthers => ("stream.back", "Kafka accepts the stream again; its quarantine has ended"),
+            Quarantine::Alone | Quarantine::No => ("writer.recovered", "Kafka accepts the stream again"),
+        };
+        self.event(kind, text.to_owned(), &[], now);
+    }
+
+    pub(crate) fn is_troubled(&self) -> bool {
+        self.report.trouble.is_some()
+    }
+
+    pub(crate) fn is_quarantined(&self) -> bool {
+        self.quarantine != Quarantine::No
+    }
+
+    /// Quarantines the stream: Kafka refuses its records, or its topic cannot be read.
+    pub(crate) fn quarantine(&mut self, failure: &WriterFailure, has_others: bool, now: Now) {
+        self.report.delivering = false;
+        let apart = if has_others { Quarantine::FromOthers } else { Quarantine::Alone };
+        if std::mem::replace(&mut self.quarantine, apart) != apart && has_others {
+            let text = format!(
+                "{}; the stream is quarantined and retried separately, so that the writer's other streams continue; incoming \
+                 messages are kept up to the buffer limit",
+                failure.text
+            );
+            self.event("stream.apart", text, &[], now);
+            self.report.trouble = Some(failure.text.clone());
+        }
+        self.cannot_write(failure, now);
+    }
+
+    pub(crate) fn fenced(&mut self, epoch: Epoch, now: Now) {
+        self.report.delivering = false;
+        self.event("fenced", format!("this node no longer owns epoch {epoch} and has stopped writing"), &[], now);
+    }
+
+    pub(crate) fn write_failed(&mut self, epoch: Epoch, failure: &WriterFailure, now: Now) {
+        self.report.delivering = false;
+        self.report.tally.fenced += u64::from(failure.remedy == Remedy::Fenced);
+        self.cannot_write(failure, now);
+        let next = if failure.undone { "retrying the write" } else { "reinitialising the producer" };
+        let text = format!("epoch {epoch}: {}; {next}", failure.text);
+        self.event("writer.interrupted", text, &[], now);
+    }
+
+    pub(crate) fn timestamps_refused(&mut self, now: Now) {
+        let text = "Kafka rejects the receive time as a timestamp: the clock of a node or a broker is wrong; records \
+                    get a timestamp that Kafka accepts, and their header keeps the receive time";
+        self.event("timestamps.refused", text.to_owned(), &[], now);
+    }
+
+    /// Counts a record that Kafka will never accept. It is skipped, so that one message cannot stop a stream.
+    pub(crate) fn record_skipped(&mut self, record: &OutRecord) {
+        self.report.tally.gap_messages += 1;
+        self.report.tally.dropped[DropReason::Oversize as usize] += 1;
+        self.oversize.add_one(record.received_at_ns);
+    }
+
+    /// Counts messages that produced no record. They are not a gap: the configuration asks for this.
+    pub(crate) fn unwritten(&mut self, unwritten: &SkippedMessages) {
+        let SkippedMessages { filtered, failed, set_aside, read_ms, why } = unwritten;
+        self.report.records_committed -= filtered + failed;
+        self.report.tally.filtered += filtered;
+        let tally = &mut self.report.tally;
+        *(if *set_aside { &mut tally.dead_letters } else { &mut tally.dropped[DropReason::Failed as usize] }) += failed;
+        if *failed > 0 {
+            self.failed.add(*failed, *read_ms, why);
+        }
+    }
+
+    /// Reports a failed write or producer initialisation. A lasting refusal (a deleted topic, a revoked ACL) marks the
+    /// stream as failed; a brief one does not, as a broker that has just started may not know a topic yet.
+    pub(crate) fn cannot_write(&mut self, failure: &WriterFailure, now: Now) {
+        self.trouble(&failure.text, now);
+        if failure.remedy != Remedy::Operator {
+            self.refused_since_ms = None;
+            return;
+        }
+        let since_ms = *self.refused_since_ms.get_or_insert(now.ms());
+        if self.kafka_failed.is_none() && now.ms().saturating_sub(since_ms) >= REFUSED_MS_MAX {
+            let text = format!("{}; incoming messages are kept up to the buffer limit", failure.text);
+            self.event("writer.failed", text, &[], now);
+            self.kafka_failed = Some(failure.text.clone());
+            self.settle_failure();
+        }
+    }
+
+    fn settle_failure(&mut self) {
+        self.report.failed = self.kafka_failed.clone().or_else(|| self.feed_failed.clone());
+    }
+
+    /// Reports a problem that may be transient. A text that differs only in its numbers emits no new event.
+    pub(crate) fn trouble(&mut self, text: &str, now: Now) {
+        if !self.report.trouble.as_ref().is_some_and(|known| equal_ignoring_numbers(known, text)) {
+            self.event("writer.trouble", text.to_owned(), &[], now);
+        }
+        self.report.trouble = Some(text.to_owned());
+    }
+
+    // --- subscriptions ---------------------------------------------------------------------------------------------
+
+    pub(crate) fn subscription_opened(&mut self, subscription: u64, now: Now) {
+        self.feed_failed = None;
+        self.settle_failure();
+        self.event("subscription.opened", format!("subscription {subscription:016x} is connected"), &[], now);
+    }
+
+    pub(crate) fn subscription_lost(&mut self, kind: EndKind, reason: &str, now: Now) {
+        self.report.tally.reconnects[kind as usize] += 1;
+        self.event("subscription.lost", format!("the feed connection ended: {reason}"), &[], now);
+    }
+
+    pub(crate) fn connect_failed(&mut self, kind: EndKind, (reason, attempt): (&str, u32), retry_in_ms: u64, now: Now) {
+        self.report.tally.reconnects[kind as usize] += 1;
+        // Only the first and every tenth attempt: a feed that is down for an hour must not flood the log.
+        if attempt == 1 || attempt.is_multiple_of(10) {
+            let text = format!("attempt {attempt}: {reason}; next in {retry_in_ms} ms");
+            self.event("subscription.refused", text, &[], now);
+        }
+    }
+
+    /// Marks the connector as failed: this subscription has stopped reconnecting, whatever the other one does.
+    pub(crate) fn gave_up(&mut self, reason: &str, now: Now) {
+        self.event("subscription.gave_up", reason.to_owned(), &[], now);
+        self.feed_failed = Some(format!("the subscription gave up: {reason}"));
+        self.settle_failure();
+    }
+
+    /// Reports whether the feed server allows both subscriptions at once.
+    pub(crate) fn session_verdict(&mut self, verdict: SessionVerdict, now: Now) {
+        let (kind, text) = texts::describe_verdict(verdict);
+        self.event(kind, text.to_owned(), &[], now);
+    }
+
+    pub(crate) fn standby_joined(&mut self, now: Now) {
+        self.event("standby.joined", "a standby is relaying its subscription".to_owned(), &[], now);
+    }
+
+    /// Reports the end of an established relay session. Refusals by an owner that is still initialising are no event.
+    pub(crate) fn relay_broken(&mut self, why: &str, now: Now) {
+        self.event("relay.broken", format!("the relay between owner and standby ended: {why}; reconnecting"), &[], now);
+    }
+
+    fn emit_summaries(&mut self, now: Now) {
+        self.emit_dropped(now);
+        if let Some((records, from_ms, to_ms)) = self.oversize.due(now.ms()) {
+            self.count_gap(now);
+            let when = between(from_ms, to_ms);
+            let text = format!(
+                "{records} messages read {when} exceed Kafka's size limit and \
+                 were skipped: raise max.message.bytes of the topic, or lower twinfeed.websocket.message.bytes.max"
+            );
+            let [from, to] = bounds(from_ms, to_ms);
+            self.event("record.rejected", text, &[("records", records.to_string()), from, to], now);
+        }
+        if let Some((records, from_ms, to_ms)) = self.failed.due(now.ms()) {
+            let when = between(from_ms, to_ms);
+            let text = format!(
+                "{records} messages read {when} could not be transformed or converted, and {}",
+                self.failed.first
+            );
+            let [from, to] = bounds(from_ms, to_ms);
+            self.event("record.failed", text, &[("records", records.to_string()), from, to], now);
+        }
+    }
+
+    pub(crate) fn notice(&mut self, notice: &Notice, now: Now) {
+        let wall = |at_ms: u64| now.wall_ms_at(at_ms);
+        let (kind, message) = describe(notice, wall);
+        let mut attributes: Vec<(&str, String)> =
+            subscription(notice).map(|id| ("subscription", format!("{:016x}", id.0))).into_iter().collect();
+        if let Notice::Unproven { from_ms, to_ms, .. } = notice {
+            self.count_gap(now);
+            attributes.extend(bounds(wall(*from_ms), wall(*to_ms)));
+        }
+        self.event(kind, message, &attributes, now);
+    }
+
+    // --- state -----------------------------------------------------------------------------------------------------
+
+    pub(crate) fn owning(&mut self, owner: &StreamOwner, producing: bool, now: Now) {
+        let status = owner.merge.status();
+        self.report.standby = owner.connected_standby().filter(|_| !owner.has_local_secondary());
+        self.report.lines = lines(&status, self.last_frame_at_ms, now);
+        let redundant = status.redundant && self.report.standby.is_some();
+        let covered = redundant && !status.at_risk;
+        if covered != self.report.covered {
+            let (kind, text) = if covered {
+                (
+                    "redundant",
+                    "both subscriptions are aligned and committed: if either fails, no message that both deliver is lost"
+                        .to_owned(),
+                )
+            } else {
+                ("at_risk", self.risk(&status))
+            };
+            self.event(kind, text, &[], now);
+        }
+        self.report.delivering = producing && !self.is_quarantined();
+        self.report.aligned = status.standby_aligned && !owner.has_local_secondary();
+        self.update_local_secondary(owner.has_local_secondary(), &status, now);
+        (self.report.redundant, self.report.covered) = (redundant, covered);
+        self.report.unacked_records = (status.ready_records + status.in_flight_records) as u64;
+        self.report.retained_frames = status.joining_frames as u64;
+        self.stalled(self.report.unacked_records > 0, now);
+        let held = owner.merge.bytes();
+        self.report.tally.held_bytes = (held.ready + held.in_flight + held.joining) as u64;
+        self.report.tally.ready_records = status.ready_records as u64;
+        self.report.tally.merge = status;
+    }
+
+    /// Puts the comparison in the report. Events never include sample messages, because events are logged.
+    pub(crate) fn differing(&mut self, differences: &mut DifferenceSampler, now: Now) {
+        self.report.comparison = differences.comparison().cloned();
+        if let Some(news) = differences.due_report(self.report.lines.unmatched_ms, now.ms()) {
+            let pointers = (!news.pointers.is_empty()).then(|| ("pointers", news.pointers.join(" ")));
+            let attributes: Vec<_> = pointers.into_iter().collect();
+            let text = format!("{}; samples: wsctl connector compare {}", news.advice, self.connector);
+            self.event("lines.differ_at", text, &attributes, now);
+        }
+    }
+
+    fn risk(&self, status: &MergeStatus) -> String {
+        let lacks = match (status.own_behind_since_ms, status.standby_behind_since_ms) {
+            (Some(_), _) => "the owner's subscription is behind the standby's",
+            (None, Some(_)) => "the standby's subscription is behind the owner's",
+            (None, None) if status.own_aligned && status.standby_aligned && self.report.standby.is_some() => {
+                "each subscription has messages that the other lacks, or the standby's are not committed yet"
+            }
+            (None, None) if !status.own_aligned => "the owner's subscription is down or not aligned yet",
+            (None, None) if self.report.standby.is_none() => "no standby is relaying its subscription",
+            (None, None) => "the standby's subscription is down or not aligned yet",
+        };
+        format!("{lacks}: another fault would lose data until both subscriptions keep up again")
+    }
+
+    /// A stream that is refused, or has failed, does not count as stalled: another node would be refused too, and the
+    /// takeover would leave only one copy of the backlog. Neither does one that is quarantined from others, which would
+    /// have to move with it.
+    fn stalled(&mut self, waiting: bool, now: Now) {
+        let is_refused = self.is_quarantined() && self.refused_since_ms.is_some();
+        let is_own_fault = is_refused || self.report.failed.is_some() || self.quarantine == Quarantine::FromOthers;
+        self.report.stalled_ms = self.stall.update(waiting && !is_own_fault, now.ms());
+    }
+
+    pub(crate) fn standing(&mut self, standby: &StreamStandby, now: Now) {
+        self.report.kafka_reached_ms = standby.reach.reached_ms(now.ms());
+        self.report.redundant = standby.is_redundant();
+        self.retained(&standby.retention);
+    }
+
+    pub(crate) fn opening(&mut self, retention: &Retention<Payload>, now: Now) {
+        self.report.delivering = false;
+        self.retained(retention);
+        self.stalled(self.report.retained_frames > 0, now);
+    }
+
+    fn retained(&mut self, retention: &Retention<Payload>) {
+        self.report.retained_frames = retention.retained_frames() as u64;
+        self.report.tally.held_bytes = retention.bytes() as u64;
+    }
+
+    /// Updates the report on each tick (about 20 per second), after the phase has been checked.
+    pub(crate) fn tick(&mut self, subscription: &SubscriptionReport, kafka_connected: bool, now: Now) {
+        self.emit_summaries(now);
+        self.rate.sample(now.ms(), self.report.records_committed);
+        self.report.records_per_second = self.rate.per_second();
+        self.latency.rotate(now.ms());
+        // Computing quantiles costs more than the rest of this function.
+        if self.report.latency_p50_ms == 0.0 || now.ms().saturating_sub(self.quantiles_at_ms) >= QUANTILES_EVERY_MS {
+            self.quantiles_at_ms = now.ms();
+            [self.report.latency_p50_ms, self.report.latency_p99_ms] = self.latency.quantiles_ms([0.5, 0.99]);
+        }
+        self.report.subscription.clone_from(subscription);
+        self.report.kafka_connected = self.report.role == Role::Standby && kafka_connected;
+    }
+}
+
+fn lines(status: &MergeStatus, received_at_ms: Option<u64>, now: Now) -> SubscriptionStats {
+    let since = |since_ms: Option<u64>| since_ms.map_or(0, |since_ms| now.ms().saturating_sub(since_ms).max(1));
+    let delivers = |since_ms: Option<u64>, frames: u64| since_ms.filter(|_| frames > 0);
+    let joining = [
+        delivers(status.own_joining_since_ms, status.own_frames),
+        delivers(status.standby_joining_since_ms, status.standby_frames),
+    ];
+    SubscriptionStats {
+        idle: status.idle && received_at_ms.is_none_or(|at_ms| at_ms + IDLE_AFTER_MS <= now.ms()),
+        own_behind_ms: since(status.own_behind_since_ms),
+        standby_behind_ms: since(status.standby_behind_since_ms),
+        own_alone: status.own_alone.messages,
+        standby_alone: status.standby_alone.messages,
+        of: status.own_alone.of.max(status.standby_alone.of),
+        unmatched_ms: since(joining.into_iter().flatten().min()),
+        skew_ms: status.skew_ms,
+    }
+}
+
+fn bounds(from_ms: u64, to_ms: u64) -> [(&'static str, String); 2] {
+    [("from_ms", from_ms.to_string()), ("to_ms", to_ms.to_string())]
+}

@@ -1,0 +1,49 @@
+//! Missing messages of a stream: backfill requests, and notices for the topic's consumers.
+
+use super::WriterStream;
+use crate::{
+    event::Event,
+    frame::Frame,
+    io::{Now, Output},
+    stream::phase::StreamPhase,
+};
+
+impl WriterStream {
+    /// Takes the pending events. If configured, those about missing messages are also written to the topic, ahead of
+    /// the records that follow.
+    pub(crate) fn take_events(&mut self, now: Now) -> Vec<Event> {
+        let events: Vec<Event> = self.account.take_events().collect();
+        if self.settings.tells_gaps
+            && let StreamPhase::Owner(owner) = &mut self.phase
+        {
+            events.iter().filter(|event| event.concerns_consumers()).for_each(|event| owner.write_notice(event, now));
+        }
+        events
+    }
+
+    pub(crate) fn next_backfill(&mut self, now: Now) -> Option<Output> {
+        let stream = self.id();
+        let numbers = self.owner()?.order.as_mut()?.next_backfill(now.ms())?;
+        Some(Output::Backfill { stream, numbers })
+    }
+
+    pub(crate) fn backfilled(&mut self, found: Result<Vec<Frame>, String>, now: Now) {
+        let StreamPhase::Owner(owner) = &mut self.phase else { return };
+        let written = match found {
+            Ok(frames) => {
+                let written = owner.backfill(frames, now.ms());
+                if written == 0 {
+                    self.account.not_backfilled("the response contains none of them", now);
+                }
+                written
+            }
+            Err(why) => {
+                self.account.not_backfilled(&why, now);
+                0
+            }
+        };
+        if let Some(order) = &mut owner.order {
+            order.backfill_completed(written > 0, now.ms());
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! A node's own subscription: numbering and queueing its frames, and deciding when it reconnects.
+
+pub(crate) mod exclusive_session;
+pub(crate) mod inbox;
+pub(crate) mod numbering;
+pub(crate) mod reconnect;

@@ -1,0 +1,140 @@
+//! Backoff before a writer that lost its producer initialises the next one. Pure: time and randomness are arguments.
+//! The writer consults it after each loss; a slow commit counts as one, as it ends the producer.
+//!
+//! A single loss may be chance, and causes no pause. Repeated losses mean that Kafka is slow, and every initialisation
+//! makes it slower. So the pauses grow, with jitter to spread out writers that lost their producers together.
+
+use crate::io::Remedy;
+
+/// The shortest pause: after the first failure, or after the second loss that was not a failure.
+const PAUSE_MS_MIN: u64 = 100;
+/// The longest pause while commits are slow, before jitter. Messages read during a pause are buffered and committed in
+/// fewer, larger transactions; if Kafka is always slow, the pause adds to consumers' latency.
+const SLOW_MS_MAX: u64 = 2_000;
+/// The longest pause while Kafka is unreachable. Short, so that writing resumes soon after it returns.
+const UNREACHABLE_MS_MAX: u64 = 1_000;
+/// The longest pause while Kafka returns errors that only an operator can fix.
+const REFUSED_MS_MAX: u64 = 5_000;
+/// The shortest and longest pause for a quarantined stream. Long, as every attempt delays the writer's other streams.
+const QUARANTINE_MS: (u64, u64) = (500, 20_000);
+/// Time without a loss, from when the last initialisation was due, after which the backoff is reset.
+const RESET_AFTER_MS: u64 = 10_000;
+/// That time for a quarantined stream. An attempt may take half of it to fail.
+const QUARANTINE_RESET_AFTER_MS: u64 = 60_000;
+
+/// The backoff state of a writer, or of one quarantined stream.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ProducerBackoff {
+    /// Number of losses since the last reset.
+    losses: u32,
+    due_at_ms: u64,
+}
+
+impl ProducerBackoff {
+    /// Notes a lost producer and returns when the next may be initialised. `remedy` classifies the loss
+    /// (`Remedy::Reopen` for a slow commit). `chance` is uniform from 0 to 1.
+    pub(crate) fn lost(&mut self, remedy: Remedy, now_ms: u64, chance: f64) -> u64 {
+        let (free, longest_ms) = match remedy {
+            // Happens once per move, so a rolling restart of three brokers causes three within seconds.
+            Remedy::Follow => return now_ms,
+            Remedy::Reopen | Remedy::Fenced | Remedy::LeaveOut { .. } | Remedy::Restamp => (1, SLOW_MS_MAX),
+            Remedy::Wait => (0, UNREACHABLE_MS_MAX),
+            Remedy::Operator => (0, REFUSED_MS_MAX),
+        };
+        self.next((free, RESET_AFTER_MS), (PAUSE_MS_MIN, longest_ms), (now_ms, chance))
+    }
+
+    /// Notes that Kafka refuses one of several streams. Returns when it may be retried.
+    pub(crate) fn refused(&mut self, now_ms: u64, chance: f64) -> u64 {
+        self.next((0, QUARANTINE_RESET_AFTER_MS), QUARANTINE_MS, (now_ms, chance))
+    }
+
+    /// Returns when the next attempt is due. The first `free` losses after a reset cause no pause.
+    fn next(
+        &mut self,
+        (free, calm_ms): (u32, u64),
+        (shortest_ms, longest_ms): (u64, u64),
+        (now_ms, chance): (u64, f64),
+    ) -> u64 {
+        if now_ms.saturating_sub(self.due_at_ms) >= calm_ms {
+            self.losses = 0;
+        }
+        let doublings = self.losses.checked_sub(free);
+        self.losses = self.losses.saturating_add(1);
+        let pause_ms = doublings.map_or(0, |n| shortest_ms.saturating_mul(1 << n.min(16)).min(longest_ms));
+        // Jitter: 0.5 to 1.5 times.
+        let pause_ms = (pause_ms as f64 * (0.5 + chance.clamp(0.0, 1.0))) as u64;
+        self.due_at_ms = now_ms.saturating_add(pause_ms);
+        self.due_at_ms
+    }
+
+    /// Resets the backoff for a new role.
+    pub(crate) fn reset(&mut self) {
+        *self = Self::default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::StreamId;
+
+    /// Returns the pauses after losses that each follow an initialisation immediately.
+    fn pauses(remedy: Remedy, count: usize, chance: f64) -> Vec<u64> {
+        let (mut pace, mut now_ms) = (ProducerBackoff::default(), 1_000_000);
+        let mut pause = || {
+            let due = pace.lost(remedy, now_ms, chance);
+            let pause = due - now_ms;
+            // The next commit is slow again.
+            now_ms = due + 400;
+            pause
+        };
+        (0..count).map(|_| pause()).collect()
+    }
+
+    #[test]
+    fn one_slow_commit_causes_no_pause_and_further_ones_back_off() {
+        assert_eq!(pauses(Remedy::Reopen, 9, 0.5), [0, 100, 200, 400, 800, 1_600, 2_000, 2_000, 2_000]);
+        assert_eq!(pauses(Remedy::LeaveOut { stream: StreamId(1), sequence: 1 }, 3, 0.5), [0, 100, 200]);
+    }
+
+    #[test]
+    fn following_a_move_in_kafka_never_waits_and_is_not_counted() {
+        assert_eq!(pauses(Remedy::Follow, 9, 0.5), [0; 9]);
+        let mut pace = ProducerBackoff::default();
+        pace.lost(Remedy::Follow, 1_000_000, 0.5);
+        assert_eq!(pace.lost(Remedy::Reopen, 1_000_100, 0.5), 1_000_100, "the first that counts");
+    }
+
+    #[test]
+    fn the_first_failure_already_causes_a_pause() {
+        assert_eq!(pauses(Remedy::Wait, 4, 0.5), [100, 200, 400, 800]);
+        assert_eq!(pauses(Remedy::Operator, 2, 0.5), [100, 200]);
+        assert_eq!(pauses(Remedy::Wait, 100, 0.5).pop(), Some(1_000));
+        assert_eq!(pauses(Remedy::Operator, 100, 0.5).pop(), Some(5_000));
+    }
+
+    #[test]
+    fn writers_that_lost_their_producers_together_retry_at_different_times() {
+        assert_eq!(pauses(Remedy::Wait, 3, 0.0), [50, 100, 200]);
+        assert_eq!(pauses(Remedy::Wait, 3, 1.0), [150, 300, 600]);
+    }
+
+    #[test]
+    fn a_fast_commit_in_between_keeps_the_backoff_and_a_quiet_period_resets_it() {
+        let mut pace = ProducerBackoff::default();
+        let first = pace.lost(Remedy::Reopen, 1_000_000, 0.5);
+        let second = pace.lost(Remedy::Reopen, first + 3_000, 0.5);
+        assert_eq!(second, first + 3_000 + 100, "every third commit is slow, so Kafka counts as slow");
+        assert_eq!(pace.lost(Remedy::Reopen, second + RESET_AFTER_MS, 0.5), second + RESET_AFTER_MS);
+    }
+
+    #[test]
+    fn a_new_role_resets_the_backoff() {
+        let mut pace = ProducerBackoff::default();
+        assert_eq!([0; 5].map(|_| pace.lost(Remedy::Wait, 1_000_000, 0.5))[4], 1_001_000);
+        pace.reset();
+        assert_eq!(pace, ProducerBackoff::default());
+        assert_eq!(pace.lost(Remedy::Reopen, 1_000_000, 0.5), 1_000_000);
+    }
+}

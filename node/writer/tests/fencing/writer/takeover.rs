@@ -1,0 +1,328 @@
+//! The takeover sequence of `node/src/pipeline/producer_init.rs`, as steps.
+//!
+//! Producer initialisation fences, then the assignment is confirmed, then the tail is read. Each step awaits a response.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use twinfeed_dedup::TailRecord;
+use twinfeed_writer::{
+    InitPlan, LookupPlan, ProducerInitError, Remedy, StreamId, StreamTopicState, TailFrom, TopicLookups, WriterFailure,
+};
+
+use super::{Bug, Stamped, Writer, depart, number};
+use crate::fencing::broker::{PartitionFault, PartitionNo};
+use crate::fencing::net::{Ends, Event, Input, Net};
+use crate::fencing::plan::Step;
+use crate::fencing::producer::{Outcome, Producer, Stage};
+
+/// Timeouts of the first init attempts, as `QUICK_INIT_MS` in `node/src/kafka/producer.rs`. The next attempt has none.
+const INIT_TIMEOUTS_MS: [f64; 3] = [12.0, 48.0, 192.0];
+
+/// How long transactions of other streams may hide the tail; `Reader::settled` in `node/src/kafka/tail.rs`.
+pub(crate) const HIDDEN_MAX_US: u64 = 7_500_000;
+
+/// The same limit when other streams of the writer are waiting.
+const HIDDEN_FROM_OTHERS_MAX_US: u64 = 250_000;
+
+/// A read of the partitions' tails for some streams.
+pub(super) struct TailLookup {
+    number: u64,
+    plans: Vec<LookupPlan>,
+    /// Partitions that have not been read.
+    ahead: BTreeSet<PartitionNo>,
+    found: Vec<(StreamId, Result<StreamTopicState, WriterFailure>)>,
+}
+
+/// A takeover sequence in progress.
+pub(super) struct Sequence {
+    pub(super) number: u64,
+    pub(super) plan: InitPlan,
+    pub(super) stage: Stages,
+    pub(super) producer: Option<Producer>,
+    pub(super) tries: usize,
+    look: Option<TailLookup>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stages {
+    AskingFirst,
+    Initialising,
+    Confirming,
+    ReadingTail,
+}
+
+impl Writer {
+    pub(super) fn begin_sequence(&mut self, plan: InitPlan, net: &mut Net) {
+        if !plan.ask_first {
+            net.reach(self.actor, Step::Applied);
+        }
+        let (number, ask_first) = (net.number(), plan.ask_first);
+        self.sequence =
+            Some(Sequence { number, plan, stage: Stages::AskingFirst, producer: None, tries: 0, look: None });
+        if ask_first || self.bug == Bug::CheckBeforeInit {
+            self.ask(Stages::AskingFirst, net);
+        } else {
+            self.init(net);
+        }
+    }
+
+    fn ask(&mut self, stage: Stages, net: &mut Net) {
+        let Some(sequence) = &mut self.sequence else { return };
+        sequence.stage = stage;
+        let (opening, epoch) = (sequence.number, sequence.plan.epoch.0);
+        net.after_ms((0.3, 4.0), Event::ReadAssignment { by: self.actor, opening, epoch });
+    }
+
+    fn init(&mut self, net: &mut Net) {
+        let Some(sequence) = &mut self.sequence else { return };
+        sequence.stage = Stages::Initialising;
+        let writer = self.actor.writer as u64;
+        let id = match self.bug {
+            Bug::NoFencing => writer << 32 | sequence.plan.epoch.0,
+            _ => writer,
+        };
+        let opens: BTreeSet<PartitionNo> =
+            sequence.plan.streams.iter().map(|plan| self.means.partitions[number(plan.stream)]).collect();
+        let mut producer = Producer::new(id, net.number(), opens.into_iter().collect(), self.bug);
+        depart(self.actor, &mut producer, net);
+        if let Some(timeout_ms) = INIT_TIMEOUTS_MS.get(sequence.tries) {
+            let object = producer.object;
+            net.after_ms((*timeout_ms, *timeout_ms), Event::To(self.actor, Input::OutOfPatience { object }));
+        }
+        sequence.producer = Some(producer);
+    }
+
+    pub(super) fn init_timed_out(&mut self, object: u64, net: &mut Net) {
+        let is_asking = |p: &&Producer| p.object == object && p.stage() == Stage::Initialising;
+        if let Some(sequence) = &mut self.sequence
+            && sequence.producer.as_ref().filter(is_asking).is_some()
+        {
+            sequence.tries += 1;
+            self.init(net);
+        }
+    }
+
+    pub(super) fn is_initialising(&self, object: u64) -> bool {
+        self.sequence.as_ref().is_some_and(|sequence| {
+            sequence.stage == Stages::Initialising && sequence.producer.as_ref().is_some_and(|p| p.object == object)
+        })
+    }
+
+    pub(super) fn initialised(&mut self, net: &mut Net) {
+        net.reach(self.actor, Step::Initialised);
+        if self.bug == Bug::CheckBeforeInit || self.promoted_itself {
+            self.measure_tail(net);
+        } else {
+            self.ask(Stages::Confirming, net);
+        }
+    }
+
+    pub(super) fn not_initialised(&mut self, outcome: Outcome, net: &mut Net) {
+        let remedy = if outcome == Outcome::Fenced { Remedy::Reopen } else { Remedy::Wait };
+        self.fail(ProducerInitError::Kafka(failure("not opened", remedy)), net);
+    }
+
+    pub(super) fn confirmed(&mut self, opening: u64, holds: Option<bool>, net: &mut Net) {
+        let Some(sequence) = self.sequence.as_ref().filter(|sequence| sequence.number == opening) else { return };
+        match (holds, sequence.stage) {
+            (None, _) => self.fail(ProducerInitError::Unconfirmed("no leader".to_owned()), net),
+            (Some(false), _) => self.fail(ProducerInitError::NotOwner, net),
+            (Some(true), Stages::AskingFirst) => {
+                net.reach(self.actor, Step::Confirmed);
+                self.init(net);
+            }
+            (Some(true), _) => {
+                net.reach(self.actor, Step::Confirmed);
+                self.measure_tail(net);
+            }
+        }
+    }
+
+    fn fail(&mut self, error: ProducerInitError, net: &mut Net) {
+        self.sequence = None;
+        self.step(twinfeed_writer::Input::Opened(Err(error)), net);
+    }
+
+    pub(super) fn find(&mut self, plans: Vec<LookupPlan>, net: &mut Net) {
+        if self.bug == Bug::BlindLooks {
+            let blind =
+                |plan: &LookupPlan| self.in_topic(plan, &[], &Ends { next_offset: 0, written: Vec::new() }, true);
+            let streams = plans.iter().map(blind).collect();
+            return self.step(twinfeed_writer::Input::Found(TopicLookups { streams }), net);
+        }
+        let look = self.look(plans, net);
+        self.findings.push(look);
+    }
+
+    fn measure_tail(&mut self, net: &mut Net) {
+        let Some(sequence) = &mut self.sequence else { return };
+        sequence.stage = Stages::ReadingTail;
+        let plans = sequence.plan.streams.clone();
+        let look = self.look(plans, net);
+        if let Some(sequence) = &mut self.sequence {
+            sequence.look = Some(look);
+        }
+        self.go_live(net);
+    }
+
+    fn look(&self, plans: Vec<LookupPlan>, net: &mut Net) -> TailLookup {
+        let opening = net.number();
+        let ahead: BTreeSet<PartitionNo> =
+            plans.iter().map(|plan| self.means.partitions[number(plan.stream)]).collect();
+        for partition in ahead.iter().copied() {
+            let measure = Input::MeasureTail { opening, partition, until: None };
+            net.after_ms((0.3, 3.0), Event::To(self.actor, measure));
+        }
+        TailLookup { number: opening, plans, ahead, found: Vec::new() }
+    }
+
+    fn look_of(&self, opening: u64) -> Option<&TailLookup> {
+        let opens = self.sequence.as_ref().and_then(|sequence| sequence.look.as_ref());
+        opens.into_iter().chain(&self.findings).find(|look| look.number == opening)
+    }
+
+    /// Returns how long open transactions may hide a partition's tail.
+    pub(crate) fn hidden_max_us(&self) -> u64 {
+        if self.lines.len() == 1 { HIDDEN_MAX_US } else { HIDDEN_FROM_OTHERS_MAX_US }
+    }
+
+    /// Returns true if the tail extends to the log end, even past other producers' open transactions.
+    pub(crate) fn waits_for_others(&self) -> bool {
+        self.bug != Bug::TailEndsEarly
+    }
+
+    pub(super) fn tail_hidden(
+        &mut self,
+        (opening, partition): (u64, PartitionNo),
+        trouble: Option<PartitionFault>,
+        net: &mut Net,
+    ) {
+        let failure = match trouble {
+            None if self.bug == Bug::NeverClears => failure("a transaction hides the tail", Remedy::Wait),
+            None => failure("a transaction hides the tail", Remedy::Reopen),
+            Some(PartitionFault::Leaderless) => failure("no leader", Remedy::Wait),
+            Some(PartitionFault::Deleted | PartitionFault::Forbidden) => failure("no such topic", Remedy::Operator),
+        };
+        if self.bug == Bug::AllWaitForOne && self.sequence.is_some() {
+            return self.fail(ProducerInitError::Kafka(failure), net);
+        }
+        let Some(look) = self.look_of(opening) else { return };
+        let is_hidden = |plan: &&LookupPlan| self.means.partitions[number(plan.stream)] == partition;
+        let found = look.plans.iter().filter(is_hidden).map(|plan| (plan.stream, Err(failure.clone()))).collect();
+        self.looked((opening, partition), found, net);
+    }
+
+    /// Returns the offset from which to read a tail that ends at `end`, or `None` if there is nothing to read.
+    pub(crate) fn tail_start(&self, opening: u64, partition: PartitionNo, end: usize) -> Option<usize> {
+        let plans = self.look_of(opening)?.plans.iter();
+        let plans = plans.filter(|plan| self.means.partitions[number(plan.stream)] == partition);
+        let from = plans.map(|plan| self.reads_from(plan, end)).min()?;
+        (from < end).then_some(from)
+    }
+
+    fn reads_from(&self, plan: &LookupPlan, end: usize) -> usize {
+        let partition = self.means.partitions[number(plan.stream)] as i32;
+        match &plan.tail_from {
+            TailFrom::End => end,
+            TailFrom::Recent(_) if self.bug != Bug::TailFromLastAck => 0,
+            TailFrom::Recent(acked) | TailFrom::Offsets(acked) => {
+                // An offset beyond the end belongs to a deleted topic.
+                acked.get(&partition).map(|offset| *offset as usize).filter(|offset| *offset <= end).unwrap_or(0)
+            }
+        }
+    }
+
+    pub(super) fn tail(
+        &mut self,
+        (opening, partition): (u64, PartitionNo),
+        (read, ends): (Vec<(i64, Stamped)>, Ends),
+        net: &mut Net,
+    ) {
+        let Some(look) = self.look_of(opening) else { return };
+        let unreported = if self.owns_merges() { Bug::RetryWithoutTail } else { Bug::NoTailAtTakeover };
+        let is_unreported = self.bug == unreported && self.sequence.is_some();
+        let is_there = |plan: &&LookupPlan| self.means.partitions[number(plan.stream)] == partition;
+        let found = |plan: &LookupPlan| self.in_topic(plan, &read, &ends, is_unreported);
+        let found = look.plans.iter().filter(is_there).map(found).collect();
+        self.looked((opening, partition), found, net);
+    }
+
+    /// Records that a partition has been read for these streams, or cannot be read.
+    fn looked(
+        &mut self,
+        (opening, partition): (u64, PartitionNo),
+        mut streams: Vec<(StreamId, Result<StreamTopicState, WriterFailure>)>,
+        net: &mut Net,
+    ) {
+        if let Some(position) = self.findings.iter().position(|look| look.number == opening) {
+            let look = &mut self.findings[position];
+            look.ahead.remove(&partition);
+            if look.ahead.is_empty() {
+                self.findings.remove(position);
+            }
+            return self.step(twinfeed_writer::Input::Found(TopicLookups { streams }), net);
+        }
+        if let Some(look) = self.sequence.as_mut().and_then(|sequence| sequence.look.as_mut()) {
+            look.ahead.remove(&partition);
+            look.found.append(&mut streams);
+            self.go_live(net);
+        }
+    }
+
+    /// Lets the producer write once all partitions have been read.
+    fn go_live(&mut self, net: &mut Net) {
+        let is_done = |look: &TailLookup| look.ahead.is_empty();
+        let Some(sequence) = self.sequence.take_if(|sequence| sequence.look.as_ref().is_some_and(is_done)) else {
+            return;
+        };
+        net.reach(self.actor, Step::TailRead);
+        self.producer = sequence.producer;
+        let recovers = self.owns_merges();
+        for stream in self.lines.keys() {
+            if recovers {
+                net.journal(*stream).recoveries += 1;
+            } else {
+                net.journal(*stream).live(self.actor.node, sequence.plan.epoch.0);
+            }
+        }
+        let streams = sequence.look.map(|look| look.found).unwrap_or_default();
+        self.step(twinfeed_writer::Input::Opened(Ok(TopicLookups { streams })), net);
+        net.reach(self.actor, Step::Live);
+    }
+
+    /// Returns the part of the records read that a stream's plan asks for.
+    fn in_topic(
+        &self,
+        plan: &LookupPlan,
+        read: &[(i64, Stamped)],
+        ends: &Ends,
+        is_unreported: bool,
+    ) -> (StreamId, Result<StreamTopicState, WriterFailure>) {
+        let from = self.reads_from(plan, ends.next_offset) as i64;
+        let partition = self.means.partitions[number(plan.stream)] as i32;
+        let is_own = |stamped: &Stamped| stamped.stream == plan.stream.0 || self.bug == Bug::MixedStreams;
+        let own = read.iter().filter(|(offset, stamped)| *offset >= from && is_own(stamped));
+        // A writer refuses to start an epoch that the topic already holds (`node/src/pipeline/tails.rs`). That check must
+        // never block a legitimate owner. A later epoch belongs to another owner.
+        let begins = self.bug == Bug::None && self.core.merge_status(plan.stream).is_none();
+        let is_taken = |(_, stamped): &(i64, Stamped)| stamped.record.id.epoch == plan.unwritten_from.0;
+        assert!(!begins || !own.clone().any(is_taken), "{:?} has records before it begins", plan.unwritten_from);
+        let offsets = BTreeMap::from([(partition, ends.next_offset as i64)]);
+        let named = |(offset, stamped): &(i64, Stamped)| TailRecord {
+            acknowledged: plan.tail_from.is_acknowledged((partition, *offset), &offsets),
+            ..stamped.record
+        };
+        let in_topic = StreamTopicState {
+            tail: if is_unreported { Vec::new() } else { own.map(named).collect() },
+            offsets,
+            // The receive time is irrelevant here.
+            last_received_at_ms: ends.written.contains(&number(plan.stream)).then_some(0),
+            payload_bytes_max: usize::MAX,
+        };
+        (plan.stream, Ok(in_topic))
+    }
+}
+
+pub(super) fn failure(text: &str, remedy: Remedy) -> WriterFailure {
+    WriterFailure { text: text.to_owned(), remedy, at_fault: Vec::new(), undone: false }
+}
