@@ -258,14 +258,17 @@ impl MetadataClient {
         let mut timeout = OFFSETS_TIMEOUT_MIN
             .max(OFFSETS_TIMEOUT_FACTOR * Duration::from_micros(self.took_us.load(Ordering::Relaxed)));
         let mut answers = self.attempt(of, which, deadline.min(Instant::now() + timeout));
-        while answers.iter().all(|answer| answer.as_ref().is_err_and(is_no_response)) && !time_left(deadline).is_zero()
-        {
+        let mut leaders = 1;
+        while !time_left(deadline).is_zero() {
+            let unanswered = answers.iter().filter(|answer| answer.as_ref().is_err_and(is_no_response)).count();
+            // Once each of several leaders has had its share of the time, a silent one must not delay the others further.
+            if unanswered == 0 || leaders == 0 || (leaders > 1 && unanswered < of.len()) {
+                break;
+            }
             timeout *= 2;
             // A dead broker may refuse immediately and repeatedly, until there is a new leader.
             thread::sleep(STALE_PAUSE);
-            if !self.query_each_leader(of, which, (timeout, deadline), &mut answers) {
-                break;
-            }
+            leaders = self.query_each_leader(of, which, (timeout, deadline), &mut answers);
         }
         let mut reasons = HashMap::new();
         for attempt in 0..=STALE_ATTEMPTS_MAX {
@@ -327,14 +330,14 @@ impl MetadataClient {
         }
     }
 
-    /// Queries each leader separately, so that a silent broker leaves time for the others. False if no leader is known.
+    /// Queries each leader separately, so that a silent broker leaves time for the others. Returns their number.
     fn query_each_leader(
         &self,
         of: &[KafkaPartition],
         which: Offset,
         (timeout, deadline): (Duration, Instant),
         answers: &mut [Result<i64, KafkaError>],
-    ) -> bool {
+    ) -> usize {
         let mut led: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
         for (at, leader) in self.leaders(of, deadline).unwrap_or_default().into_iter().enumerate() {
             led.entry(leader.unwrap_or(-1)).or_default().push(at);
@@ -347,7 +350,7 @@ impl MetadataClient {
             let response = self.attempt(&asked, which, Instant::now() + share);
             places.iter().zip(response).for_each(|(at, response)| answers[*at] = response);
         }
-        !led.is_empty()
+        led.len()
     }
 
     /// Fetches the metadata of one topic, or of all, replacing the consumer if it is stale.
