@@ -3,7 +3,7 @@
 //! The writer supplies frames and connection changes, takes batches and reports their commits; the relay carries the acks.
 //! `joins` aligns a joining subscription, `switch` continues with one that cannot be aligned, `holding` holds back a possible
 //! preamble, `expiry` removes entries, `comparison` detects a side that is behind, `takeover` builds a merge from a retention,
-//! `outside` writes records from other sources, and `spill` evicts a backlog from memory. Nothing here blocks or does I/O.
+//! `external` writes records from other sources, and `spill` evicts a backlog from memory. Nothing here blocks or does I/O.
 
 mod channels;
 mod comparison;

@@ -271,7 +271,7 @@ const OF_A_NODE: &[KeyTest] = &[
     (
         "log.summary",
         "src/telemetry/summary.rs::the_summary_is_logged_at_the_configured_interval",
-        "keep(metrics, EVERY)",
+        "log_periodically(metrics, EVERY)",
     ),
     (
         "metrics.compat",

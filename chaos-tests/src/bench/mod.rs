@@ -1,6 +1,6 @@
 //! `chaos bench`: measures the machine's baseline and Twinfeed in one run, so that their ratios are meaningful.
 //!
-//! `frames`, `merging`, `decisions` and `plain` measure components in isolation; `rig` measures the product. The figures
+//! `frames`, `merging`, `writer_logic` and `plain` measure components in isolation; `rig` measures the product. The figures
 //! are printed but not checked against bounds, because those would depend on the machine.
 
 mod baseline;

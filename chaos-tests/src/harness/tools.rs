@@ -316,7 +316,7 @@ pub struct Verifier {
 
 impl Verifier {
     /// Starts a verifier that follows `topic`, which may be a comma-separated list. After the feed has ended, messages
-    /// still missing once nothing has arrived for `patience` count as lost.
+    /// still missing once nothing has arrived for `timeout` count as lost.
     pub fn start(dir: &Path, bootstrap: &str, topic: &str, feed: &Feed, timeout: Duration) -> Result<Self> {
         let timeout = timeout.as_millis().to_string();
         Self::start_with(dir, bootstrap, topic, feed, &["--follow", "--idle-ms", &timeout])

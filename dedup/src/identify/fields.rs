@@ -1,6 +1,6 @@
 //! The field selection: a tree of member names, and whether the named fields are included or excluded.
 //!
-//! `reading` walks the tree while it parses a message. Equivalent selections compare equal, however they were written.
+//! `digest` walks the tree while it parses a message. Equivalent selections compare equal, however they were written.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
 //! Identity by sequence number: extracts a message's channel and the range of numbers that it covers.
 //!
-//! Messages with the same channel and number get the same fingerprint. `fields` holds the paths and `reading` parses.
+//! Messages with the same channel and number get the same fingerprint. `fields` holds the paths and `digest` parses.
 
 use super::fields::{ExtractedFields, Fields};
 use super::pointer::PointerError;

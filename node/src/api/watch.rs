@@ -60,7 +60,7 @@ pub(super) fn connectors(
     }
 }
 
-/// Returns the changes since `told`, the connectors as last sent to the watcher, and updates it.
+/// Returns the changes since `reported`, the connectors as last sent to the watcher, and updates it.
 fn differences(
     reported: &mut BTreeMap<String, Connector>,
     scene: &ClusterSnapshot,

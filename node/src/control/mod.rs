@@ -1,6 +1,6 @@
 //! Pure cluster decisions: how a command changes the state, where writers run, and what a node must start or stop.
 //!
-//! `raft` applies log entries through [`ClientHealth`], `coordinator` calls [`solve`], [`second_standby_changes`] and [`even_out`], and
+//! `raft` applies log entries through [`State`], `coordinator` calls [`solve`], [`second_standby_changes`] and [`even_out`], and
 //! `worker` calls [`diff`]. No clock, randomness, runtime or IO: time is an argument and comes from the log entry, so
 //! every replica reaches the same result.
 

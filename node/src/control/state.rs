@@ -84,7 +84,7 @@ impl State {
     /// Decodes a state from snapshot bytes.
     ///
     /// # Errors
-    /// [`StateError::UnsupportedVersion`] for an unsupported version, which is checked first; [`StateError::Malformed`] otherwise.
+    /// [`StateError::Unspoken`] for an unsupported version, which is checked first; [`StateError::Malformed`] otherwise.
     pub fn from_json(bytes: &[u8]) -> Result<Self, StateError> {
         #[derive(Deserialize)]
         struct Versioned {
@@ -159,7 +159,7 @@ impl State {
         self.tokens.all()
     }
 
-    /// Checks that a command of this version may be proposed: see [`WriterCommand::needs`].
+    /// Checks that a command of this version may be proposed: see [`Command::needs`].
     ///
     /// # Errors
     /// The refusal to return to the caller.

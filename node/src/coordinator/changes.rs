@@ -1,5 +1,5 @@
 //! Deltas of node reports and cluster views. Nodes send only what changed since the last message, so ten thousand
-//! quiet streams cost nothing. Pure; `pieces` splits the result into messages.
+//! quiet streams cost nothing. Pure; `chunks` splits the result into messages.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -297,7 +297,7 @@ mod tests {
         }
     }
 
-    /// The largest possible cluster, all on one node. `pieces` carries a full report of any size; the deltas, sent ten
+    /// The largest possible cluster, all on one node. `chunks` carries a full report of any size; the deltas, sent ten
     /// times a second, must stay small.
     #[test]
     fn a_report_of_ten_thousand_writers_is_sent_once_and_later_deltas_are_small() {

@@ -2,7 +2,7 @@
 //!
 //! Every node keeps one `client` stream to the leader. `server` feeds these streams to the `actor`, which runs on every
 //! node but decides only on the leader. `leave` handles a graceful departure. These modules are pure: `health` (failure
-//! detector), `facts` (input of placement), `damping` (holds after a move), `changeover` (rolling updates), `balance`
+//! detector), `facts` (input of placement), `damping` (holds after a move), `rolling_update` (rolling updates), `balance`
 //! (balancing moves), `handover` (make before break), `idle` (moves of idle streams) and `changes` (report deltas).
 //!
 //! The same streams replicate the event logs: each end states which events it has and sends those that the other

@@ -111,7 +111,7 @@ impl EventLog {
         self.lock().kept.forgotten()
     }
 
-    /// Returns retained events that `told` does not cover, in order per node, and advances `told` past them. The batch
+    /// Returns retained events that `reported` does not cover, in order per node, and advances `reported` past them. The batch
     /// holds about `bytes_max` bytes, and at least one event if there is any.
     pub fn next_batch(&self, reported: &mut EventWatermarks, bytes_max: usize) -> Vec<Arc<NumberedEvent>> {
         let inside = self.lock();

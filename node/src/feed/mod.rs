@@ -3,7 +3,7 @@
 //! describes the server's control messages. It never decides what is a duplicate, and knows neither Kafka nor Raft.
 //!
 //! `dial` opens a connection (`tls`, then `upgrade`), subject to `policy` and the rate limit in `hosts`, with a token
-//! from `token` if one is needed. `connection` subscribes as `conversation` directs and reads through `guard` until the
+//! from `token` if one is needed. `connection` subscribes as `protocol` directs and reads through `guard` until the
 //! end. `session` reconnects with `backoff`. `backfill` fetches missed messages from an archive.
 
 mod backfill;

@@ -1,5 +1,5 @@
 //! Send rate limit, for servers that close the connection when a client exceeds a number of messages per second. Pure:
-//! time is an argument. Used by `conversation`.
+//! time is an argument. Used by `protocol`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Callbacks from librdkafka: delivery reports, broker errors and log lines. `client`, `tail` and `topics` give each
+//! Callbacks from librdkafka: delivery reports, broker errors and log lines. `client`, `tail` and `topic_clients` give each
 //! librdkafka client its own `KafkaCallbacks` and read it from their own threads. It makes no decisions.
 
 use std::{

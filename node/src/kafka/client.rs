@@ -1,5 +1,5 @@
 //! One librdkafka producer, and the thread that collects its delivery reports. `producer` owns it, calls it from its
-//! own thread only, and decides when it is finished; a `ProducerClient` never reopens itself. `blame` finds the streams that
+//! own thread only, and decides when it is finished; a `ProducerClient` never reopens itself. `diagnosis` finds the streams that
 //! caused a failed write.
 //!
 //! rdkafka's `poll` returns only at its deadline, however many events it served, and its `flush` and

@@ -23,7 +23,7 @@ const TRANSACTION_TIMEOUT_MS: u64 = 20_000;
 /// Below the transaction timeout, so that a record is delivered or failed before the coordinator aborts its
 /// transaction.
 pub(super) const MESSAGE_TIMEOUT_MS: u64 = 8_000;
-/// Maximum wait for the markers of a commit (`markers::Pace`). Well below the transaction timeout: a late
+/// Maximum wait for the markers of a commit (`markers::MarkerLatency`). Well below the transaction timeout: a late
 /// AddPartitionsToTxn may begin an empty transaction after the commit, whose abort on timeout would pass for the
 /// marker.
 pub(super) const MARKERS_MS_MAX: u64 = TRANSACTION_TIMEOUT_MS / 2;
@@ -92,7 +92,7 @@ pub struct Options {
     pub bootstrap: String,
     /// Passed to librdkafka unchanged, after `check`.
     pub properties: Config,
-    /// Timeout for `Warm::open`; default 10,000.
+    /// Timeout for `WarmProducer::open`; default 10,000.
     pub open_ms_max: u64,
     /// Timeout for a commit, after which its outcome counts as unknown; default 5,000.
     pub commit_ms_max: u64,

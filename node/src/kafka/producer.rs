@@ -45,7 +45,7 @@ const QUICK_INIT_MS_MAX: u64 = 250;
 const QUICK_INITS_MS: u64 = 750;
 const CONNECT_MS_MAX: u64 = 1_000;
 /// Interval for polling a running topic lookup. Just after a node starts, a lookup takes hundreds of milliseconds, and
-/// an `SessionEnd` command must not wait for it.
+/// an `Open` command must not wait for it.
 const LOOKUP_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 enum Command {
@@ -356,7 +356,7 @@ fn run(
     }
 }
 
-/// Keeps both clients connected until an `SessionEnd` command arrives. Returns `None` if the handle is dropped.
+/// Keeps both clients connected until an `Open` command arrives. Returns `None` if the handle is dropped.
 fn stay_warm(
     door: &mut ProducerFactory,
     prepared: &mut WarmClients,

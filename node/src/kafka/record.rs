@@ -37,7 +37,7 @@ pub struct Stamp {
     /// The first sequence that this record accounts for: messages from there up to `sequence` were filtered on purpose
     /// and are not a gap. It points backwards because a filtered message need not have a later one in its batch.
     pub accounts_from: u64,
-    /// How `fingerprint` was computed: `twinfeed_dedup::Identity::mode`.
+    /// How `fingerprint` was computed: `twinfeed_dedup::MessageIdentity::mode`.
     pub mode: u8,
 }
 

@@ -1,4 +1,4 @@
-//! Detects a stale librdkafka client: one that can no longer find a broker. `questions` and `client` request metadata
+//! Detects a stale librdkafka client: one that can no longer find a broker. `metadata` and `client` request metadata
 //! through it, and replace a stale client.
 //!
 //! A Kafka cluster that was paused for longer than its broker sessions briefly lists no brokers when it resumes. A

@@ -1,5 +1,5 @@
 //! The commands that change cluster state, and their outcomes. Commands are Raft log entries: persisted, replayed, and
-//! read by other releases. Variants and fields may only be added, under a new cluster version: see [`WriterCommand::needs`].
+//! read by other releases. Variants and fields may only be added, under a new cluster version: see [`Command::needs`].
 
 pub use crate::deprecated::model_command::*;
 use serde::{Deserialize, Serialize};

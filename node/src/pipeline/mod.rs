@@ -1,7 +1,7 @@
 //! One actor per writer and node: runs the decisions of `twinfeed-writer` against a real feed, relay and Kafka.
 //!
-//! `actor` is the event loop, `members` its streams, `lines` their connections and `spilled` their spill files.
-//! `opening` is the takeover sequence, `tails` reads the topics, `dated` selects among time-based topics, and `failure`
+//! `actor` is the event loop, `members` its streams, `connections` their connections and `spills` their spill files.
+//! `producer_init` is the takeover sequence, `tails` reads the topics, `dated_topics` selects among time-based topics, and `failure`
 //! maps Kafka errors to remedies.
 //!
 //! This module makes no decisions and does not depend on Raft. The actor gets its role from the worker, checks through

@@ -1,4 +1,4 @@
-//! Applies committed entries to [`ClientHealth`] and publishes it; keeps snapshots in one file.
+//! Applies committed entries to [`State`] and publishes it; keeps snapshots in one file.
 //!
 //! The applied state is not written on every entry: after a start it is the snapshot plus a replay of the log from
 //! there. `control` decides what an entry means; this file only passes it on.

@@ -1,7 +1,7 @@
 //! Compares two subscriptions that should carry the same messages: finds the most similar pairs of messages, the fields
 //! in which they differ, and the setting that would make them equal.
 //!
-//! Pure, and only a diagnostic: nothing that is written depends on it. `differences` chooses the messages; the admin
+//! Pure, and only a diagnostic: nothing that is written depends on it. `sampler` chooses the messages; the admin
 //! API shows the result.
 
 mod leaves;

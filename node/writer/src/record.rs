@@ -19,7 +19,7 @@ pub struct OutRecord {
     /// Dense per epoch, from 1.
     pub sequence: u64,
     pub fingerprint: u128,
-    /// How the fingerprint was computed: [`twinfeed_dedup::Identity::mode`].
+    /// How the fingerprint was computed: [`twinfeed_dedup::MessageIdentity::mode`].
     pub mode: u8,
     /// The subscription that delivered the frame first; 0 for none.
     pub subscription: u64,
@@ -31,7 +31,7 @@ pub struct OutRecord {
     pub timestamp_ms: i64,
     /// Whether it arrived as a text frame.
     pub is_text: bool,
-    /// A gap notice rather than a message of the feed ([`crate::Settings::tells_gaps`]).
+    /// A gap notice rather than a message of the feed ([`crate::StreamSettings::tells_gaps`]).
     pub is_notice: bool,
     pub payload: Bytes,
     /// The output of transforms and converters other than the payload. `None`: the message is unchanged.

@@ -2,7 +2,7 @@
 //! relay for all its streams, and decides when each stream may use them.
 //!
 //! This file handles feed and relay input and the tick. `roles` changes phases, `takeover` turns an initialised
-//! producer into a live owner, `stand_in` runs the local secondary, `outside` writes backfill and notices, `limit`
+//! producer into a live owner, `stand_in` runs the local secondary, `backfill` writes backfill and notices, `limit`
 //! enforces the buffer limit, `spilling` keeps a backlog on disk, and `sifting` reconciles that backlog with the topic
 //! in a takeover.
 
@@ -260,7 +260,7 @@ impl WriterStream {
         self.release_spilled();
     }
 
-    /// Handles a failed write that included this stream but was not its fault. `is_told`: the delay is worth reporting.
+    /// Handles a failed write that included this stream but was not its fault. `is_reported`: the delay is worth reporting.
     pub(crate) fn write_failed(&mut self, failure: &WriterFailure, is_reported: bool, now: Now) {
         let Some(owner) = self.owner() else { return };
         let epoch = owner.epoch;

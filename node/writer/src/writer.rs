@@ -6,7 +6,7 @@
 //! never reinitialised without first confirming the assignment.
 //!
 //! This file has the step function, the relay and the tick. `roles` changes stages, `membership` adds and removes
-//! streams, `opening` handles producer initialisation, `writing` builds and commits batches, and `apart` quarantines a
+//! streams, `producer_init` handles producer initialisation, `writing` builds and commits batches, and `quarantine` quarantines a
 //! stream that Kafka refuses.
 
 pub(crate) mod backoff;

@@ -1,5 +1,5 @@
 //! The messages that are due on a path at a given time. Pure: the caller passes the time. All paths share one schedule;
-//! each is delayed by its skew and jitter, and may shuffle adjacent messages. Withholding messages is up to `Line`.
+//! each is delayed by its skew and jitter, and may shuffle adjacent messages. Withholding messages is up to `FeedPathState`.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Rate limiting for conditions that affect every message while they last: the first occurrence is reported
-//! immediately, later ones as a sum. `account` turns the sums into events.
+//! immediately, later ones as a sum. `reporting` turns the sums into events.
 
 /// Period summed into one event.
 pub(crate) const SUMMED_MS: u64 = 10_000;

@@ -74,7 +74,7 @@ impl WriterStream {
         }
     }
 
-    /// Opens, reconnects or closes the local secondary on each tick. `sight`: the snapshot of its connection.
+    /// Opens, reconnects or closes the local secondary on each tick. `snapshot`: the snapshot of its connection.
     pub(super) fn tick_local_secondary(&mut self, snapshot: Option<&ConnectionSnapshot>, now: Now) {
         let StreamPhase::Owner(owner) = &mut self.phase else {
             self.stand_in.alone_since_ms = None;

@@ -24,30 +24,11 @@ impl WriterStream {
         let phase = std::mem::replace(&mut self.phase, StreamPhase::Fenced);
         self.phase = match (phase, assigned) {
             (StreamPhase::Standby(standby), AssignedRole::Owner { epoch }) => {
-                let redundant = standby.is_redundant();
-                self.account.takeover_started(epoch, redundant, standby.reason(now.ms()), now);
-                self.exclusive.begin(self.away.is_active(now.ms()), now.ms());
-                let lacking = standby.lacking();
-                let acked = standby.tail_offsets().cloned();
-                let StreamStandby { mut retention, received_at_ms: received_ms, .. } = *standby;
-                missing = retention.missing();
-                let was_aligned = retention.is_aligned();
-                retention.owner_gone();
-                // Records acked before the owner aligned a subscription may be among its frames, so read further back.
-                let tail_from = match acked {
-                    Some(acked) if retention.has_position() || !retention.has_unaligned() => TailFrom::Offsets(acked),
-                    acked => TailFrom::Recent(acked.unwrap_or_default()),
-                };
-                if lacking.is_some() && self.settings.behind_ms_max > 0 {
+                missing = standby.retention.missing();
+                if standby.lacking().is_some() && self.settings.behind_ms_max > 0 {
                     reconnect = Some("it is behind the other subscription, which is now gone".to_owned());
                 }
-                let opening = InitPhase::new(epoch, retention, (tail_from, redundant));
-                StreamPhase::Initialising(InitPhase {
-                    last_owner_message_ms: received_ms,
-                    lacking,
-                    was_aligned,
-                    ..opening
-                })
+                StreamPhase::Initialising(self.start_takeover(*standby, epoch, now))
             }
             (StreamPhase::Standby(mut standby), AssignedRole::Standby { epoch }) => {
                 if standby.epoch != epoch {
@@ -95,6 +76,24 @@ impl WriterStream {
         });
         self.account.lost_with_owner(missing, now);
         reconnect
+    }
+
+    fn start_takeover(&mut self, standby: StreamStandby, epoch: Epoch, now: Now) -> InitPhase {
+        let redundant = standby.is_redundant();
+        self.account.takeover_started(epoch, redundant, standby.reason(now.ms()), now);
+        self.exclusive.begin(self.away.is_active(now.ms()), now.ms());
+        let lacking = standby.lacking();
+        let acked = standby.tail_offsets().cloned();
+        let StreamStandby { mut retention, received_at_ms, .. } = standby;
+        let was_aligned = retention.is_aligned();
+        retention.owner_gone();
+        // Records acked before the owner aligned a subscription may be among its frames, so read further back.
+        let tail_from = match acked {
+            Some(acked) if retention.has_position() || !retention.has_unaligned() => TailFrom::Offsets(acked),
+            acked => TailFrom::Recent(acked.unwrap_or_default()),
+        };
+        let init = InitPhase::new(epoch, retention, (tail_from, redundant));
+        InitPhase { last_owner_message_ms: received_at_ms, lacking, was_aligned, ..init }
     }
 
     fn settle_spill(&mut self, next: AssignedRole) {

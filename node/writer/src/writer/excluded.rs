@@ -1,5 +1,5 @@
 //! Tracks the streams excluded from the shared batches: their topics have not been looked up since the producer was
-//! initialised, or Kafka refuses them. It decides which is looked up or writes a trial batch next; `apart` acts on
+//! initialised, or Kafka refuses them. It decides which is looked up or writes a trial batch next; `quarantine` acts on
 //! that.
 //!
 //! Any stream not listed here shares batches: as far as is known, the current producer may write to its topic.

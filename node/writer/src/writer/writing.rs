@@ -192,7 +192,7 @@ impl Writer {
     }
 }
 
-/// Divides `room` records among streams, given how many each has ready (max-min fairness). A stream that needs less
+/// Divides `space` records among streams, given how many each has ready (max-min fairness). A stream that needs less
 /// than an even share gets all it needs and leaves the rest, so a busy feed slows no other. Each gets at least one.
 fn shares(ready: &[usize], space: usize) -> Vec<usize> {
     let mut order: Vec<usize> = (0..ready.len()).collect();

@@ -14,7 +14,7 @@ use twinfeed_writer::{
 
 use crate::defaults;
 
-/// A second stream, in addition to `usual::STREAM`.
+/// A second stream, in addition to `defaults::STREAM`.
 pub(crate) const SECOND_STREAM: StreamId = StreamId(2);
 
 pub(crate) struct OwnerFixture {
