@@ -114,7 +114,7 @@ impl WireConnection {
     pub(crate) fn new(
         stream: MaybeTlsStream,
         address: SocketAddr,
-        place: Option<Arc<ConnectionPermit>>,
+        permit: Option<Arc<ConnectionPermit>>,
     ) -> io::Result<Self> {
         let shown = match &stream {
             MaybeTlsStream::Plain(_) => None,
@@ -128,7 +128,7 @@ impl WireConnection {
         Ok(Self {
             stream,
             peer: ConnectionPeer { address, is_protected, certificate: shown.map(Arc::new) },
-            permit: place,
+            permit,
             traffic: Arc::default(),
         })
     }
@@ -168,9 +168,9 @@ impl Connected for WireConnection {
 
 impl AsyncRead for WireConnection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if let Some(place) = &self.permit {
-            place.reader.register(cx.waker());
-            if place.is_revoked.load(Relaxed) {
+        if let Some(permit) = &self.permit {
+            permit.reader.register(cx.waker());
+            if permit.is_revoked.load(Relaxed) {
                 return Poll::Ready(Err(io::Error::new(
                     io::ErrorKind::TimedOut,
                     "idle connection closed: the listener is at its connection limit",
@@ -183,8 +183,8 @@ impl AsyncRead for WireConnection {
             MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_read(cx, buffer),
         });
         self.traffic.received.fetch_add((buffer.filled().len() - before) as u64, Relaxed);
-        if let Some(place) = &self.permit {
-            place.last_read_us.store(place.age_us(), Relaxed);
+        if let Some(permit) = &self.permit {
+            permit.last_read_us.store(permit.age_us(), Relaxed);
         }
         Poll::Ready(read.map_err(|error| self.describe_error(error)))
     }

@@ -55,13 +55,13 @@ struct RejectionLogState {
 impl RejectionLog {
     /// Logs why a client was rejected, unless another rejection was logged recently.
     pub fn log(&self, listener: &str, why: &str) {
-        let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if told.at.is_some_and(|at| at.elapsed() < LOG_INTERVAL) {
-            told.suppressed += 1;
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.at.is_some_and(|at| at.elapsed() < LOG_INTERVAL) {
+            state.suppressed += 1;
             return;
         }
-        tracing::warn!(listener, why, untold = told.suppressed, "wire.refused");
-        *told = RejectionLogState { at: Some(Instant::now()), suppressed: 0 };
+        tracing::warn!(listener, why, untold = state.suppressed, "wire.refused");
+        *state = RejectionLogState { at: Some(Instant::now()), suppressed: 0 };
     }
 }
 

@@ -77,16 +77,8 @@ type HandshakeResult = Result<(MaybeTlsStream, SocketAddr), Option<String>>;
 
 impl Listener {
     pub fn new(tcp: TcpListener, terms: ListenerConfig) -> Self {
-        let (waiting, places, refusals) = (VecDeque::new(), Vec::new(), RejectionLog::default());
-        Self {
-            tcp,
-            settings: terms,
-            config: None,
-            handshakes: FuturesUnordered::new(),
-            waiting,
-            permits: places,
-            refusals,
-        }
+        let (waiting, permits, refusals) = (VecDeque::new(), Vec::new(), RejectionLog::default());
+        Self { tcp, settings: terms, config: None, handshakes: FuturesUnordered::new(), waiting, permits, refusals }
     }
 
     /// Creates a plain-text listener that accepts any client.
@@ -164,8 +156,8 @@ impl Listener {
     fn finish_handshake(&mut self, greeted: HandshakeResult) -> Option<WireConnection> {
         let refused = match greeted {
             Ok((stream, address)) => {
-                let place = self.permit();
-                let connection = WireConnection::new(stream, address, Some(place));
+                let permit = self.permit();
+                let connection = WireConnection::new(stream, address, Some(permit));
                 match connection {
                     Ok(connection) => return Some(connection),
                     Err(error) => error.to_string(),
@@ -181,18 +173,18 @@ impl Listener {
     /// Returns a permit for a new connection. At the limit, closes the connection that has been idle longest.
     fn permit(&mut self) -> Arc<ConnectionPermit> {
         if self.permits.len() >= self.settings.connections_max {
-            self.permits.retain(|place| place.strong_count() > 0);
+            self.permits.retain(|permit| permit.strong_count() > 0);
         }
         if self.permits.len() >= self.settings.connections_max {
-            let taken = self.permits.iter().enumerate().filter_map(|(at, place)| Some((at, place.upgrade()?)));
-            if let Some((at, place)) = taken.max_by_key(|(_, place)| place.idle_us()) {
-                place.revoke();
+            let taken = self.permits.iter().enumerate().filter_map(|(at, permit)| Some((at, permit.upgrade()?)));
+            if let Some((at, permit)) = taken.max_by_key(|(_, permit)| permit.idle_us()) {
+                permit.revoke();
                 self.permits.swap_remove(at);
             }
         }
-        let place = ConnectionPermit::new();
-        self.permits.push(Arc::downgrade(&place));
-        place
+        let permit = ConnectionPermit::new();
+        self.permits.push(Arc::downgrade(&permit));
+        permit
     }
 
     /// Returns the TLS configuration for the current credentials; `None` if TLS is off.

@@ -178,9 +178,9 @@ async fn strangers_are_refused_by_name() {
     for (server, client, words) in table {
         let (listener, address) = listener(Protection::Required(server)).await;
         let _peers = answering(listener);
-        let said = dial(Protection::Required(client), address).await.err().unwrap_or_default();
-        assert!(said.contains(words) && said.is_empty() == words.is_empty(), "{said:?} instead of {words:?}");
-        assert!(words.is_empty() || said.contains(&address.to_string()), "{said}");
+        let message = dial(Protection::Required(client), address).await.err().unwrap_or_default();
+        assert!(message.contains(words) && message.is_empty() == words.is_empty(), "{message:?} instead of {words:?}");
+        assert!(words.is_empty() || message.contains(&address.to_string()), "{message}");
     }
 }
 
