@@ -5,6 +5,8 @@
 
 mod translate;
 
+use std::fmt;
+
 use regex::Regex;
 use regex_syntax::hir::{Hir, HirKind};
 
@@ -26,13 +28,41 @@ enum Part {
     Group(usize),
 }
 
+/// An invalid replacement. The message is Java's if Java also rejects it.
+#[derive(Debug)]
+pub(crate) enum ReplacementError {
+    TrailingBackslash,
+    UnclosedGroupName,
+    UnknownGroupName(String),
+    MissingGroupIndex,
+    IllegalGroupReference,
+    UnknownGroup(usize),
+    EmptyLoop,
+}
+
+impl fmt::Display for ReplacementError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::TrailingBackslash => f.write_str("character to be escaped is missing"),
+            Self::UnclosedGroupName => f.write_str("named capturing group is missing trailing '}'"),
+            Self::UnknownGroupName(name) => write!(f, "No group with name {{{name}}}"),
+            Self::MissingGroupIndex => f.write_str("Illegal group reference: group index is missing"),
+            Self::IllegalGroupReference => f.write_str("Illegal group reference"),
+            Self::UnknownGroup(group) => write!(f, "No group {group}"),
+            Self::EmptyLoop => f.write_str("a repeated group may be empty, and Java then captures different text"),
+        }
+    }
+}
+
+impl std::error::Error for ReplacementError {}
+
 impl JavaRegex {
     /// Compiles a Java pattern.
     ///
     /// # Errors
     /// The reason the pattern is invalid or unsupported.
     pub fn compile(pattern: &str) -> Result<Self, String> {
-        let translated = translate::translate(pattern)?;
+        let translated = translate::translate(pattern).map_err(|error| error.to_string())?;
         let compile = |pattern: &str| {
             Regex::new(pattern).map_err(|error| match error {
                 regex::Error::CompiledTooBig(bytes) => format!("the compiled pattern exceeds {bytes} bytes"),
@@ -67,7 +97,7 @@ impl JavaRegex {
     ///
     /// # Errors
     /// Java's message for an invalid replacement.
-    pub(crate) fn replacement(&self, text: &str) -> Result<Replacement, String> {
+    pub(crate) fn replacement(&self, text: &str) -> Result<Replacement, ReplacementError> {
         let groups = self.inside.captures_len() - 1;
         let mut parts = Vec::new();
         let mut literal = String::new();
@@ -75,7 +105,7 @@ impl JavaRegex {
         while let Some(letter) = letters.next() {
             let group = match letter {
                 '\\' => {
-                    literal.push(letters.next().ok_or("character to be escaped is missing")?);
+                    literal.push(letters.next().ok_or(ReplacementError::TrailingBackslash)?);
                     continue;
                 }
                 '$' if letters.next_if_eq(&'{').is_some() => {
@@ -84,17 +114,17 @@ impl JavaRegex {
                         name.push(letter);
                     }
                     if name.is_empty() {
-                        return Err("named capturing group is missing trailing '}'".to_owned());
+                        return Err(ReplacementError::UnclosedGroupName);
                     }
-                    letters.next_if_eq(&'}').ok_or("named capturing group is missing trailing '}'")?;
-                    let place = self.inside.capture_names().position(|known| known == Some(&name));
-                    place.ok_or_else(|| format!("No group with name {{{name}}}"))?
+                    letters.next_if_eq(&'}').ok_or(ReplacementError::UnclosedGroupName)?;
+                    let position = self.inside.capture_names().position(|known| known == Some(&name));
+                    position.ok_or(ReplacementError::UnknownGroupName(name))?
                 }
                 '$' => {
-                    let next = letters.next().ok_or("Illegal group reference: group index is missing")?;
-                    let mut group = next.to_digit(10).ok_or("Illegal group reference")? as usize;
+                    let next = letters.next().ok_or(ReplacementError::MissingGroupIndex)?;
+                    let mut group = next.to_digit(10).ok_or(ReplacementError::IllegalGroupReference)? as usize;
                     if group > groups {
-                        return Err(format!("No group {group}"));
+                        return Err(ReplacementError::UnknownGroup(group));
                     }
                     // Further digits are part of the group number as long as such a group exists.
                     while let Some(more) = letters.peek().and_then(|letter| letter.to_digit(10)) {
@@ -116,7 +146,7 @@ impl JavaRegex {
             parts.push(Part::Group(group));
         }
         if self.has_empty_loop && parts.iter().any(|part| matches!(part, Part::Group(1..))) {
-            return Err("a repeated group may be empty, and Java then captures different text".to_owned());
+            return Err(ReplacementError::EmptyLoop);
         }
         parts.push(Part::Text(literal));
         Ok(Replacement(parts))

@@ -137,7 +137,7 @@ impl<'a> Section<'a> {
             None => self.required(name)?,
         };
         let values = split_list(&text);
-        let is_twice = |(place, value): (usize, &Arc<str>)| values[..place].contains(value);
+        let is_twice = |(position, value): (usize, &Arc<str>)| values[..position].contains(value);
         let why = if values.is_empty() && default.is_none() {
             "must not be empty. Valid values include: any non-empty value"
         } else if values.iter().enumerate().any(is_twice) {

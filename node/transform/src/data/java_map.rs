@@ -137,8 +137,8 @@ impl<V> JavaMap<V> {
     }
 
     fn build_index(&mut self) {
-        let places = self.entries.iter().enumerate().map(|(place, entry)| (Arc::clone(&entry.key), place));
-        self.index = if self.entries.len() > INDEXED { places.collect() } else { HashMap::new() };
+        let positions = self.entries.iter().enumerate().map(|(position, entry)| (Arc::clone(&entry.key), position));
+        self.index = if self.entries.len() > INDEXED { positions.collect() } else { HashMap::new() };
     }
 
     /// Iterates in Java's order.

@@ -1,5 +1,7 @@
 //! Translation of a Java pattern, character by character, to the syntax of the `regex` crate.
 
+use std::fmt;
+
 /// Escape letters that have the same meaning in both syntaxes.
 const SAME_ESCAPES: &str = "dDwWsSbBAztnrfa";
 /// Java's named character classes, restricted to ASCII.
@@ -21,6 +23,56 @@ const CLASSES: [(&str, &str); 15] = [
     ("N", "0-9"),
 ];
 
+/// A pattern that is invalid or cannot be translated.
+#[derive(Debug)]
+pub(super) enum PatternError {
+    /// Java also rejects the pattern. Formatted as in Java: the index, the pattern, and a caret under the position.
+    Syntax {
+        why: String,
+        at: usize,
+        pattern: String,
+    },
+    PossessiveQuantifier,
+    Lookaround,
+    AtomicGroup,
+    Flags(String),
+    Escape(char),
+    NamedClass {
+        letter: char,
+        name: String,
+    },
+    UnescapedHyphen,
+    UnescapedAmpersand,
+}
+
+impl fmt::Display for PatternError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Syntax { why, at, pattern } => {
+                let mark =
+                    if *at < pattern.chars().count() { format!("\n{}^", " ".repeat(*at)) } else { String::new() };
+                write!(f, "{why} near index {at}\n{pattern}{mark}")
+            }
+            Self::PossessiveQuantifier => {
+                f.write_str("possessive quantifiers are not supported; remove the trailing +")
+            }
+            Self::Lookaround => {
+                f.write_str("looking ahead or behind is not supported; a predicate with negate=true may do the same")
+            }
+            Self::AtomicGroup => f.write_str("atomic groups are not supported; use (?:…)"),
+            Self::Flags(flags) => write!(f, "the flags (?{flags}) are not supported; use only i, s and m"),
+            Self::Escape(letter) => write!(f, "\\{letter} is not supported"),
+            Self::NamedClass { letter, name } => {
+                write!(f, "the class \\{letter}{{{name}}} is not supported; list its characters instead")
+            }
+            Self::UnescapedHyphen => f.write_str("write \\- for a hyphen between brackets"),
+            Self::UnescapedAmpersand => f.write_str("write \\& for an ampersand between brackets"),
+        }
+    }
+}
+
+impl std::error::Error for PatternError {}
+
 struct Translator {
     pattern: Vec<char>,
     at: usize,
@@ -33,7 +85,7 @@ struct Translator {
 ///
 /// # Errors
 /// Java's message if Java also rejects the pattern, otherwise the unsupported feature.
-pub(super) fn translate(pattern: &str) -> Result<String, String> {
+pub(super) fn translate(pattern: &str) -> Result<String, PatternError> {
     Translator { pattern: pattern.chars().collect(), at: 0, out: String::new(), open: 0 }.run()
 }
 
@@ -43,17 +95,14 @@ impl Translator {
     }
 
     fn rest_starts_with(&self, text: &str) -> bool {
-        text.chars().enumerate().all(|(place, letter)| self.peek(place) == Some(letter))
+        text.chars().enumerate().all(|(offset, letter)| self.peek(offset) == Some(letter))
     }
 
-    /// Formats an error as Java does: the index, the pattern, and a caret under the position.
-    fn error(&self, why: &str, at: usize) -> String {
-        let pattern: String = self.pattern.iter().collect();
-        let mark = if at < self.pattern.len() { format!("\n{}^", " ".repeat(at)) } else { String::new() };
-        format!("{why} near index {at}\n{pattern}{mark}")
+    fn error(&self, why: &str, at: usize) -> PatternError {
+        PatternError::Syntax { why: why.to_owned(), at, pattern: self.pattern.iter().collect() }
     }
 
-    fn run(mut self) -> Result<String, String> {
+    fn run(mut self) -> Result<String, PatternError> {
         let mut is_quantifiable = false;
         while let Some(letter) = self.peek(0) {
             match letter {
@@ -97,7 +146,7 @@ impl Translator {
         self.at += count;
     }
 
-    fn quantifier(&mut self) -> Result<(), String> {
+    fn quantifier(&mut self) -> Result<(), PatternError> {
         if self.peek(0) == Some('{') {
             let inside: String = self.pattern[self.at + 1..].iter().take_while(|letter| **letter != '}').collect();
             let (min, max) = inside.split_once(',').unwrap_or((&inside, "0"));
@@ -111,25 +160,23 @@ impl Translator {
         }
         match self.peek(0) {
             Some('?') => self.copy(1),
-            Some('+') => return Err("possessive quantifiers are not supported; remove the trailing +".to_owned()),
+            Some('+') => return Err(PatternError::PossessiveQuantifier),
             _ => {}
         }
         Ok(())
     }
 
-    fn group(&mut self) -> Result<(), String> {
+    fn group(&mut self) -> Result<(), PatternError> {
         self.open += 1;
         if self.peek(1) != Some('?') {
             self.copy(1);
             return Ok(());
         }
         if ["(?=", "(?!", "(?<=", "(?<!"].iter().any(|start| self.rest_starts_with(start)) {
-            return Err(
-                "looking ahead or behind is not supported; a predicate with negate=true may do the same".to_owned()
-            );
+            return Err(PatternError::Lookaround);
         }
         if self.rest_starts_with("(?>") {
-            return Err("atomic groups are not supported; use (?:…)".to_owned());
+            return Err(PatternError::AtomicGroup);
         }
         if self.rest_starts_with("(?:") || self.rest_starts_with("(?<") {
             self.copy(3);
@@ -138,7 +185,7 @@ impl Translator {
         let flags: String =
             self.pattern[self.at + 2..].iter().take_while(|letter| !matches!(letter, ')' | ':')).collect();
         if flags.is_empty() || !flags.chars().all(|flag| "ism-".contains(flag)) {
-            return Err(format!("the flags (?{flags}) are not supported; use only i, s and m"));
+            return Err(PatternError::Flags(flags));
         }
         match self.peek(2 + flags.len()) {
             Some(')') => self.open -= 1,
@@ -150,7 +197,7 @@ impl Translator {
     }
 
     /// Translates an escape sequence, inside or outside a character class.
-    fn escape(&mut self, is_in_class: bool) -> Result<(), String> {
+    fn escape(&mut self, is_in_class: bool) -> Result<(), PatternError> {
         let Some(letter) = self.peek(1) else {
             return Err(self.error("Unexpected internal error", self.at + 1));
         };
@@ -164,7 +211,7 @@ impl Translator {
             'p' | 'P' => self.named_class(is_in_class)?,
             _ if SAME_ESCAPES.contains(letter) && !(is_in_class && "bBAz".contains(letter)) => self.copy(2),
             _ if letter.is_ascii_alphanumeric() => {
-                return Err(format!("\\{letter} is not supported"));
+                return Err(PatternError::Escape(letter));
             }
             _ => {
                 self.out.push_str(&regex::escape(&letter.to_string()));
@@ -174,7 +221,7 @@ impl Translator {
         Ok(())
     }
 
-    fn named_class(&mut self, is_in_class: bool) -> Result<(), String> {
+    fn named_class(&mut self, is_in_class: bool) -> Result<(), PatternError> {
         let is_negated = self.peek(1) == Some('P');
         let name: String = match self.peek(2) {
             Some('{') => self.pattern[self.at + 3..].iter().take_while(|letter| **letter != '}').collect(),
@@ -186,10 +233,7 @@ impl Translator {
         }
         let known = CLASSES.iter().find(|(known, _)| *known == name.strip_prefix("Is").unwrap_or(&name));
         let Some((_, letters)) = known.filter(|_| !is_negated || !is_in_class) else {
-            return Err(format!(
-                "the class \\{}{{{name}}} is not supported; list its characters instead",
-                if is_negated { 'P' } else { 'p' }
-            ));
+            return Err(PatternError::NamedClass { letter: if is_negated { 'P' } else { 'p' }, name });
         };
         self.out.push_str(&match (is_in_class, is_negated) {
             (true, _) => (*letters).to_owned(),
@@ -200,7 +244,7 @@ impl Translator {
         Ok(())
     }
 
-    fn class(&mut self) -> Result<(), String> {
+    fn class(&mut self) -> Result<(), PatternError> {
         let mut depth = 0;
         let mut is_first = false;
         while let Some(letter) = self.peek(0) {
@@ -220,9 +264,9 @@ impl Translator {
                 }
                 '\\' => self.escape(true)?,
                 // In the `regex` crate, `--` and `~~` are set operations.
-                '-' if self.peek(1) == Some('-') => return Err("write \\- for a hyphen between brackets".to_owned()),
+                '-' if self.peek(1) == Some('-') => return Err(PatternError::UnescapedHyphen),
                 '&' if self.rest_starts_with("&&&") => {
-                    return Err("write \\& for an ampersand between brackets".to_owned());
+                    return Err(PatternError::UnescapedAmpersand);
                 }
                 '&' if self.peek(1) == Some('&') => self.copy(2),
                 '~' | ':' | ']' => {

@@ -32,9 +32,9 @@ pub(crate) fn base64(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
     for group in bytes.chunks(3) {
         let bits = group.iter().fold(0_u32, |bits, byte| bits << 8 | u32::from(*byte)) << (8 * (3 - group.len()));
-        for place in 0..4 {
-            let sextet = (bits >> (18 - 6 * place)) as usize & 63;
-            text.push(if place <= group.len() { char::from(ALPHABET[sextet]) } else { '=' });
+        for position in 0..4 {
+            let sextet = (bits >> (18 - 6 * position)) as usize & 63;
+            text.push(if position <= group.len() { char::from(ALPHABET[sextet]) } else { '=' });
         }
     }
     text

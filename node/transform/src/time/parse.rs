@@ -30,6 +30,17 @@ struct ParsedDateFields {
     offset_ms: i64,
 }
 
+/// One field of a pattern.
+#[derive(Clone, Copy)]
+struct PatternField {
+    /// Index among the parts of the pattern.
+    position: usize,
+    letter: char,
+    count: usize,
+    /// Set if another number follows without a separator.
+    digits_max: Option<usize>,
+}
+
 /// The remaining input.
 struct Cursor<'a> {
     text: &'a str,
@@ -48,22 +59,23 @@ impl DateFormat {
     /// `now_ms`, the time of the message, so that the result is the same after a takeover.
     pub(crate) fn parse(&self, text: &str, now_ms: i64) -> Option<i64> {
         let century_from = century_start(now_ms);
-        let mut said = ParsedDateFields::default();
+        let mut fields = ParsedDateFields::default();
         let mut cursor = Cursor { text };
-        for (place, part) in self.parts.iter().enumerate() {
+        for (position, part) in self.parts.iter().enumerate() {
             match part {
                 Part::Literal(literal) => cursor.text = cursor.text.strip_prefix(literal.as_str())?,
                 Part::Field(letter, count) => {
-                    let digits_max = self.parts.get(place + 1).is_some_and(is_number).then_some(*count);
-                    said.read(&mut cursor, (place, *letter, *count), digits_max, century_from)?;
+                    let digits_max = self.parts.get(position + 1).is_some_and(is_number).then_some(*count);
+                    let field = PatternField { position, letter: *letter, count: *count, digits_max };
+                    fields.read(&mut cursor, field, century_from)?;
                 }
             }
         }
-        let ms = said.moment();
+        let ms = fields.moment();
         // In the window's first year, the exact date decides the century.
-        if said.is_ambiguous && ms < century_from {
-            said.year = said.year.map(|year| year + 100);
-            return Some(said.moment());
+        if fields.is_ambiguous && ms < century_from {
+            fields.year = fields.year.map(|year| year + 100);
+            return Some(fields.moment());
         }
         Some(ms)
     }
@@ -110,13 +122,13 @@ impl Cursor<'_> {
         let forms = names
             .iter()
             .enumerate()
-            .flat_map(|(place, name)| [(place, *name), (place, &name[..SHORT.min(name.len())])]);
+            .flat_map(|(position, name)| [(position, *name), (position, &name[..SHORT.min(name.len())])]);
         let fits = |(_, name): &(usize, &str)| {
             self.text.get(..name.len()).is_some_and(|start| start.eq_ignore_ascii_case(name))
         };
-        let (place, name) = forms.filter(fits).max_by_key(|(_, name)| name.len())?;
+        let (position, name) = forms.filter(fits).max_by_key(|(_, name)| name.len())?;
         self.text = &self.text[name.len()..];
-        i64::try_from(place).ok()
+        i64::try_from(position).ok()
     }
 
     /// Parses an offset (`hh`, `hhmm` or `hh:mm`) to milliseconds. After `GMT`, the hour may have one digit.
@@ -166,16 +178,11 @@ impl Cursor<'_> {
 }
 
 impl ParsedDateFields {
-    fn read(
-        &mut self,
-        cursor: &mut Cursor<'_>,
-        (place, letter, count): (usize, char, usize),
-        digits_max: Option<usize>,
-        century_from: i64,
-    ) -> Option<()> {
+    fn read(&mut self, cursor: &mut Cursor<'_>, field: PatternField, century_from: i64) -> Option<()> {
+        let PatternField { position, letter, count, digits_max } = field;
         match letter {
             'G' => self.is_before_christ = cursor.name(&["AD", "BC"])? == 1,
-            'a' => self.half_day = Some((place, cursor.name(&["AM", "PM"])?)),
+            'a' => self.half_day = Some((position, cursor.name(&["AM", "PM"])?)),
             'E' => self.weekday = Some(cursor.name(&WEEKDAYS)?),
             'M' | 'L' if count >= SHORT => self.month = Some(cursor.name(&MONTHS)? + 1),
             'z' | 'Z' | 'X' => self.offset_ms = cursor.zone(letter, count)?,
@@ -185,12 +192,12 @@ impl ParsedDateFields {
                 let number = cursor.number(digits_max)?;
                 match letter {
                     'M' | 'L' => self.month = Some(number),
-                    'd' => self.day = Some((place, number)),
-                    'D' => self.day_of_year = Some((place, number)),
-                    'H' => self.hour = Some((place, number)),
-                    'k' => self.hour = Some((place, if number == 24 { 0 } else { number })),
-                    'K' => self.half_day_hour = Some((place, number)),
-                    'h' => self.half_day_hour = Some((place, if number == 12 { 0 } else { number })),
+                    'd' => self.day = Some((position, number)),
+                    'D' => self.day_of_year = Some((position, number)),
+                    'H' => self.hour = Some((position, number)),
+                    'k' => self.hour = Some((position, if number == 24 { 0 } else { number })),
+                    'K' => self.half_day_hour = Some((position, number)),
+                    'h' => self.half_day_hour = Some((position, if number == 12 { 0 } else { number })),
                     'm' => self.rest_ms += number * 60_000,
                     's' => self.rest_ms += number * 1000,
                     _ => self.rest_ms += number,
@@ -221,7 +228,9 @@ impl ParsedDateFields {
                 let first = days_of(year, month, 1);
                 first + (weekday - (first + 4)).rem_euclid(7)
             }
-            (day, Some((place, number)), _) if day.is_none_or(|(other, _)| other < place) => days_of(year, 1, number),
+            (day, Some((position, number)), _) if day.is_none_or(|(other, _)| other < position) => {
+                days_of(year, 1, number)
+            }
             (day, ..) => days_of(year, month, day.map_or(1, |(_, number)| number)),
         };
         // Java wraps around, too.
@@ -233,8 +242,8 @@ impl ParsedDateFields {
             hour.map_or(0, |(_, hour)| hour) + 12 * half.map_or(0, |(_, half)| half)
         };
         match (self.hour, self.half_day_hour, self.half_day) {
-            (Some((place, hour)), Some(of_half), Some(half_day)) => {
-                if place > of_half.0.max(half_day.0) {
+            (Some((position, hour)), Some(of_half), Some(half_day)) => {
+                if position > of_half.0.max(half_day.0) {
                     hour
                 } else {
                     half(Some(of_half), Some(half_day))

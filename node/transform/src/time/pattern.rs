@@ -1,6 +1,6 @@
 //! Compilation of `SimpleDateFormat` patterns, and date formatting.
 
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 
 use super::calendar::{CalendarFields, days_of};
 
@@ -38,12 +38,34 @@ pub(crate) struct DateFormat {
     pub(crate) pattern: String,
 }
 
+/// An invalid date pattern. The message is Java's if Java also rejects it.
+#[derive(Debug)]
+pub(crate) enum DateFormatError {
+    IllegalLetter(char),
+    IsoZoneLength(usize),
+    FieldTooLong(char),
+    UnterminatedQuote,
+}
+
+impl fmt::Display for DateFormatError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::IllegalLetter(letter) => write!(f, "Illegal pattern character '{letter}'"),
+            Self::IsoZoneLength(count) => write!(f, "invalid ISO 8601 format: length={count}"),
+            Self::FieldTooLong(letter) => write!(f, "more than {DIGITS_MAX} letters {letter} in a row"),
+            Self::UnterminatedQuote => f.write_str("Unterminated quote"),
+        }
+    }
+}
+
+impl std::error::Error for DateFormatError {}
+
 impl DateFormat {
     /// Compiles a pattern.
     ///
     /// # Errors
     /// Java's message for an invalid pattern.
-    pub(crate) fn compile(pattern: &str) -> Result<Self, String> {
+    pub(crate) fn compile(pattern: &str) -> Result<Self, DateFormatError> {
         let mut parts: Vec<Part> = Vec::new();
         let mut letters = pattern.chars().peekable();
         let mut is_quoted = false;
@@ -58,22 +80,26 @@ impl DateFormat {
             } else if is_quoted || !letter.is_ascii_alphabetic() {
                 push_literal(&mut parts, letter);
             } else if !LETTERS.contains(letter) {
-                return Err(format!("Illegal pattern character '{letter}'"));
+                return Err(DateFormatError::IllegalLetter(letter));
             } else {
                 let mut count = 1;
                 while letters.next_if_eq(&letter).is_some() {
                     count += 1;
                 }
                 if letter == 'X' && count > 3 {
-                    return Err(format!("invalid ISO 8601 format: length={count}"));
+                    return Err(DateFormatError::IsoZoneLength(count));
                 }
                 if count > DIGITS_MAX {
-                    return Err(format!("more than {DIGITS_MAX} letters {letter} in a row"));
+                    return Err(DateFormatError::FieldTooLong(letter));
                 }
                 parts.push(Part::Field(letter, count));
             }
         }
-        if is_quoted { Err("Unterminated quote".to_owned()) } else { Ok(Self { parts, pattern: pattern.to_owned() }) }
+        if is_quoted {
+            Err(DateFormatError::UnterminatedQuote)
+        } else {
+            Ok(Self { parts, pattern: pattern.to_owned() })
+        }
     }
 
     pub(crate) fn print(&self, ms: i64) -> String {

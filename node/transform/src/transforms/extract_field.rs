@@ -66,9 +66,9 @@ impl ExtractField {
     /// Follows the path. The schema has all its fields, but an intermediate Struct may be null.
     fn inside(&self, structure: &Struct) -> Result<Value, Exception> {
         let mut structure = structure;
-        for (place, step) in self.path.steps.iter().enumerate() {
+        for (position, step) in self.path.steps.iter().enumerate() {
             let value = structure.get(step)?;
-            if place + 1 == self.path.steps.len() || *value == Value::Null {
+            if position + 1 == self.path.steps.len() || *value == Value::Null {
                 return Ok(value.clone());
             }
             structure = require_struct(value, NESTED)?;

@@ -93,7 +93,7 @@ fn read_format(section: &mut Section<'_>) -> Option<Option<DateFormat>> {
             let message = format!(
                 "TimestampConverter requires a SimpleDateFormat-compatible pattern for string timestamps: {pattern}"
             );
-            section.error("format", message, why);
+            section.error("format", message, why.to_string());
             None
         }
     }
