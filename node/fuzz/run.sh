@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Lets libFuzzer look for bytes that break what reads them, so many seconds for each target: `run.sh 60 websocket relay`, or all of
-# them. What broke one is in fuzz/ of the target directory: put it into corpora/, so that the test suite remembers it.
+# Runs libFuzzer for the given number of seconds per target: `run.sh 60 websocket relay`. Without target names, runs all targets.
+# Failing inputs are saved in fuzz/ of the target directory. Copy them to corpora/, so that the test suite replays them.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 

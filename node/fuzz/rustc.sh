@@ -1,6 +1,6 @@
 #!/bin/sh
-# For RUSTC_WORKSPACE_WRAPPER: compiles crates of this workspace so that libFuzzer sees which ways they take. What runs while
-# they are built has no libFuzzer to tell.
+# For RUSTC_WORKSPACE_WRAPPER: compiles this workspace's crates with coverage instrumentation for libFuzzer. Build scripts
+# are not instrumented, because they are not linked with libFuzzer.
 case " $* " in
   *" --crate-name build_script_"*) exec "$@" ;;
 esac

@@ -50,7 +50,7 @@ pub(crate) fn main() -> ExitCode {
 }
 
 /// Runs a tool to completion. The exit code is 0 if it passes, 1 if it fails, and 2 if it has no result.
-fn tool<E: std::error::Error>(life: impl Future<Output = Result<bool, E>>) -> ExitCode {
+fn tool<E: std::error::Error>(run: impl Future<Output = Result<bool, E>>) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -58,7 +58,7 @@ fn tool<E: std::error::Error>(life: impl Future<Output = Result<bool, E>>) -> Ex
             return ExitCode::from(2);
         }
     };
-    match runtime.block_on(life) {
+    match runtime.block_on(run) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {

@@ -402,14 +402,14 @@ impl Spawner {
         // tasks.
         let work = supervised(kind, stop.clone(), work(stop.clone()).boxed());
         let tracker = &self.shared.trackers[kind as usize];
-        let life = async move {
+        let task = async move {
             let outcome = work.await;
             end.report(Ended { kind, name, outcome });
         };
         #[expect(clippy::disallowed_methods, reason = "the only place where tasks are spawned")]
         match &self.shared.runtimes {
-            Some(runtimes) => drop(tracker.spawn_on(life, runtimes.of(kind))),
-            None => drop(tracker.spawn(life)),
+            Some(runtimes) => drop(tracker.spawn_on(task, runtimes.of(kind))),
+            None => drop(tracker.spawn(task)),
         }
         TaskHandle { stop, outcome: outcome_seen }
     }

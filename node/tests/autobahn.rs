@@ -87,11 +87,11 @@ impl Suite {
     async fn fetch_text(&self, path: &str) -> Result<String> {
         let tcp = TcpStream::connect(&self.address).await?;
         let (mut socket, _) = client_async(format!("ws://{}/{path}", self.address), tcp).await?;
-        let mut said = String::new();
+        let mut sent = String::new();
         while let Some(Ok(Message::Text(text))) = timeout(DEADLINE, socket.next()).await? {
-            said.push_str(&text);
+            sent.push_str(&text);
         }
-        Ok(said)
+        Ok(sent)
     }
 
     /// Returns the results of all cases.
@@ -114,7 +114,7 @@ impl Suite {
         far.write_all(request.as_bytes()).await?;
         let (mut from_near, mut from_far) = (vec![0; 65536], vec![0; 65536]);
         loop {
-            let (said, event) = tokio::select! {
+            let (sent, event) = tokio::select! {
                 read = near.read(&mut from_near) => match read {
                     Ok(read @ 1..) => (read, None),
                     _ => break,
@@ -132,7 +132,7 @@ impl Suite {
                 },
             };
             // A close frame is the last thing that the session sends, and it has delivered the messages before it.
-            let (before, close) = from_near[..said].split_at(close_at(&from_near[..said]));
+            let (before, close) = from_near[..sent].split_at(close_at(&from_near[..sent]));
             far.write_all(before).await?;
             let mut handed_on = event;
             while let Some(event) = handed_on {
@@ -149,12 +149,12 @@ impl Suite {
 }
 
 /// Returns the offset of the close frame in the client's bytes (complete small frames only), or their length.
-fn close_at(said: &[u8]) -> usize {
+fn close_at(sent: &[u8]) -> usize {
     let mut at = 0;
-    while at + 1 < said.len() && said[at] & 0x0f != CLOSE {
-        at += 6 + usize::from(said[at + 1] & 0x7f);
+    while at + 1 < sent.len() && sent[at] & 0x0f != CLOSE {
+        at += 6 + usize::from(sent[at + 1] & 0x7f);
     }
-    at.min(said.len())
+    at.min(sent.len())
 }
 
 async fn echo(event: FeedEvent, far: &mut TcpStream) {
@@ -195,7 +195,7 @@ async fn every_case_of_autobahn_ends_well(python: &str) -> Result<()> {
     let report = suite.report().await?;
     let cases = report[AGENT].as_object().context("a report of the session")?;
     ensure!(cases.len() as u64 == count, "{} of {count} cases are reported", cases.len());
-    let is_good = |said: &Value| GOOD.iter().any(|good| said == good);
+    let is_good = |sent: &Value| GOOD.iter().any(|good| sent == good);
     let bad = cases.iter().filter(|(_, case)| !is_good(&case["behavior"]) || !is_good(&case["behaviorClose"]));
     let bad: Vec<_> =
         bad.map(|(id, case)| format!("{id}: {}, closed {}", case["behavior"], case["behaviorClose"])).collect();

@@ -29,11 +29,11 @@ struct Attack {
     /// Sent repeatedly.
     again: Vec<u8>,
     /// Text that the disconnect reason must contain.
-    said: &'static str,
+    expected: &'static str,
 }
 
-fn attack(first: &[u8], again: &[u8], said: &'static str) -> Attack {
-    Attack { answer: GOOD_ANSWER, first: first.to_vec(), again: again.to_vec(), said }
+fn attack(first: &[u8], again: &[u8], expected: &'static str) -> Attack {
+    Attack { answer: GOOD_ANSWER, first: first.to_vec(), again: again.to_vec(), expected }
 }
 
 /// Returns a binary frame of 60 KiB that inflates to 64 MiB.
@@ -51,7 +51,7 @@ fn attacks() -> Vec<Attack> {
     const FLOOD: &str = "without completing a message";
     const BROKEN: &str = "the server broke the websocket protocol";
     let bomb = bomb();
-    let head = |answer, again: &str, said| Attack { answer, first: Vec::new(), again: again.into(), said };
+    let head = |answer, again: &str, expected| Attack { answer, first: Vec::new(), again: again.into(), expected };
     vec![
         head("HTTP/1.1 101 ok\r\n", "X-A: b\r\n", "the server sent too many headers"),
         head("HTTP/1.1 101 ok\r\nX-A: ", "b", "the server's response to the upgrade is longer than 16384 bytes"),
@@ -80,7 +80,7 @@ async fn run_attack(attack: Attack) {
         ("twinfeed.websocket.payload.compression", if attack.first.len() > 1024 { "gzip" } else { "none" }),
     ]);
     let mut feed = Feed::start(&server.url, &pairs);
-    let Attack { answer, first, again, said } = attack;
+    let Attack { answer, first, again, expected } = attack;
     let many = again.repeat((64 * 1024 / again.len()).max(1));
     let serving = tokio::spawn(async move {
         loop {
@@ -99,11 +99,11 @@ async fn run_attack(attack: Attack) {
     while ends < ROUNDS {
         match feed.event().await {
             FeedEvent::Closed { reason, .. } | FeedEvent::ConnectFailed { reason, .. } => {
-                assert!(reason.contains(said), "{reason} instead of {said}");
+                assert!(reason.contains(expected), "{reason} instead of {expected}");
                 ends += 1;
             }
             FeedEvent::Opened { .. } => {}
-            other => panic!("{said}: {other:?}"),
+            other => panic!("{expected}: {other:?}"),
         }
     }
     feed.stop().await;

@@ -137,9 +137,9 @@ async fn a_healthcheck_reports_the_result_of_the_probes() {
     server.live.add("storage").pass();
     let raft = server.ready.add("raft");
     let address = server.address.to_string();
-    let (code, said) = healthcheck(&["--http", &address], &[]);
+    let (code, printed) = healthcheck(&["--http", &address], &[]);
     assert_eq!(
-        (code, said.as_str()),
+        (code, printed.as_str()),
         (Some(1), &*format!("error: http://{address}/readyz returned: raft failed: not ready yet\n"))
     );
     assert_eq!(healthcheck(&["--http", &address, "--live"], &[]).0, Some(0));
@@ -186,24 +186,24 @@ async fn a_healthcheck_uses_tls_where_it_is_required() {
     ];
     assert_eq!(healthcheck(&[], &configured), (Some(0), format!("ok: https://{address}/readyz\n")));
     let stranger = [("TWINFEED_NAME", "n2"), configured[1], configured[2], configured[3]];
-    let (code, said) = healthcheck(&[], &stranger);
-    assert!(code == Some(1) && said.contains("n2"), "another node answers: {said}");
+    let (code, printed) = healthcheck(&[], &stranger);
+    assert!(code == Some(1) && printed.contains("n2"), "another node answers: {printed}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_healthcheck_without_a_response_prints_one_line_and_exits_with_1() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = silent.local_addr().unwrap().to_string();
-    let (code, said) = healthcheck(&["--http", &address, "--timeout", "200ms"], &[]);
+    let (code, printed) = healthcheck(&["--http", &address, "--timeout", "200ms"], &[]);
     assert!(
         code == Some(1)
-            && said.lines().count() == 1
-            && said.contains(&format!("no response from http://{address}/readyz within 200ms")),
-        "{said}"
+            && printed.lines().count() == 1
+            && printed.contains(&format!("no response from http://{address}/readyz within 200ms")),
+        "{printed}"
     );
     drop(silent);
-    let (code, said) = healthcheck(&["--http", &address], &[]);
-    assert!(code == Some(1) && said.lines().count() == 1, "{said}");
-    let (code, said) = healthcheck(&[], &[("TWINFEED_LISTEN__HTTP", "nowhere")]);
-    assert!(code == Some(1) && said.contains("listen.http"), "{said}");
+    let (code, printed) = healthcheck(&["--http", &address], &[]);
+    assert!(code == Some(1) && printed.lines().count() == 1, "{printed}");
+    let (code, printed) = healthcheck(&[], &[("TWINFEED_LISTEN__HTTP", "nowhere")]);
+    assert!(code == Some(1) && printed.contains("listen.http"), "{printed}");
 }

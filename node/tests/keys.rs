@@ -307,9 +307,9 @@ fn check(known: &BTreeSet<String>, shown: &[KeyTest]) {
     assert!(missing.is_empty(), "no test shows the effect of {missing:?}: write it and name it here");
     let gone: Vec<_> = named.difference(known).collect();
     assert!(gone.is_empty(), "{gone:?} are no longer keys");
-    for (key, test, says) in shown {
+    for (key, test, expected) in shown {
         let body = body(test);
-        assert!(body.contains(says), "{test} does not mention {key}: it should contain {says:?}");
+        assert!(body.contains(expected), "{test} does not mention {key}: it should contain {expected:?}");
     }
 }
 

@@ -116,8 +116,8 @@ impl Authenticator {
         let found = tokens.iter().filter(|(_, token)| same(&token.hash)).fold(None, |_, found| Some(found));
         let unknown = || Denial::unauthenticated(TOKEN_UNKNOWN, "the token is unknown to this cluster");
         if is_root && user.is_none_or(|user| user == ROOT) {
-            let anybody = Principal::anonymous();
-            return Ok(Principal { name: ROOT.to_owned(), known_by: AuthMethod::RootToken, ..anybody });
+            let anonymous = Principal::anonymous();
+            return Ok(Principal { name: ROOT.to_owned(), known_by: AuthMethod::RootToken, ..anonymous });
         }
         let (name, token) = found.filter(|(name, _)| user.is_none_or(|user| user == *name)).ok_or_else(unknown)?;
         if token.revoked_at_ms > 0 {
@@ -209,7 +209,7 @@ mod tests {
         }
     }
 
-    fn said(
+    fn outcome(
         gate: &Authenticator,
         tokens: &BTreeMap<String, Token>,
         shown: PresentedCredentials<'_>,
@@ -248,10 +248,10 @@ mod tests {
             ("Basic !".to_owned(), Err("CREDENTIALS_MALFORMED")),
         ] {
             let shown = PresentedCredentials { authorization: Some(&header), certificate: &["alice".to_owned()] };
-            let found = said(&gate(), &tokens, shown);
+            let found = outcome(&gate(), &tokens, shown);
             assert_eq!(found.as_deref().map_err(|why| *why), expected, "{header}");
         }
-        assert_eq!(said(&gate(), &tokens, PresentedCredentials::default()), Err("NO_CREDENTIALS"));
+        assert_eq!(outcome(&gate(), &tokens, PresentedCredentials::default()), Err("NO_CREDENTIALS"));
     }
 
     #[test]
@@ -268,7 +268,7 @@ mod tests {
         ] {
             let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
             let found =
-                said(&gate(), &BTreeMap::new(), PresentedCredentials { authorization: None, certificate: &names });
+                outcome(&gate(), &BTreeMap::new(), PresentedCredentials { authorization: None, certificate: &names });
             assert_eq!(found.as_deref().map_err(|why| *why), expected, "{names:?}");
         }
         for bad in ["alice", "=admin", "alice=root", "alice=admin-ish"] {
@@ -279,10 +279,10 @@ mod tests {
     #[test]
     fn a_cluster_is_open_until_it_has_a_key_or_a_token() {
         let open = Authenticator::default();
-        assert_eq!(said(&open, &BTreeMap::new(), PresentedCredentials::default()).as_deref(), Ok("anybody admin "));
+        assert_eq!(outcome(&open, &BTreeMap::new(), PresentedCredentials::default()).as_deref(), Ok("anybody admin "));
         // An expired token counts too: the expiry of the last token must not turn authentication off.
         let tokens = BTreeMap::from([("old".to_owned(), token("o", 1, 0))]);
-        assert_eq!(said(&open, &tokens, PresentedCredentials::default()), Err("NO_CREDENTIALS"));
-        assert_eq!(said(&gate(), &BTreeMap::new(), PresentedCredentials::default()), Err("NO_CREDENTIALS"));
+        assert_eq!(outcome(&open, &tokens, PresentedCredentials::default()), Err("NO_CREDENTIALS"));
+        assert_eq!(outcome(&gate(), &BTreeMap::new(), PresentedCredentials::default()), Err("NO_CREDENTIALS"));
     }
 }

@@ -218,7 +218,7 @@ mod tests {
         Issuer { url: URL.to_owned(), audience: "twinfeed".to_owned(), rules, keys }
     }
 
-    fn said(issuer: &Issuer, token: &str) -> Result<String, &'static str> {
+    fn outcome(issuer: &Issuer, token: &str) -> Result<String, &'static str> {
         let known = issuer.authenticate(token).map_err(|denial| denial.reason())?;
         Ok(format!("{} {} {}", known.name, known.role, known.connectors.as_str()))
     }
@@ -238,11 +238,15 @@ mod tests {
             (json!({"aud": "another"}), Err("TOKEN_UNTRUSTED")),
             (json!({"iss": "https://evil.example"}), Err("TOKEN_UNTRUSTED")),
         ] {
-            assert_eq!(said(&issuer, &signer.sign(&changes)).as_deref(), expected.as_deref(), "{changes}");
+            assert_eq!(outcome(&issuer, &signer.sign(&changes)).as_deref(), expected.as_deref(), "{changes}");
         }
-        assert_eq!(said(&issuer, &stranger.sign(&json!({}))), Err("TOKEN_UNTRUSTED"), "another key with the same id");
+        assert_eq!(
+            outcome(&issuer, &stranger.sign(&json!({}))),
+            Err("TOKEN_UNTRUSTED"),
+            "another key with the same id"
+        );
         assert!(!issuer.keys.take_missing());
-        assert_eq!(said(&issuer, &Signer::new("new").sign(&json!({}))), Err("TOKEN_UNTRUSTED"));
+        assert_eq!(outcome(&issuer, &Signer::new("new").sign(&json!({}))), Err("TOKEN_UNTRUSTED"));
         assert!(issuer.keys.take_missing() && !issuer.keys.take_missing());
     }
 
@@ -255,7 +259,7 @@ mod tests {
         let public = signer.public().to_string();
         let claims = json!({"iss": URL, "aud": "twinfeed", "exp": get_current_timestamp() + 600, "groups": ["ops"]});
         let forged = encode(&header, &claims, &EncodingKey::from_secret(public.as_bytes()).expect("a secret"));
-        assert_eq!(said(&issuer, &forged.expect("signed")), Err("TOKEN_UNTRUSTED"));
+        assert_eq!(outcome(&issuer, &forged.expect("signed")), Err("TOKEN_UNTRUSTED"));
     }
 
     #[test]
@@ -268,7 +272,7 @@ mod tests {
             ("preferred_username:ann=admin", Ok("ann admin ")),
             ("roles:reader=read", Err("CLAIMS_WITHOUT_ROLE")),
         ] {
-            assert_eq!(said(&issuer(&[rule], &[&signer]), &token).as_deref(), expected.as_deref(), "{rule}");
+            assert_eq!(outcome(&issuer(&[rule], &[&signer]), &token).as_deref(), expected.as_deref(), "{rule}");
         }
         for wrong in ["ops=admin", "groups:ops", ":ops=admin", "groups:=admin", "groups:ops=king"] {
             assert!(wrong.parse::<ClaimRule>().is_err(), "{wrong}");
@@ -294,7 +298,7 @@ mod tests {
         let set = json!({"keys": strange.into_iter().chain([other, bare]).collect::<Vec<_>>()});
         assert_eq!(keys.replace(set.to_string().as_bytes()), Ok(1));
         let issuer = Issuer { keys, ..issuer(&["groups:ops=admin"], &[&signer]) };
-        assert_eq!(said(&issuer, &signer.sign(&json!({}))).as_deref(), Ok("ann admin "));
+        assert_eq!(outcome(&issuer, &signer.sign(&json!({}))).as_deref(), Ok("ann admin "));
     }
 
     #[test]
@@ -304,6 +308,6 @@ mod tests {
         for wrong in ["", "{}", "{\"keys\":[]}", "<html>"] {
             assert!(issuer.keys.replace(wrong.as_bytes()).is_err(), "{wrong}");
         }
-        assert!(said(&issuer, &signer.sign(&json!({}))).is_ok());
+        assert!(outcome(&issuer, &signer.sign(&json!({}))).is_ok());
     }
 }

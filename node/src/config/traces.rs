@@ -19,8 +19,8 @@ const SAMPLERS: [&str; 3] = ["always_on", "always_off", "traceidratio"];
 /// Returns `None` if no collector is set or tracing is off. The other variables are not validated in that case.
 pub(super) fn read(environment: &[(String, String)], problems: &mut Vec<Problem>) -> Option<Options> {
     let mut variables = Variables { environment, problems };
-    let says = |name, word: &str| variables.find(name).is_some_and(|(_, value)| value.eq_ignore_ascii_case(word));
-    if says("OTEL_SDK_DISABLED", "true") || says("OTEL_TRACES_EXPORTER", "none") {
+    let has_value = |name, word: &str| variables.find(name).is_some_and(|(_, value)| value.eq_ignore_ascii_case(word));
+    if has_value("OTEL_SDK_DISABLED", "true") || has_value("OTEL_TRACES_EXPORTER", "none") {
         return None;
     }
     variables.find("OTEL_EXPORTER_OTLP_ENDPOINT")?;

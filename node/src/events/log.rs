@@ -207,7 +207,7 @@ pub(super) mod tests {
     }
 
     /// Sends `to` all events that it lacks, in as many batches as needed.
-    fn tell_all(from: &EventLog, to: &EventLog, reported: &mut EventWatermarks) {
+    fn send_all(from: &EventLog, to: &EventLog, reported: &mut EventWatermarks) {
         loop {
             let events = from.next_batch(reported, 1_000);
             if events.is_empty() {
@@ -233,12 +233,12 @@ pub(super) mod tests {
         let (node, first, second) = (EventLog::new(1, 7), EventLog::new(2, 1), EventLog::new(3, 1));
         let (mut to_first, mut to_second) = (first.through(), second.through());
         node.record(event("gap", "btc", 1));
-        tell_all(&node, &first, &mut to_first);
+        send_all(&node, &first, &mut to_first);
         node.record(event("gap", "btc", 2));
-        tell_all(&node, &first, &mut to_first);
+        send_all(&node, &first, &mut to_first);
         assert_eq!(times(&first), [1, 2]);
         // The first leader dies with both events. The second reports its own position, whatever the first confirmed.
-        tell_all(&node, &second, &mut to_second);
+        send_all(&node, &second, &mut to_second);
         assert_eq!(times(&second), [1, 2]);
     }
 
@@ -249,11 +249,11 @@ pub(super) mod tests {
         b.record(event("gap", "eth", 5));
         let (_, mut live) = leader.follow();
         for from in [&a, &b, &a] {
-            tell_all(from, &leader, &mut EventWatermarks::default());
+            send_all(from, &leader, &mut EventWatermarks::default());
         }
         for to in [&a, &b] {
-            tell_all(&leader, to, &mut to.through());
-            tell_all(to, &leader, &mut EventWatermarks::default());
+            send_all(&leader, to, &mut to.through());
+            send_all(to, &leader, &mut EventWatermarks::default());
         }
         for log in [&a, &b, &leader] {
             assert_eq!(times(log), [5, 10]);
@@ -265,10 +265,10 @@ pub(super) mod tests {
     fn a_local_event_that_returns_after_eviction_is_not_added_again() {
         let (node, leader) = (EventLog::new(1, 7), EventLog::new(2, 1));
         node.record(event("at_risk", "btc", 1));
-        tell_all(&node, &leader, &mut EventWatermarks::default());
+        send_all(&node, &leader, &mut EventWatermarks::default());
         (0..ROUTINE_MAX as u64).for_each(|at_ms| node.record(event("at_risk", "btc", 10 + at_ms)));
         assert_eq!(times(&node)[0], 10);
-        tell_all(&leader, &node, &mut EventWatermarks::default());
+        send_all(&leader, &node, &mut EventWatermarks::default());
         assert_eq!(times(&node)[0], 10);
     }
 
@@ -278,14 +278,14 @@ pub(super) mod tests {
         for (at_ms, kind) in [(1, "gap"), (2, "at_risk"), (3, "gap")] {
             node.record(event(kind, "btc", at_ms));
         }
-        tell_all(&node, &leader, &mut leader.through());
+        send_all(&node, &leader, &mut leader.through());
         node = EventLog::new(1, 8);
         // Its journal had the first event.
         let first = leader.follow().0[0].clone();
         node.restore(vec![Arc::unwrap_or_clone(first)], EvictedEvents::default());
         node.record(event("gap", "btc", 4));
-        tell_all(&node, &leader, &mut leader.through());
-        tell_all(&leader, &node, &mut node.through());
+        send_all(&node, &leader, &mut leader.through());
+        send_all(&leader, &node, &mut node.through());
         assert_eq!((times(&node), times(&leader)), (vec![1, 2, 3, 4], vec![1, 2, 3, 4]));
     }
 }

@@ -54,11 +54,13 @@ pub async fn backfill(feed: &Subscription, numbers: &BackfillRange) -> Result<Ve
         None => None,
     };
     sent.note_query(&endpoint.path_and_query);
-    let stream = open_stream((&endpoint, false), &feed.spec, &feed.dial, &mut sent).await.map_err(reason)?;
+    let stream = open_stream(&endpoint, false, &feed.spec, &feed.dial, &mut sent).await.map_err(reason)?;
     let request = json_request(&endpoint).map_err(|_| "the backfill URL is not valid in an HTTP request")?;
     let asked = exchange(stream, request, RESPONSE_BYTES_MAX);
-    let (status, _, body) =
-        with_timeout(DialStage::Upgrade, feed.spec.upgrade_timeout_ms, asked).await.map_err(reason)??;
+    let (status, _, body) = with_timeout(DialStage::Upgrade, feed.spec.upgrade_timeout_ms, asked)
+        .await
+        .map_err(reason)?
+        .map_err(|error| error.to_string())?;
     if !status.is_success() {
         let words = excerpt(&body, &sent);
         let colon = if words.is_empty() { "" } else { ": " };

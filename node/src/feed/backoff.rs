@@ -47,9 +47,9 @@ impl Backoff {
     /// The first loss gets a quick reconnect: most are restarts of a server that is already back, and with one
     /// subscription down a second fault loses data. A server that accepts and closes in a loop gets the backoff from
     /// the second loss on.
-    pub(super) fn ended(&mut self, life: ConnectionSummary, random: f64) -> Duration {
-        self.closed(life);
-        if !life.delivered_message || (self.quick_used && life.lived < STABLE) {
+    pub(super) fn ended(&mut self, summary: ConnectionSummary, random: f64) -> Duration {
+        self.closed(summary);
+        if !summary.delivered_message || (self.quick_used && summary.lived < STABLE) {
             self.attempts = self.attempts.saturating_add(1);
         }
         if !self.quick_used {
@@ -62,10 +62,10 @@ impl Backoff {
     /// Records the end of a connection, for any reason. A stable connection resets the delay, because a feed may be
     /// quiet for hours and closes by its server must not slow reconnects. It resets the attempts only if it delivered a
     /// message.
-    pub(super) fn closed(&mut self, life: ConnectionSummary) {
-        if life.lived >= STABLE {
+    pub(super) fn closed(&mut self, summary: ConnectionSummary) {
+        if summary.lived >= STABLE {
             (self.waits, self.quick_used) = (0, false);
-            if life.delivered_message {
+            if summary.delivered_message {
                 self.attempts = 0;
             }
         }

@@ -1,4 +1,4 @@
-//! Subscribes on one open connection, as `conversation` directs, and reads it until it ends. Called by `session`.
+//! Subscribes on one open connection, as `protocol` directs, and reads it until it ends. Called by `session`.
 //! Frames are forwarded in order, in batches of whatever is readable. Pings check that the peer is alive, and a close
 //! is answered immediately. The socket is not read while the writer's inbox is full: the pipeline decides how to handle
 //! overflow. Writes never block on the peer, because a stop must not depend on it.
@@ -155,8 +155,9 @@ impl<'a> Connection<'a> {
             }
         }
         self.publish();
-        let life = ConnectionSummary { lived: self.opened_at.elapsed(), delivered_message: self.last_message_ms > 0 };
-        (end, self.is_open.then_some(life))
+        let summary =
+            ConnectionSummary { lived: self.opened_at.elapsed(), delivered_message: self.last_message_ms > 0 };
+        (end, self.is_open.then_some(summary))
     }
 
     async fn read(&mut self, asked: &mut watch::Receiver<String>) -> ConnectionEnd {
@@ -177,8 +178,8 @@ impl<'a> Connection<'a> {
                 return ConnectionEnd::Lost(error);
             }
             self.read_at = self.read_at.max(self.inflow.read(mem::take(&mut self.polled), Instant::now()));
-            let speaks_at = self.conversation.next_send_at().filter(|_| self.unflushed_since.is_none());
-            let speaks_at = speaks_at.map(|at| at.max(self.read_at));
+            let send_at = self.conversation.next_send_at().filter(|_| self.unflushed_since.is_none());
+            let send_at = send_at.map(|at| at.max(self.read_at));
             end = tokio::select! {
                 biased;
                 () = &mut stopped => return ConnectionEnd::Stopped,
@@ -186,7 +187,7 @@ impl<'a> Connection<'a> {
                 _ = tick.tick() => self.check(),
                 end = self.next_batch() => end,
                 // The next batch starts by sending what is due.
-                () = until(speaks_at) => None,
+                () = until(send_at) => None,
             };
         }
     }
@@ -411,8 +412,8 @@ impl<'a> Connection<'a> {
     fn rejected(&self, answer: &[u8]) -> Error {
         // The token may have been sent in a subscription message.
         self.bearer.iter().for_each(Bearer::refused);
-        let said = self.sent.quoted(answer);
-        Error::ended(EndKind::Rejected, format!("the server rejected the subscription: {said}"))
+        let quoted = self.sent.quoted(answer);
+        Error::ended(EndKind::Rejected, format!("the server rejected the subscription: {quoted}"))
     }
 
     /// Reports the server's close frame verbatim. Tungstenite would replace an unregistered code with its own.

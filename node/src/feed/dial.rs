@@ -16,7 +16,7 @@ use tokio_tungstenite::{
 
 use super::{
     error::{DialStage, Error},
-    grant::{TokenFailure, TokenRequest},
+    grant::{TokenError, TokenRequest},
     guard::FloodGuard,
     headers::headers,
     hosts::DialLimiter,
@@ -124,10 +124,10 @@ async fn bearer(spec: &FeedSpec, options: &DialOptions) -> Result<Option<Bearer>
     let server = endpoint(&oauth2.token_url, options, &mut sent).await?;
     let grant = TokenRequest::new(oauth2, &server, &options.secrets, &mut sent).await?;
     let asking = async {
-        let reached = open_stream((&server, false), spec, options, &mut Redactor::default()).await;
-        let stream = reached.map_err(|error| TokenFailure::from(error.reason()))?;
+        let reached = open_stream(&server, false, spec, options, &mut Redactor::default()).await;
+        let stream = reached.map_err(TokenError::Dial)?;
         let asked = with_timeout(DialStage::Token, spec.upgrade_timeout_ms, grant.send(stream, &sent)).await;
-        asked.map_err(|error| TokenFailure::from(error.reason()))?
+        asked.map_err(TokenError::Dial)?
     };
     let bearer = options.tokens.bearer(&grant, asking).await;
     let why = |why| Error::ended(EndKind::Handshake, format!("no token from {}: {why}", oauth2.token_url.public));
@@ -150,13 +150,13 @@ async fn open(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<D
         let is_home = is_same_server(&home, &at);
         at.user_info = home.user_info.clone().filter(|_| is_home);
         sent.note_query(&at.path_and_query);
-        let request = UpgradeRequest::new(&at, &headers(spec, (&at, is_home), &options.secrets, &mut sent).await?);
-        let mut stream = open_stream((&at, is_home), spec, options, &mut sent).await?;
+        let request = UpgradeRequest::new(&at, &headers(spec, &at, is_home, &options.secrets, &mut sent).await?);
+        let mut stream = open_stream(&at, is_home, spec, options, &mut sent).await?;
         let answered =
             with_timeout(DialStage::Upgrade, spec.upgrade_timeout_ms, upgrade::exchange(&mut stream, &request))
                 .await??;
         if let Some(location) = answered.location().filter(|_| redirects < spec.way.redirects_max) {
-            at = redirected(&at, location).map_err(|why| Error::ended(EndKind::Handshake, why))?;
+            at = redirected(&at, location).map_err(|why| Error::ended(EndKind::Handshake, why.to_string()))?;
             redirects += 1;
             continue;
         }
@@ -176,7 +176,8 @@ async fn open(url: &FeedUrl, spec: &FeedSpec, options: &DialOptions) -> Result<D
 /// Opens a byte stream to `endpoint`, with proxy and TLS as configured. Presents the client certificate only if
 /// `is_home`.
 pub(super) async fn open_stream(
-    (endpoint, is_home): (&Endpoint, bool),
+    endpoint: &Endpoint,
+    is_home: bool,
     spec: &FeedSpec,
     options: &DialOptions,
     sent: &mut Redactor,
@@ -202,7 +203,7 @@ pub(super) async fn open_stream(
                 return Err(Error::Refused { host: proxy.host, why });
             }
             let mut tcp = connect(&proxy, policy, spec.connect_timeout_ms).await?;
-            with_timeout(DialStage::Proxy, limit_ms, tunnel(&mut tcp, (&proxy, endpoint), policy, sent)).await??;
+            with_timeout(DialStage::Proxy, limit_ms, tunnel(&mut tcp, &proxy, endpoint, policy, sent)).await??;
             tcp
         }
     };

@@ -23,6 +23,20 @@ pub(super) const ERROR_SHOWN_CHARS: usize = 160;
 /// Timeout for each of connect, TLS handshake and response.
 const STEP_MS: u64 = 5_000;
 
+/// A failed HTTP exchange.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ExchangeError {
+    #[error("{}", no_response(.0))]
+    NoResponse(#[from] hyper::Error),
+    #[error("the response is truncated or longer than {bytes_max} bytes")]
+    IncompleteBody { bytes_max: usize },
+}
+
+fn no_response(error: &hyper::Error) -> String {
+    let cause = std::error::Error::source(error).map(|cause| format!(": {cause}")).unwrap_or_default();
+    printable(&format!("no response: {error}{cause}"), ERROR_SHOWN_CHARS)
+}
+
 /// Builds a GET request for JSON.
 pub(super) fn json_request(endpoint: &Endpoint) -> http::Result<Request<Empty<Bytes>>> {
     Request::get(&endpoint.path_and_query)
@@ -37,22 +51,17 @@ pub(super) async fn exchange<B>(
     stream: Box<dyn Bytestream>,
     request: Request<B>,
     bytes_max: usize,
-) -> Result<(StatusCode, HeaderMap, Bytes), String>
+) -> Result<(StatusCode, HeaderMap, Bytes), ExchangeError>
 where
     B: Body<Data = Bytes, Error = std::convert::Infallible> + Send + 'static,
 {
-    let lost = |error: hyper::Error| {
-        let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}")).unwrap_or_default();
-        printable(&format!("no response: {error}{cause}"), ERROR_SHOWN_CHARS)
-    };
     let mut http = http1::Builder::new();
-    let (mut sender, connection) =
-        http.max_buf_size(RESPONSE_BYTES_MAX).handshake(TokioIo::new(stream)).await.map_err(lost)?;
+    let (mut sender, connection) = http.max_buf_size(RESPONSE_BYTES_MAX).handshake(TokioIo::new(stream)).await?;
     let mut answering = std::pin::pin!(async {
-        let (head, body) = sender.send_request(request).await.map_err(lost)?.into_parts();
+        let (head, body) = sender.send_request(request).await?.into_parts();
         let body = Limited::new(body, bytes_max).collect().await;
-        let body = body.map_err(|_| format!("the response is truncated or longer than {bytes_max} bytes"))?;
-        Ok::<_, String>((head.status, head.headers, body.to_bytes()))
+        let body = body.map_err(|_| ExchangeError::IncompleteBody { bytes_max })?;
+        Ok::<_, ExchangeError>((head.status, head.headers, body.to_bytes()))
     });
     tokio::select! {
         biased;

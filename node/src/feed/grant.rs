@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::{
     dial::Bytestream,
     error::{Error, RETRY_AFTER_MAX, printable},
-    fetch::{ERROR_SHOWN_CHARS, RESPONSE_BYTES_MAX, exchange},
+    fetch::{ERROR_SHOWN_CHARS, ExchangeError, RESPONSE_BYTES_MAX, exchange},
     redactor::Redactor,
     retry_after::retry_after,
     secrets::SecretSources,
@@ -35,15 +35,38 @@ pub(super) struct TokenRequest {
     form: String,
 }
 
+/// The cause of a failed token request.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TokenError {
+    /// The connection failed or the request timed out.
+    #[error("{}", .0.reason())]
+    Dial(Error),
+    #[error("the URL is not valid in an HTTP request")]
+    InvalidUrl,
+    #[error(transparent)]
+    Exchange(ExchangeError),
+    #[error("the server answered {} without a usable access_token", .0.as_u16())]
+    NoUsableToken(StatusCode),
+    /// `detail` is the server's explanation, redacted. It may be empty.
+    #[error("{}", refusal(*.status, .detail))]
+    Refused { status: StatusCode, detail: String },
+}
+
+fn refusal(status: StatusCode, detail: &str) -> String {
+    let hint = if status.is_redirection() { " (redirect not followed: configure the final URL)" } else { "" };
+    let colon = if detail.is_empty() { "" } else { ": " };
+    format!("the server answered {}{hint}{colon}{detail}", status.as_u16())
+}
+
 /// A failed token request.
 pub(super) struct TokenFailure {
-    pub(super) why: String,
+    pub(super) why: TokenError,
     /// Time before the request may be repeated.
     pub(super) wait: Duration,
 }
 
-impl From<String> for TokenFailure {
-    fn from(why: String) -> Self {
+impl From<TokenError> for TokenFailure {
+    fn from(why: TokenError) -> Self {
         Self { why, wait: WAIT_MIN }
     }
 }
@@ -99,11 +122,12 @@ impl TokenRequest {
 
     /// Requests a token over `stream`.
     pub(super) async fn send(&self, stream: Box<dyn Bytestream>, sent: &Redactor) -> Result<Token, TokenFailure> {
-        let (status, headers, body) = exchange(stream, self.request()?, RESPONSE_BYTES_MAX).await?;
+        let (status, headers, body) =
+            exchange(stream, self.request()?, RESPONSE_BYTES_MAX).await.map_err(TokenError::Exchange)?;
         parse_token_response(status, &headers, &body, sent)
     }
 
-    fn request(&self) -> Result<Request<Full<Bytes>>, String> {
+    fn request(&self) -> Result<Request<Full<Bytes>>, TokenError> {
         let mut request = Request::post(&self.path_and_query)
             .header(header::HOST, &self.authority)
             .header(header::USER_AGENT, USER_AGENT)
@@ -112,7 +136,7 @@ impl TokenRequest {
         if let Some(authorization) = &self.authorization {
             request = request.header(header::AUTHORIZATION, authorization);
         }
-        request.body(Full::from(self.form.clone())).map_err(|_| "the URL is not valid in an HTTP request".to_owned())
+        request.body(Full::from(self.form.clone())).map_err(|_| TokenError::InvalidUrl)
     }
 }
 
@@ -123,27 +147,26 @@ fn parse_token_response(
     body: &[u8],
     sent: &Redactor,
 ) -> Result<Token, TokenFailure> {
-    let said: TokenResponse = serde_json::from_slice(body).unwrap_or_default();
+    let response: TokenResponse = serde_json::from_slice(body).unwrap_or_default();
     if status.is_success() {
         // Accept only characters that are safe in both a header and a JSON string.
-        let is_usable = said.access_token.bytes().all(|byte| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\'));
-        if said.access_token.is_empty() || !is_usable {
-            return Err(format!("the server answered {} without a usable access_token", status.as_u16()).into());
+        let is_usable =
+            response.access_token.bytes().all(|byte| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\'));
+        if response.access_token.is_empty() || !is_usable {
+            return Err(TokenError::NoUsableToken(status).into());
         }
-        let seconds = said.expires_in.as_u64().or_else(|| said.expires_in.as_str()?.parse().ok());
-        return Ok(Token::new(said.access_token, seconds.map(Duration::from_secs)));
+        let seconds = response.expires_in.as_u64().or_else(|| response.expires_in.as_str()?.parse().ok());
+        return Ok(Token::new(response.access_token, seconds.map(Duration::from_secs)));
     }
-    let words = match (said.error.as_str(), said.error_description.as_str()) {
+    let detail = match (response.error.as_str(), response.error_description.as_str()) {
         ("", _) => excerpt(body, sent),
         (error, "") => printable(&sent.redact(error), ERROR_SHOWN_CHARS),
         (error, description) => printable(&sent.redact(&format!("{error}: {description}")), ERROR_SHOWN_CHARS),
     };
-    let hint = if status.is_redirection() { " (redirect not followed: configure the final URL)" } else { "" };
-    let colon = if words.is_empty() { "" } else { ": " };
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let wait = header(header::RETRY_AFTER)
         .and_then(|value| retry_after(value, header(header::DATE), SystemTime::now()))
         .unwrap_or_default();
-    let why = format!("the server answered {}{hint}{colon}{words}", status.as_u16());
+    let why = TokenError::Refused { status, detail };
     Err(TokenFailure { why, wait: wait.clamp(WAIT_MIN, RETRY_AFTER_MAX) })
 }

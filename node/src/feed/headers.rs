@@ -24,7 +24,8 @@ const CROSS_ORIGIN_HEADERS: [&str; 2] = ["origin", "user-agent"];
 /// credentials.
 pub(super) async fn headers(
     spec: &FeedSpec,
-    (endpoint, is_home): (&Endpoint, bool),
+    endpoint: &Endpoint,
+    is_home: bool,
     secrets: &SecretSources,
     sent: &mut Redactor,
 ) -> Result<Headers, Error> {

@@ -15,7 +15,8 @@ use crate::model::{feed_url::Endpoint, frame::EndKind};
 /// Turns `tcp`, a connection to `proxy`, into a tunnel to the feed at `to`.
 pub(super) async fn tunnel(
     tcp: &mut TcpStream,
-    (proxy, to): (&Endpoint, &Endpoint),
+    proxy: &Endpoint,
+    to: &Endpoint,
     policy: &Policy,
     sent: &mut Redactor,
 ) -> Result<(), Error> {

@@ -3,8 +3,17 @@
 
 use crate::model::feed_url::Endpoint;
 
+/// A redirect that is not followed.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum RedirectError {
+    #[error("the redirect target is not a valid websocket URL")]
+    InvalidTarget,
+    #[error("the server redirects from wss:// to ws://, which is not followed")]
+    Downgrade,
+}
+
 /// Resolves `location` relative to `from`. Errors never quote it, because its query may hold a token.
-pub(super) fn redirected(from: &Endpoint, location: &str) -> Result<Endpoint, String> {
+pub(super) fn redirected(from: &Endpoint, location: &str) -> Result<Endpoint, RedirectError> {
     let scheme = if from.secure { "wss" } else { "ws" };
     let path = from.path_and_query.split('?').next().unwrap_or_default();
     let directory = path.rfind('/').map_or("/", |end| &path[..=end]);
@@ -18,9 +27,9 @@ pub(super) fn redirected(from: &Endpoint, location: &str) -> Result<Endpoint, St
         _ if location.starts_with('?') => format!("{scheme}://{}{path}{location}", from.authority),
         _ => format!("{scheme}://{}{directory}{location}", from.authority),
     };
-    let to = Endpoint::parse(&url).map_err(|_| "the redirect target is not a valid websocket URL".to_owned())?;
+    let to = Endpoint::parse(&url).map_err(|_| RedirectError::InvalidTarget)?;
     if from.secure && !to.secure {
-        return Err("the server redirects from wss:// to ws://, which is not followed".into());
+        return Err(RedirectError::Downgrade);
     }
     Ok(Endpoint { user_info: None, ..to })
 }
@@ -61,6 +70,7 @@ mod tests {
             ("ws://h/a", "ws://h:0/canary", "not a valid websocket URL"),
         ] {
             let Err(refusal) = redirected(&endpoint(from), location) else { panic!("{location} was followed") };
+            let refusal = refusal.to_string();
             assert!(refusal.contains(why) && !refusal.contains("canary"), "{refusal}");
         }
     }

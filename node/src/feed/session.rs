@@ -167,16 +167,16 @@ impl Session {
         };
         let subscription = rand::random();
         let connection = Connection::new(dialed, spec, subscription, &self.outlet);
-        let (end, life) = connection.run(&mut self.asked).await;
-        let (kind, reason, next) = match (end, life) {
+        let (end, summary) = connection.run(&mut self.asked).await;
+        let (kind, reason, next) = match (end, summary) {
             (ConnectionEnd::Stopped, _) | (ConnectionEnd::ReconnectRequested(_), None) => return SessionStep::Stopped,
             (ConnectionEnd::Lost(error), None) => return self.connect_failed(&error, backoff).await,
-            (ConnectionEnd::ReconnectRequested(reason), Some(life)) => {
-                backoff.closed(life);
+            (ConnectionEnd::ReconnectRequested(reason), Some(summary)) => {
+                backoff.closed(summary);
                 (EndKind::Restart, reason, SessionStep::Again(Duration::ZERO))
             }
-            (ConnectionEnd::Lost(error), Some(life)) => {
-                let wait = backoff.ended(life, rand::random());
+            (ConnectionEnd::Lost(error), Some(summary)) => {
+                let wait = backoff.ended(summary, rand::random());
                 (error.kind(), error.reason(), self.next(&error, backoff, wait))
             }
         };

@@ -12,7 +12,7 @@ use std::{
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::grant::{TokenFailure, TokenRequest};
+use super::grant::{TokenError, TokenFailure, TokenRequest};
 
 /// Maximum number of credentials whose tokens are cached. A node normally has a few.
 const CACHED_MAX: usize = 1024;
@@ -34,7 +34,7 @@ impl fmt::Debug for Tokens {
 struct TokenSlot {
     token: Mutex<Option<Token>>,
     /// The last failure and when it expires. Locked during a request, so that other callers wait for the same response.
-    asking: tokio::sync::Mutex<Option<(Instant, String)>>,
+    asking: tokio::sync::Mutex<Option<(Instant, Arc<TokenError>)>>,
 }
 
 /// A token issued by a server. No `Debug`: it is a secret.
@@ -42,22 +42,24 @@ struct TokenSlot {
 pub(super) struct Token {
     text: String,
     /// When renewal is due, and when the token expires. `None` if the server gave no lifetime: valid until rejected.
-    life: Option<(Instant, Instant)>,
+    lifetime: Option<(Instant, Instant)>,
 }
 
 impl Token {
-    pub(super) fn new(text: String, life: Option<Duration>) -> Self {
+    pub(super) fn new(text: String, lifetime: Option<Duration>) -> Self {
         let now = Instant::now();
         // Renew with a fifth of the lifetime left, in case the token server is unavailable.
-        let life = life.map(|life| life.min(LIFETIME_MAX)).map(|life| (now + life * 4 / 5, now + life));
-        Self { text, life }
+        let lifetime = lifetime
+            .map(|lifetime| lifetime.min(LIFETIME_MAX))
+            .map(|lifetime| (now + lifetime * 4 / 5, now + lifetime));
+        Self { text, lifetime }
     }
 }
 
 /// The token used for one connection.
 #[derive(Clone)]
 pub(super) struct Bearer {
-    place: Arc<TokenSlot>,
+    slot: Arc<TokenSlot>,
     pub(super) text: String,
     /// This attempt requested the token; it did not come from the cache.
     pub(super) is_new: bool,
@@ -66,7 +68,7 @@ pub(super) struct Bearer {
 impl Bearer {
     /// Removes the token from the cache because the feed rejected it. The next caller requests a new one.
     pub(super) fn refused(&self) {
-        let mut kept = self.place.token.lock().expect("no panic while the token is locked");
+        let mut kept = self.slot.token.lock().expect("no panic while the token is locked");
         if kept.as_ref().is_some_and(|token| token.text == self.text) {
             *kept = None;
         }
@@ -80,38 +82,42 @@ impl Tokens {
         &self,
         grant: &TokenRequest,
         asking: impl Future<Output = Result<Token, TokenFailure>>,
-    ) -> Result<Bearer, String> {
-        let place = self.slot(grant);
-        if let Some(bearer) = place.cached(|(renewed_at, _)| renewed_at) {
+    ) -> Result<Bearer, Arc<TokenError>> {
+        let slot = self.slot(grant);
+        if let Some(bearer) = slot.cached(|(renewed_at, _)| renewed_at) {
             return Ok(bearer);
         }
-        let mut refused = place.asking.lock().await;
-        if let Some(bearer) = place.cached(|(renewed_at, _)| renewed_at) {
+        let mut refused = slot.asking.lock().await;
+        if let Some(bearer) = slot.cached(|(renewed_at, _)| renewed_at) {
             return Ok(bearer);
         }
-        if refused.as_ref().is_none_or(|(until, _)| *until <= Instant::now()) {
-            match asking.await {
+        let why = match refused.as_ref().filter(|(until, _)| *until > Instant::now()) {
+            Some((_, why)) => Arc::clone(why),
+            None => match asking.await {
                 Ok(token) => {
                     *refused = None;
-                    let bearer = Bearer { place: Arc::clone(&place), text: token.text.clone(), is_new: true };
-                    *place.token.lock().expect("no panic while the token is locked") = Some(token);
+                    let bearer = Bearer { slot: Arc::clone(&slot), text: token.text.clone(), is_new: true };
+                    *slot.token.lock().expect("no panic while the token is locked") = Some(token);
                     return Ok(bearer);
                 }
-                Err(TokenFailure { why, wait }) => *refused = Some((Instant::now() + wait, why)),
-            }
-        }
-        let why = refused.as_ref().map_or("", |(_, why)| why.as_str());
-        let still_good = place.cached(|(_, ends_at)| ends_at).ok_or_else(|| why.to_owned())?;
-        warn!(why, "cannot renew a token; using it until it expires");
+                Err(TokenFailure { why, wait }) => {
+                    let why = Arc::new(why);
+                    *refused = Some((Instant::now() + wait, Arc::clone(&why)));
+                    why
+                }
+            },
+        };
+        let Some(still_good) = slot.cached(|(_, ends_at)| ends_at) else { return Err(why) };
+        warn!(why = why.to_string(), "cannot renew a token; using it until it expires");
         Ok(still_good)
     }
 
     fn slot(&self, grant: &TokenRequest) -> Arc<TokenSlot> {
-        let mut places = self.0.lock().expect("no panic while the token cache is locked");
-        if places.len() >= CACHED_MAX && !places.contains_key(grant) {
-            places.clear();
+        let mut slots = self.0.lock().expect("no panic while the token cache is locked");
+        if slots.len() >= CACHED_MAX && !slots.contains_key(grant) {
+            slots.clear();
         }
-        Arc::clone(places.entry(grant.clone()).or_default())
+        Arc::clone(slots.entry(grant.clone()).or_default())
     }
 }
 
@@ -119,8 +125,9 @@ impl TokenSlot {
     /// Returns the token, unless the deadline that `end` selects has passed.
     fn cached(self: &Arc<Self>, end: fn((Instant, Instant)) -> Instant) -> Option<Bearer> {
         let kept = self.token.lock().expect("no panic while the token is locked");
-        let token = kept.as_ref().filter(|token| token.life.is_none_or(|life| Instant::now() < end(life)))?;
-        Some(Bearer { place: Arc::clone(self), text: token.text.clone(), is_new: false })
+        let token =
+            kept.as_ref().filter(|token| token.lifetime.is_none_or(|lifetime| Instant::now() < end(lifetime)))?;
+        Some(Bearer { slot: Arc::clone(self), text: token.text.clone(), is_new: false })
     }
 }
 
@@ -134,12 +141,16 @@ mod tests {
         Ok(Token::new(text.to_owned(), Some(Duration::from_secs(seconds))))
     }
 
-    fn away() -> Result<Token, TokenFailure> {
-        Err(TokenFailure::from("away".to_owned()))
+    fn failure() -> Result<Token, TokenFailure> {
+        Err(TokenFailure::from(TokenError::InvalidUrl))
     }
 
     async fn text(tokens: &Tokens, answer: Result<Token, TokenFailure>) -> Result<String, String> {
-        tokens.bearer(&TokenRequest::default(), ready(answer)).await.map(|bearer| bearer.text)
+        tokens
+            .bearer(&TokenRequest::default(), ready(answer))
+            .await
+            .map(|bearer| bearer.text)
+            .map_err(|why| why.to_string())
     }
 
     #[tokio::test(start_paused = true)]
@@ -149,18 +160,18 @@ mod tests {
         tokio::time::advance(79 * second).await;
         assert_eq!(text(&tokens, token("2", 100)).await.as_deref(), Ok("1"));
         tokio::time::advance(second).await;
-        assert_eq!(text(&tokens, away()).await.as_deref(), Ok("1"));
+        assert_eq!(text(&tokens, failure()).await.as_deref(), Ok("1"));
         assert_eq!(text(&tokens, token("2", 100)).await.as_deref(), Ok("1"), "the failure is still cached");
         tokio::time::advance(second).await;
         assert_eq!(text(&tokens, token("2", 100)).await.as_deref(), Ok("2"));
         tokio::time::advance(100 * second).await;
-        assert_eq!(text(&tokens, away()).await, Err("away".to_owned()));
+        assert_eq!(text(&tokens, failure()).await, Err(TokenError::InvalidUrl.to_string()));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_thousand_concurrent_callers_share_one_token_request() {
         let (tokens, asked) = (Tokens::default(), std::sync::atomic::AtomicUsize::new(0));
-        for answers in [away, || token("1", 100)] {
+        for answers in [failure, || token("1", 100)] {
             let grant = TokenRequest::default();
             let asking = || async {
                 asked.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
@@ -177,12 +188,12 @@ mod tests {
 
     #[test]
     fn only_the_rejected_token_is_removed() {
-        let place = Arc::new(TokenSlot::default());
-        let bearer = |text: &str| Bearer { place: Arc::clone(&place), text: text.to_owned(), is_new: false };
-        *place.token.lock().expect("no panic") = Some(Token::new("2".to_owned(), None));
+        let slot = Arc::new(TokenSlot::default());
+        let bearer = |text: &str| Bearer { slot: Arc::clone(&slot), text: text.to_owned(), is_new: false };
+        *slot.token.lock().expect("no panic") = Some(Token::new("2".to_owned(), None));
         bearer("1").refused();
-        assert!(place.cached(|(_, ends_at)| ends_at).is_some_and(|kept| kept.text == "2"));
+        assert!(slot.cached(|(_, ends_at)| ends_at).is_some_and(|kept| kept.text == "2"));
         bearer("2").refused();
-        assert!(place.cached(|(_, ends_at)| ends_at).is_none());
+        assert!(slot.cached(|(_, ends_at)| ends_at).is_none());
     }
 }

@@ -66,8 +66,8 @@ pub fn echoed_config(config: &Config) -> Config {
 
 /// Returns whether the user info, a path segment or a query parameter may be a secret.
 fn is_secret_url(url: &str) -> bool {
-    let (place, query) = url.trim().split_once(['?', '#']).unwrap_or((url.trim(), ""));
-    public_url(place) != place || query.split('&').any(|parameter| !parameter.is_empty() && suspicious(parameter))
+    let (base, query) = url.trim().split_once(['?', '#']).unwrap_or((url.trim(), ""));
+    public_url(base) != base || query.split('&').any(|parameter| !parameter.is_empty() && suspicious(parameter))
 }
 
 fn redacted_value(key: &str, value: &str) -> String {

@@ -20,11 +20,11 @@ impl ReplyTemplate {
     pub fn parse(text: &str) -> Result<Self, String> {
         let (mut pieces, mut rest) = (Vec::new(), text);
         // `{{/` is not valid JSON syntax, so it can mark a placeholder.
-        while let Some((before, place)) = rest.split_once("{{/") {
+        while let Some((before, placeholder)) = rest.split_once("{{/") {
             // The error does not quote the text, which may contain a secret.
             let bad = |_| "a placeholder must be a JSON pointer in double braces, such as {{/id}}".to_owned();
             let (pointer, after) =
-                place.split_once("}}").ok_or("a placeholder that begins with {{/ is not closed by }}")?;
+                placeholder.split_once("}}").ok_or("a placeholder that begins with {{/ is not closed by }}")?;
             pieces.push((Secret::new(before), Some(Pointer::parse(&format!("/{pointer}")).map_err(bad)?)));
             rest = after;
         }
@@ -39,7 +39,9 @@ impl ReplyTemplate {
 
     /// Returns the template with its literal texts replaced. `texts` must have one for each.
     pub fn with_texts(&self, texts: Vec<String>) -> ReplyTemplate<String> {
-        ReplyTemplate(texts.into_iter().zip(&self.0).map(|(text, (_, place))| (text, place.clone())).collect())
+        ReplyTemplate(
+            texts.into_iter().zip(&self.0).map(|(text, (_, placeholder))| (text, placeholder.clone())).collect(),
+        )
     }
 }
 
@@ -47,9 +49,9 @@ impl ReplyTemplate<String> {
     /// Returns the reply to `message`.
     pub fn to(&self, message: &[u8]) -> String {
         let mut answer = String::new();
-        for (text, place) in &self.0 {
+        for (text, placeholder) in &self.0 {
             answer.push_str(text);
-            if let Some(pointer) = place {
+            if let Some(pointer) = placeholder {
                 answer.push_str(pointer.find(message).unwrap_or(MISSING));
             }
         }

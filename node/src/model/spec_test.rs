@@ -421,7 +421,7 @@ fn copies_are_recognised_by_all_bytes_or_by_fields() {
     let only = of(&[mode, ("twinfeed.dedup.fields.include", " /id, /data/seq ,")]);
     let but = of(&[mode, ("twinfeed.dedup.fields.exclude", "/id,/data/seq")]);
     let regarded =
-        |identity: &MessageIdentity| ["/id", "/data/seq", "/data/at"].map(|place| identity.compares_field(place));
+        |identity: &MessageIdentity| ["/id", "/data/seq", "/data/at"].map(|pointer| identity.compares_field(pointer));
     assert_eq!((regarded(&only), regarded(&but)), ([true, true, false], [false, false, true]));
     let distinct = ("twinfeed.dedup.mode", "distinct");
     let once = |pairs: &[(&str, &str)]| (parsed(pairs).0.identity, parsed(pairs).0.distinct);
@@ -468,12 +468,12 @@ fn numbers_of_messages_are_asked_for_as_a_whole() {
     let (by, previous, first) = (key("sequence.by"), key("sequence.previous"), key("sequence.first"));
     let (spec, _) = parsed(&[mode, field, (&by, "/stream, /data/s"), (&previous, "/data/pu")]);
     let MessageIdentity::Numbered(numbered) = &spec.identity else { panic!("{:?}", spec.identity) };
-    let place = numbered.range(br#"{"stream":"x","data":{"u":9,"pu":5}}"#).expect("a number");
-    assert_eq!((place.from, place.to, numbered.by().len(), spec.distinct), (6, 9, 2, Distinct::Numbered));
+    let range = numbered.range(br#"{"stream":"x","data":{"u":9,"pu":5}}"#).expect("a number");
+    assert_eq!((range.from, range.to, numbered.by().len(), spec.distinct), (6, 9, 2, Distinct::Numbered));
     assert_eq!((spec.holdback_ms, spec.lost_wait_ms), (0, 5_000));
     let (ranged, _) = parsed(&[mode, field, (&first, "/U")]);
     let MessageIdentity::Numbered(ranged) = &ranged.identity else { panic!("{:?}", ranged.identity) };
-    assert_eq!(ranged.range(br#"{"U":7,"data":{"u":9}}"#).map(|place| (place.from, place.to)), Some((7, 9)));
+    assert_eq!(ranged.range(br#"{"U":7,"data":{"u":9}}"#).map(|range| (range.from, range.to)), Some((7, 9)));
     let one = |pairs: &[(&str, &str)]| {
         let errors = errors(pairs);
         assert_eq!(errors.len(), 1, "{errors:?}");

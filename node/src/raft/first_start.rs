@@ -90,15 +90,15 @@ mod tests {
     use super::*;
 
     const LIST: &str = "a=1,b=2,c=3";
-    const SPEAKS: SupportedVersions = SupportedVersions { min: 1, max: 2 };
+    const VERSIONS: SupportedVersions = SupportedVersions { min: 1, max: 2 };
 
     fn greeting(name: &str, cluster: &str) -> Option<Greeting> {
         let (name, cluster_id) = (name.to_owned(), ClusterId(cluster.to_owned()));
-        Some(Greeting { node_id: 1, name, cluster_id, member_list: LIST.to_owned(), speaks: SPEAKS })
+        Some(Greeting { node_id: 1, name, cluster_id, member_list: LIST.to_owned(), speaks: VERSIONS })
     }
 
     fn step(me: &str, others: [(&str, Option<Greeting>); 2]) -> FirstStep {
-        first_step(me, LIST, SPEAKS, &others.into_iter().map(|(name, g)| (name.to_owned(), g)).collect())
+        first_step(me, LIST, VERSIONS, &others.into_iter().map(|(name, g)| (name.to_owned(), g)).collect())
     }
 
     fn waits_for(step: &FirstStep, part: &str) -> bool {
@@ -143,6 +143,6 @@ mod tests {
 
     #[test]
     fn an_empty_list_is_a_cluster_of_one() {
-        assert_eq!(first_step("a", "", SPEAKS, &BTreeMap::new()), FirstStep::Found);
+        assert_eq!(first_step("a", "", VERSIONS, &BTreeMap::new()), FirstStep::Found);
     }
 }

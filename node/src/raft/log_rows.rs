@@ -30,6 +30,17 @@ const ROW_BYTES_MAX: usize = 4096;
 /// A key and its value.
 pub(super) type Row = ([u8; 12], Vec<u8>);
 
+/// An entry that cannot be encoded as rows, or rows that do not form a whole entry.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RowError {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error(transparent)]
+    TooManyParts(#[from] std::num::TryFromIntError),
+    #[error("log entry {index} is truncated: {missing} of {parts} parts are missing")]
+    Truncated { index: u64, missing: u32, parts: u32 },
+}
+
 /// Returns the key of one part of an entry.
 pub(super) fn key(index: u64, part: u32) -> [u8; 12] {
     let mut key = [0; 12];
@@ -39,12 +50,12 @@ pub(super) fn key(index: u64, part: u32) -> [u8; 12] {
 }
 
 /// Returns the rows of one entry, parts in order.
-pub(super) fn encode(entry: &Entry, seal: &Seal) -> Result<Vec<Row>, String> {
+pub(super) fn encode(entry: &Entry, seal: &Seal) -> Result<Vec<Row>, RowError> {
     let index = entry.log_id.index;
-    let json = serde_json::to_vec(entry).map_err(|e| e.to_string())?;
+    let json = serde_json::to_vec(entry)?;
     let mut bytes = vec![0; 4];
     bytes.extend_from_slice(&seal.seal(&index.to_be_bytes(), &json));
-    let parts = u32::try_from(bytes.len().div_ceil(ROW_BYTES_MAX)).map_err(|e| e.to_string())?;
+    let parts = u32::try_from(bytes.len().div_ceil(ROW_BYTES_MAX))?;
     bytes[..4].copy_from_slice(&parts.to_be_bytes());
     Ok((0..).zip(bytes.chunks(ROW_BYTES_MAX)).map(|(part, row)| (key(index, part), row.to_vec())).collect())
 }
@@ -100,14 +111,11 @@ impl<'a> Decoder<'a> {
     }
 
     /// Checks that the rows pushed so far form complete entries.
-    pub(super) fn finish(&self) -> Result<(), String> {
+    pub(super) fn finish(&self) -> Result<(), RowError> {
         if self.parts_missing == 0 {
             return Ok(());
         }
-        Err(format!(
-            "log entry {} is truncated: {} of {} parts are missing",
-            self.index, self.parts_missing, self.parts
-        ))
+        Err(RowError::Truncated { index: self.index, missing: self.parts_missing, parts: self.parts })
     }
 }
 

@@ -189,7 +189,7 @@ impl LogStore {
                 }
             }
         }
-        decoder.finish()?;
+        decoder.finish().map_err(|e| e.to_string())?;
         Ok(entries)
     }
 
@@ -258,7 +258,7 @@ impl Trees {
                 }
             }
         }
-        decoder.finish()?;
+        decoder.finish().map_err(|e| e.to_string())?;
         self.reseal(&outdated)
     }
 
@@ -273,7 +273,7 @@ impl Trees {
 
     fn put(&self, entry: &Entry) -> Result<(), String> {
         let mut batch = sled::Batch::default();
-        for (key, row) in log_rows::encode(entry, &self.seal)? {
+        for (key, row) in log_rows::encode(entry, &self.seal).map_err(|e| e.to_string())? {
             batch.insert(&key, row);
         }
         self.log.apply_batch(batch).map_err(|e| e.to_string())

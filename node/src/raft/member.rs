@@ -109,8 +109,8 @@ impl Member {
         }
         // Happens only if a node was downgraded while the version was raised: start, join and apply refuse all other cases.
         SUPPORTED_VERSIONS.check(envelope.version).map_err(|why| {
-            static TOLD: Once = Once::new();
-            TOLD.call_once(|| tracing::error!("the cluster's messages are refused: this binary {why}"));
+            static LOGGED: Once = Once::new();
+            LOGGED.call_once(|| tracing::error!("the cluster's messages are refused: this binary {why}"));
             format!("node `{}` {why}", me.name)
         })
     }

@@ -54,20 +54,20 @@ impl Seal {
         !self.keys.is_empty()
     }
 
-    /// Encrypts data for storage at `place`. It can be decrypted only with the same `place`.
-    pub(super) fn seal<'a>(&self, place: &[u8], plain: &'a [u8]) -> Cow<'a, [u8]> {
+    /// Encrypts data for storage at `location`. It can be decrypted only with the same `location`.
+    pub(super) fn seal<'a>(&self, location: &[u8], plain: &'a [u8]) -> Cow<'a, [u8]> {
         let Some(key) = self.keys.first() else { return Cow::Borrowed(plain) };
         let mut text = plain.to_vec();
-        let nonce = key.cipher.seal_in_place_append_tag(Aad::from(place), &mut text);
+        let nonce = key.cipher.seal_in_place_append_tag(Aad::from(location), &mut text);
         let nonce = nonce.expect("encryption fails only for 64 GiB or more");
         Cow::Owned([&[SEALED], &key.name[..], nonce.as_ref(), &text].concat())
     }
 
-    /// Decrypts the data stored at `place`.
+    /// Decrypts the data stored at `location`.
     ///
     /// # Errors
     /// When it is sealed with an unknown key, or fails authentication.
-    pub(super) fn open(&self, place: &[u8], stored: Vec<u8>) -> Result<Unsealed, UnsealError> {
+    pub(super) fn open(&self, location: &[u8], stored: Vec<u8>) -> Result<Unsealed, UnsealError> {
         let Some((&SEALED, rest)) = stored.split_first() else {
             return Ok(Unsealed { plain: stored, is_outdated: self.has_keys() });
         };
@@ -76,7 +76,7 @@ impl Seal {
         let (nonce, text) = rest.split_first_chunk::<NONCE_LEN>().ok_or_else(damaged)?;
         let at = self.keys.iter().position(|key| key.name == *name).ok_or(UnsealError::Locked)?;
         let mut text = text.to_vec();
-        let opened = self.keys[at].cipher.open_in_place(nonce.into(), Aad::from(place), &mut text);
+        let opened = self.keys[at].cipher.open_in_place(nonce.into(), Aad::from(location), &mut text);
         let bytes = opened.map_err(|_| damaged())?.len();
         text.truncate(bytes);
         Ok(Unsealed { plain: text, is_outdated: at > 0 })

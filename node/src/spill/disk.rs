@@ -200,10 +200,11 @@ mod tests {
 
     #[test]
     fn a_chunk_refused_by_a_full_disk_is_read_from_memory_and_written_when_there_is_space() {
-        let (dir, (tell, mut news)) = (tempfile::tempdir().unwrap(), tokio::sync::mpsc::unbounded_channel());
+        let (dir, (sender, mut news)) = (tempfile::tempdir().unwrap(), tokio::sync::mpsc::unbounded_channel());
         let (mut disk, segment) = (SpillDisk::new(dir.path().to_owned(), 0), (StreamId(1), 0));
-        let append =
-            |at, chunk: &'static str| DiskJob::Append(segment, Append { at, chunk: chunk.into(), news: tell.clone() });
+        let append = |at, chunk: &'static str| {
+            DiskJob::Append(segment, Append { at, chunk: chunk.into(), news: sender.clone() })
+        };
         disk.work(append(0, "one "));
         assert_eq!(news.try_recv(), Ok(SpillResult::Written(4)));
         disk.free_bytes_min = u64::MAX;

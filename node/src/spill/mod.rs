@@ -165,7 +165,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_next_process_finds_leftover_segments_until_they_are_swept() {
-        let (dir, (tell, mut news)) = (tempfile::tempdir().unwrap(), unbounded_channel());
+        let (dir, (sender, mut news)) = (tempfile::tempdir().unwrap(), unbounded_channel());
         let first = SpillStore::open(dir.path()).unwrap();
         let (spill, _) = first.take(STREAM, unbounded_channel().0);
         for (segment, chunk) in [(9, "gone"), (10, "one "), (10, "two")] {
@@ -179,7 +179,7 @@ mod tests {
 
         let second = SpillStore::open(dir.path()).unwrap();
         second.sweep(|_| None);
-        let (spill, found) = second.take(STREAM, tell);
+        let (spill, found) = second.take(STREAM, sender);
         assert_eq!(found, SpillResult::Found(vec![(10, 7)]));
         second.sweep(|_| Some(Duration::ZERO));
         spill.submit(SpillRequest::Read(10));

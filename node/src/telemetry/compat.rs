@@ -272,7 +272,7 @@ mod tests {
     }
 
     /// Renders the leader's compatibility metrics.
-    fn said(dialects: &[&str]) -> String {
+    fn rendered(dialects: &[&str]) -> String {
         let dialects: Vec<CompatNames> = dialects.iter().map(|name| CompatNames::named(name).expect(name)).collect();
         let metrics = Metrics::with_compat("n1", "0.0.0", &dialects);
         metrics.derive_from(|| Facts {
@@ -289,7 +289,7 @@ mod tests {
     #[test]
     fn only_the_configured_compatibility_names_are_exposed() {
         let names = |dialects: &[&str]| -> BTreeSet<String> {
-            said(dialects).lines().filter_map(|line| line.strip_prefix("# TYPE ")).map(str::to_owned).collect()
+            rendered(dialects).lines().filter_map(|line| line.strip_prefix("# TYPE ")).map(str::to_owned).collect()
         };
         let readme = [
             "kafka_connect_source_task_metrics_poll_batch_avg_time_ms gauge",
@@ -333,7 +333,7 @@ mod tests {
 
     #[test]
     fn compatibility_metrics_match_the_reports() {
-        let text = said(&["conduktor-readme", "conduktor-runbook", "strimzi"]);
+        let text = rendered(&["conduktor-readme", "conduktor-runbook", "strimzi"]);
         for line in [
             r#"kafka_connect_source_task_metrics_source_record_poll_total{connector="trades",task="0"} 7.0"#,
             r#"kafka_connect_source_task_metrics_source_record_write_total{connector="trades",task="0"} 5.0"#,

@@ -326,9 +326,9 @@ fn sample(mut metric: MetricEncoder<'_>, value: &Value<'_>) -> Result<(), Error>
             metric.encode_histogram::<NoLabelSet>(histogram.sum, histogram.counts.iter().sum(), &buckets, None)
         }
         Value::Once(seen, bounds) => {
-            let place = bounds.partition_point(|bound| bound < seen);
+            let bucket = bounds.partition_point(|bound| bound < seen);
             let bounds = bounds.iter().copied().chain([f64::INFINITY]).enumerate();
-            let buckets: Vec<(f64, u64)> = bounds.map(|(at, bound)| (bound, u64::from(at == place))).collect();
+            let buckets: Vec<(f64, u64)> = bounds.map(|(at, bound)| (bound, u64::from(at == bucket))).collect();
             metric.encode_histogram::<NoLabelSet>(*seen, 1, &buckets, None)
         }
     }

@@ -125,12 +125,12 @@ fn the_owner_counts_discarded_frames_by_reason() {
 #[test]
 fn the_owner_reports_the_state_of_both_subscriptions() {
     let (metrics, facts) = metrics(filled());
-    let says = |series: &str| metrics.render(Exposition::OpenMetrics).lines().any(|line| line == series);
-    assert!(says(r#"twinfeed_at_risk{connector="trades"} 1.0"#));
+    let exposes = |series: &str| metrics.render(Exposition::OpenMetrics).lines().any(|line| line == series);
+    assert!(exposes(r#"twinfeed_at_risk{connector="trades"} 1.0"#));
     let change = |change: fn(&mut WriterReport)| change_first(&facts, change);
     change(|owner| owner.lines.idle = true);
-    assert!(says(r#"twinfeed_at_risk{connector="trades"} 0.0"#), "nothing has arrived, so nothing can be lost");
-    assert!(says(r#"twinfeed_idle{connector="trades"} 1.0"#));
+    assert!(exposes(r#"twinfeed_at_risk{connector="trades"} 0.0"#), "nothing has arrived, so nothing can be lost");
+    assert!(exposes(r#"twinfeed_idle{connector="trades"} 1.0"#));
     change(|owner| {
         owner.redundant = true;
         owner.lines =
@@ -144,10 +144,10 @@ fn the_owner_reports_the_state_of_both_subscriptions() {
         r#"twinfeed_feed_alone_ratio{connector="trades",feed="primary"} 0.0"#,
         r#"twinfeed_feed_alone_ratio{connector="trades",feed="secondary"} 0.25"#,
     ] {
-        assert!(says(series), "{series} is missing in\n{}", metrics.render(Exposition::OpenMetrics));
+        assert!(exposes(series), "{series} is missing in\n{}", metrics.render(Exposition::OpenMetrics));
     }
     change(|owner| owner.covered = true);
-    assert!(says(r#"twinfeed_at_risk{connector="trades"} 0.0"#));
+    assert!(exposes(r#"twinfeed_at_risk{connector="trades"} 0.0"#));
     change(|owner| owner.tally.feeds = 1);
     let text = metrics.render(Exposition::OpenMetrics);
     for name in ["at_risk", "idle", "line_behind_seconds", "feed_alone_ratio"] {

@@ -32,15 +32,15 @@ pub(super) fn passes(line: &Metadata<'_>) -> bool {
     if *line.level() > Level::INFO || line.fields().field("event").is_some() {
         return true;
     }
-    let (mut places, now) = (call_sites(), Instant::now());
+    let (mut sites, now) = (call_sites(), Instant::now());
     let first = || CallSiteQuota { target: line.target().to_owned(), since: now, lines: 0, left_out: 0 };
-    let place = places.entry(line.callsite()).or_insert_with(first);
-    if now - place.since >= PERIOD {
-        (place.since, place.lines) = (now, 0);
+    let site = sites.entry(line.callsite()).or_insert_with(first);
+    if now - site.since >= PERIOD {
+        (site.since, site.lines) = (now, 0);
     }
-    place.lines = place.lines.saturating_add(1);
-    place.left_out += u64::from(place.lines > LINES_MAX);
-    place.lines <= LINES_MAX
+    site.lines = site.lines.saturating_add(1);
+    site.left_out += u64::from(site.lines > LINES_MAX);
+    site.lines <= LINES_MAX
 }
 
 /// Periodically logs how many lines were suppressed since the last report.
@@ -53,7 +53,7 @@ pub async fn report_periodically(every: Duration) {
 
 fn log_suppressed() {
     let left_out: Vec<_> =
-        call_sites().values_mut().map(|place| (place.target.clone(), std::mem::take(&mut place.left_out))).collect();
+        call_sites().values_mut().map(|site| (site.target.clone(), std::mem::take(&mut site.left_out))).collect();
     for (of, lines) in left_out.into_iter().filter(|(_, lines)| *lines > 0) {
         tracing::warn!(event = "log.repeats", of, lines, "{lines} further lines from {of} were suppressed");
     }

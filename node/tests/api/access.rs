@@ -116,14 +116,14 @@ fn methods() -> Vec<String> {
 /// Returns (role, whether for all connectors) that a method should require. Derived from its name, not the node's table.
 fn needed(path: &str) -> Option<(Role, bool)> {
     let name = path.rsplit('/').next().unwrap();
-    let looks = ["Get", "List", "Compare", "Watch", "Stream", "WhoAmI", "ServerReflection"];
+    let read_prefixes = ["Get", "List", "Compare", "Watch", "Stream", "WhoAmI", "ServerReflection"];
     match name {
         _ if path.starts_with("/grpc.health.") => None,
         "ListTokens" | "CreateToken" | "RevokeToken" | "RemoveNode" | "UpgradeCluster" | "SetLogLevel" => {
             Some((Role::Admin, true))
         }
         "DrainNode" | "UndrainNode" | "LeadCluster" => Some((Role::Operate, true)),
-        _ if looks.iter().any(|look| name.starts_with(look)) => Some((Role::Read, false)),
+        _ if read_prefixes.iter().any(|prefix| name.starts_with(prefix)) => Some((Role::Read, false)),
         _ => Some((Role::Operate, false)),
     }
 }
@@ -134,14 +134,14 @@ pub(crate) async fn create_token(
     name: &str,
     role: Role,
     connectors: &str,
-    lives: Option<Duration>,
+    lifetime: Option<Duration>,
 ) -> String {
     let secret = format!("tf_{name}_{}", uuid());
     let create = CreateTokenRequest {
         name: name.into(),
         role: role.into(),
         connectors: connectors.into(),
-        expire_time: lives.map(|lives| (SystemTime::now() + lives).into()),
+        expire_time: lifetime.map(|lifetime| (SystemTime::now() + lifetime).into()),
         secret_sha256: hash_of(&secret).0.to_vec(),
         request_id: uuid(),
     };
@@ -349,13 +349,13 @@ async fn the_rest_api_requires_the_same_roles() {
     }
     let seen = http(node.connect, "GET", "/connectors", &worker, "").await;
     assert!(seen.ends_with(r#"["btc-1"]"#), "{seen}");
-    let (trail, _) = node.events.follow();
+    let (audit_log, _) = node.events.follow();
     let reported = |kind: &str, who: &str| {
-        trail.iter().any(|reported| {
+        audit_log.iter().any(|reported| {
             reported.event.kind == kind && reported.event.attributes.get("who").is_some_and(|name| name == who)
         })
     };
-    assert!(reported("audit.change", "worker") && reported("audit.denied", "reader"), "{trail:?}");
+    assert!(reported("audit.change", "worker") && reported("audit.denied", "reader"), "{audit_log:?}");
 }
 
 #[tokio::test]
@@ -392,9 +392,12 @@ async fn the_audit_log_records_changes_and_denials_with_the_caller() {
     for _ in 0..200 {
         connectors.pause_connector(with(&bob, pause("btc"))).await.unwrap_err();
     }
-    let trail = StreamEventsRequest { last: 1_000, no_follow: true, audit: true, ..Default::default() };
-    let mut stream =
-        ClusterServiceClient::new(node.channel.clone()).stream_events(with(ROOT, trail)).await.unwrap().into_inner();
+    let audit_request = StreamEventsRequest { last: 1_000, no_follow: true, audit: true, ..Default::default() };
+    let mut stream = ClusterServiceClient::new(node.channel.clone())
+        .stream_events(with(ROOT, audit_request))
+        .await
+        .unwrap()
+        .into_inner();
     let mut reported = Vec::new();
     while let Some(event) = stream.message().await.unwrap().and_then(|answer| answer.event) {
         let text = format!("{event:?}");

@@ -79,8 +79,8 @@ async fn discarded_events_are_counted() {
     node.events.record(gap(1, "btc"));
     assert_eq!(first_of(1_000).await.kind, "gap");
     (2..5_002).for_each(|epoch| node.events.record(gap(epoch, "eth")));
-    let said = first_of(1_000).await;
-    assert_eq!((said.kind.as_str(), said.attributes["losses"].as_str()), ("events.forgotten", "1001"));
+    let event = first_of(1_000).await;
+    assert_eq!((event.kind.as_str(), event.attributes["losses"].as_str()), ("events.forgotten", "1001"));
     assert_eq!(first_of(1).await.epoch, 1, "a quiet stream's only event outlives those of a noisy stream");
 }
 

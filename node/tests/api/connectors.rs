@@ -347,13 +347,13 @@ async fn keys_that_are_accepted_and_not_used_are_named_at_create() {
         create.config.insert(key.into(), value.into());
     }
     let warnings = api.create_connector(create).await.unwrap().into_inner().warnings;
-    for said in [
+    for expected in [
         "producer.override.linger.ms: accepted and not used: takeover timing depends on it",
         "producer.override.acks: accepted and not used",
         "twinfeed.websocket.message.bytes.max: topic.creation.default.max.message.bytes is 1000000",
         "errors.log.enable: it has no effect: every error is logged",
     ] {
-        assert!(warnings.iter().any(|warning| warning.starts_with(said)), "{said}: {warnings:#?}");
+        assert!(warnings.iter().any(|warning| warning.starts_with(expected)), "{expected}: {warnings:#?}");
     }
     assert_eq!(warnings.len(), 4, "{warnings:#?}");
 }

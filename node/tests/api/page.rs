@@ -1,7 +1,7 @@
 //! The status page from a browser's side: its files, its API calls and their permissions.
 
 use serde_json::Value;
-use twinfeed_node::model::report::{Role as Place, WriterReport};
+use twinfeed_node::model::report::{Role as WriterRole, WriterReport};
 use twinfeed_proto::admin::Role;
 
 use crate::{
@@ -135,7 +135,7 @@ async fn a_thousand_streams_are_searched_sorted_and_paged() {
     let id = node.raft.node_id();
     let epoch = node.assign(&writer.0, id, None).await;
     let owner =
-        |rate: f64| WriterReport { records_per_second: rate, unacked_records: 2, ..healthy(Place::Owner, epoch) };
+        |rate: f64| WriterReport { records_per_second: rate, unacked_records: 2, ..healthy(WriterRole::Owner, epoch) };
     node.report(id, &shared[0], owner(10.0));
     node.report(id, &shared[1], owner(30.0));
 

@@ -30,8 +30,8 @@ fn writer() -> impl Strategy<Value = WriterFacts> {
         by_hand,
     });
     let flags = (prop::bool::weighted(0.9), any::<[bool; 5]>());
-    let said = (option::of(any::<bool>()), option::of(any::<bool>()));
-    (option::of(assignment), option::of(1..6u64), said, flags).prop_map(
+    let reported = (option::of(any::<bool>()), option::of(any::<bool>()));
+    (option::of(assignment), option::of(1..6u64), reported, flags).prop_map(
         |(
             assignment,
             wanted_owner,
@@ -104,9 +104,9 @@ fn in_effect(writers: &[WriterFacts], placements: &[Placement]) -> Vec<WriterFac
 
 /// Generates writers with triple redundancy, whose second standby may or may not have reported.
 fn writers_with_second_standby() -> impl Strategy<Value = Vec<WriterFacts>> {
-    let said = (1..6u64, option::of(any::<bool>()), prop::bool::weighted(0.2));
-    (writers(), vec(said, 8)).prop_map(|(mut writers, said)| {
-        for (writer, (reserve, holds, forgot)) in writers.iter_mut().zip(said) {
+    let reported = (1..6u64, option::of(any::<bool>()), prop::bool::weighted(0.2));
+    (writers(), vec(reported, 8)).prop_map(|(mut writers, reported)| {
+        for (writer, (reserve, holds, forgot)) in writers.iter_mut().zip(reported) {
             writer.redundancy = Redundancy::Triple;
             let Some(now) = writer.assignment.as_mut() else { continue };
             now.reserve = Some(reserve).filter(|id| now.owner != *id && now.standby != Some(*id));

@@ -191,12 +191,12 @@ fn check_epochs(before: &State, after: &State, index: u64, command: &Command) {
         Some((connector.epoch(&now), now, connector.reopened))
     };
     for (name, connector) in after.connectors() {
-        let lives_on = before.connectors().get(name).is_some_and(|c| c.created == connector.created);
+        let is_same_connector = before.connectors().get(name).is_some_and(|c| c.created == connector.created);
         let (Some((old, was, reopened)), Some((new, now, reopened_now))) = (epoch(before, name), epoch(after, name))
         else {
             continue;
         };
-        if !lives_on {
+        if !is_same_connector {
             continue;
         }
         assert!(new >= old, "{command:?} took {name} from epoch {old} back to {new}");

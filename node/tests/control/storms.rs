@@ -310,8 +310,8 @@ fn storms(nodes: u64, streams: usize) {
     cluster.storm("it comes back", &zone, Cluster::come_back);
     cluster.balance();
 
-    let everybody: Vec<NodeId> = (1..=nodes).collect();
-    for (n, wave) in everybody.chunks(share(4) as usize).enumerate() {
+    let all_nodes: Vec<NodeId> = (1..=nodes).collect();
+    for (n, wave) in all_nodes.chunks(share(4) as usize).enumerate() {
         cluster.storm(&format!("rolling restart, wave {}", n + 1), wave, Cluster::restart);
     }
     cluster.balance();

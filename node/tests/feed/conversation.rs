@@ -10,8 +10,8 @@ use twinfeed_node::model::frame::{EndKind, FeedEvent};
 const QUIET: Duration = Duration::from_millis(150);
 
 async fn assert_silent(socket: &mut Server) {
-    let said = tokio::time::timeout(QUIET, receive_text(socket)).await;
-    assert!(said.is_err(), "sent {said:?} too early");
+    let sent = tokio::time::timeout(QUIET, receive_text(socket)).await;
+    assert!(sent.is_err(), "sent {sent:?} too early");
 }
 
 /// Returns why a connection failed before its subscription was established.

@@ -46,14 +46,14 @@ async fn configurations_of_the_original_connector_deliver_from_the_venues_they_a
         let pairs: Vec<_> = config.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
         let mut feed = Feed::start_with(subscription(&server.url, &pairs));
         let (mut socket, request) = server.websocket().await;
-        for said in first {
-            send_text(&mut socket, said).await;
+        for sent in first {
+            send_text(&mut socket, sent).await;
         }
         if let Some(message) = config.get("websocket.subscription.message") {
             assert_eq!(receive_text(&mut socket).await, *message);
         }
-        for said in then {
-            send_text(&mut socket, said).await;
+        for sent in then {
+            send_text(&mut socket, sent).await;
         }
         let header = |name: &str| request.headers().get(name).map(|value| value.to_str().expect("ascii"));
         if config.contains_key("websocket.auth.token") {
@@ -61,8 +61,8 @@ async fn configurations_of_the_original_connector_deliver_from_the_venues_they_a
             assert_eq!(sent, [Some("Bearer a-token"), Some("KafkaConnectWebSocket/1.0"), Some("value")]);
         }
         feed.opened().await;
-        let said = [first, then].concat();
-        assert_eq!(texts(&feed.frames(said.len()).await), said, "{name}");
+        let sent = [first, then].concat();
+        assert_eq!(texts(&feed.frames(sent.len()).await), sent, "{name}");
         feed.stop().await;
     }
 }

@@ -232,7 +232,7 @@ async fn no_spelling_of_a_loopback_address_gets_past_a_node_that_does_not_allow_
 #[tokio::test]
 async fn a_port_and_a_scheme_that_the_node_does_not_allow_are_refused() {
     let server = listen().await;
-    for (change, said) in [
+    for (change, expected) in [
         ((|policy| policy.ports = vec![443..=443]) as fn(&mut Policy), "is not in feeds.ports"),
         (|policy| policy.plain = false, "feeds.schemes"),
     ] {
@@ -240,7 +240,7 @@ async fn a_port_and_a_scheme_that_the_node_does_not_allow_are_refused() {
         change(&mut limited.dial.policy);
         let mut feed = Feed::start_with(limited);
         let (reason, ..) = feed.connect_failed().await;
-        assert!(reason.starts_with("refused to connect to 127.0.0.1: ") && reason.contains(said), "{reason}");
+        assert!(reason.starts_with("refused to connect to 127.0.0.1: ") && reason.contains(expected), "{reason}");
         feed.stop().await;
     }
 }

@@ -32,8 +32,8 @@ fn the_address_that_was_checked_is_the_one_connected_to() {
     let mut shell = Command::new("unshare");
     shell.args(["--map-root-user", "--net", "--mount", "sh", "-c", SCRIPT, "sh"]).arg(resolver.path()).arg(test);
     let output = shell.env(INSIDE, "1").output().expect("unshare runs");
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.contains("ran inside"), "{said}");
+    let printed = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && printed.contains("ran inside"), "{printed}");
 }
 
 /// Builds a DNS response that alternates between the public address (first) and loopback.

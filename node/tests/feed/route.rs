@@ -122,7 +122,7 @@ async fn the_address_policy_applies_to_the_proxy_itself() {
     let proxy = listen().await;
     let url = format!("http://127.0.0.1:{}", port(&proxy));
     let pairs = [QUICK[0], QUICK[1], ("twinfeed.websocket.proxy.url", url.as_str())];
-    for (change, said) in [
+    for (change, expected) in [
         ((|policy| policy.allow.clear()) as fn(&mut Policy), "a loopback address"),
         (|policy| policy.ports = vec![80..=80], "is not in feeds.ports"),
     ] {
@@ -130,7 +130,7 @@ async fn the_address_policy_applies_to_the_proxy_itself() {
         change(&mut limited.dial.policy);
         let mut feed = Feed::start_with(limited);
         let (reason, ..) = feed.connect_failed().await;
-        assert!(reason.starts_with("refused to connect to 127.0.0.1: ") && reason.contains(said), "{reason}");
+        assert!(reason.starts_with("refused to connect to 127.0.0.1: ") && reason.contains(expected), "{reason}");
         feed.stop().await;
     }
 }

@@ -156,7 +156,7 @@ async fn a_subscription_message_holds_the_token_and_its_rejection_renews_it() {
 #[tokio::test]
 async fn a_token_server_error_is_reported_with_secrets_redacted() {
     let long = format!("{{\"access_token\":\"{}\"}}", "x".repeat(100_000));
-    for (status, body, said) in [
+    for (status, body, cause) in [
         (
             "401 No",
             r#"{"error":"invalid_client","error_description":"no canary\/s here"}"#,
@@ -172,7 +172,7 @@ async fn a_token_server_error_is_reported_with_secrets_redacted() {
         let mut feed = Feed::start_with(oauth_subscription(&server, &tokens, &[]));
         answers(&tokens, status, body).await;
         let (reason, ..) = feed.connect_failed().await;
-        let expected = format!("no token from {}/oauth2/token: {said}", tokens.url.replace("ws://", "http://"));
+        let expected = format!("no token from {}/oauth2/token: {cause}", tokens.url.replace("ws://", "http://"));
         assert_eq!(reason, expected.replace("/feed/", "/"));
         // An immediate retry gets the cached error, without a request to the server.
         assert_eq!(feed.connect_failed().await.0, reason);

@@ -83,9 +83,10 @@ fn batches(targets: &[Target], epoch: u64, first: u64, count: u64) -> Vec<Batch>
 async fn new_topics(name: &str, topics: usize, partitions: i32) -> Vec<Target> {
     let names: Vec<String> = (0..topics).map(|_| unique(name)).collect();
     create(&names, partitions).await;
-    let places = names.iter().flat_map(|topic| (0..partitions).map(move |partition| (topic.clone(), partition)));
+    let topic_partitions =
+        names.iter().flat_map(|topic| (0..partitions).map(move |partition| (topic.clone(), partition)));
     let target = |(stream, (topic, partition))| Target { partition, ..Target::new(topic, stream) };
-    (STREAM + 1..).zip(places).map(target).collect()
+    (STREAM + 1..).zip(topic_partitions).map(target).collect()
 }
 
 /// Counts the threads of this process by name, from `/proc`.

@@ -64,15 +64,15 @@ async fn an_owner_that_lost_its_assignment_writes_nothing_more() {
     let mut pair = WriterPair::start().await;
     wait_until("redundant", || pair.owner().report().redundant).await;
     // Epoch 2 belongs to the standby, but the old owner has not been notified.
-    let (zombie, said) = (pair.owner().handle.clone(), pair.owner().report.clone());
+    let (zombie, zombie_report) = (pair.owner().handle.clone(), pair.owner().report.clone());
     let written_before = {
         pair.promote(2).await;
         wait_until("delivering", || pair.owner().report().delivering).await;
-        said.borrow().records_committed
+        zombie_report.borrow().records_committed
     };
-    wait_until("the zombie to notice", || !said.borrow().delivering).await;
+    wait_until("the zombie to notice", || !zombie_report.borrow().delivering).await;
     // One commit may have been acknowledged just before the fence; none afterwards.
-    let at_fence = said.borrow().records_committed;
+    let at_fence = zombie_report.borrow().records_committed;
     assert!(at_fence >= written_before);
     zombie.assume(Role::Standby { epoch: Epoch(2) }).await;
     let (sent, written) = pair.finish(Duration::from_secs(20)).await;

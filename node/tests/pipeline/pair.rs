@@ -202,9 +202,9 @@ impl WriterPair {
                 .expect("empty"),
         };
         let report = stream.report.subscribe();
-        let (handle, life) = pipeline::start(options, role, vec![stream]);
+        let (handle, actor) = pipeline::start(options, role, vec![stream]);
         let task = self.spawner.spawn(TaskKind::Tool, "writer", |_| async move {
-            life.await;
+            actor.await;
             Ok(())
         });
         RunningWriter { handle, report, task }

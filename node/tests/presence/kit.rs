@@ -105,25 +105,25 @@ impl Node {
 
     /// Starts reporting to the leader.
     pub(crate) fn live(&self) {
-        let pulse = RuntimeWatchdog::new(tokio::time::Instant::now());
-        self.beat(&pulse);
-        self.report(pulse);
+        let watchdog = RuntimeWatchdog::new(tokio::time::Instant::now());
+        self.beat(&watchdog);
+        self.report(watchdog);
     }
 
     /// Starts feeding the watchdog, as a running stream runtime does.
-    pub(crate) fn beat(&self, pulse: &RuntimeWatchdog) {
-        pulse.beat(&self.supervisor.spawner());
+    pub(crate) fn beat(&self, watchdog: &RuntimeWatchdog) {
+        watchdog.beat(&self.supervisor.spawner());
     }
 
     /// Starts reporting, for as long as this watchdog allows it.
-    pub(crate) fn report(&self, pulse: RuntimeWatchdog) {
+    pub(crate) fn report(&self, watchdog: RuntimeWatchdog) {
         let (_, suspects) = mpsc::channel(1);
         let local = PresenceClient {
             raft: self.raft.clone(),
             name: "n1".into(),
             page: String::new(),
             streams: self.streams.subscribe(),
-            pulse,
+            pulse: watchdog,
             leaving: self.leaving.clone(),
             events: self.events.clone(),
             suspects,
@@ -192,24 +192,21 @@ fn bulletin() -> PresenceView {
     PresenceView { body: serde_json::to_vec(&bulletin).unwrap().into(), more: false }
 }
 
-pub(crate) fn report(cluster: &str, (from_node, to_node): (NodeId, NodeId), of: NodeId) -> PresenceReport {
-    report_with_events(cluster, (from_node, to_node), of, &EventWatermarks::default(), &[])
+pub(crate) fn report(cluster: &str, from_node: NodeId, to_node: NodeId, of: NodeId) -> PresenceReport {
+    report_with_events(envelope(cluster, from_node, to_node), of, &EventWatermarks::default(), &[])
 }
 
-fn report_with_events(
-    cluster: &str,
-    (from_node, to_node): (NodeId, NodeId),
-    of: NodeId,
-    through: &EventWatermarks,
-    events: &[Value],
-) -> PresenceReport {
+fn envelope(cluster: &str, from_node: NodeId, to_node: NodeId) -> Envelope {
+    Envelope { cluster_id: cluster.to_owned(), to_node, from_node, version: 1 }
+}
+
+fn report_with_events(envelope: Envelope, of: NodeId, through: &EventWatermarks, events: &[Value]) -> PresenceReport {
     let node = json!({
         "id": of, "name": "n", "version": "1", "term": 1, "last_log_index": 1, "applied_index": 1, "streams": {}
     });
     let report = json!({"whole": true, "node": node, "gone": []});
     let reported = json!({"report": report, "suspects": [], "through": through, "events": events});
-    let envelope = Some(Envelope { cluster_id: cluster.to_owned(), to_node, from_node, version: 1 });
-    PresenceReport { envelope, body: serde_json::to_vec(&reported).unwrap().into(), more: false }
+    PresenceReport { envelope: Some(envelope), body: serde_json::to_vec(&reported).unwrap().into(), more: false }
 }
 
 pub(crate) fn reports_of(streams: impl Iterator<Item = (String, WriterReport)>) -> StreamReports {
@@ -255,7 +252,7 @@ impl Leader {
     async fn leads(&self) {
         let me = self.node.raft.node_id();
         let end = tokio::time::Instant::now() + TIMEOUT;
-        while self.open(vec![report(&self.cluster_id(), (me, me), me)]).await.is_err() {
+        while self.open(vec![report(&self.cluster_id(), me, me, me)]).await.is_err() {
             assert!(tokio::time::Instant::now() < end, "the node does not become leader");
             tokio::task::yield_now().await;
         }
@@ -292,7 +289,7 @@ impl Leader {
             .iter()
             .map(|event| serde_json::to_value(event.as_ref()).unwrap())
             .collect();
-        let report = report_with_events(&self.cluster_id(), (node, me), node, &log.through(), &events);
+        let report = report_with_events(envelope(&self.cluster_id(), node, me), node, &log.through(), &events);
         Ok(RemoteNodeStream { open: self.open(vec![report]).await?, log: log.clone() })
     }
 

@@ -78,13 +78,13 @@ async fn a_report_that_is_not_the_senders_or_not_for_this_node_ends_the_stream()
     let leader = Leader::start().await;
     let me = leader.node.raft.node_id();
     let cluster = leader.cluster_id();
-    let good = report(&cluster, (2, me), 2);
+    let good = report(&cluster, 2, me, 2);
     for (what, first, second, code) in [
-        ("another sender's", report(&cluster, (3, me), 2), None, Code::InvalidArgument),
-        ("of another cluster", report("another", (2, me), 2), None, Code::FailedPrecondition),
-        ("later of another node", good.clone(), Some(report(&cluster, (3, me), 3)), Code::InvalidArgument),
-        ("later of another cluster", good.clone(), Some(report("another", (2, me), 2)), Code::FailedPrecondition),
-        ("later meant for another", good.clone(), Some(report(&cluster, (2, me + 1), 2)), Code::FailedPrecondition),
+        ("another sender's", report(&cluster, 3, me, 2), None, Code::InvalidArgument),
+        ("of another cluster", report("another", 2, me, 2), None, Code::FailedPrecondition),
+        ("later of another node", good.clone(), Some(report(&cluster, 3, me, 3)), Code::InvalidArgument),
+        ("later of another cluster", good.clone(), Some(report("another", 2, me, 2)), Code::FailedPrecondition),
+        ("later meant for another", good.clone(), Some(report(&cluster, 2, me + 1, 2)), Code::FailedPrecondition),
     ] {
         let error = leader.ended(first, second).await;
         assert_eq!(error.code(), code, "{what}: {error:?}");
@@ -120,13 +120,13 @@ async fn ten_thousand_streams_are_reported_and_seen() {
 async fn a_node_whose_streams_stall_stops_reporting_until_they_resume() {
     let leader = Leader::start().await;
     let (me, mut view) = (leader.node.raft.node_id(), leader.node.view.subscribe());
-    let pulse = RuntimeWatchdog::new(tokio::time::Instant::now() - Duration::from_secs(6));
-    leader.node.report(pulse.clone());
+    let watchdog = RuntimeWatchdog::new(tokio::time::Instant::now() - Duration::from_secs(6));
+    leader.node.report(watchdog.clone());
     let mut is_seen = async |up: bool| {
         let seen = view.wait_for(|view| view.nodes.get(&me).is_some_and(|node| node.up == up));
         tokio::time::timeout(TIMEOUT, seen).await.is_ok()
     };
     assert!(is_seen(false).await, "the node keeps reporting");
-    leader.node.beat(&pulse);
+    leader.node.beat(&watchdog);
     assert!(is_seen(true).await, "the node stays silent");
 }

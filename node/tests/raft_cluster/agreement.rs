@@ -47,8 +47,8 @@ fn three_nodes_bootstrap_one_cluster_and_any_of_them_accepts_a_command() {
 #[test]
 fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
-    let mut nodes = start_all(&places);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
+    let mut nodes = start_all(&setups);
     for round in 0..3 {
         let name = format!("c{round}");
         let dead = leader(&nodes);
@@ -61,7 +61,7 @@ fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() {
         println!("round {round}: a command was acknowledged {:?} after the leader was killed", killed.elapsed());
         assert!(nodes.iter().all(|n| has(n, &name)), "an acknowledged command is gone");
         assert!(nodes[leader(&nodes)].status().term > term);
-        nodes.insert(dead, places[dead].start());
+        nodes.insert(dead, setups[dead].start());
         assert!(has(&nodes[dead], &format!("after-{name}")));
     }
 }
@@ -87,12 +87,12 @@ fn a_node_becomes_leader_on_request_and_the_former_leader_follows() {
 #[test]
 fn a_stopped_cluster_comes_back_with_its_state_and_identities() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
-    let nodes = start_all(&places);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
+    let nodes = start_all(&setups);
     nodes[0].create("kept");
     let before: Vec<_> = nodes.iter().map(|n| (n.id(), n.status().cluster_id)).collect();
     nodes.into_iter().for_each(Node::stop);
-    let nodes = start_all(&places);
+    let nodes = start_all(&setups);
     let after: Vec<_> = nodes.iter().map(|n| (n.id(), n.status().cluster_id)).collect();
     assert_eq!(before, after);
     assert!(nodes.iter().all(|n| has(n, "kept")));
@@ -117,12 +117,12 @@ fn a_repeated_request_has_one_effect_across_a_change_of_leader() {
 #[test]
 fn without_a_quorum_every_call_ends_with_an_error() {
     let root = tempfile::tempdir().unwrap();
-    let mut places = node_setups(&root, &["n1", "n2", "n3"]);
-    for place in &mut places {
-        place.options.propose_timeout_ms = 1_500;
-        place.options.read_timeout_ms = 1_500;
+    let mut setups = node_setups(&root, &["n1", "n2", "n3"]);
+    for setup in &mut setups {
+        setup.options.propose_timeout_ms = 1_500;
+        setup.options.read_timeout_ms = 1_500;
     }
-    let mut nodes = start_all(&places);
+    let mut nodes = start_all(&setups);
     let dead = (leader(&nodes) + 1) % 3;
     nodes.remove(dead).kill();
     let dead = (leader(&nodes) + 1) % 2;
@@ -137,15 +137,15 @@ fn without_a_quorum_every_call_ends_with_an_error() {
 #[test]
 fn a_leader_without_a_quorum_reports_no_leader_until_the_quorum_returns() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
-    let mut nodes = start_all(&places);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
+    let mut nodes = start_all(&setups);
     let alone = leader(&nodes);
     let leader = nodes.remove(alone);
     leader.await_status("it leads", |status| status.leader == Some(leader.id()));
     nodes.into_iter().for_each(Node::kill);
     leader.await_status("no leader", |status| status.leader.is_none());
     let others: Vec<Node> =
-        places.iter().enumerate().filter(|(i, _)| *i != alone).map(|(_, place)| place.start()).collect();
+        setups.iter().enumerate().filter(|(i, _)| *i != alone).map(|(_, setup)| setup.start()).collect();
     let all = [&leader].into_iter().chain(&others);
     for node in all {
         node.await_status("a leader", |status| status.leader.is_some());
@@ -155,20 +155,20 @@ fn a_leader_without_a_quorum_reports_no_leader_until_the_quorum_returns() {
 #[test]
 fn a_node_that_was_away_for_long_catches_up_from_a_snapshot() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
-    let mut nodes = start_all(&places);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
+    let mut nodes = start_all(&setups);
     let away = (leader(&nodes) + 1) % 3;
     nodes.remove(away).kill();
     // Past the snapshot and the log retained behind it, so that log entries cannot bring the node up to date.
     for i in 0..350 {
         nodes[0].create(&format!("c{i}"));
     }
-    let back = places[away].start();
+    let back = setups[away].start();
     back.await_state("the snapshot arrives", |s| s.connectors().len() == 350);
     assert!(root.path().join(["n1", "n2", "n3"][away]).join("raft/snapshot").exists());
     let id = back.id();
     back.kill();
-    let back = places[away].start();
+    let back = setups[away].start();
     assert_eq!(back.id(), id);
     assert!(has(&back, "c349"));
 }
@@ -176,10 +176,10 @@ fn a_node_that_was_away_for_long_catches_up_from_a_snapshot() {
 #[test]
 fn a_single_node_is_a_cluster_and_survives_a_kill() {
     let root = tempfile::tempdir().unwrap();
-    let place = NodeSetup::new(&root, "n1");
-    let node = start_all(std::slice::from_ref(&place)).remove(0);
+    let setup = NodeSetup::new(&root, "n1");
+    let node = start_all(std::slice::from_ref(&setup)).remove(0);
     node.create("c");
     node.kill();
-    let node = place.start();
+    let node = setup.start();
     assert!(has(&node, "c"));
 }

@@ -17,16 +17,16 @@ use twinfeed_proto::internal::{
 const LONG_MS: u64 = 10_000;
 
 fn joining_node(root: &tempfile::TempDir, name: &str, members: &[NodeSetup]) -> NodeSetup {
-    let mut place = NodeSetup::new(root, name);
-    place.options.initial_members = members.iter().map(NodeSetup::member).collect();
-    place
+    let mut setup = NodeSetup::new(root, name);
+    setup.options.initial_members = members.iter().map(NodeSetup::member).collect();
+    setup
 }
 
 /// Returns the leader's refusal of this node's join request.
-fn join_answer(place: &NodeSetup, node: &Node, cluster: &str, (id, speaks): (u64, u32)) -> tonic::Status {
+fn join_answer(setup: &NodeSetup, node: &Node, cluster: &str, id: u64, version: u32) -> tonic::Status {
     let json = format!(
-        r#"{{"id":{id},"name":"{}","internal_address":"{}","admin_address":"","zone":"","draining":false,"speaks":{{"min":{speaks},"max":{speaks}}},"cluster_name":"test"}}"#,
-        place.options.name, place.options.internal_address
+        r#"{{"id":{id},"name":"{}","internal_address":"{}","admin_address":"","zone":"","draining":false,"speaks":{{"min":{version},"max":{version}}},"cluster_name":"test"}}"#,
+        setup.options.name, setup.options.internal_address
     );
     let request = JoinRequest { cluster_id: cluster.to_owned(), node: json.into_bytes().into() };
     node.run(async {
@@ -43,10 +43,10 @@ fn port(node: &Node) -> String {
 #[test]
 fn a_fourth_node_joins_and_votes() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
-    let mut nodes = start_all(&places);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
+    let mut nodes = start_all(&setups);
     nodes[0].create("c");
-    nodes.push(joining_node(&root, "n4", &places[..1]).start());
+    nodes.push(joining_node(&root, "n4", &setups[..1]).start());
     await_members(&nodes, 4);
     assert!(nodes[3].run(nodes[3].handle.read()).unwrap().connectors().contains_key("c"));
 }
@@ -54,18 +54,18 @@ fn a_fourth_node_joins_and_votes() {
 #[test]
 fn a_wiped_node_gets_a_new_id_and_joins_only_after_the_old_one_was_removed() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
-    let mut nodes = start_all(&places);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
+    let mut nodes = start_all(&setups);
     let wiped = (leader(&nodes) + 1) % 3;
     let old_id = nodes[wiped].id();
     nodes.remove(wiped).kill();
-    fs::remove_dir_all(&places[wiped].options.data_dir).unwrap();
+    fs::remove_dir_all(&setups[wiped].options.data_dir).unwrap();
 
-    let back = places[wiped].start();
+    let back = setups[wiped].start();
     assert_ne!(back.id(), old_id);
     let cluster = nodes[0].status().cluster_id;
-    let refusal = join_answer(&places[wiped], &nodes[leader(&nodes)], &cluster.0, (back.id(), 1));
-    let name = &places[wiped].options.name;
+    let refusal = join_answer(&setups[wiped], &nodes[leader(&nodes)], &cluster.0, back.id(), 1);
+    let name = &setups[wiped].options.name;
     assert_eq!(refusal.code(), Code::FailedPrecondition);
     assert!(refusal.message().contains(&format!("wsctl node remove {name}")), "{refusal}");
     assert!(!nodes[0].status().voters.contains(&back.id()));
@@ -80,11 +80,11 @@ fn a_wiped_node_gets_a_new_id_and_joins_only_after_the_old_one_was_removed() {
 #[test]
 fn a_second_node_of_the_same_name_is_refused_while_the_first_lives() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
-    let nodes = start_all(&places);
-    let other_side = joining_node(&tempfile::tempdir_in(root.path()).unwrap(), "n2", &places);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
+    let nodes = start_all(&setups);
+    let other_side = joining_node(&tempfile::tempdir_in(root.path()).unwrap(), "n2", &setups);
     let cluster = nodes[0].status().cluster_id;
-    let refusal = join_answer(&other_side, &nodes[leader(&nodes)], &cluster.0, (99, 1));
+    let refusal = join_answer(&other_side, &nodes[leader(&nodes)], &cluster.0, 99, 1);
     assert_eq!(refusal.code(), Code::AlreadyExists);
     assert!(refusal.message().contains("`n2` is taken"), "{refusal}");
 }
@@ -93,7 +93,7 @@ fn a_second_node_of_the_same_name_is_refused_while_the_first_lives() {
 fn a_node_that_does_not_support_the_cluster_version_cannot_join() {
     let root = tempfile::tempdir().unwrap();
     let node = start_all(&[NodeSetup::new(&root, "n1")]).remove(0);
-    let refusal = join_answer(&NodeSetup::new(&root, "n2"), &node, &node.status().cluster_id.0, (99, 7));
+    let refusal = join_answer(&NodeSetup::new(&root, "n2"), &node, &node.status().cluster_id.0, 99, 7);
     assert_eq!(refusal.code(), Code::FailedPrecondition);
     let text = "node `n2` speaks version 7, and the cluster has version 1: run a release in between";
     assert!(refusal.message().starts_with(text), "{refusal}");
@@ -102,12 +102,12 @@ fn a_node_that_does_not_support_the_cluster_version_cannot_join() {
 #[test]
 fn a_floor_that_is_configured_later_raises_the_epochs_of_a_running_cluster() {
     let root = tempfile::tempdir().unwrap();
-    let mut place = NodeSetup::new(&root, "n1");
-    let node = start_all(std::slice::from_ref(&place)).remove(0);
+    let mut setup = NodeSetup::new(&root, "n1");
+    let node = start_all(std::slice::from_ref(&setup)).remove(0);
     node.create("before");
     node.stop();
-    place.options.epoch_floor = Epoch(1_000);
-    let node = place.start();
+    setup.options.epoch_floor = Epoch(1_000);
+    let node = setup.start();
     node.await_state("the floor is raised", |state| state.epoch_floor() == Epoch(1_000));
     node.create("after");
     let state = node.handle.state().borrow().clone();
@@ -118,12 +118,12 @@ fn a_floor_that_is_configured_later_raises_the_epochs_of_a_running_cluster() {
 #[test]
 fn a_probe_distinguishes_a_dead_process_from_a_silent_one() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
-    let mut nodes = start_all(&places);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
+    let mut nodes = start_all(&setups);
     let (asking, asked) = (nodes.remove(0), nodes.remove(0));
     let probe =
         |id: u64, address: &str, deadline_ms: u64| asking.run(asking.handle.peers().probe(id, address, deadline_ms));
-    let (id, address) = (asked.id(), places[1].options.internal_address.as_str());
+    let (id, address) = (asked.id(), setups[1].options.internal_address.as_str());
     assert_eq!(probe(id, address, LONG_MS), ProbeResult::Alive);
     assert_eq!(probe(id ^ 1, address, LONG_MS), ProbeResult::Refused, "another node has that address");
     // Like a frozen process: the kernel accepts connections, but nothing responds.
@@ -150,8 +150,8 @@ fn a_probe_distinguishes_a_dead_process_from_a_silent_one() {
 #[test]
 fn a_removed_node_is_refused_and_its_id_never_returns() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
-    let mut nodes = start_all(&places);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
+    let mut nodes = start_all(&setups);
     let leading = leader(&nodes);
     let refused = nodes[(leading + 1) % 3].run(nodes[leading].handle.remove_node(nodes[leading].id())).unwrap();
     assert!(matches!(&refused, Outcome::Refused { why } if why.contains("stop it first")), "{refused:?}");
@@ -220,43 +220,43 @@ fn two_clusters_that_list_each_other_stay_two() {
 #[test]
 fn a_data_directory_serves_one_process_one_name_and_one_cluster() {
     let root = tempfile::tempdir().unwrap();
-    let place = NodeSetup::new(&root, "n1");
-    let node = start_all(std::slice::from_ref(&place)).remove(0);
-    let refusal = |place: &NodeSetup| match place.try_start() {
+    let setup = NodeSetup::new(&root, "n1");
+    let node = start_all(std::slice::from_ref(&setup)).remove(0);
+    let refusal = |setup: &NodeSetup| match setup.try_start() {
         Err(e @ Error::Refused { .. }) => e.to_string(),
         Err(e) => panic!("another error: {e}"),
         Ok(_) => panic!("not refused"),
     };
-    assert!(refusal(&place).contains("in use by another process"));
-    let mode = fs::metadata(place.options.data_dir.join("identity.json")).unwrap().permissions().mode();
+    assert!(refusal(&setup).contains("in use by another process"));
+    let mode = fs::metadata(setup.options.data_dir.join("identity.json")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     node.stop();
 
-    let mut renamed = place.clone();
+    let mut renamed = setup.clone();
     renamed.options.name = "n2".to_owned();
     assert!(refusal(&renamed).contains("belongs to node `n1`"));
-    let mut elsewhere = place.clone();
+    let mut elsewhere = setup.clone();
     elsewhere.options.cluster_name = "production".to_owned();
     assert!(refusal(&elsewhere).contains("belongs to cluster `test`"));
 
-    fs::remove_file(place.options.data_dir.join("identity.json")).unwrap();
-    let Err(error) = place.try_start() else { panic!("a log without identity was accepted") };
+    fs::remove_file(setup.options.data_dir.join("identity.json")).unwrap();
+    let Err(error) = setup.try_start() else { panic!("a log without identity was accepted") };
     assert!(matches!(error, Error::Damaged { .. }), "{error}");
 }
 
 #[test]
 fn nodes_that_move_one_after_the_other_find_each_other_again() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
-    let mut nodes = start_all(&places);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
+    let mut nodes = start_all(&setups);
     // In the end no node has the address with which it joined.
     for moving in 0..3 {
         nodes.remove(moving).kill();
-        let place = places[moving].clone().moved();
-        nodes.insert(moving, place.start());
+        let setup = setups[moving].clone().moved();
+        nodes.insert(moving, setup.start());
         for node in &nodes {
             node.await_state("the new address is known", |s| {
-                s.nodes()[&nodes[moving].id()].internal_address == place.options.internal_address
+                s.nodes()[&nodes[moving].id()].internal_address == setup.options.internal_address
             });
         }
     }
@@ -269,17 +269,17 @@ fn nodes_that_move_one_after_the_other_find_each_other_again() {
 #[test]
 fn a_founder_that_crashed_during_bootstrap_continues_with_the_same_cluster() {
     let root = tempfile::tempdir().unwrap();
-    let places = node_setups(&root, &["n1", "n2", "n3"]);
+    let setups = node_setups(&root, &["n1", "n2", "n3"]);
     // The founder has created the cluster id and one of two members has adopted it; Raft is not initialised.
-    for (place, id, founder) in [(&places[0], 11, true), (&places[1], 12, false)] {
-        fs::create_dir_all(&place.options.data_dir).unwrap();
+    for (setup, id, founder) in [(&setups[0], 11, true), (&setups[1], 12, false)] {
+        fs::create_dir_all(&setup.options.data_dir).unwrap();
         let identity = format!(
             r#"{{"version":1,"node_id":{id},"name":"{}","cluster_id":"half-made","cluster_name":"test","founder":{founder},"log_created":false}}"#,
-            place.options.name
+            setup.options.name
         );
-        fs::write(place.options.data_dir.join("identity.json"), identity).unwrap();
+        fs::write(setup.options.data_dir.join("identity.json"), identity).unwrap();
     }
-    let nodes = start_all(&places);
+    let nodes = start_all(&setups);
     assert!(nodes.iter().all(|n| n.status().cluster_id.0 == "half-made"));
     assert_eq!((nodes[0].id(), nodes[1].id()), (11, 12));
 }

@@ -147,18 +147,18 @@ pub(crate) fn create(name: &str) -> Command {
 
 /// Configures nodes that bootstrap one cluster together.
 pub(crate) fn node_setups(root: &tempfile::TempDir, names: &[&str]) -> Vec<NodeSetup> {
-    let mut places: Vec<_> = names.iter().map(|name| NodeSetup::new(root, name)).collect();
-    let members: Vec<_> = places.iter().map(NodeSetup::member).collect();
-    for place in &mut places {
-        place.options.initial_members.clone_from(&members);
+    let mut setups: Vec<_> = names.iter().map(|name| NodeSetup::new(root, name)).collect();
+    let members: Vec<_> = setups.iter().map(NodeSetup::member).collect();
+    for setup in &mut setups {
+        setup.options.initial_members.clone_from(&members);
     }
-    places
+    setups
 }
 
 /// Starts all nodes and waits until each knows all members by name.
-pub(crate) fn start_all(places: &[NodeSetup]) -> Vec<Node> {
-    let nodes: Vec<_> = places.iter().map(NodeSetup::start).collect();
-    await_members(&nodes, places.len());
+pub(crate) fn start_all(setups: &[NodeSetup]) -> Vec<Node> {
+    let nodes: Vec<_> = setups.iter().map(NodeSetup::start).collect();
+    await_members(&nodes, setups.len());
     nodes
 }
 

@@ -246,11 +246,11 @@ async fn each_connection_sends_its_own_configured_messages() {
     let stage = FeedFixture::new(args).await;
     let mut one = stage.subscribe("a");
     one.opened().await;
-    let said = payloads(&mut one, 20).await;
+    let received = payloads(&mut one, 20).await;
     let text = |payload: &Bytes| String::from_utf8_lossy(payload).into_owned();
-    assert_eq!(text(&said[0]), r#"{"own":"greeting","connection":1,"number":1,"seed":3}"#);
+    assert_eq!(text(&received[0]), r#"{"own":"greeting","connection":1,"number":1,"seed":3}"#);
     let is_beat = |payload: &Bytes| text(payload).contains("heartbeat\",\"connection\":1,");
-    assert!(said[1..].iter().all(is_beat), "{said:?}");
+    assert!(received[1..].iter().all(is_beat), "{received:?}");
     let mut status = one.handle.status();
     let kept_alive = status.wait_for(|status| status.keep_alives > 3);
     tokio::time::timeout(DEADLINE, kept_alive).await.expect("in time").expect("running");
@@ -273,9 +273,9 @@ async fn a_subscription_is_answered_and_opens_the_feed_unless_it_comes_before_th
         a.opened().await;
         let entry = || stage.server.ledger().connections[0].clone();
         if greet_after_ms.is_none() {
-            let said = payloads(&mut a, 20).await;
-            assert_eq!(said[0], r#"{"own":"answer","connection":1,"number":1,"seed":3}"#);
-            assert!(said[1..].iter().all(|payload| stage.pattern.recognise(payload).is_some()), "{said:?}");
+            let received = payloads(&mut a, 20).await;
+            assert_eq!(received[0], r#"{"own":"answer","connection":1,"number":1,"seed":3}"#);
+            assert!(received[1..].iter().all(|payload| stage.pattern.recognise(payload).is_some()), "{received:?}");
         } else {
             until(|| entry().next_n > 100).await;
             assert_eq!((entry().sent, drained(&mut a).await.len()), (0, 0));

@@ -36,11 +36,11 @@ impl Topic {
     }
 
     fn write(&self, index: u64, payload: &[u8]) {
-        self.write_to("t", (index, index), payload);
+        self.write_to("t", index, index, payload);
     }
 
     /// `accounts_from` is the first sequence after the previous record in this topic.
-    fn write_to(&self, topic: &str, (accounts_from, index): (u64, u64), payload: &[u8]) {
+    fn write_to(&self, topic: &str, accounts_from: u64, index: u64, payload: &[u8]) {
         let stamp = Stamp {
             epoch: 1,
             sequence: index,
@@ -201,7 +201,7 @@ async fn topics_that_a_feed_was_split_over_are_judged_as_one() {
     let pattern = twinfeed_node::tools::pattern::Pattern::new(feed_args().pattern).expect("valid");
     for n in 0..COUNT {
         let to = if n % 2 == 0 { "t" } else { "dead" };
-        topic.write_to(to, (n.saturating_sub(1), n), &pattern.payload(n));
+        topic.write_to(to, n.saturating_sub(1), n, &pattern.payload(n));
     }
     topic.producer.flush(DEADLINE).expect("written");
     let mut args = verify_args(&topic, None);
