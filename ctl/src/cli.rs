@@ -149,7 +149,7 @@ mod tests {
         let codes: String = EXIT_CODES
             .lines()
             .filter_map(|line| line.split_once(' '))
-            .map(|(code, means)| format!("| {code} | {} |\n", means.trim()))
+            .map(|(code, meaning)| format!("| {code} | {} |\n", meaning.trim()))
             .collect();
         format!(
             "`wsctl` can contact any node; each answers for the whole cluster. Data goes to stdout; progress and errors go to stderr, and \

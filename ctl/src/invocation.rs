@@ -88,7 +88,7 @@ impl Invocation {
     ///
     /// # Errors
     /// [`Error::Usage`] if prompting is not possible, [`Error::Declined`] if the input does not match.
-    pub(crate) fn confirm(&self, what: &str, (asked, expected): (&str, &str)) -> Result<(), Error> {
+    pub(crate) fn confirm(&self, what: &str, asked: &str, expected: &str) -> Result<(), Error> {
         if self.yes {
             return Ok(());
         }

@@ -31,8 +31,9 @@ pub(crate) async fn reach(invocation: &mut Invocation, names: &[String]) -> Resu
             Some(connection) => connection,
             None => {
                 let member = members.iter().find(|member| member.name == *name);
-                let nobody = || Error::usage(format!("node {name:?} does not exist"), "see: wsctl cluster members");
-                invocation.connection.to_endpoint(&member.ok_or_else(nobody)?.admin_address)?
+                let unknown_node =
+                    || Error::usage(format!("node {name:?} does not exist"), "see: wsctl cluster members");
+                invocation.connection.to_endpoint(&member.ok_or_else(unknown_node)?.admin_address)?
             }
         };
         reached.push((name.clone(), connection));

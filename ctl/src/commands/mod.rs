@@ -33,14 +33,14 @@ const SIMILARITY_MIN: f64 = 0.6;
 /// Runs the command and returns its exit code.
 pub(crate) async fn run(cli: Cli) -> Result<u8, Error> {
     let output = Output::new(&cli.global);
-    let asked_nobody = match cli.command {
+    let local_result = match cli.command {
         Command::Help { topic } => help::run(&topic),
         Command::Context(command) => context::run(&cli.global, output, command),
         Command::Completion { shell } => shell::completion(output, &shell),
         Command::Man { dir } => shell::man(output, dir.as_ref()),
         command => return run_remote(&cli.global, command).await,
     };
-    asked_nobody.map(|()| EXIT_OK)
+    local_result.map(|()| EXIT_OK)
 }
 
 /// Runs a command that contacts the cluster.

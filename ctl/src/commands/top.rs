@@ -21,7 +21,7 @@ use crossterm::{
 use tokio::sync::mpsc;
 use twinfeed_proto::admin::GetStatusResponse;
 
-use self::view::{RowSeverity, View};
+use self::view::{RowSeverity, ScreenSize, View};
 use super::status;
 use crate::{error::Error, invocation::Invocation};
 
@@ -50,7 +50,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     if !io::stdout().is_terminal() {
         loop {
             let status = status::fetch(invocation).await?;
-            let frame = view.frame(&status, invocation.output, (usize::MAX, usize::MAX), SystemTime::now());
+            let frame = view.frame(&status, invocation.output, ScreenSize::UNLIMITED, SystemTime::now());
             let lines: String = frame.into_iter().map(|(line, _)| line + "\n").collect();
             invocation.output.text(&format!("{lines}\n"))?;
             tokio::time::sleep(interval).await;
@@ -59,11 +59,11 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     let _screen = Screen::open()?;
     let mut keys = keys();
     let mut last: Option<GetStatusResponse> = None;
-    let mut looks = tokio::time::interval(interval);
-    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut polls = tokio::time::interval(interval);
+    polls.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            _ = looks.tick() => match status::fetch(invocation).await {
+            _ = polls.tick() => match status::fetch(invocation).await {
                 Ok(status) => {
                     view.refresh_error = None;
                     last = Some(status);
@@ -86,7 +86,8 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
         let (columns, rows) = size()?;
         let nothing = GetStatusResponse::default();
         let seen = last.as_ref().unwrap_or(&nothing);
-        draw(&view.frame(seen, invocation.output, (columns.into(), rows.into()), SystemTime::now()))?;
+        let screen_size = ScreenSize { columns: columns.into(), rows: rows.into() };
+        draw(&view.frame(seen, invocation.output, screen_size, SystemTime::now()))?;
     }
 }
 

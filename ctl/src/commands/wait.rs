@@ -130,9 +130,9 @@ fn holds(connector: &Connector, condition: Condition) -> Result<bool, Error> {
 }
 
 fn last_seen(connector: &Connector) -> String {
-    let said =
+    let describe =
         |status: &ConnectorStatus| if status.message.is_empty() { status.note.clone() } else { status.message.clone() };
-    let message = connector.status.as_ref().map(said).unwrap_or_default();
+    let message = connector.status.as_ref().map(describe).unwrap_or_default();
     let at_risk = connector.status.as_ref().is_some_and(|status| status.at_risk);
     let risk = if at_risk { ", at risk" } else { "" };
     let why = if message.is_empty() { String::new() } else { format!(": {message}") };

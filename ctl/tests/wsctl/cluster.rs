@@ -366,8 +366,8 @@ impl ConnectorService for Fake {
             stand_in: false,
         };
         let messages = vec![message("{\"n\":1}", false), message("\u{1}\u{2}", true)];
-        let said = tokio_stream::once(Ok(TapConnectorResponse { messages, missed: 0 }));
-        answer(Box::pin(said.chain(tokio_stream::pending())))
+        let first = tokio_stream::once(Ok(TapConnectorResponse { messages, missed: 0 }));
+        answer(Box::pin(first.chain(tokio_stream::pending())))
     }
 
     type WatchConnectorsStream = Pin<Box<dyn Stream<Item = Result<WatchConnectorsResponse, Status>> + Send>>;

@@ -252,8 +252,8 @@ fn a_pattern_selects_all_matching_connectors() {
     let ids: std::collections::BTreeSet<String> = pauses.map(|(_, request_id)| request_id).collect();
     assert_eq!(ids.len(), 3, "each change has its own request ID");
 
-    let nobody = cluster.wsctl(&["connector", "stop", "doge-*"]);
-    assert!(nobody.code == 3 && nobody.stderr.contains("nothing was changed"), "{nobody:?}");
+    let unmatched = cluster.wsctl(&["connector", "stop", "doge-*"]);
+    assert!(unmatched.code == 3 && unmatched.stderr.contains("nothing was changed"), "{unmatched:?}");
     let ended = cluster.wsctl(&["connector", "start", "eth-usd", "gone", "sol"]);
     assert_eq!((ended.code, ended.stdout.as_str()), (3, "connector/eth-usd resumed\n"));
     assert!(ended.stderr.contains("failed at connector/gone; 1 of 3 are done"), "{ended:?}");

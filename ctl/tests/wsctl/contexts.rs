@@ -23,16 +23,16 @@ fn a_saved_context_becomes_current_and_only_its_user_can_read_it() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("private/contexts.json");
     let address = cluster.address.to_string();
-    let (code, said) = wsctl(&file, &["context", "add", "prod", "--endpoints", &address]);
-    assert_eq!(code, Some(0), "{said}");
+    let (code, printed) = wsctl(&file, &["context", "add", "prod", "--endpoints", &address]);
+    assert_eq!(code, Some(0), "{printed}");
     let mode = |path: &Path| fs::metadata(path).expect("it is there").permissions().mode() & 0o777;
     assert_eq!((mode(&file), mode(file.parent().expect("a directory"))), (0o600, 0o700));
     assert_eq!(wsctl(&file, &["get", "connectors", "-o", "name"]), (Some(0), "connector/btc\n".to_owned()));
 
-    let (code, said) = wsctl(&file, &["--context", "prd", "get", "connectors"]);
-    assert!(code != Some(0) && said.contains("prod"), "the existing context is listed: {said}");
-    let (code, said) = wsctl(&file, &["context", "ls"]);
-    assert!(code == Some(0) && said.contains("prod") && said.contains(&address), "{said}");
+    let (code, printed) = wsctl(&file, &["--context", "prd", "get", "connectors"]);
+    assert!(code != Some(0) && printed.contains("prod"), "the existing context is listed: {printed}");
+    let (code, printed) = wsctl(&file, &["context", "ls"]);
+    assert!(code == Some(0) && printed.contains("prod") && printed.contains(&address), "{printed}");
     assert_eq!(wsctl(&file, &["context", "rm", "prod"]).0, Some(0));
     assert!(!fs::read_to_string(&file).expect("it is there").contains("prod"));
 }
@@ -46,13 +46,13 @@ fn a_token_is_not_sent_from_a_readable_file_or_in_plain_text() {
     let token_file = token.to_str().expect("text");
     let add = ["context", "add", "prod", "--endpoints", "192.0.2.1:9090", "--token-file", token_file];
     let added = wsctl(&file, &add);
-    let (code, said) = if added.0 == Some(0) { wsctl(&file, &["whoami"]) } else { added };
-    assert!(code != Some(0) && said.contains("0600") || said.contains("chmod"), "{said}");
+    let (code, printed) = if added.0 == Some(0) { wsctl(&file, &["whoami"]) } else { added };
+    assert!(code != Some(0) && printed.contains("0600") || printed.contains("chmod"), "{printed}");
     fs::set_permissions(&token, fs::Permissions::from_mode(0o600)).expect("changed");
     assert_eq!(wsctl(&file, &add).0, Some(0));
-    let (code, said) = wsctl(&file, &["whoami"]);
+    let (code, printed) = wsctl(&file, &["whoami"]);
     assert!(
-        code != Some(0) && said.contains("https://") && !said.contains("canary"),
-        "plain text to another host: {said}"
+        code != Some(0) && printed.contains("https://") && !printed.contains("canary"),
+        "plain text to another host: {printed}"
     );
 }

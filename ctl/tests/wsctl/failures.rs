@@ -88,9 +88,9 @@ fn the_next_endpoint_answers_when_one_refuses_the_connection() {
     let ended = wsctl(&format!("{closed},{}", cluster.address), &["connector", "pause", "btc"]);
     assert_eq!((ended.code, ended.stdout.as_str()), (0, "connector/btc paused\n"), "{ended:?}");
 
-    let nobody = wsctl(&closed.to_string(), &["status"]);
-    assert_eq!(nobody.code, 7);
-    assert!(nobody.stderr.contains(&closed.to_string()), "{nobody:?}");
+    let refused = wsctl(&closed.to_string(), &["status"]);
+    assert_eq!(refused.code, 7);
+    assert!(refused.stderr.contains(&closed.to_string()), "{refused:?}");
 }
 
 #[test]

@@ -91,9 +91,9 @@ fn every_verb_has_help_and_fails_consistently() {
         let misused = cluster.wsctl(&with("--nonsense"));
         assert!(misused.code == 2 && misused.stderr.contains("--nonsense"), "{call}: {misused:?}");
         let away = wsctl("127.0.0.1:1", &words);
-        let said = format!("{}{}", away.stdout, away.stderr);
+        let printed = format!("{}{}", away.stdout, away.stderr);
         assert_eq!(away.code, of_away, "{call}: {away:?}");
-        assert!(said.contains("no endpoint of the cluster is reachable"), "{call}: {said}");
+        assert!(printed.contains("no endpoint of the cluster is reachable"), "{call}: {printed}");
         cluster.refuse(refusal(Code::PermissionDenied, "ROLE_NEEDED", "not for you"));
         let refused = cluster.wsctl(&words);
         assert_eq!(refused.code, if is_check { 3 } else { 6 }, "{call}: {refused:?}");

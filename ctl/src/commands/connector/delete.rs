@@ -29,8 +29,8 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     if !dry_run {
         let what = format!("deleting {}", described(&names));
         match names.as_slice() {
-            [only] => invocation.confirm(&what, ("its name", only))?,
-            many => invocation.confirm(&what, ("the number of connectors", &many.len().to_string()))?,
+            [only] => invocation.confirm(&what, "its name", only)?,
+            many => invocation.confirm(&what, "the number of connectors", &many.len().to_string())?,
         }
     }
     let words = if *dry_run { "would be deleted (dry run)" } else { "deleted" };

@@ -112,9 +112,9 @@ async fn open(invocation: &mut Invocation, name: &str) -> Result<(Taps, Connecti
         }
     }
     if taps.is_empty() {
-        let nobody =
+        let no_node =
             || Error::usage(format!("no node is reading {name}"), format!("see: wsctl connector describe {name}"));
-        return Err(refusal.unwrap_or_else(nobody));
+        return Err(refusal.unwrap_or_else(no_node));
     }
     Ok((taps, connections))
 }

@@ -6,7 +6,7 @@ use super::changed;
 use crate::{error::Error, invocation::Invocation};
 
 pub(crate) async fn run(invocation: &mut Invocation, node: String) -> Result<(), Error> {
-    invocation.confirm(&format!("permanently removing node {node:?}"), ("its name", &node))?;
+    invocation.confirm(&format!("permanently removing node {node:?}"), "its name", &node)?;
     let call = invocation.change("wsctl cluster members");
     let request = RemoveNodeRequest { node: node.clone(), request_id: invocation.request_id.clone() };
     invocation

@@ -80,7 +80,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
         name: name.clone(),
         role: role.into(),
         connectors,
-        expire_time: expires.map(|lives| (SystemTime::now() + lives).into()),
+        expire_time: expires.map(|lifetime| (SystemTime::now() + lifetime).into()),
         secret_sha256: digest::digest(&digest::SHA256, secret.as_bytes()).as_ref().to_vec(),
         request_id: invocation.request_id.clone(),
     };

@@ -6,7 +6,7 @@ use twinfeed_proto::admin::{RevokeTokenRequest, access_service_client::AccessSer
 use crate::{error::Error, invocation::Invocation, output::Item};
 
 pub(super) async fn run(invocation: &mut Invocation, name: String) -> Result<(), Error> {
-    invocation.confirm(&format!("permanently revoking token {name:?}"), ("its name", &name))?;
+    invocation.confirm(&format!("permanently revoking token {name:?}"), "its name", &name)?;
     let call = invocation.change("wsctl token ls");
     let request = RevokeTokenRequest { name: name.clone(), request_id: invocation.request_id.clone() };
     invocation

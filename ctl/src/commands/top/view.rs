@@ -46,6 +46,18 @@ impl Sort {
     }
 }
 
+/// The size of the screen, in characters.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ScreenSize {
+    pub(super) columns: usize,
+    pub(super) rows: usize,
+}
+
+impl ScreenSize {
+    /// For output that is not a terminal: nothing is clipped.
+    pub(super) const UNLIMITED: Self = Self { columns: usize::MAX, rows: usize::MAX };
+}
+
 /// The user's sort order, filter and scroll position.
 pub(super) struct View {
     sort: Sort,
@@ -98,7 +110,7 @@ impl View {
         &mut self,
         status: &GetStatusResponse,
         output: Output,
-        (columns, rows): (usize, usize),
+        ScreenSize { columns, rows }: ScreenSize,
         now: SystemTime,
     ) -> Vec<(String, RowSeverity)> {
         let mut chosen: Vec<(&Connector, Item)> = status
@@ -108,7 +120,7 @@ impl View {
             .filter(|(_, item)| item.cells.iter().any(|cell| cell.contains(&self.filter)))
             .collect();
         chosen.sort_by(|(one, _), (other, _)| self.order(one, other));
-        let moods: Vec<RowSeverity> = chosen.iter().map(|(connector, _)| severity(connector)).collect();
+        let severities: Vec<RowSeverity> = chosen.iter().map(|(connector, _)| severity(connector)).collect();
         let items: Vec<Item> = chosen.into_iter().map(|(_, item)| item).collect();
         let mut lines = vec![self.title(status, items.len())];
         let table = output.table(COLUMNS, &items);
@@ -118,7 +130,7 @@ impl View {
         }
         let space = rows.saturating_sub(lines.len() + 1);
         self.above = self.above.min(items.len().saturating_sub(space));
-        lines.extend(table.zip(moods).skip(self.above).take(space));
+        lines.extend(table.zip(severities).skip(self.above).take(space));
         if rows < usize::MAX {
             lines.push((self.foot(items.len(), space), RowSeverity::Calm));
         }
@@ -196,7 +208,7 @@ mod tests {
 
     fn names(view: &mut View, rows: usize) -> Vec<String> {
         let output = Output { format: Format::Table, headers: true, quiet: false };
-        let frame = view.frame(&status(1_000), output, (60, rows), SystemTime::now());
+        let frame = view.frame(&status(1_000), output, ScreenSize { columns: 60, rows }, SystemTime::now());
         assert!(frame.len() <= rows && frame.iter().all(|(line, _)| line.chars().count() <= 60));
         frame
             .iter()

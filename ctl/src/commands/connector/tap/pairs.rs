@@ -89,13 +89,13 @@ mod tests {
     #[test]
     fn a_message_is_shown_once_with_the_subscriptions_that_delivered_it() {
         let (mut pairs, now) = (CopyMatcher::new(2), Instant::now());
-        let mut hear =
+        let mut receive =
             |line: &str, text: &str, at| pairs.receive(line.into(), message(text), at).map(|received| received.lines);
-        assert_eq!(hear("n1", "a", now), None);
-        assert_eq!(hear("n1", "a", now), None, "the feed sent it twice");
-        assert_eq!(hear("n2", "a", now), Some(vec!["n1".to_owned(), "n2".to_owned()]));
-        assert_eq!(hear("n2", "b", now), None);
-        assert_eq!(hear("n2", "a", now), Some(vec!["n1".to_owned(), "n2".to_owned()]));
+        assert_eq!(receive("n1", "a", now), None);
+        assert_eq!(receive("n1", "a", now), None, "the feed sent it twice");
+        assert_eq!(receive("n2", "a", now), Some(vec!["n1".to_owned(), "n2".to_owned()]));
+        assert_eq!(receive("n2", "b", now), None);
+        assert_eq!(receive("n2", "a", now), Some(vec!["n1".to_owned(), "n2".to_owned()]));
         assert!(pairs.overdue(now).is_empty());
         let alone = pairs.overdue(now + MATCH_TIMEOUT);
         assert_eq!(alone.iter().map(|received| received.lines.clone()).collect::<Vec<_>>(), [["n2"]]);
