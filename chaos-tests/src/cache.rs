@@ -39,8 +39,8 @@ pub fn filled(name: &str, fill: impl FnOnce(&Path) -> Result<()>) -> Result<Path
 pub fn run(command: &mut Command) -> Result<()> {
     let program = command.get_program().to_string_lossy().into_owned();
     let output = command.output().with_context(|| format!("cannot run {program}"))?;
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let first = said.lines().find(|line| line.to_ascii_uppercase().contains("ERR")).unwrap_or("no message");
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let first = printed.lines().find(|line| line.to_ascii_uppercase().contains("ERR")).unwrap_or("no message");
     ensure!(output.status.success(), "download with {program} failed: {first}");
     Ok(())
 }

@@ -81,10 +81,10 @@ pub fn run(rate: u64, wanted: impl Fn(&str) -> bool, mut report: impl FnMut(&Out
     Ok(all_noticed)
 }
 
-fn try_bug(&Seeded { bug, scenarios: stories, symptom }: &Seeded, rate: u64) -> Result<Outcome> {
+fn try_bug(&Seeded { bug, scenarios: candidates, symptom }: &Seeded, rate: u64) -> Result<Outcome> {
     let began = Instant::now();
     let mut outcome = Outcome { bug, noticed_by: None, played: Vec::new(), took_s: 0 };
-    for (seed, &(name, runs)) in SEEDS.flat_map(|seed| stories.iter().map(move |scenario| (seed, scenario))) {
+    for (seed, &(name, runs)) in SEEDS.flat_map(|seed| candidates.iter().map(move |scenario| (seed, scenario))) {
         let settings = Settings { runs, seed, rate, bug: Some(bug.to_owned()), ..Settings::default() };
         let mut has_symptom = false;
         let verdict = run::run(scenarios::find(name)?, &settings, |result| {
@@ -108,9 +108,9 @@ mod tests {
 
     #[test]
     fn every_bug_has_scenarios_and_they_all_exist() {
-        for Seeded { bug, scenarios: stories, .. } in SEEDED {
-            assert!(!stories.is_empty(), "{bug}");
-            assert!(stories.iter().all(|(scenario, _)| scenarios::find(scenario).is_ok()), "{bug}: {stories:?}");
+        for Seeded { bug, scenarios: candidates, .. } in SEEDED {
+            assert!(!candidates.is_empty(), "{bug}");
+            assert!(candidates.iter().all(|(scenario, _)| scenarios::find(scenario).is_ok()), "{bug}: {candidates:?}");
         }
     }
 }

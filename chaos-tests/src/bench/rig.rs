@@ -178,8 +178,9 @@ impl BenchCluster {
         }
         let after = self.flowing(load, connector);
         let is_steady = after.as_ref().is_some_and(|now| now.owner == roles.owner && now.standby == roles.standby);
-        let places = [&roles.owner, &roles.standby].map(|name| self.cluster.nodes.iter().position(|n| n.name == *name));
-        let mut carried = LoadResult::of(&moments, places, load.size_bytes)?;
+        let role_nodes =
+            [&roles.owner, &roles.standby].map(|name| self.cluster.nodes.iter().position(|n| n.name == *name));
+        let mut carried = LoadResult::of(&moments, role_nodes, load.size_bytes)?;
         carried.fell_behind = carried.fell_behind.or_else(|| {
             let part = carried.records_per_second / load.rate as f64;
             (part < KEPT_MIN).then(|| format!("{:.0} % arrived in time", part * 100.0))
@@ -269,8 +270,8 @@ impl CounterSample {
 }
 
 impl LoadResult {
-    /// Computes the results from samples; `places` holds the node indexes of owner and standby.
-    fn of(moments: &[CounterSample], places: [Option<usize>; 2], size_bytes: usize) -> Result<Self> {
+    /// Computes the results from samples; `role_nodes` holds the node indexes of owner and standby.
+    fn of(moments: &[CounterSample], role_nodes: [Option<usize>; 2], size_bytes: usize) -> Result<Self> {
         let (first, last) = (moments.first().context("no sample")?, moments.last().context("no sample")?);
         let seconds = last.seconds_since(first);
         let records = last.count_since(first, "twinfeed_records_acked_total");
@@ -285,9 +286,9 @@ impl LoadResult {
         };
         let mut threads_us: BTreeMap<String, [f64; NODES]> = BTreeMap::new();
         for (at, (now, before)) in last.nodes.iter().zip(&first.nodes).enumerate() {
-            let place = places.iter().position(|place| *place == Some(at)).unwrap_or(NODES - 1);
+            let slot = role_nodes.iter().position(|slot| *slot == Some(at)).unwrap_or(NODES - 1);
             for (name, ns) in now.since(before) {
-                threads_us.entry(name.to_owned()).or_default()[place] += ns / 1e3 / records;
+                threads_us.entry(name.to_owned()).or_default()[slot] += ns / 1e3 / records;
             }
         }
         let latency = last.latency().since(&first.latency());

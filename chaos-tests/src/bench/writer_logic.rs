@@ -125,12 +125,12 @@ impl WriterPair {
             return;
         }
         loop {
-            let said: Vec<RelayMessage> =
+            let relayed: Vec<RelayMessage> =
                 [STANDBY, OWNER].into_iter().filter_map(|side| self.next_message(side)).collect();
-            if said.is_empty() {
+            if relayed.is_empty() {
                 return;
             }
-            for message in said {
+            for message in relayed {
                 match message {
                     RelayMessage::ToOwner(stream, message) => self.step(OWNER, Input::FromStandby { stream, message }),
                     RelayMessage::ToStandby(stream, message) => {

@@ -149,9 +149,8 @@ impl BrokerCluster {
             let controllers = &controllers[..options.controllers];
             let port = ports[position];
             let properties = Properties { position, host, port, brokers: BROKERS, controllers, proxied, guarded: None };
-            brokers.push(BrokerProcess::format(software, (position + 1, &[]), |directory| {
-                Ok(properties.text(directory))
-            })?);
+            brokers
+                .push(BrokerProcess::format(software, position + 1, &[], |directory| Ok(properties.text(directory)))?);
         }
         brokers.iter_mut().try_for_each(BrokerProcess::start)?;
         let at = |port: &u16| SocketAddr::new(host, *port);

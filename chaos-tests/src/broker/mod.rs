@@ -158,7 +158,7 @@ impl Broker {
         let properties =
             Properties { position: 0, host, port, brokers: 1, controllers: &[controller], proxied, guarded };
         let credentials = if options.guarded { SecurePorts::credentials().to_vec() } else { Vec::new() };
-        let mut own = BrokerProcess::format(software, (1, &credentials), |directory| {
+        let mut own = BrokerProcess::format(software, 1, &credentials, |directory| {
             if options.guarded {
                 SecurePorts::prepare(directory, &host.to_string())?;
             }

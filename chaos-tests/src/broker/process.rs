@@ -52,7 +52,8 @@ impl BrokerProcess {
     /// Formats a directory for a node, configured by `properties`, without starting it. `credentials` are SCRAM users.
     pub(super) fn format(
         software: &KafkaInstall,
-        (node, credentials): (usize, &[String]),
+        node: usize,
+        credentials: &[String],
         properties: impl FnOnce(&Path) -> Result<String, Error>,
     ) -> Result<Self, Error> {
         let directory = tempfile::Builder::new().prefix("twinfeed-broker-").tempdir().map_err(process("prepare"))?;

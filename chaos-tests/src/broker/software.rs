@@ -89,9 +89,9 @@ impl KafkaInstall {
         if output.status.success() {
             return Ok(());
         }
-        let said = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         Err(Error::NoKafka {
-            why: format!("kafka.tools.StorageTool failed: {}", said.lines().last().unwrap_or("no output")),
+            why: format!("kafka.tools.StorageTool failed: {}", stderr.lines().last().unwrap_or("no output")),
         })
     }
 }

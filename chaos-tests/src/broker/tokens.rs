@@ -17,7 +17,7 @@ use serde_json::json;
 use super::acls::{PASSWORD, USER};
 
 /// Token lifetime. Clients request a new token before it ends.
-const LIFE: Duration = Duration::from_secs(3600);
+const LIFETIME: Duration = Duration::from_secs(3600);
 const REQUEST_MAX: Duration = Duration::from_secs(10);
 
 /// Serves on loopback until the process exits.
@@ -52,7 +52,7 @@ fn answer(client: TcpStream) -> Result<()> {
     }
     request.read_exact(&mut vec![0; length])?;
     let (status, body) = if is_known {
-        ("200 OK", json!({ "access_token": token(), "token_type": "Bearer", "expires_in": LIFE.as_secs() }))
+        ("200 OK", json!({ "access_token": token(), "token_type": "Bearer", "expires_in": LIFETIME.as_secs() }))
     } else {
         ("401 Unauthorized", json!({ "error": "invalid_client", "error_description": "no such client" }))
     };
@@ -63,7 +63,7 @@ fn answer(client: TcpStream) -> Result<()> {
 
 fn token() -> String {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
-    let claims = json!({ "sub": USER, "iat": now, "exp": now + LIFE.as_secs() });
+    let claims = json!({ "sub": USER, "iat": now, "exp": now + LIFETIME.as_secs() });
     let parts = [json!({ "alg": "none" }), claims].map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string()));
     format!("{}.{}.", parts[0], parts[1])
 }

@@ -116,7 +116,7 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     pub admin: Admin,
     options: ClusterOptions,
-    lives: BTreeMap<String, NodeHistory>,
+    histories: BTreeMap<String, NodeHistory>,
     ports: Vec<Port>,
     keys: Option<ClusterCertificates>,
     keep: bool,
@@ -143,8 +143,8 @@ impl Cluster {
             .collect();
         nodes.iter().try_for_each(|node| node.configure(bootstrap, &nodes))?;
         let admin = Admin::new(nodes.iter().map(|node| node.admin.clone()).collect())?;
-        let lives = BTreeMap::new();
-        let mut cluster = Self { nodes, admin, options, lives, ports, keys: None, keep: false, dir: Some(dir) };
+        let histories = BTreeMap::new();
+        let mut cluster = Self { nodes, admin, options, histories, ports, keys: None, keep: false, dir: Some(dir) };
         if cluster.options.protected {
             cluster.protect(Tls::Required)?;
         }
@@ -358,15 +358,18 @@ impl Cluster {
     pub fn sample_nodes(&mut self) {
         for node in &mut self.nodes {
             let Some(process) = &mut node.process else { continue };
-            let life = self.lives.entry(node.name.clone()).or_insert_with(|| NodeHistory::of(&node.name));
-            life.sample(process);
+            let history = self.histories.entry(node.name.clone()).or_insert_with(|| NodeHistory::of(&node.name));
+            history.sample(process);
         }
     }
 
     /// Returns each node's history so far, including the panics and gaps in its log.
     pub fn node_histories(&self) -> Vec<NodeHistory> {
         let dir = self.dir();
-        self.lives.values().map(|life| life.clone().with_log(&dir.join(format!("{}.log", life.name)))).collect()
+        self.histories
+            .values()
+            .map(|history| history.clone().with_log(&dir.join(format!("{}.log", history.name))))
+            .collect()
     }
 
     /// Keeps data and logs when the cluster is dropped.

@@ -53,12 +53,12 @@ impl Scenario for AclsRevoked {
                 fixture.cluster.start_node(&roles.owner)?;
             }
             let mut reported = String::new();
-            let said = wait_for("the status to name the permission", REPORT_TIMEOUT, || {
+            let waited = wait_for("the status to name the permission", REPORT_TIMEOUT, || {
                 reported = fixture.cluster.admin.connector(CONNECTOR).ok()?.status?.message;
                 reported.contains(named(right)).then_some(())
             });
             guard.grant(&[*right])?;
-            if said.is_err() {
+            if waited.is_err() {
                 fixture.add_finding(format!("the status does not contain `{}`: `{reported}`", named(right)));
             }
             fixture.wait_progress()?;

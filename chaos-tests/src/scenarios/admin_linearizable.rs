@@ -24,8 +24,8 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(60);
 
 impl Scenario for AdminLinearizable {
     fn facts(&self) -> ScenarioInfo {
-        let tells = "six clients use the admin API of all nodes while the Raft leader is killed or paused";
-        ScenarioInfo { faults_per_stage: 5, ..ScenarioInfo::new("admin-linearizable", &[3], tells) }
+        let description = "six clients use the admin API of all nodes while the Raft leader is killed or paused";
+        ScenarioInfo { faults_per_stage: 5, ..ScenarioInfo::new("admin-linearizable", &[3], description) }
     }
 
     fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {

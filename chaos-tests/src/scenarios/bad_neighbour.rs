@@ -53,7 +53,7 @@ impl NeighbourBehaviour {
 
 impl Scenario for BadNeighbour {
     fn facts(&self) -> ScenarioInfo {
-        let (name, tells, silence_ms_max) = match self {
+        let (name, description, silence_ms_max) = match self {
             Self::Restless => (
                 "bad-neighbour",
                 "a connector that shares the stream's writer floods, fails, is reconfigured, created and deleted",
@@ -66,7 +66,11 @@ impl Scenario for BadNeighbour {
                 1_500,
             ),
         };
-        ScenarioInfo { silence_ms_max: Some(silence_ms_max), needs_all: true, ..ScenarioInfo::new(name, &[24], tells) }
+        ScenarioInfo {
+            silence_ms_max: Some(silence_ms_max),
+            needs_all: true,
+            ..ScenarioInfo::new(name, &[24], description)
+        }
     }
 
     fn stage(&self, _seed: u64) -> Result<FixtureOptions> {

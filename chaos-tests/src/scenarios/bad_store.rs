@@ -48,7 +48,7 @@ impl Scenario for BadStore {
         fixture.cluster.kill(&victim)?;
         fixture.wait_down(&victim)?;
         let data = fixture.cluster.data(&victim);
-        let outside = match self {
+        let (reason, exits) = match self {
             Self::Corrupt => {
                 corrupt(&data.join("raft/log/db"), random.random_range(0..WRONG_BYTE_EVERY))?;
                 ("cannot be trusted", true)
@@ -63,7 +63,7 @@ impl Scenario for BadStore {
             }
         };
         fixture.cluster.start_node(&victim)?;
-        self.stays_outside(fixture, &victim, outside)?;
+        self.stays_outside(fixture, &victim, reason, exits)?;
         fixture.cluster.admin.remove_node(&victim)?;
         if *self != Self::Empty {
             fs::remove_dir_all(&data)?;
@@ -75,17 +75,17 @@ impl Scenario for BadStore {
 
 impl BadStore {
     /// Checks that the node stays out of the cluster and logs why.
-    fn stays_outside(self, fixture: &mut Fixture, victim: &str, (word, ends): (&str, bool)) -> Result<()> {
-        if ends {
+    fn stays_outside(self, fixture: &mut Fixture, victim: &str, reason: &str, exits: bool) -> Result<()> {
+        if exits {
             let code = fixture.cluster.wait_exit(victim, END_MAX)?;
             ensure!(code != 0, "{victim} exited with 0 on an untrustworthy store");
         }
-        let said = wait_for("the node to log the reason", END_MAX, || {
+        let logged = wait_for("the node to log the reason", END_MAX, || {
             let log = fixture.cluster.log_tail(victim);
-            log.lines().last().is_some_and(|last| last.contains(word)).then_some(log)
+            log.lines().last().is_some_and(|last| last.contains(reason)).then_some(log)
         });
-        let last = said.unwrap_or_else(|_| fixture.cluster.log_tail(victim));
-        for needed in [word, "wsctl node remove"] {
+        let last = logged.unwrap_or_else(|_| fixture.cluster.log_tail(victim));
+        for needed in [reason, "wsctl node remove"] {
             if !last.contains(needed) {
                 fixture.add_finding(format!("{victim} does not log `{needed}`: {last}"));
             }

@@ -37,7 +37,7 @@ const REACHED_MAX: Duration = Duration::from_secs(90);
 
 impl Scenario for Brokers {
     fn facts(&self) -> ScenarioInfo {
-        let (name, row, tells): (_, &'static [u8], _) = match self {
+        let (name, row, description): (_, &'static [u8], _) = match self {
             Self::Killed => ("kill-broker", &[19], "kill -9 and restart of one of three brokers"),
             Self::Rolled => ("rolling-brokers", &[19], "rolling restart of three brokers with SIGTERM"),
             Self::CoordinatorKilled => {
@@ -48,7 +48,7 @@ impl Scenario for Brokers {
             }
             Self::TooFew => ("too-few-replicas", &[23], "kill -9 of two of three brokers: below min.insync.replicas"),
         };
-        let facts = ScenarioInfo { faults_per_stage: 5, needs_all: true, ..ScenarioInfo::new(name, row, tells) };
+        let facts = ScenarioInfo { faults_per_stage: 5, needs_all: true, ..ScenarioInfo::new(name, row, description) };
         match self {
             // A write may meet a former partition leader and a former coordinator, and librdkafka waits 500 ms after each.
             Self::Rolled => ScenarioInfo { faults_per_stage: 3, silence_ms_max: Some(1_500), ..facts },

@@ -49,8 +49,8 @@ fn token_file() -> PathBuf {
 
 impl Scenario for ChangingServer {
     fn facts(&self) -> ScenarioInfo {
-        let tells = "the feed server closes or refuses connections, pauses and rotates tokens, two at a time; records go to 20 topics";
-        ScenarioInfo::new("changing-venue", &[47], tells)
+        let description = "the feed server closes or refuses connections, pauses and rotates tokens, two at a time; records go to 20 topics";
+        ScenarioInfo::new("changing-venue", &[47], description)
     }
 
     fn stage(&self, seed: u64) -> Result<FixtureOptions> {

@@ -35,7 +35,7 @@ const REORDER_MS: u64 = 20;
 
 impl Scenario for FeedShape {
     fn facts(&self) -> ScenarioInfo {
-        let (name, rows, tells): (_, &'static [u8], _) = match self {
+        let (name, rows, description): (_, &'static [u8], _) = match self {
             Self::Skewed => ("skewed-feeds", &[27], "kill -9 of the owner; one side lags by 0 to 90 % of the span"),
             Self::Backfilling => {
                 ("backfilling-feed", &[28], "kill -9 of the owner; the feed replays recent messages on connect")
@@ -45,7 +45,7 @@ impl Scenario for FeedShape {
             }
             Self::Shuffled => ("shuffled-feeds", &[30], "kill -9 of the owner; order differs within 20 ms"),
         };
-        ScenarioInfo { faults_per_stage: 2, ..ScenarioInfo::new(name, rows, tells) }
+        ScenarioInfo { faults_per_stage: 2, ..ScenarioInfo::new(name, rows, description) }
     }
 
     fn stage(&self, seed: u64) -> Result<FixtureOptions> {

@@ -116,12 +116,12 @@ fn failed(fixture: &mut Fixture, why: &str) -> Result<()> {
             for (node, address) in nodes {
                 // The other nodes learn it from the leader a moment later.
                 let mut reported = String::new();
-                let says = wait_for("a node to report the failure", PROPAGATION_TIMEOUT, || {
+                let waited = wait_for("a node to report the failure", PROPAGATION_TIMEOUT, || {
                     let status = fixture.cluster.admin.connector_at(&address, NAME).ok()?.status?;
                     reported = format!("{:?}, `{}`", status.state(), status.message);
                     (status.state() == ConnectorState::Failed && status.message.contains(why)).then_some(())
                 });
-                if says.is_err() {
+                if waited.is_err() {
                     fixture.add_finding(format!("{node} does not report FAILED and `{why}`: {reported}"));
                 }
             }

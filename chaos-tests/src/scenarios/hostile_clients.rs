@@ -44,8 +44,8 @@ const ALL: [ClientBehaviour; 6] = [
 
 impl Scenario for HostileClients {
     fn facts(&self) -> ScenarioInfo {
-        let tells = "thousands of clients stall or flood all listeners of all nodes, in several ways in turn";
-        let facts = ScenarioInfo::new("hostile-clients", &[46], tells);
+        let description = "thousands of clients stall or flood all listeners of all nodes, in several ways in turn";
+        let facts = ScenarioInfo::new("hostile-clients", &[46], description);
         ScenarioInfo { silence_ms_max: Some(300), faults_per_stage: 1, needs_all: true, ..facts }
     }
 

@@ -33,14 +33,14 @@ const PROVEN_MAX: Duration = Duration::from_secs(30);
 
 impl Scenario for LateRequests {
     fn facts(&self) -> ScenarioInfo {
-        let (name, tells) = match self {
+        let (name, description) = match self {
             Self::Produce => ("late-produce", "Produce is delayed, duplicated or not answered"),
             Self::EndTxn => ("late-end-txn", "EndTxn is delayed, duplicated or not answered"),
             Self::InitProducerId => {
                 ("late-init", "a new owner's InitProducerId is delayed, duplicated or not answered")
             }
         };
-        ScenarioInfo::new(name, &[21], tells)
+        ScenarioInfo::new(name, &[21], description)
     }
 
     fn stage(&self, _seed: u64) -> Result<FixtureOptions> {

@@ -58,27 +58,34 @@ impl Scenario for ManyStreams {
             Self::Calm => ScenarioInfo::new("many-streams", &[], "no fault: many connectors, each with its own topic"),
             Self::Idle => ScenarioInfo::new("idle-streams", &[], "no fault: many connectors with silent feeds"),
             Self::KillOwner => {
-                let tells = "kill -9 of a node that owns a third of many streams, which share writers";
+                let description = "kill -9 of a node that owns a third of many streams, which share writers";
                 ScenarioInfo {
                     silence_ms_max: Some(2_000),
                     needs_all: true,
-                    ..ScenarioInfo::new("kill-owner-of-many", &[1], tells)
+                    ..ScenarioInfo::new("kill-owner-of-many", &[1], description)
                 }
             }
             Self::CreatedOnRunningFeed => {
-                let tells = "many streams are created on a running feed, then kill -9 of a node that owns a third";
-                ScenarioInfo { needs_all: true, ..ScenarioInfo::new("created-on-running-feed", &[1], tells) }
+                let description =
+                    "many streams are created on a running feed, then kill -9 of a node that owns a third";
+                ScenarioInfo { needs_all: true, ..ScenarioInfo::new("created-on-running-feed", &[1], description) }
             }
             Self::Drained => {
                 ScenarioInfo::new("drain-of-many", &[], "a node that owns a third of many streams is drained")
             }
             Self::Restarted => {
-                let tells = "many connectors with silent feeds; the leader dies, then all nodes are restarted";
-                ScenarioInfo { invariants: Invariant::REPORTED, ..ScenarioInfo::new("restart-of-many", &[], tells) }
+                let description = "many connectors with silent feeds; the leader dies, then all nodes are restarted";
+                ScenarioInfo {
+                    invariants: Invariant::REPORTED,
+                    ..ScenarioInfo::new("restart-of-many", &[], description)
+                }
             }
             Self::Declared => {
-                let tells = "many stopped connectors; the leader dies, then all nodes are restarted";
-                ScenarioInfo { invariants: Invariant::REPORTED, ..ScenarioInfo::new("restart-of-declared", &[], tells) }
+                let description = "many stopped connectors; the leader dies, then all nodes are restarted";
+                ScenarioInfo {
+                    invariants: Invariant::REPORTED,
+                    ..ScenarioInfo::new("restart-of-declared", &[], description)
+                }
             }
         };
         ScenarioInfo { faults_per_stage: 1, ..facts }

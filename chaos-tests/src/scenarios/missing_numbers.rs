@@ -22,8 +22,9 @@ const FILLED_MAX: Duration = Duration::from_secs(30);
 
 impl Scenario for MissingNumbers {
     fn facts(&self) -> ScenarioInfo {
-        let tells = "both subscriptions miss the same messages, which are backfilled from the feed server's archive";
-        ScenarioInfo { faults_per_stage: 3, ..ScenarioInfo::new("missing-numbers", &[48], tells) }
+        let description =
+            "both subscriptions miss the same messages, which are backfilled from the feed server's archive";
+        ScenarioInfo { faults_per_stage: 3, ..ScenarioInfo::new("missing-numbers", &[48], description) }
     }
 
     fn stage(&self, _seed: u64) -> Result<FixtureOptions> {

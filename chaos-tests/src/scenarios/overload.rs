@@ -28,8 +28,8 @@ const BUFFER_MIB: u64 = 256;
 
 impl Scenario for Overload {
     fn facts(&self) -> ScenarioInfo {
-        let tells = "a feed surges to twice the sustainable rate for 20 s, next to a normal one";
-        ScenarioInfo { faults_per_stage: 1, ..ScenarioInfo::new("overload", &[], tells) }
+        let description = "a feed surges to twice the sustainable rate for 20 s, next to a normal one";
+        ScenarioInfo { faults_per_stage: 1, ..ScenarioInfo::new("overload", &[], description) }
     }
 
     fn stage(&self, _seed: u64) -> Result<FixtureOptions> {

@@ -50,7 +50,7 @@ const FLAP_MS: std::ops::RangeInclusive<u64> = 500..=5_000;
 
 impl Scenario for NetworkPartition {
     fn facts(&self) -> ScenarioInfo {
-        let (name, rows, tells): (_, &'static [u8], _) = match self {
+        let (name, rows, description): (_, &'static [u8], _) = match self {
             Self::OwnerFromPeers => (
                 "isolate-owner-from-peers",
                 &[10],
@@ -87,7 +87,7 @@ impl Scenario for NetworkPartition {
             faults_per_stage,
             needs_root: true,
             needs_all: true,
-            ..ScenarioInfo::new(name, rows, tells)
+            ..ScenarioInfo::new(name, rows, description)
         }
     }
 

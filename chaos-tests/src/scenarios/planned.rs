@@ -54,10 +54,10 @@ impl Scenario for Planned {
                 ScenarioInfo::new("new-configuration", &[36], "the connector is reconfigured, standby first")
             }
             Self::KillInChangeover => {
-                let tells = "the owner or the standby dies during a rolling update";
+                let description = "the owner or the standby dies during a rolling update";
                 return ScenarioInfo {
                     invariants: Invariant::REPORTED,
-                    ..ScenarioInfo::new("kill-in-changeover", &[5], tells)
+                    ..ScenarioInfo::new("kill-in-changeover", &[5], description)
                 };
             }
             Self::BadConfiguration => ScenarioInfo::new(

@@ -28,8 +28,8 @@ fn sharers(scale: Scale) -> usize {
 
 impl Scenario for SharedTopic {
     fn facts(&self) -> ScenarioInfo {
-        let tells = "connectors share a topic and a feed; kill -9 of one owner, SIGSTOP of another";
-        ScenarioInfo::new("shared-topic", &[42], tells)
+        let description = "connectors share a topic and a feed; kill -9 of one owner, SIGSTOP of another";
+        ScenarioInfo::new("shared-topic", &[42], description)
     }
 
     fn stage_at(&self, scale: Scale, _seed: u64) -> Result<FixtureOptions> {

@@ -56,9 +56,9 @@ impl Scenario for Silencing {
                 ScenarioInfo::new("silent-channel", &[41], "one of three channels falls silent on one subscription")
             }
             Self::Honest => {
-                let tells =
+                let description =
                     "the feed pauses, with a skew of 90 % of the span and per-connection heartbeats: no false alarm";
-                return ScenarioInfo { faults_per_stage: 2, ..ScenarioInfo::new("honest-silence", &[41], tells) };
+                return ScenarioInfo { faults_per_stage: 2, ..ScenarioInfo::new("honest-silence", &[41], description) };
             }
         };
         // With and without a kill; for a channel, also on both the owner's and the standby's side.
@@ -197,7 +197,7 @@ fn honest(fixture: &mut Fixture) -> Result<()> {
     // Allow for messages sent between the ledger snapshot and the pause command.
     proof(sent.is_some_and(|sent| sent < before.sent() + HONEST_RATE), "the feed did not pause")?;
     ensure!(after.sent() > before.sent() + 4 * HONEST_RATE, "the feed did not resume");
-    if let Some(wrong) = calm.looks.iter().find(|look| !look.redundant) {
+    if let Some(wrong) = calm.looks.iter().find(|poll| !poll.redundant) {
         fixture.add_finding(format!("a healthy feed was reported at risk {} ms after its pause began", wrong.after_ms));
     }
     let connections = |ledger: &Ledger| ["a", "b"].map(|path| ledger.of(path).count());

@@ -22,11 +22,11 @@ const ROTATION_STEPS: [&[&str]; 3] = [&["rotate"], &["renew"], &["rotate", "--fi
 
 impl Scenario for TlsTurnedOn {
     fn facts(&self) -> ScenarioInfo {
-        let tells = "TLS and tokens are enabled in a running cluster, then the CA and certificates are rotated";
+        let description = "TLS and tokens are enabled in a running cluster, then the CA and certificates are rotated";
         ScenarioInfo {
             silence_ms_max: Some(300),
             faults_per_stage: 1,
-            ..ScenarioInfo::new("tls-turned-on", &[36], tells)
+            ..ScenarioInfo::new("tls-turned-on", &[36], description)
         }
     }
 

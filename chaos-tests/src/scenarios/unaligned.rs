@@ -47,7 +47,7 @@ impl Unaligned {
 
 impl Scenario for Unaligned {
     fn facts(&self) -> ScenarioInfo {
-        let (name, tells) = match self {
+        let (name, description) = match self {
             Self::LeastMemory => {
                 ("unaligned-with-limits", "no fault: subscriptions with differing bytes, a buffer of 1 MiB")
             }
@@ -55,7 +55,7 @@ impl Scenario for Unaligned {
                 ("unaligned-large-messages", "no fault: subscriptions with differing bytes, messages of 40 KB")
             }
         };
-        ScenarioInfo { faults_per_stage: 1, ..ScenarioInfo::new(name, &[43], tells) }
+        ScenarioInfo { faults_per_stage: 1, ..ScenarioInfo::new(name, &[43], description) }
     }
 
     fn stage(&self, _seed: u64) -> Result<FixtureOptions> {

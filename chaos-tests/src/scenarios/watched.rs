@@ -45,8 +45,9 @@ type Calls = BTreeMap<&'static str, Vec<f64>>;
 
 impl Scenario for Watched {
     fn facts(&self) -> ScenarioInfo {
-        let tells = "no fault: many busy streams, alternately with and without polling of the REST API and status page";
-        ScenarioInfo { faults_per_stage: 1, ..ScenarioInfo::new("watched-streams", &[], tells) }
+        let description =
+            "no fault: many busy streams, alternately with and without polling of the REST API and status page";
+        ScenarioInfo { faults_per_stage: 1, ..ScenarioInfo::new("watched-streams", &[], description) }
     }
 
     fn stage_at(&self, scale: Scale, _seed: u64) -> Result<FixtureOptions> {

@@ -34,7 +34,7 @@ const WELL_S: u64 = 3;
 type Outcomes = BTreeMap<&'static str, Result<(), String>>;
 
 /// Runs the scenarios and then, if `asked`, checks the queries of dashboard, rules and docs.
-fn run_scenarios(scenes: &[&AlertScenario], asked: bool) -> Result<Outcomes> {
+fn run_scenarios(selected: &[&AlertScenario], asked: bool) -> Result<Outcomes> {
     let rules = Rules::read()?;
     let wanted = series::names(&rules.text);
     let mut fixture = AlertFixture::open()?;
@@ -42,27 +42,31 @@ fn run_scenarios(scenes: &[&AlertScenario], asked: bool) -> Result<Outcomes> {
     let prometheus = asked.then(|| Prometheus::start(&rules.path, &nodes)).transpose()?;
     let mut files = tempfile::tempdir()?;
     files.disable_cleanup(std::env::var_os("TWINFEED_KEEP").is_some());
-    let judge = |scene: &AlertScenario, series: &Series, other_side: &Series| {
-        let judged =
-            rules::RecordedScenario { series, other_side, lasting: scene.lasting as usize, expected: &scene.expected };
-        let outcome = rules.evaluate(&files.path().join(format!("{}.yml", scene.name)), &judged);
+    let judge = |scenario: &AlertScenario, series: &Series, other_side: &Series| {
+        let judged = rules::RecordedScenario {
+            series,
+            other_side,
+            lasting: scenario.lasting as usize,
+            expected: &scenario.expected,
+        };
+        let outcome = rules.evaluate(&files.path().join(format!("{}.yml", scenario.name)), &judged);
         let outcome = outcome.map_err(|error| format!("{error:#}"));
-        eprintln!("{}: {}", scene.name, if outcome.is_ok() { "as expected" } else { "not as expected" });
+        eprintln!("{}: {}", scenario.name, if outcome.is_ok() { "as expected" } else { "not as expected" });
         outcome
     };
     // Each scenario is evaluated while the next one runs.
     std::thread::scope(|threads| {
         let (mut judging, mut other_side) = (BTreeMap::new(), None);
-        for &scene in scenes {
-            let series = record(&mut fixture, scene, &wanted).map_err(|error| format!("{error:#}"));
+        for &scenario in selected {
+            let series = record(&mut fixture, scenario, &wanted).map_err(|error| format!("{error:#}"));
             let other_side = series.as_ref().ok().map(|series| {
                 Arc::clone(other_side.get_or_insert_with(|| Arc::new(series.healthy_copy(HEALTHY_CLUSTER, CLUSTER))))
             });
             let judged = threads.spawn(move || {
                 let (series, other_side) = (series?, other_side.ok_or("no scenario has been recorded yet")?);
-                judge(scene, &series, &other_side)
+                judge(scenario, &series, &other_side)
             });
-            judging.insert(scene.name, judged);
+            judging.insert(scenario.name, judged);
         }
         let asked =
             prometheus.map(|prometheus| (queries::NAME, queries::check(&prometheus).map_err(|e| format!("{e:#}"))));
@@ -72,15 +76,15 @@ fn run_scenarios(scenes: &[&AlertScenario], asked: bool) -> Result<Outcomes> {
 }
 
 /// Runs a scenario and returns the nodes' metrics during it.
-fn record(fixture: &mut AlertFixture, scene: &AlertScenario, wanted: &BTreeSet<String>) -> Result<Series> {
+fn record(fixture: &mut AlertFixture, scenario: &AlertScenario, wanted: &BTreeSet<String>) -> Result<Series> {
     fixture.refresh().context("before the scenario")?;
-    (scene.prepare)(fixture).context("while preparing the scenario")?;
+    (scenario.prepare)(fixture).context("while preparing the scenario")?;
     let from = fixture.watch.now() + 1;
     fixture.seconds(WELL_S);
-    let played = (scene.fault)(fixture);
-    fixture.seconds(scene.watched);
+    let played = (scenario.fault)(fixture);
+    fixture.seconds(scenario.watched);
     let to = fixture.watch.now();
-    (scene.repair)(fixture).context("after the scenario")?;
+    (scenario.repair)(fixture).context("after the scenario")?;
     played.context("in the scenario")?;
     let span = Span { from, to, at: fixture.watch.began_at + from as f64 };
     Ok(Series::of(&fixture.watch.between(from, to), span, CLUSTER, wanted))
@@ -89,7 +93,8 @@ fn record(fixture: &mut AlertFixture, scene: &AlertScenario, wanted: &BTreeSet<S
 /// Checks that every rule fires in some scenario.
 fn every_alert_fires() -> Result<(), Failed> {
     let rules = Rules::read()?;
-    let expected = scenarios::ALL.iter().flat_map(|scene| [scene.expected.soon, scene.expected.late]).flatten();
+    let expected =
+        scenarios::ALL.iter().flat_map(|scenario| [scenario.expected.soon, scenario.expected.late]).flatten();
     let fired: BTreeSet<&str> = expected.filter_map(|alert| alert.split(' ').next()).collect();
     let missing: Vec<_> = rules.alerts().into_iter().filter(|alert| !fired.contains(alert)).collect();
     if missing.is_empty() { Ok(()) } else { Err(format!("alerts that fire in no scenario: {missing:?}").into()) }
@@ -101,7 +106,7 @@ fn main() -> ExitCode {
     arguments.test_threads = Some(1);
     let filter = arguments.filter.clone();
     let outcomes = Arc::new(OnceLock::new());
-    let names = scenarios::ALL.iter().map(|scene| scene.name).chain([queries::NAME]);
+    let names = scenarios::ALL.iter().map(|scenario| scenario.name).chain([queries::NAME]);
     let trials = names.map(|name| {
         let (outcomes, filter) = (Arc::clone(&outcomes), filter.clone());
         Tier::Full.trial(
@@ -110,12 +115,12 @@ fn main() -> ExitCode {
             move || {
                 let wanted = |name: &str| filter.as_ref().is_none_or(|filter| name.contains(filter.as_str()));
                 let asked = wanted(queries::NAME);
-                let scenes = scenarios::ALL.iter();
-                let scenes =
-                    scenes.filter(|scene| wanted(scene.name) || asked && queries::SCENES.contains(&scene.name));
-                let scenes: Vec<&AlertScenario> = scenes.collect();
+                let selected = scenarios::ALL.iter();
+                let selected = selected
+                    .filter(|scenario| wanted(scenario.name) || asked && queries::SCENARIOS.contains(&scenario.name));
+                let selected: Vec<&AlertScenario> = selected.collect();
                 let played =
-                    outcomes.get_or_init(|| run_scenarios(&scenes, asked).map_err(|error| format!("{error:#}")));
+                    outcomes.get_or_init(|| run_scenarios(&selected, asked).map_err(|error| format!("{error:#}")));
                 let outcome = played
                     .as_ref()
                     .map_err(|error| anyhow!("{error}"))?

@@ -8,7 +8,7 @@ use super::prometheus::Prometheus;
 
 pub(super) const NAME: &str = "every-query-finds-its-series";
 /// The scenarios that produce the necessary series: a takeover, and a gap with its alert.
-pub(super) const SCENES: [&str; 2] = ["roles-change-as-planned", "stopped-and-resumed"];
+pub(super) const SCENARIOS: [&str; 2] = ["roles-change-as-planned", "stopped-and-resumed"];
 
 const DASHBOARD: &str = include_str!("../../../deploy/observability/dashboards/twinfeed.json");
 
@@ -63,10 +63,10 @@ const NEVER: &str = r#"outcome=~"error|panic""#;
 /// A query and its source.
 #[derive(Debug)]
 struct Query {
-    place: String,
+    origin: String,
     text: String,
     /// Whether it must return data in a healthy cluster. Alerts need not: their scenarios test them.
-    speaks: bool,
+    expects_data: bool,
 }
 
 /// Checks all queries.
@@ -85,27 +85,27 @@ pub(super) fn check(prometheus: &Prometheus) -> Result<()> {
 }
 
 fn wrong(prometheus: &Prometheus, query: &Query) -> Vec<String> {
-    let Query { place, text, speaks } = query;
+    let Query { origin, text, expects_data } = query;
     let mut wrong = Vec::new();
     match prometheus.ever(text) {
-        Err(error) => wrong.push(format!("{place}: {text}: {error}")),
-        Ok(series) if series.is_empty() && *speaks && !text.contains(NEVER) => {
-            wrong.push(format!("{place}: {text}: returns nothing"));
+        Err(error) => wrong.push(format!("{origin}: {text}: {error}")),
+        Ok(series) if series.is_empty() && *expects_data && !text.contains(NEVER) => {
+            wrong.push(format!("{origin}: {text}: returns nothing"));
         }
         Ok(_) => {}
     }
     // A query can return data even though one of its selectors matches nothing.
     for selector in selectors(text).into_iter().filter(|selector| !selector.contains(NEVER)) {
         if prometheus.ever(selector).is_ok_and(|series| series.is_empty()) {
-            wrong.push(format!("{place}: there is no {selector}"));
+            wrong.push(format!("{origin}: there is no {selector}"));
         }
     }
     wrong
 }
 
 fn of_rule(rule: &Value) -> Option<Query> {
-    let place = rule["name"].as_str()?.to_owned();
-    Some(Query { place, text: rule["query"].as_str()?.to_owned(), speaks: rule["type"] == "recording" })
+    let origin = rule["name"].as_str()?.to_owned();
+    Some(Query { origin, text: rule["query"].as_str()?.to_owned(), expects_data: rule["type"] == "recording" })
 }
 
 /// Returns the queries of all panels, annotations and variables, with every variable set to "All".
@@ -119,11 +119,11 @@ fn of_dashboard() -> Result<Vec<Query>> {
     let times = times.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let chosen: Vec<(String, String)> = variables.iter().filter_map(all).chain(times).collect();
     let mut queries = Vec::new();
-    let mut add = |place: &Value, text: &Value| -> Result<()> {
-        let text = text.as_str().with_context(|| format!("{place}: no query"))?.to_owned();
+    let mut add = |origin: &Value, text: &Value| -> Result<()> {
+        let text = text.as_str().with_context(|| format!("{origin}: no query"))?.to_owned();
         let text = chosen.iter().fold(text, |text, (name, value)| text.replace(name, value));
-        ensure!(!text.contains('$'), "{place}: an unknown variable in {text}");
-        queries.push(Query { place: place.to_string(), text, speaks: true });
+        ensure!(!text.contains('$'), "{origin}: an unknown variable in {text}");
+        queries.push(Query { origin: origin.to_string(), text, expects_data: true });
         Ok(())
     };
     for panel in dashboard["panels"].as_array().context("no panels")? {
@@ -153,7 +153,7 @@ fn of_page() -> Result<Vec<Query>> {
         let mut cells = row.split(" | ");
         let (attribute, query) = (cells.next()?, cells.next()?);
         let text = query.strip_prefix('`')?.strip_suffix('`')?.to_owned();
-        Some(Query { place: attribute.to_owned(), text, speaks: true })
+        Some(Query { origin: attribute.to_owned(), text, expects_data: true })
     });
     let queries: Vec<Query> = queries.collect();
     ensure!(queries.len() > 25, "the tables of docs/metrics-from-jmx.md have changed: {queries:?}");
@@ -161,12 +161,12 @@ fn of_page() -> Result<Vec<Query>> {
 }
 
 fn of_others() -> impl Iterator<Item = Query> {
-    let query = |(place, text): (&str, &&str)| Query {
-        place: place.to_owned(),
+    let query = |(origin, text): (&str, &&str)| Query {
+        origin: origin.to_owned(),
         text: text.replace("STRIMZI", STRIMZI),
-        speaks: true,
+        expects_data: true,
     };
-    OF_OTHERS.iter().flat_map(move |(place, queries)| queries.iter().map(move |text| query((place, text))))
+    OF_OTHERS.iter().flat_map(move |(origin, queries)| queries.iter().map(move |text| query((origin, text))))
 }
 
 /// Returns a query's selectors: metric names with their label matchers.

@@ -52,8 +52,8 @@ impl Rules {
     ///
     /// # Errors
     /// Lists the alerts that fire unexpectedly, and the expected ones that do not.
-    pub(super) fn evaluate(&self, file: &Path, scene: &RecordedScenario<'_>) -> Result<()> {
-        let RecordedScenario { series, other_side, lasting, expected } = scene;
+    pub(super) fn evaluate(&self, file: &Path, scenario: &RecordedScenario<'_>) -> Result<()> {
+        let RecordedScenario { series, other_side, lasting, expected } = scenario;
         let lines = series.lines(*lasting).chain(other_side.lines(BEFORE_S));
         let input: Vec<Value> = lines.map(|(series, values)| json!({"series": series, "values": values})).collect();
         let end = HISTORY_S + series.seconds();

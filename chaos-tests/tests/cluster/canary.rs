@@ -133,13 +133,13 @@ fn no_secret_comes_out_of_a_cluster() {
         collect(&cluster.data(name), &mut found);
         collect(&cluster.dir().join(format!("{name}.log")), &mut found);
     }
-    let text = |name: &str| found.iter().find(|(place, _)| place.contains(name)).map(|(_, bytes)| bytes.len());
+    let text = |name: &str| found.iter().find(|(origin, _)| origin.contains(name)).map(|(_, bytes)| bytes.len());
     assert!(text("n1.log").is_some_and(|bytes| bytes > 100_000), "the logs exist and are at trace level");
-    let tells =
-        |(place, bytes): &(String, Vec<u8>)| place.contains("--audit") && contains(bytes, "websocket.auth.token");
-    assert!(found.iter().any(tells), "the audit trail names the redacted key");
+    let names_key =
+        |(origin, bytes): &(String, Vec<u8>)| origin.contains("--audit") && contains(bytes, "websocket.auth.token");
+    assert!(found.iter().any(names_key), "the audit trail names the redacted key");
     let leaks: Vec<String> =
-        found.iter().filter_map(|(place, bytes)| Some(format!("{place}: {}", leak(bytes)?))).collect();
+        found.iter().filter_map(|(origin, bytes)| Some(format!("{origin}: {}", leak(bytes)?))).collect();
     assert!(leaks.is_empty(), "{} outputs leak secrets:\n{}", leaks.len(), leaks.join("\n"));
 }
 

@@ -103,7 +103,7 @@ impl ClientFixture {
     }
 
     /// Starts a client against this node. Its connector is named after the client's file.
-    fn begin(&self, (client, kind): (&str, Kind), node: usize) -> Result<Process> {
+    fn begin(&self, client: &str, kind: Kind, node: usize) -> Result<Process> {
         let name = format!("{}-{node}", client.split('.').next().unwrap_or(client).replace('_', "-"));
         let url = format!("http://{}", self.cluster.nodes[node].connect);
         let mut command = kind.command(client)?;
@@ -113,8 +113,8 @@ impl ClientFixture {
 }
 
 fn expect_success(mut client: Process) -> Result<()> {
-    let (code, said) = client.wait_with_stdout(CLIENT_MAX)?;
-    ensure!(code == 0, "exit code {code}:\n{said}\n{}", client.log_tail());
+    let (code, stdout) = client.wait_with_stdout(CLIENT_MAX)?;
+    ensure!(code == 0, "exit code {code}:\n{stdout}\n{}", client.log_tail());
     Ok(())
 }
 
@@ -125,7 +125,7 @@ fn clients_do_all_they_can(clients: &[(&str, Kind)]) -> Result<()> {
         let name = fixture.cluster.nodes[node].name.clone();
         let other = (node + 1) % fixture.cluster.nodes.len();
         let at_work: Vec<Process> =
-            clients.iter().map(|client| fixture.begin(*client, other)).collect::<Result<_>>()?;
+            clients.iter().map(|&(client, kind)| fixture.begin(client, kind, other)).collect::<Result<_>>()?;
         fixture.cluster.terminate(&name)?;
         fixture.cluster.start_node(&name)?;
         at_work.into_iter().try_for_each(expect_success).with_context(|| format!("while {name} restarts"))?;

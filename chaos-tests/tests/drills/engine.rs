@@ -68,9 +68,9 @@ impl Engine {
     /// Runs `docker` and returns its output.
     pub(super) fn docker(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let output = self.aimed(Command::new("docker")).args(arguments).output()?;
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        anyhow::ensure!(output.status.success(), "docker {}: {said}", arguments.join(" "));
-        Ok(said)
+        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        anyhow::ensure!(output.status.success(), "docker {}: {printed}", arguments.join(" "));
+        Ok(printed)
     }
 
     fn aimed(&self, mut command: Command) -> Command {
@@ -120,11 +120,11 @@ impl Engine {
         let mut command = self.command(&super::deploy("images.sh"));
         let output = command.arg("--binaries").arg(binaries.with_file_name("")).output();
         let output = output.map_err(|error| Error::Broken(format!("cannot run deploy/images.sh: {error}")))?;
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
+        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
         match output.status.code() {
             Some(0) => Ok(()),
-            Some(UNAVAILABLE) => Err(Error::Unavailable(said.lines().next_back().unwrap_or_default().to_owned())),
-            _ => Err(Error::Broken(said)),
+            Some(UNAVAILABLE) => Err(Error::Unavailable(printed.lines().next_back().unwrap_or_default().to_owned())),
+            _ => Err(Error::Broken(printed)),
         }
     }
 }

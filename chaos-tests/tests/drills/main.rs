@@ -52,8 +52,8 @@ impl Drills {
         let user = self.engine.docker(&["image", "inspect", "--format", "{{.Config.User}}", engine::IMAGE])?;
         ensure!(user.trim() == "65532:65532", "the image runs as `{user}`");
         let read_only = ["run", "--rm", "--read-only", "--network", "none", engine::IMAGE, "config", "check"];
-        let said = self.engine.docker(&read_only)?;
-        ensure!(said.contains("the configuration is valid"), "{said}");
+        let printed = self.engine.docker(&read_only)?;
+        ensure!(printed.contains("the configuration is valid"), "{printed}");
         Ok(())
     }
 }

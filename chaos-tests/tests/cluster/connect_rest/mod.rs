@@ -107,7 +107,8 @@ impl Exchange {
     /// Repeats the request until the response is the wanted one, or `passes` no longer considers it transient.
     fn settled(
         &self,
-        (address, url): (&str, &str),
+        address: &str,
+        url: &str,
         wanted: &HttpResponse,
         passes: impl Fn(&HttpResponse) -> bool,
     ) -> HttpResponse {
@@ -173,7 +174,7 @@ fn three_nodes_answer_as_a_distributed_worker_does() {
     for (exchange, node) in exchanges.iter().zip(fixture.cluster.nodes.iter().cycle()) {
         let (name, recorded) = (exchange.name(), exchange.recorded());
         // A worker rebalances after each change, and meanwhile refuses requests or returns stale state.
-        let live = exchange.settled((&worker.address, UNREACHABLE_URL), &recorded, |answer| answer.status != 201);
+        let live = exchange.settled(&worker.address, UNREACHABLE_URL, &recorded, |answer| answer.status != 201);
         assert!(
             exchange.is_same(&recorded, &live),
             "{name}\nrecorded {recorded:?}\nworker {live:?}\n{}",
@@ -181,7 +182,7 @@ fn three_nodes_answer_as_a_distributed_worker_does() {
         );
         // A connector needs a moment to start. There is no point in waiting for a response that is known to differ.
         let settles = exchange.method == "GET" && !differences.expected(&name);
-        let answer = exchange.settled((&node.connect, &url), &live, |answer| settles && answer.status == live.status);
+        let answer = exchange.settled(&node.connect, &url, &live, |answer| settles && answer.status == live.status);
         if !exchange.is_same(&live, &answer) {
             differences.seen(&name, &live, &answer);
         }

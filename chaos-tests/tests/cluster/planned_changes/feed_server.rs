@@ -48,8 +48,8 @@ impl ChannelServer {
     pub(crate) fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
-        let venue = Self { address: listener.local_addr().unwrap(), market: Arc::default() };
-        let weak = Arc::downgrade(&venue.market);
+        let server = Self { address: listener.local_addr().unwrap(), market: Arc::default() };
+        let weak = Arc::downgrade(&server.market);
         thread::spawn(move || {
             while with(&weak, Market::tick).is_some() {
                 while let Ok((stream, _)) = listener.accept() {
@@ -59,7 +59,7 @@ impl ChannelServer {
                 sleep_for(TICK);
             }
         });
-        venue
+        server
     }
 
     pub(crate) fn url(&self, path: &str) -> String {

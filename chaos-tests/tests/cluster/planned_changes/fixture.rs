@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) struct PlannedChangeFixture {
     pub(crate) cluster: Cluster,
-    pub(crate) venue: ChannelServer,
+    pub(crate) server: ChannelServer,
     pub(crate) topic: String,
 }
 
@@ -34,10 +34,10 @@ impl PlannedChangeFixture {
         static TOPICS: AtomicU64 = AtomicU64::new(0);
         let topic = format!("planned-{}-{}", std::process::id(), TOPICS.fetch_add(1, Ordering::Relaxed));
         let cluster = Cluster::start(ClusterOptions::new(Broker::shared().bootstrap())).unwrap();
-        let rig = Self { cluster, venue: ChannelServer::start(), topic };
+        let rig = Self { cluster, server: ChannelServer::start(), topic };
         let mut config = vec![
-            ("websocket.url", rig.venue.url("primary")),
-            ("twinfeed.websocket.secondary.url", rig.venue.url("secondary")),
+            ("websocket.url", rig.server.url("primary")),
+            ("twinfeed.websocket.secondary.url", rig.server.url("secondary")),
             ("websocket.subscription.message", "a".to_owned()),
             ("websocket.reconnect.interval.ms", "200".to_owned()),
             ("kafka.topic", rig.topic.clone()),
@@ -51,7 +51,7 @@ impl PlannedChangeFixture {
     /// Like `idle`, but with messages flowing into the topic.
     pub(crate) fn busy(keys: &[(&str, &str)]) -> Self {
         let rig = Self::idle(keys);
-        rig.venue.market().is_open = true;
+        rig.server.market().is_open = true;
         rig.wait_records();
         rig.wait_settled();
         rig
@@ -68,7 +68,7 @@ impl PlannedChangeFixture {
     /// Waits until the status shows no problem, and the server has exactly the subscriptions that the status lists.
     pub(crate) fn wait_settled(&self) -> ConnectorStatus {
         self.wait_status("a stream with all its subscriptions", |status| {
-            let subscribers = self.venue.market().subscribers.len();
+            let subscribers = self.server.market().subscribers.len();
             status.message.is_empty() && status.reserve.is_empty() && subscribers == status.subscriptions.len()
         })
     }
@@ -100,8 +100,8 @@ impl PlannedChangeFixture {
 
     /// Stops the feed, and returns the numbers of `channel` in each of these topics once the last one has been written.
     pub(crate) fn finish(&self, topics: &[&str], channel: &str) -> Vec<Vec<u64>> {
-        self.venue.market().is_open = false;
-        let last = self.venue.market().ticks - 1;
+        self.server.market().is_open = false;
+        let last = self.server.market().ticks - 1;
         let consumer: BaseConsumer = ClientConfig::new()
             .set("bootstrap.servers", Broker::shared().bootstrap())
             .set("group.id", "planned-changes")

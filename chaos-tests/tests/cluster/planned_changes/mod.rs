@@ -19,7 +19,7 @@ fn a_message_that_cannot_be_converted_causes_no_takeover_and_a_kill_then_loses_n
         ("transforms.all.include", "channel,n"),
     ]);
     let before = rig.wait_settled();
-    rig.venue.market().send_to_all("no JSON");
+    rig.server.market().send_to_all("no JSON");
     let failed = rig.wait_status("the failure", |status| status.state() == ConnectorState::Failed);
     assert_eq!((&failed.owner, failed.epoch), (&before.owner, before.epoch), "the owner was replaced");
     rig.cluster.kill(&before.owner).unwrap();
@@ -36,12 +36,12 @@ fn a_drain_connects_the_next_standby_before_it_closes_a_connection() {
     for is_owner in [false, true] {
         let before = rig.wait_settled();
         let drained = if is_owner { before.owner } else { before.standby };
-        rig.venue.market().drops_another = true;
+        rig.server.market().drops_another = true;
         rig.cluster.admin.drain(&drained).unwrap();
-        rig.wait("the dropped connection", || (!rig.venue.market().drops_another).then_some(()));
+        rig.wait("the dropped connection", || (!rig.server.market().drops_another).then_some(()));
         rig.wait_records();
         rig.wait_settled();
-        let mut paths: Vec<_> = rig.venue.market().subscribers.iter().map(|it| it.path.clone()).collect();
+        let mut paths: Vec<_> = rig.server.market().subscribers.iter().map(|it| it.path.clone()).collect();
         paths.sort();
         assert_eq!(paths, ["/primary", "/secondary"]);
         rig.cluster.admin.undrain(&drained).unwrap();
@@ -64,9 +64,9 @@ fn a_balancing_move_connects_the_next_standby_before_it_closes_a_connection() {
         admin.create(name, &config.map(|(key, value)| (key, value.to_owned()))).unwrap();
         rig.wait("its owner", || admin.connector(name).ok()?.status.filter(|status| !status.owner.is_empty()));
     }
-    rig.venue.market().drops_another = true;
+    rig.server.market().drops_another = true;
     admin.undrain(empty).unwrap();
-    rig.wait("the move and the dropped connection", || (!rig.venue.market().drops_another).then_some(()));
+    rig.wait("the move and the dropped connection", || (!rig.server.market().drops_another).then_some(()));
     rig.wait("the event", || rig.events("writer.moved").pop());
     rig.wait_records();
     rig.assert_exact(&[&rig.topic]);
@@ -105,7 +105,7 @@ fn a_channel_loses_nothing_while_others_are_added_replaced_and_removed() {
     for channels in ["a,b", "a,c", "a"] {
         rig.set(SUBSCRIPTION, channels);
         rig.wait("both subscriptions to change", || {
-            let changed = rig.venue.market().subscribers.iter().filter(|it| it.channels == channels).count();
+            let changed = rig.server.market().subscribers.iter().filter(|it| it.channels == channels).count();
             (changed == 2).then_some(())
         });
         rig.wait_records();
@@ -137,10 +137,10 @@ fn an_idle_stream_is_ready_and_is_moved_restarted_and_changed_without_a_gap() {
     rig.wait_status("a new owner", |status| status.owner != owner && status.standby != owner);
     rig.set(SUBSCRIPTION, "a,b");
     rig.wait("both subscriptions to change", || {
-        (rig.venue.market().subscribers.iter().filter(|it| it.channels == "a,b").count() == 2).then_some(())
+        (rig.server.market().subscribers.iter().filter(|it| it.channels == "a,b").count() == 2).then_some(())
     });
     rig.wait_settled();
-    rig.venue.market().is_open = true;
+    rig.server.market().is_open = true;
     rig.wait_records();
     rig.assert_exact(&[&rig.topic]);
 }
@@ -150,8 +150,8 @@ fn a_stream_that_resumes_on_an_empty_topic_reports_a_gap_and_a_first_start_does_
     let rig = PlannedChangeFixture::idle(&[]);
     assert_eq!(rig.events("gap"), [""; 0]);
     rig.cluster.admin.pause(NAME).unwrap();
-    rig.wait("the subscriptions to close", || rig.venue.market().subscribers.is_empty().then_some(()));
-    rig.venue.market().is_open = true;
+    rig.wait("the subscriptions to close", || rig.server.market().subscribers.is_empty().then_some(()));
+    rig.server.market().is_open = true;
     rig.cluster.admin.resume(NAME).unwrap();
     rig.wait("the gap", || rig.events("gap").pop());
 }
@@ -159,8 +159,8 @@ fn a_stream_that_resumes_on_an_empty_topic_reports_a_gap_and_a_first_start_does_
 #[test]
 fn the_status_warns_of_a_server_that_gives_each_message_to_one_connection() {
     let rig = PlannedChangeFixture::idle(&[]);
-    rig.venue.market().is_queue = true;
-    rig.venue.market().is_open = true;
+    rig.server.market().is_queue = true;
+    rig.server.market().is_open = true;
     rig.wait_records();
     let mut messages = Vec::new();
     let warned = wait_for("the warning", std::time::Duration::from_secs(90), || {

@@ -120,15 +120,15 @@ fn a_collector_that_is_down_or_hangs_does_no_harm() {
         let before = written().unwrap();
         wait_for("two seconds of records", TIMEOUT, || written().filter(|now| *now > before + 1_000)).unwrap();
     };
-    let said = |what: &str| std::fs::read_to_string(cluster.dir().join("n1.log")).unwrap().matches(what).count();
+    let log_count = |what: &str| std::fs::read_to_string(cluster.dir().join("n1.log")).unwrap().matches(what).count();
     goes_on();
-    wait_for("a warning", TIMEOUT, || (said("traces.not_sent") > 0).then_some(())).unwrap();
+    wait_for("a warning", TIMEOUT, || (log_count("traces.not_sent") > 0).then_some(())).unwrap();
 
     let collector = Collector::start(port, Protection::Off);
-    wait_for("the all-clear", TIMEOUT, || (said("traces.sent_again") > 0).then_some(())).unwrap();
+    wait_for("the all-clear", TIMEOUT, || (log_count("traces.sent_again") > 0).then_some(())).unwrap();
     collector.hang();
     goes_on();
-    assert_eq!((said("traces.not_sent"), said(KEY)), (1, 0));
+    assert_eq!((log_count("traces.not_sent"), log_count(KEY)), (1, 0));
     assert_eq!(cluster.terminate("n1").unwrap(), 0);
     assert!(cluster.log_tail("n1").contains("traces.not_flushed"));
 }
@@ -162,7 +162,7 @@ fn pending_spans_are_sent_over_tls_at_shutdown() {
 
 #[test]
 fn a_node_does_not_start_with_unusable_settings() {
-    for (name, value, says) in [
+    for (name, value, expected) in [
         ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json", "OTEL_EXPORTER_OTLP_PROTOCOL: must be grpc"),
         ("OTEL_EXPORTER_OTLP_CERTIFICATE", "missing.pem", "missing.pem"),
     ] {
@@ -171,6 +171,6 @@ fn a_node_does_not_start_with_unusable_settings() {
         command.arg("node").current_dir(dir.path()).env("OTEL_EXPORTER_OTLP_ENDPOINT", "https://localhost:4317");
         let mut node = Process::start("node", dir.path(), command.env(name, value)).unwrap();
         assert_eq!(node.wait(TIMEOUT).unwrap(), 78);
-        assert!(node.log_tail().contains(says), "{}", node.log_tail());
+        assert!(node.log_tail().contains(expected), "{}", node.log_tail());
     }
 }
