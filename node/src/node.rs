@@ -101,8 +101,7 @@ pub fn run(args: &Args) -> ExitCode {
     let [runtime, .., work] = &runtimes;
     let mut config = loaded.config;
     let sources = dial_options(&config).secrets;
-    let settled = runtime.block_on(secrets::resolve(&mut config, &sources));
-    if let Err(why) = settled {
+    if let Err(why) = runtime.block_on(secrets::resolve(&mut config, &sources)) {
         eprintln!("error: {why}");
         return ExitCode::from(config::EXIT_CODE);
     }
@@ -126,8 +125,8 @@ pub fn run(args: &Args) -> ExitCode {
         own_process::stop_with_stdin(stop.clone());
     }
     let [raft, control, opening, work] = runtimes.each_ref().map(|runtime| runtime.handle().clone());
-    let lanes = Runtimes { raft, control, opening, work };
-    let outcome = runtime.block_on(run_until_stopped((config, credentials), levels, stop, lanes));
+    let handles = Runtimes { raft, control, opening, work };
+    let outcome = runtime.block_on(run_until_stopped(config, credentials, levels, stop, handles));
     drop(traces);
     runtimes.into_iter().rev().for_each(Runtime::shutdown_background);
     match outcome {
@@ -162,6 +161,12 @@ pub fn print_error(error: &dyn std::error::Error) {
     eprintln!("error: {text}");
 }
 
+/// The node's metrics and log levels.
+struct NodeTelemetry<'a> {
+    metrics: &'a Metrics,
+    levels: Levels,
+}
+
 /// The handles needed for shutdown.
 struct Running {
     raft: RaftHandle,
@@ -170,10 +175,11 @@ struct Running {
 }
 
 async fn run_until_stopped(
-    (config, credentials): (NodeConfig, Option<Credentials>),
+    config: NodeConfig,
+    credentials: Option<Credentials>,
     levels: Levels,
     stop: CancellationToken,
-    lanes: Runtimes,
+    runtimes: Runtimes,
 ) -> Result<(), TaskError> {
     let listeners = Listeners::bind(&config, credentials.as_ref()).await?;
     let metrics = Metrics::with_compat(&config.name, env!("CARGO_PKG_VERSION"), &config.dialects);
@@ -181,10 +187,10 @@ async fn run_until_stopped(
     let count: supervise::Observer = Box::new(move |ended| {
         counting.task_ended(ended.kind.as_str(), ended.outcome.as_str());
     });
-    let supervisor = Supervisor::new(count, Some(lanes));
-    let node = (&config, credentials.as_ref());
+    let supervisor = Supervisor::new(count, Some(runtimes));
     let page = listeners.page.clone();
-    let running = start(node, listeners, (&metrics, levels), &supervisor.spawner()).await?;
+    let telemetry = NodeTelemetry { metrics: &metrics, levels };
+    let running = start(&config, credentials.as_ref(), listeners, telemetry, &supervisor.spawner()).await?;
     tracing::info!(
         node = %config.name, internal = %config.listen.internal, admin = %config.listen.admin,
         http = %config.listen.http, %page, "node.started"
@@ -218,9 +224,10 @@ async fn run_until_stopped(
 }
 
 async fn start(
-    (config, credentials): (&NodeConfig, Option<&Credentials>),
+    config: &NodeConfig,
+    credentials: Option<&Credentials>,
     listeners: Listeners,
-    (metrics, levels): (&Metrics, Levels),
+    NodeTelemetry { metrics, levels }: NodeTelemetry<'_>,
     spawner: &Spawner,
 ) -> Result<Running, TaskError> {
     let raft::Started { handle: raft, routes, driver } = RaftHandle::start(raft_options(config, credentials)).await?;
@@ -241,9 +248,9 @@ async fn start(
     );
     let coordinator = coordinator.rebalancing(config.cluster.rebalance);
     let (suspect, suspects) = mpsc::channel(SUSPECTS_MAX);
-    let keys = spawn_credential_reload((config, credentials), &emit, spawner);
+    let keys = spawn_credential_reload(config, credentials, &emit, spawner);
     let settings = settings(config, emit, spills);
-    let ask_cluster_id = cluster_id_fetcher(&settings);
+    let fetch_cluster_id = cluster_id_fetcher(&settings);
     let taps = settings.taps.clone();
     let worker = Worker::new(raft.clone(), settings, spawner.clone(), registry.clone(), suspect);
     let local = PresenceClient {
@@ -278,9 +285,9 @@ async fn start(
     spawner.spawn(TaskKind::EventJournal, "event journal", |stop| journal.run(stop));
     spawn_presence(local, spawner);
     spawner.spawn(TaskKind::Worker, "worker", |stop| worker.run(stop));
-    let connect = Connect::new(admin.clone(), guard.clone(), ask_cluster_id);
-    serve_admin((admin, connect, guard), (listeners.admin, listeners.connect), spawner);
-    let ready = serve_http((listeners.http, metrics_guard), metrics, (spawner, &raft));
+    serve_connect(Connect::new(admin.clone(), guard.clone(), fetch_cluster_id), listeners.connect, spawner);
+    spawner.spawn(TaskKind::AdminServer, "admin listener", |stop| admin.serve(listeners.admin, guard, stop));
+    let ready = serve_http(listeners.http, metrics_guard, metrics, spawner, &raft);
     summarize(config.summary, metrics, spawner);
     let leaving =
         coordinator::Leaving { me: raft.node_id(), say: leaving, state: raft.state(), view: view.subscribe() };
@@ -295,18 +302,13 @@ fn spawn_presence(local: PresenceClient, spawner: &Spawner) {
     });
 }
 
-/// Serves the admin API over gRPC and as the Kafka Connect REST API.
-fn serve_admin(
-    (admin, connect, guard): (Admin, Connect, Guard),
-    (listener, for_connect): (Listener, Option<Listener>),
-    spawner: &Spawner,
-) {
-    if let Some(listener) = for_connect {
+/// Serves the Kafka Connect REST API, if it has a listener.
+fn serve_connect(connect: Connect, listener: Option<Listener>, spawner: &Spawner) {
+    if let Some(listener) = listener {
         spawner.spawn(TaskKind::AdminServer, "connect listener", |stop| async move {
             Ok(connect.serve(listener, stop).await?)
         });
     }
-    spawner.spawn(TaskKind::AdminServer, "admin listener", |stop| admin.serve(listener, guard, stop));
 }
 
 /// Starts the periodic stream summary in the log, if it is enabled.
@@ -326,7 +328,8 @@ fn summarize(every: Duration, metrics: &Metrics, spawner: &Spawner) {
 
 /// Starts the tasks that reload the node's certificates and the issuer's keys.
 fn spawn_credential_reload(
-    (config, credentials): (&NodeConfig, Option<&Credentials>),
+    config: &NodeConfig,
+    credentials: Option<&Credentials>,
     emit: &coordinator::Emit,
     spawner: &Spawner,
 ) -> IssuerKeys {
@@ -410,9 +413,11 @@ fn settings(config: &NodeConfig, emit: coordinator::Emit, spills: SpillStore) ->
 
 /// Serves metrics and probes. Returns the readiness check that must fail when the node stops.
 fn serve_http(
-    (listener, guard): (Listener, Option<Guard>),
+    listener: Listener,
+    guard: Option<Guard>,
     metrics: &Metrics,
-    (spawner, raft): (&Spawner, &RaftHandle),
+    spawner: &Spawner,
+    raft: &RaftHandle,
 ) -> http::Check {
     let (live, ready) = (http::Checks::default(), http::Checks::default());
     live.add("process").pass();
@@ -616,8 +621,10 @@ mod tests {
         assert_eq!(settings.dial.secrets.env_prefix, "CARGO_PKG_N");
         assert_eq!(settings.dial.secrets.file_root, PathBuf::from("/run/secrets"));
         config.kafka.properties.insert("client.id".to_owned(), "${env:CARGO_PKG_NONE}".to_owned());
-        assert!(secrets::resolve(&mut config, &sources).await.expect_err("unset").contains("client.id"));
+        let error = secrets::resolve(&mut config, &sources).await.expect_err("unset");
+        assert!(error.to_string().contains("client.id"));
         config.kafka.properties = [("linger.ms".to_owned(), "1".to_owned())].into();
-        assert!(secrets::resolve(&mut config, &sources).await.expect_err("not allowed").contains("linger.ms"));
+        let error = secrets::resolve(&mut config, &sources).await.expect_err("not allowed");
+        assert!(error.to_string().contains("linger.ms"));
     }
 }

@@ -50,6 +50,15 @@ const KEEPALIVE: Duration = Duration::from_secs(20);
 /// Grace period at shutdown: a client that keeps its connection open must not delay the node.
 const DRAIN: Duration = Duration::from_millis(1_500);
 
+/// The identity of a request, by which the state machine recognises a retry.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct RequestKey<'a> {
+    /// The request id that the client sent.
+    pub(super) id: &'a str,
+    /// The digest of the request's content.
+    pub(super) digest: u64,
+}
+
 /// Size limits of the admin API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
@@ -184,7 +193,7 @@ impl Admin {
     /// Returns a linearizable snapshot and `true`, or the local one and `false`: status matters most when there is no leader.
     pub(super) async fn best_snapshot(&self) -> (ClusterSnapshot, bool) {
         match self.linearizable_snapshot().await {
-            Ok(scene) => (scene, true),
+            Ok(snapshot) => (snapshot, true),
             Err(_) => (self.local_snapshot(), false),
         }
     }
@@ -192,7 +201,7 @@ impl Admin {
     /// Returns a snapshot after a change. The change is already committed, so a stale snapshot is better than an error.
     pub(super) async fn snapshot_after_change(&self) -> ClusterSnapshot {
         match self.linearizable_snapshot().await {
-            Ok(scene) => scene,
+            Ok(snapshot) => snapshot,
             Err(_) => self.local_snapshot(),
         }
     }
@@ -205,22 +214,23 @@ impl Admin {
         request_id: &str,
         on: Subject<'_>,
     ) -> Result<u64, Status> {
-        let request = (request_id, request_digest(&command));
+        let request = RequestKey { id: request_id, digest: request_digest(&command) };
         self.change_as(caller, request, command, on).await
     }
 
-    /// Proposes a command derived from the request and the current state. A retry may derive another, so `request_digest` identifies it.
+    /// Proposes a command derived from the request and the current state. A retry may derive another, so `request` identifies it.
     pub(super) async fn change_as(
         &self,
         caller: &Caller,
-        (request_id, asked): (&str, u64),
+        request: RequestKey<'_>,
         command: Command,
         on: Subject<'_>,
     ) -> Result<u64, Status> {
-        check_request_id(request_id)?;
+        check_request_id(request.id)?;
         caller.note_subject(on);
         caller.note_change(audit::change(&self.raft.state().borrow(), &command));
-        let proposal = Proposal { request_id: request_id.to_owned(), asked, proposed_at_ms: wall_ms(), command };
+        let proposal =
+            Proposal { request_id: request.id.to_owned(), asked: request.digest, proposed_at_ms: wall_ms(), command };
         let outcome = self.raft.propose(proposal).await.map_err(|error| status::of_error(&error))?;
         status::of_outcome(outcome, on)
     }

@@ -5,7 +5,7 @@ use tonic::{Request, Response, Status};
 use twinfeed_proto::admin::{self, access_service_server::AccessService};
 
 use super::{
-    admin::Admin,
+    admin::{Admin, RequestKey},
     caller::{Caller, split_request},
     convert::timestamp,
     status::{Subject, invalid_field, precondition},
@@ -50,11 +50,11 @@ impl AccessService for Admin {
                         never expire; create that token first, then use it to create the others";
             return Err(precondition("FIRST_TOKEN", text));
         }
-        let asked = request_digest(&("token", &name, request.role, &request.connectors, &request.secret_sha256));
+        let digest = request_digest(&("token", &name, request.role, &request.connectors, &request.secret_sha256));
         let command = Command::CreateToken { name: name.clone(), token };
-        self.change_as(&caller, (&request.request_id, asked), command, subject(&name)).await?;
-        let scene = self.snapshot_after_change().await;
-        let token = scene.state.tokens().get(&name).map(|token| token_message(&name, token));
+        self.change_as(&caller, RequestKey { id: &request.request_id, digest }, command, subject(&name)).await?;
+        let snapshot = self.snapshot_after_change().await;
+        let token = snapshot.state.tokens().get(&name).map(|token| token_message(&name, token));
         Ok(Response::new(admin::CreateTokenResponse { token }))
     }
 

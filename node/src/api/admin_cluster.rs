@@ -42,26 +42,26 @@ impl ClusterService for Admin {
     async fn get_status(&self, request: Request<admin::GetStatusRequest>) -> Answer<admin::GetStatusResponse> {
         let (caller, _) = split_request(request)?;
         let reaches = |name: &str| caller.principal.can_access(name);
-        let (scene, linearizable) = self.best_snapshot().await;
-        let connectors = scene.state.connectors().values().filter(|connector| reaches(&connector.name));
-        let connectors = connectors.map(|connector| convert::without_config(&scene, connector));
+        let (snapshot, linearizable) = self.best_snapshot().await;
+        let connectors = snapshot.state.connectors().values().filter(|connector| reaches(&connector.name));
+        let connectors = connectors.map(|connector| convert::without_config(&snapshot, connector));
         Ok(Response::new(admin::GetStatusResponse {
-            cluster_id: scene.state.cluster_id().0.clone(),
-            cluster_name: scene.state.cluster_name().to_owned(),
-            leader: scene.raft.leader.map(|leader| scene.node_name(leader)).unwrap_or_default(),
-            term: scene.raft.term,
-            members: convert::members(&scene),
+            cluster_id: snapshot.state.cluster_id().0.clone(),
+            cluster_name: snapshot.state.cluster_name().to_owned(),
+            leader: snapshot.raft.leader.map(|leader| snapshot.node_name(leader)).unwrap_or_default(),
+            term: snapshot.raft.term,
+            members: convert::members(&snapshot),
             connectors: connectors.collect(),
-            problems: problems(&scene, reaches),
+            problems: problems(&snapshot, reaches),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             linearizable,
-            cluster_version: scene.state.cluster_version(),
+            cluster_version: snapshot.state.cluster_version(),
         }))
     }
 
     async fn list_members(&self, _request: Request<admin::ListMembersRequest>) -> Answer<admin::ListMembersResponse> {
-        let scene = self.linearizable_snapshot().await?;
-        Ok(Response::new(admin::ListMembersResponse { members: convert::members(&scene) }))
+        let snapshot = self.linearizable_snapshot().await?;
+        Ok(Response::new(admin::ListMembersResponse { members: convert::members(&snapshot) }))
     }
 
     async fn drain_node(&self, request: Request<admin::DrainNodeRequest>) -> Answer<admin::DrainNodeResponse> {
@@ -83,9 +83,9 @@ impl ClusterService for Admin {
         let (caller, request) = split_request(request)?;
         caller.note_subject(Subject::node(&request.node));
         check_request_id(&request.request_id)?;
-        let scene = self.linearizable_snapshot().await?;
-        let id = node_named(&scene, &request.node)?.id;
-        if scene.node(id).is_some_and(|node| node.up) {
+        let snapshot = self.linearizable_snapshot().await?;
+        let id = node_named(&snapshot, &request.node)?.id;
+        if snapshot.node(id).is_some_and(|node| node.up) {
             let text = format!(
                 "node {name} is alive, and only a node that is permanently gone can be removed: stop it first, or move \
                  its connectors away with: wsctl node drain {name}",
@@ -93,7 +93,7 @@ impl ClusterService for Admin {
             );
             return Err(status::precondition("NODE_ALIVE", text));
         }
-        caller.note_change(audit::change(&scene.state, &Command::RemoveNode { id }));
+        caller.note_change(audit::change(&snapshot.state, &Command::RemoveNode { id }));
         let outcome = self.raft.remove_node(id).await.map_err(|error| status::of_error(&error))?;
         status::of_outcome(outcome, Subject::node(&request.node))?;
         Ok(Response::new(admin::RemoveNodeResponse {}))
@@ -103,8 +103,8 @@ impl ClusterService for Admin {
         let (caller, _) = split_request(request)?;
         let me = self.raft.node_name();
         caller.note_subject(Subject::node(&me));
-        let scene = self.linearizable_snapshot().await?;
-        let former_leader = scene.raft.leader.map(|leader| scene.node_name(leader)).unwrap_or_default();
+        let snapshot = self.linearizable_snapshot().await?;
+        let former_leader = snapshot.raft.leader.map(|leader| snapshot.node_name(leader)).unwrap_or_default();
         if !self.raft.lead().await.map_err(|error| status::of_error(&error))? {
             let text = format!(
                 "{me} was not elected: its log may be behind the leader's, or a quorum is unreachable; see: wsctl \
@@ -124,9 +124,9 @@ impl ClusterService for Admin {
         let (caller, request) = split_request(request)?;
         let admin::UpgradeClusterRequest { request_id, validate_only } = request;
         check_request_id(&request_id)?;
-        let scene = self.linearizable_snapshot().await?;
-        let from_version = scene.state.cluster_version();
-        let to_version = match upgrade(from_version, scene.state.nodes()) {
+        let snapshot = self.linearizable_snapshot().await?;
+        let from_version = snapshot.state.cluster_version();
+        let to_version = match upgrade(from_version, snapshot.state.nodes()) {
             Upgrade::Newest => from_version,
             Upgrade::To(to) => to,
             Upgrade::HeldBy(names) => {
@@ -138,10 +138,10 @@ impl ClusterService for Admin {
             }
         };
         if to_version > from_version && !validate_only {
-            let cluster = Subject { kind: "cluster", name: scene.state.cluster_name() };
+            let cluster = Subject { kind: "cluster", name: snapshot.state.cluster_name() };
             self.change(&caller, Command::RaiseVersion { to: to_version }, &request_id, cluster).await?;
         }
-        let members = convert::members(&scene);
+        let members = convert::members(&snapshot);
         Ok(Response::new(admin::UpgradeClusterResponse { from_version, to_version, members }))
     }
 
@@ -201,19 +201,19 @@ impl ClusterService for Admin {
         &self,
         _request: Request<admin::GetServerInfoRequest>,
     ) -> Answer<admin::GetServerInfoResponse> {
-        let scene = self.local_snapshot();
+        let snapshot = self.local_snapshot();
         Ok(Response::new(admin::GetServerInfoResponse {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            node: scene.node_name(scene.raft.node_id),
-            cluster_id: scene.raft.cluster_id.0.clone(),
+            node: snapshot.node_name(snapshot.raft.node_id),
+            cluster_id: snapshot.raft.cluster_id.0.clone(),
             features: FEATURES.map(str::to_owned).to_vec(),
         }))
     }
 }
 
 /// Looks up a member by name.
-pub(super) fn node_named<'a>(scene: &'a ClusterSnapshot, name: &str) -> Result<&'a NodeRecord, Status> {
-    scene.state.node_named(name).ok_or_else(|| status::not_found(Subject::node(name)))
+pub(super) fn node_named<'a>(snapshot: &'a ClusterSnapshot, name: &str) -> Result<&'a NodeRecord, Status> {
+    snapshot.state.node_named(name).ok_or_else(|| status::not_found(Subject::node(name)))
 }
 
 /// The event filter of one `StreamEvents` call.

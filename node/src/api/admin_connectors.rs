@@ -9,7 +9,7 @@ use tonic::{Request, Response, Status};
 use twinfeed_proto::admin::{self, connector_service_server::ConnectorService};
 
 use super::{
-    admin::Admin,
+    admin::{Admin, RequestKey},
     caller::{Caller, split_connector_request, split_request},
     changes::{self, check_request_id, revision_of},
     comparison,
@@ -44,8 +44,8 @@ impl ConnectorService for Admin {
         request: Request<admin::CreateConnectorRequest>,
     ) -> Answer<admin::CreateConnectorResponse> {
         let (caller, request) = split_connector_request(request, |request| &request.name)?;
-        let asked = changes::create_request_hash(&request);
-        let (connector, warnings) = self.create(&caller, request, asked).await?;
+        let digest = changes::create_request_hash(&request);
+        let (connector, warnings) = self.create(&caller, request, digest).await?;
         Ok(Response::new(admin::CreateConnectorResponse { connector: Some(connector), warnings }))
     }
 
@@ -61,8 +61,8 @@ impl ConnectorService for Admin {
     ) -> Answer<admin::ListConnectorsResponse> {
         let (Caller { principal, .. }, request) = split_request(request)?;
         let page = PageRequest::read(request.page_size, &request.page_token)?;
-        let scene = self.linearizable_snapshot().await?;
-        let rest = scene.state.connectors().range::<str, _>((page.start(), std::ops::Bound::Unbounded));
+        let snapshot = self.linearizable_snapshot().await?;
+        let rest = snapshot.state.connectors().range::<str, _>((page.start(), std::ops::Bound::Unbounded));
         let mut rest = rest.filter(|(name, _)| principal.can_access(name)).peekable();
         let mut connectors = Vec::new();
         let mut bytes = 0;
@@ -70,7 +70,7 @@ impl ConnectorService for Admin {
             && bytes < PAGE_BYTES_MAX.min(self.limits.message_bytes_max / 2)
             && let Some((_, connector)) = rest.next()
         {
-            let shown = convert::connector(&scene, connector);
+            let shown = convert::connector(&snapshot, connector);
             bytes += shown.encoded_len();
             connectors.push(shown);
         }
@@ -83,7 +83,8 @@ impl ConnectorService for Admin {
         &self,
         request: Request<admin::UpdateConnectorRequest>,
     ) -> Answer<admin::UpdateConnectorResponse> {
-        self.update(split_connector_request(request, |request| &request.name)?).await.map(Response::new)
+        let (caller, request) = split_connector_request(request, |request| &request.name)?;
+        self.update(caller, request).await.map(Response::new)
     }
 
     async fn delete_connector(
@@ -95,8 +96,8 @@ impl ConnectorService for Admin {
         let subject = Subject::connector(&request.name);
         if request.validate_only {
             check_request_id(&request.request_id)?;
-            let scene = self.linearizable_snapshot().await?;
-            let connector = scene.state.connectors().get(&request.name).ok_or_else(|| status::not_found(subject))?;
+            let snapshot = self.linearizable_snapshot().await?;
+            let connector = snapshot.state.connectors().get(&request.name).ok_or_else(|| status::not_found(subject))?;
             check_etag(expected_revision, connector.revision, subject)?;
         } else {
             let command = Command::DeleteConnector { name: request.name.clone(), expected_revision };
@@ -119,19 +120,19 @@ impl ConnectorService for Admin {
         request: Request<admin::ResumeConnectorRequest>,
     ) -> Answer<admin::ResumeConnectorResponse> {
         let (caller, request) = split_connector_request(request, |request| &request.name)?;
-        let scene = self.linearizable_snapshot().await?;
-        let stored = scene.state.connectors().get(&request.name);
+        let snapshot = self.linearizable_snapshot().await?;
+        let stored = snapshot.state.connectors().get(&request.name);
         let failed = stored.is_some_and(|connector| {
             connector.target == TargetState::Running
-                && Condition::of(&scene, connector).state == admin::ConnectorState::Failed
+                && Condition::of(&snapshot, connector).state == admin::ConnectorState::Failed
         });
         if failed {
             // Resuming a failed connector restarts it.
             check_request_id(&request.request_id)?;
             let command = Command::Restart { name: request.name.clone(), rolls: false };
-            let asked = request_digest(&("resume", &request.name));
+            let digest = request_digest(&("resume", &request.name));
             let subject = Subject::connector(&request.name);
-            self.change_as(&caller, (&request.request_id, asked), command, subject).await?;
+            self.change_as(&caller, RequestKey { id: &request.request_id, digest }, command, subject).await?;
             let connector = Some(show(&self.snapshot_after_change().await, &request.name)?);
             return Ok(Response::new(admin::ResumeConnectorResponse { connector }));
         }
@@ -155,9 +156,9 @@ impl ConnectorService for Admin {
         let (caller, request) = split_connector_request(request, |request| &request.name)?;
         check_request_id(&request.request_id)?;
         let subject = Subject::connector(&request.name);
-        let scene = self.linearizable_snapshot().await?;
-        let connector = scene.state.connectors().get(&request.name).ok_or_else(|| status::not_found(subject))?;
-        let restart = if request.force { Ok(Restart::AtOnce) } else { restart::choose(&scene, connector) };
+        let snapshot = self.linearizable_snapshot().await?;
+        let connector = snapshot.state.connectors().get(&request.name).ok_or_else(|| status::not_found(subject))?;
+        let restart = if request.force { Ok(Restart::AtOnce) } else { restart::choose(&snapshot, connector) };
         let restart = restart.map_err(|why| {
             let text = format!(
                 "{why}: a restart could lose messages; wait until that is resolved, or accept the loss with: wsctl \
@@ -167,8 +168,8 @@ impl ConnectorService for Admin {
             status::precondition("WOULD_LOSE", text)
         })?;
         let command = Command::Restart { name: request.name.clone(), rolls: restart == Restart::Rolling };
-        let asked = request_digest(&("restart", &request.name, request.force));
-        self.change_as(&caller, (&request.request_id, asked), command, subject).await?;
+        let digest = request_digest(&("restart", &request.name, request.force));
+        self.change_as(&caller, RequestKey { id: &request.request_id, digest }, command, subject).await?;
         let connector = Some(show(&self.snapshot_after_change().await, &request.name)?);
         Ok(Response::new(admin::RestartConnectorResponse { connector }))
     }
@@ -223,7 +224,7 @@ impl Admin {
         &self,
         caller: &Caller,
         request: admin::CreateConnectorRequest,
-        asked: u64,
+        digest: u64,
     ) -> Result<(admin::Connector, Vec<String>), Status> {
         check_request_id(&request.request_id)?;
         let target = initial_target(request.initial_state)?;
@@ -233,28 +234,29 @@ impl Admin {
         let (_, warnings) = self.validated_spec(&name, &config)?;
         let subject = Subject::connector(&name);
         if request.validate_only {
-            let scene = self.linearizable_snapshot().await?;
-            if scene.state.connectors().contains_key(&name) {
+            let snapshot = self.linearizable_snapshot().await?;
+            if snapshot.state.connectors().contains_key(&name) {
                 return Err(status::already_exists(subject));
             }
             return Ok((convert::proposed(&name, &config, target), warnings));
         }
         let command = Command::CreateConnector { name: name.clone(), config, target };
-        self.change_as(caller, (&request.request_id, asked), command, subject).await?;
+        self.change_as(caller, RequestKey { id: &request.request_id, digest }, command, subject).await?;
         Ok((show(&self.snapshot_after_change().await, &name)?, warnings))
     }
 
     async fn update(
         &self,
-        (caller, request): (Caller, admin::UpdateConnectorRequest),
+        caller: Caller,
+        request: admin::UpdateConnectorRequest,
     ) -> Result<admin::UpdateConnectorResponse, Status> {
         check_request_id(&request.request_id)?;
         let expected = revision_of(&request.etag)?;
         let name = request.name.clone();
         let subject = Subject::connector(&name);
-        let asked = changes::update_request_hash(&request);
-        let scene = self.snapshot_for_update(&name).await?;
-        let Some(stored) = scene.state.connectors().get(&name) else {
+        let digest = changes::update_request_hash(&request);
+        let snapshot = self.snapshot_for_update(&name).await?;
+        let Some(stored) = snapshot.state.connectors().get(&name) else {
             if !request.allow_missing || expected > 0 {
                 return Err(status::not_found(subject));
             }
@@ -267,14 +269,14 @@ impl Admin {
                 validate_only: request.validate_only,
                 initial_state: admin::TargetState::Unspecified.into(),
             };
-            let (connector, warnings) = self.create(&caller, request, asked).await?;
+            let (connector, warnings) = self.create(&caller, request, digest).await?;
             let effect = admin::Effect::Created.into();
             return Ok(admin::UpdateConnectorResponse { connector: Some(connector), warnings, changes, effect });
         };
         let merged = changes::merge(&stored.config, &request)?;
         changes::refuse_hidden(&name, &merged.config, &stored.config)?;
         let (next, mut warnings) = self.validated_spec(&name, &merged.config)?;
-        let UpdatePlan { rolls, keeps_lines, effect, warning } = UpdatePlan::of(&scene, stored, &next);
+        let UpdatePlan { rolls, keeps_lines, effect, warning } = UpdatePlan::of(&snapshot, stored, &next);
         let changes = changes::differences(&stored.config, &merged.config);
         let effect = match stored.target {
             _ if changes.is_empty() => admin::Effect::None,
@@ -300,18 +302,18 @@ impl Admin {
         let config = merged.config;
         let command =
             Command::UpdateConnector { name: name.clone(), config, expected_revision, rolls_from, keeps_lines };
-        self.change_as(&caller, (&request.request_id, asked), command, subject).await?;
+        self.change_as(&caller, RequestKey { id: &request.request_id, digest }, command, subject).await?;
         Ok(response(show(&self.snapshot_after_change().await, &name)?))
     }
 
     /// Waits briefly if an election has just cleared the reports: the update would otherwise reopen the stream needlessly.
     async fn snapshot_for_update(&self, name: &str) -> Result<ClusterSnapshot, Status> {
-        let scene = self.linearizable_snapshot().await?;
-        if effect::are_reported(&scene, name) {
-            return Ok(scene);
+        let snapshot = self.linearizable_snapshot().await?;
+        if effect::are_reported(&snapshot, name) {
+            return Ok(snapshot);
         }
         let deadline = tokio::time::Instant::now() + effect::REPORTS_WITHIN;
-        self.wait_for(deadline, |scene| effect::are_reported(scene, name).then_some(())).await;
+        self.wait_for(deadline, |snapshot| effect::are_reported(snapshot, name).then_some(())).await;
         self.linearizable_snapshot().await
     }
 
@@ -359,9 +361,9 @@ impl Admin {
 }
 
 /// Returns the API representation of a connector.
-pub(super) fn show(scene: &ClusterSnapshot, name: &str) -> Result<admin::Connector, Status> {
-    let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
-    Ok(convert::connector(scene, connector))
+pub(super) fn show(snapshot: &ClusterSnapshot, name: &str) -> Result<admin::Connector, Status> {
+    let connector = snapshot.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
+    Ok(convert::connector(snapshot, connector))
 }
 
 fn check_etag(expected: u64, actual: u64, subject: Subject<'_>) -> Result<(), Status> {

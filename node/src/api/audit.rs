@@ -40,6 +40,16 @@ const ADDRESSES_MAX: usize = 64;
 const VALUE_MAX: usize = 200;
 const VALUES_MAX: usize = 2_000;
 
+/// The call that an audit entry describes.
+#[derive(Clone, Copy)]
+pub(super) struct AuditedCall<'a> {
+    /// `None` if the caller is not authenticated.
+    pub(super) who: Option<&'a Principal>,
+    pub(super) origin: &'a CallOrigin,
+    pub(super) method: &'a str,
+    pub(super) subject: Option<Subject<'a>>,
+}
+
 /// Writes the audit log. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Audit {
@@ -64,33 +74,23 @@ impl Audit {
         let outcome = refusal.unwrap_or("done").to_owned();
         let AuditedChange { before, after } = change;
         let reported = [("before", before), ("after", after), ("outcome", outcome)];
-        self.record(event("audit.change"), (Some(&caller.principal), origin), (method, caller.subject()), reported);
+        let call = AuditedCall { who: Some(&caller.principal), origin, method, subject: caller.subject() };
+        self.record(event("audit.change"), call, reported);
     }
 
     /// Records a denied call.
-    pub(super) fn denied(
-        &self,
-        who: Option<&Principal>,
-        origin: &CallOrigin,
-        call: (&str, Option<Subject<'_>>),
-        why: &str,
-    ) {
+    pub(super) fn denied(&self, call: AuditedCall<'_>, why: &str) {
         let now_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let address = origin.address.map(|address| address.ip().to_string()).unwrap_or_default();
+        let address = call.origin.address.map(|address| address.ip().to_string()).unwrap_or_default();
         let taken = self.denied.lock().unwrap_or_else(PoisonError::into_inner).take(&address, now_ms);
         let Ok(unreported) = taken else { return };
         let unreported = if unreported == 0 { String::new() } else { unreported.to_string() };
         let reported = [("outcome", why.to_owned()), ("untold", unreported)];
-        self.record(event("audit.denied"), (who, origin), call, reported);
+        self.record(event("audit.denied"), call, reported);
     }
 
-    fn record<const N: usize>(
-        &self,
-        event: Event,
-        (who, origin): (Option<&Principal>, &CallOrigin),
-        (method, subject): (&str, Option<Subject<'_>>),
-        reported: [(&str, String); N],
-    ) {
+    fn record<const N: usize>(&self, event: Event, call: AuditedCall<'_>, reported: [(&str, String); N]) {
+        let AuditedCall { who, origin, method, subject } = call;
         let name = who.map_or("somebody", |who| &who.name);
         let from = origin.address.map(|address| address.to_string()).unwrap_or_default();
         let on = subject.map(|subject| format!("{} {}", subject.kind, truncate(subject.name, VALUE_MAX)));

@@ -33,7 +33,7 @@ pub(super) async fn admit(
     Ok(visit)
 }
 
-/// With authentication off (`nobody_is_asked`), a matching host name is not trusted either, because of DNS rebinding.
+/// With authentication off (`is_unauthenticated`), a matching host name is not trusted either, because of DNS rebinding.
 fn is_cross_site(headers: &HeaderMap, is_unauthenticated: bool) -> bool {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let host = text(header::HOST.as_str()).unwrap_or_default();

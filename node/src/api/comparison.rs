@@ -19,9 +19,9 @@ use crate::model::{
 const MATCHING_MS_MAX: u64 = 30_000;
 
 /// Builds the comparison of a connector's subscriptions.
-pub(super) fn compare(scene: &ClusterSnapshot, name: &str) -> Result<CompareConnectorResponse, Status> {
-    let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
-    let condition = Condition::of(scene, connector);
+pub(super) fn compare(snapshot: &ClusterSnapshot, name: &str) -> Result<CompareConnectorResponse, Status> {
+    let connector = snapshot.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
+    let condition = Condition::of(snapshot, connector);
     if connector.target != TargetState::Running {
         let text = format!(
             "{name} is not running, so there is nothing to compare; start it with: wsctl connector resume {name}"
@@ -33,7 +33,7 @@ pub(super) fn compare(scene: &ClusterSnapshot, name: &str) -> Result<CompareConn
             format!("{name} has only one subscription (twinfeed.redundancy=single): there is nothing to compare");
         return Err(status::precondition("SINGLE_LINE", text));
     }
-    let subscriptions = convert::subscriptions(scene, &condition);
+    let subscriptions = convert::subscriptions(snapshot, &condition);
     let nothing = WriterReport::default();
     Ok(response(condition.owner.unwrap_or(&nothing), subscriptions))
 }

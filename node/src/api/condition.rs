@@ -78,8 +78,8 @@ impl ClusterSnapshot {
 
 impl<'a> Condition<'a> {
     /// Evaluates one connector.
-    pub(super) fn of(scene: &'a ClusterSnapshot, connector: &Connector) -> Self {
-        let assignment = scene.state.writers().get(&connector.writer).and_then(|writer| writer.assignment.as_ref());
+    pub(super) fn of(snapshot: &'a ClusterSnapshot, connector: &Connector) -> Self {
+        let assignment = snapshot.state.writers().get(&connector.writer).and_then(|writer| writer.assignment.as_ref());
         let mut condition = Self {
             state: ConnectorState::Unspecified,
             message: String::new(),
@@ -89,16 +89,16 @@ impl<'a> Condition<'a> {
             idle: false,
             redundancy: connector.config.redundancy(),
             assignment,
-            owner: assignment.and_then(|now| scene.report(connector, now.owner, Role::Owner, now)),
-            standby: assignment.and_then(|now| scene.report(connector, now.standby?, Role::Standby, now)),
-            reserve: assignment.and_then(|now| scene.report(connector, now.reserve?, Role::Standby, now)),
+            owner: assignment.and_then(|now| snapshot.report(connector, now.owner, Role::Owner, now)),
+            standby: assignment.and_then(|now| snapshot.report(connector, now.standby?, Role::Standby, now)),
+            reserve: assignment.and_then(|now| snapshot.report(connector, now.reserve?, Role::Standby, now)),
             revision: connector.revision,
         };
         (condition.state, condition.message) = match (connector.target, assignment) {
             (TargetState::Paused, ..) => (ConnectorState::Paused, String::new()),
             (TargetState::Stopped, ..) => (ConnectorState::Stopped, String::new()),
-            (TargetState::Running, None) => unassigned(scene),
-            (TargetState::Running, Some(now)) => condition.assigned(scene, connector, now),
+            (TargetState::Running, None) => unassigned(snapshot),
+            (TargetState::Running, Some(now)) => condition.assigned(snapshot, connector, now),
         };
         if connector.target == TargetState::Running && condition.redundancy != Redundancy::Single {
             condition.idle = condition.is_idle();
@@ -107,7 +107,7 @@ impl<'a> Condition<'a> {
             condition.at_risk = condition.faults_covered == 0 && !condition.idle;
         }
         if condition.state == ConnectorState::Running {
-            condition.note = condition.notice(scene, connector);
+            condition.note = condition.notice(snapshot, connector);
         }
         condition
     }
@@ -131,7 +131,7 @@ impl<'a> Condition<'a> {
     }
 
     /// Explains why a connector with triple redundancy lacks it while its first two subscriptions are healthy.
-    fn second_standby_problem(&self, scene: &ClusterSnapshot, now: &Assignment) -> String {
+    fn second_standby_problem(&self, snapshot: &ClusterSnapshot, now: &Assignment) -> String {
         if self.redundancy != Redundancy::Triple || self.has_ready_second_standby() || self.is_idle() {
             return String::new();
         }
@@ -139,7 +139,7 @@ impl<'a> Condition<'a> {
         let Some(reserve) = now.reserve else {
             return format!("only two nodes read the feed: {survives}; start, undrain or add a third node");
         };
-        let name = scene.node_name(reserve);
+        let name = snapshot.node_name(reserve);
         match self.reserve {
             None => format!("second standby {name} is not reading the feed yet: {survives}"),
             Some(report) if !report.subscription.connected => {
@@ -170,23 +170,23 @@ impl<'a> Condition<'a> {
     }
 
     /// Builds the note for a running stream.
-    fn notice(&self, scene: &ClusterSnapshot, connector: &Connector) -> String {
+    fn notice(&self, snapshot: &ClusterSnapshot, connector: &Connector) -> String {
         let Some((owner, now)) = self.owner.zip(self.assignment) else { return String::new() };
         let subscription = &owner.subscription;
         if self.idle {
             return "idle: both subscriptions are connected, no messages to compare yet".to_owned();
         }
         if subscription.connected && !self.has_data() {
-            let said = if owner.frames_received == 0 { "nothing" } else { "nothing but a greeting" };
-            return format!("{said} has arrived since connecting; check the subscription message");
+            let received = if owner.frames_received == 0 { "nothing" } else { "nothing but a greeting" };
+            return format!("{received} has arrived since connecting; check the subscription message");
         }
         let (own, standby) = (owner.lines.part(owner.lines.own_alone), owner.lines.part(owner.lines.standby_alone));
         if own + standby > 0.0 && self.standby.is_some() && owner.stand_in.is_none() {
-            let secondary = now.standby.map_or_else(|| "the standby".to_owned(), |id| scene.node_name(id));
+            let secondary = now.standby.map_or_else(|| "the standby".to_owned(), |id| snapshot.node_name(id));
             return format!(
                 "in the last minute only {} received {:.1} % of the messages, and only {secondary} {:.1} %: losing a \
                  node would lose its share; see: wsctl connector compare {}",
-                scene.node_name(now.owner),
+                snapshot.node_name(now.owner),
                 own * 100.0,
                 standby * 100.0,
                 connector.name,
@@ -195,12 +195,17 @@ impl<'a> Condition<'a> {
         String::new()
     }
 
-    fn assigned(&self, scene: &ClusterSnapshot, connector: &Connector, now: &Assignment) -> (ConnectorState, String) {
-        let owner_name = scene.node_name(now.owner);
-        if !scene.may_be_up(now.owner) {
-            return match now.standby.filter(|standby| scene.may_be_up(*standby)) {
+    fn assigned(
+        &self,
+        snapshot: &ClusterSnapshot,
+        connector: &Connector,
+        now: &Assignment,
+    ) -> (ConnectorState, String) {
+        let owner_name = snapshot.node_name(now.owner);
+        if !snapshot.may_be_up(now.owner) {
+            return match now.standby.filter(|standby| snapshot.may_be_up(*standby)) {
                 Some(standby) => {
-                    let standby_name = scene.node_name(standby);
+                    let standby_name = snapshot.node_name(standby);
                     let text = if self.standby.is_none_or(|report| report.redundant) {
                         format!("owner {owner_name} is not responding; {standby_name} is taking over")
                     } else {
@@ -246,7 +251,7 @@ impl<'a> Condition<'a> {
             let why = reason(&owner.subscription.last_error);
             return (ConnectorState::Starting, format!("no subscription is connected{why}; retrying"));
         }
-        (ConnectorState::Running, self.running_problem(scene, connector, now, owner))
+        (ConnectorState::Running, self.running_problem(snapshot, connector, now, owner))
     }
 
     /// Names the alternative when the owner must write its pending messages before it can apply a new configuration.
@@ -260,9 +265,9 @@ impl<'a> Condition<'a> {
     }
 
     /// Describes a rolling update: the owner continues unchanged until its restarted standby can carry the stream.
-    fn rolling_update_message(&self, scene: &ClusterSnapshot, now: &Assignment, new_configuration: bool) -> String {
-        let primary = scene.node_name(now.owner);
-        let secondary = now.standby.map_or_else(|| "a standby".to_owned(), |id| scene.node_name(id));
+    fn rolling_update_message(&self, snapshot: &ClusterSnapshot, now: &Assignment, new_configuration: bool) -> String {
+        let primary = snapshot.node_name(now.owner);
+        let secondary = now.standby.map_or_else(|| "a standby".to_owned(), |id| snapshot.node_name(id));
         let (what, how, correct) = if new_configuration {
             ("the new configuration", "with the old one", ": fix the configuration")
         } else {
@@ -293,7 +298,7 @@ impl<'a> Condition<'a> {
     /// Describes what is wrong with a running connector; empty if nothing is.
     fn running_problem(
         &self,
-        scene: &ClusterSnapshot,
+        snapshot: &ClusterSnapshot,
         connector: &Connector,
         now: &Assignment,
         owner: &WriterReport,
@@ -303,7 +308,7 @@ impl<'a> Condition<'a> {
             return format!("{trouble}; retrying{held_back}");
         }
         if owner.stalled_ms >= STALL_SHOWN_MS_MIN {
-            let (name, seconds) = (scene.node_name(now.owner), owner.stalled_ms / 1_000);
+            let (name, seconds) = (snapshot.node_name(now.owner), owner.stalled_ms / 1_000);
             return format!(
                 "{name} has waited {seconds} s for Kafka; messages are buffered up to the limit; retrying{held_back}"
             );
@@ -315,14 +320,14 @@ impl<'a> Condition<'a> {
             return warning;
         }
         if self.redundancy == Redundancy::Single || self.redundant() || self.is_idle() {
-            return self.second_standby_problem(scene, now);
+            return self.second_standby_problem(snapshot, now);
         }
         if owner.is_older_than(self.revision) {
-            return self.rolling_update_message(scene, now, owner.is_older_than(connector.configured));
+            return self.rolling_update_message(snapshot, now, owner.is_older_than(connector.configured));
         }
-        let primary = scene.node_name(now.owner);
+        let primary = snapshot.node_name(now.owner);
         if let Some(stand_in) = &owner.stand_in {
-            let remedy = match now.standby.map(|standby| (scene.may_be_up(standby), scene.node_name(standby))) {
+            let remedy = match now.standby.map(|standby| (snapshot.may_be_up(standby), snapshot.node_name(standby))) {
                 None => "start, undrain or add a node".to_owned(),
                 Some((false, standby)) => format!("restart {standby}"),
                 Some((true, standby)) => format!("standby {standby} is not delivering yet"),
@@ -337,9 +342,9 @@ impl<'a> Condition<'a> {
             return "no standby is available, so a failure of the owner loses data; start, undrain or add a node"
                 .to_owned();
         };
-        let secondary = scene.node_name(standby);
+        let secondary = snapshot.node_name(standby);
         match self.standby {
-            None if !scene.may_be_up(standby) => {
+            None if !snapshot.may_be_up(standby) => {
                 format!(
                     "standby {secondary} is not responding; nothing lost (primary active); it will be replaced unless \
                      it returns"
@@ -358,7 +363,7 @@ impl<'a> Condition<'a> {
                 "standby {secondary} does not hold all messages yet; nothing lost (primary active); if this persists, \
                  its buffer is full: raise twinfeed.buffer.bytes.max"
             ),
-            Some(_) => subscriptions_problem(owner, (&primary, &secondary)),
+            Some(_) => subscriptions_problem(owner, &primary, &secondary),
         }
     }
 }
@@ -395,7 +400,7 @@ fn carried_by(other: &str, is_aligned: bool) -> String {
 }
 
 /// Explains why two connected subscriptions are not redundant. Until they align, the primary may be missing messages.
-fn subscriptions_problem(owner: &WriterReport, (primary, secondary): (&str, &str)) -> String {
+fn subscriptions_problem(owner: &WriterReport, primary: &str, secondary: &str) -> String {
     let lines = &owner.lines;
     let reconnected = "it will be reconnected after twinfeed.websocket.behind.timeout.ms";
     if !owner.aligned {
@@ -422,11 +427,11 @@ fn subscriptions_problem(owner: &WriterReport, (primary, secondary): (&str, &str
 }
 
 /// The state of a connector without an owner: the coordinator has not assigned it yet, or no node is eligible.
-fn unassigned(scene: &ClusterSnapshot) -> (ConnectorState, String) {
-    let nodes = scene.state.nodes();
-    let up = nodes.values().filter(|node| scene.may_be_up(node.id));
+fn unassigned(snapshot: &ClusterSnapshot) -> (ConnectorState, String) {
+    let nodes = snapshot.state.nodes();
+    let up = nodes.values().filter(|node| snapshot.may_be_up(node.id));
     let (up, free) = up.fold((0, 0), |(up, free), node| (up + 1, free + usize::from(!node.draining)));
-    if free > 0 && scene.raft.leader.is_some() {
+    if free > 0 && snapshot.raft.leader.is_some() {
         return (ConnectorState::Starting, "waiting to be assigned to a node".to_owned());
     }
     let text =
@@ -440,8 +445,8 @@ fn reason(last_error: &str) -> String {
 
 /// Returns every connector's state, for the leader's metrics.
 pub fn states(raft: &RaftHandle, view: ClusterView) -> Vec<(String, StateLabel)> {
-    let scene = ClusterSnapshot { state: raft.state().borrow().clone(), view, raft: raft.status().borrow().clone() };
-    let label = |connector| match Condition::of(&scene, connector).state {
+    let snapshot = ClusterSnapshot { state: raft.state().borrow().clone(), view, raft: raft.status().borrow().clone() };
+    let label = |connector| match Condition::of(&snapshot, connector).state {
         ConnectorState::Running => StateLabel::Running,
         ConnectorState::Paused => StateLabel::Paused,
         ConnectorState::Stopped => StateLabel::Stopped,
@@ -449,14 +454,14 @@ pub fn states(raft: &RaftHandle, view: ClusterView) -> Vec<(String, StateLabel)>
         ConnectorState::Unassigned => StateLabel::Unassigned,
         ConnectorState::Starting | ConnectorState::Unspecified => StateLabel::Starting,
     };
-    scene.state.connectors().values().map(|connector| (connector.name.clone(), label(connector))).collect()
+    snapshot.state.connectors().values().map(|connector| (connector.name.clone(), label(connector))).collect()
 }
 
 /// Returns one line per problem; empty when healthy.
-pub(super) fn problems(scene: &ClusterSnapshot, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
-    let mut problems = cluster_problems(scene);
-    for connector in scene.state.connectors().values().filter(|connector| is_shown(&connector.name)) {
-        let condition = Condition::of(scene, connector);
+pub(super) fn problems(snapshot: &ClusterSnapshot, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
+    let mut problems = cluster_problems(snapshot);
+    for connector in snapshot.state.connectors().values().filter(|connector| is_shown(&connector.name)) {
+        let condition = Condition::of(snapshot, connector);
         if !condition.message.is_empty() {
             problems.push(format!("{}: {}", connector.name, condition.message));
         }
@@ -465,16 +470,16 @@ pub(super) fn problems(scene: &ClusterSnapshot, is_shown: impl Fn(&str) -> bool)
 }
 
 /// Returns the problems of the cluster itself, without those of its connectors.
-pub(super) fn cluster_problems(scene: &ClusterSnapshot) -> Vec<String> {
+pub(super) fn cluster_problems(snapshot: &ClusterSnapshot) -> Vec<String> {
     let mut problems = Vec::new();
-    if scene.raft.leader.is_none() {
+    if snapshot.raft.leader.is_none() {
         problems.push(
             "no leader: connectors keep running, but nothing can be moved or changed until a quorum of nodes is back"
                 .to_owned(),
         );
     }
-    for (id, record) in scene.state.nodes() {
-        if let Some(node) = scene.node(*id).filter(|node| !node.up) {
+    for (id, record) in snapshot.state.nodes() {
+        if let Some(node) = snapshot.node(*id).filter(|node| !node.up) {
             problems.push(format!(
                 "{name} is down, no contact for {seconds} s; restart it, or if its disk is lost: wsctl node remove \
                  {name}",

@@ -21,24 +21,24 @@ const SPARE: NodeId = 3;
 
 /// Connector `trades` owned by n1 with n2 as standby, n3 idle: delivering and redundant.
 struct Case {
-    scene: ClusterSnapshot,
+    snapshot: ClusterSnapshot,
     index: u64,
 }
 
 impl Case {
     fn new() -> Self {
-        let scene = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             state: Arc::default(),
             view: ClusterView::default(),
             raft: RaftStatus { leader: Some(SPARE), ..RaftStatus::default() },
         };
-        let mut case = Self { scene, index: 0 };
+        let mut case = Self { snapshot, index: 0 };
         case.apply(Command::bootstrap(ClusterId("c".to_owned()), "c".to_owned(), Epoch::default()));
         for id in [OWNER, STANDBY, SPARE] {
             let name = format!("n{id}");
             case.apply(Command::PutNode { node: NodeRecord { id, name: name.clone(), ..NodeRecord::default() } });
             let report = NodeReport { id, name, ..NodeReport::default() };
-            case.scene.view.nodes.insert(id, NodeView { report: report.into(), up: true, last_contact_ms: 0 });
+            case.snapshot.view.nodes.insert(id, NodeView { report: report.into(), up: true, last_contact_ms: 0 });
         }
         let config = Config::from(
             [("websocket.url", "ws://feed"), ("kafka.topic", "t")].map(|(k, v)| (k.to_owned(), v.to_owned())),
@@ -62,7 +62,7 @@ impl Case {
     fn apply(&mut self, command: Command) {
         self.index += 1;
         let proposal = Proposal { request_id: String::new(), asked: 0, proposed_at_ms: 0, command };
-        Arc::make_mut(&mut self.scene.state).apply(self.index, &proposal);
+        Arc::make_mut(&mut self.snapshot.state).apply(self.index, &proposal);
     }
 
     fn assign(&mut self, owner: Option<NodeId>, standby: Option<NodeId>) {
@@ -91,15 +91,15 @@ impl Case {
     }
 
     fn connector(&self) -> &Connector {
-        &self.scene.state.connectors()["trades"]
+        &self.snapshot.state.connectors()["trades"]
     }
 
     fn assignment(&self) -> Option<Assignment> {
-        self.scene.state.writers().values().next()?.assignment.clone()
+        self.snapshot.state.writers().values().next()?.assignment.clone()
     }
 
     fn node(&mut self, id: NodeId) -> &mut NodeView {
-        self.scene.view.nodes.get_mut(&id).unwrap()
+        self.snapshot.view.nodes.get_mut(&id).unwrap()
     }
 
     fn streams(&mut self, id: NodeId) -> &mut BTreeMap<String, Arc<WriterReport>> {
@@ -120,7 +120,7 @@ impl Case {
 fn judged(change: impl FnOnce(&mut Case)) -> (ConnectorState, String, bool) {
     let mut case = Case::new();
     change(&mut case);
-    let condition = Condition::of(&case.scene, case.connector());
+    let condition = Condition::of(&case.snapshot, case.connector());
     (condition.state, condition.message.clone(), condition.at_risk)
 }
 
@@ -313,7 +313,7 @@ fn an_owner_with_a_local_secondary_reports_which_faults_are_covered() {
 fn noted(change: impl FnOnce(&mut Case)) -> (String, String, bool, bool) {
     let mut case = Case::new();
     change(&mut case);
-    let condition = Condition::of(&case.scene, case.connector());
+    let condition = Condition::of(&case.snapshot, case.connector());
     assert_eq!(condition.state, ConnectorState::Running);
     (condition.message, condition.note, condition.at_risk, condition.idle)
 }
@@ -347,7 +347,7 @@ fn a_greeting_does_not_count_as_data() {
         let owner = case.report(OWNER);
         (owner.frames_received, owner.subscription.connected_since_ms) = (0, 1_000);
         change(owner);
-        let condition = Condition::of(&case.scene, case.connector());
+        let condition = Condition::of(&case.snapshot, case.connector());
         (condition.has_data(), condition.note)
     };
     let doubt = "has arrived since connecting; check the subscription message";
@@ -429,7 +429,7 @@ fn a_restart_is_refused_where_the_standby_may_hold_the_only_copy() {
     let judge = |change: Change| {
         let mut case = Case::new();
         change(&mut case);
-        restart::choose(&case.scene, case.connector())
+        restart::choose(&case.snapshot, case.connector()).map_err(|error| error.to_string())
     };
     for (change, way) in [
         ((|_| {}) as Change, Restart::Rolling),
@@ -489,7 +489,7 @@ fn a_first_start_is_distinguished_from_a_retry() {
     let is_on_its_way = |change: fn(&mut Case)| {
         let mut case = Case::new();
         change(&mut case);
-        Condition::of(&case.scene, case.connector()).is_starting_cleanly()
+        Condition::of(&case.snapshot, case.connector()).is_starting_cleanly()
     };
     assert!(!is_on_its_way(|_| {}), "it runs");
     assert!(is_on_its_way(|case| case.node(OWNER).up = false), "the standby takes over");
@@ -538,10 +538,10 @@ fn a_stream_that_does_not_deliver_names_the_cause_and_what_happens_next() {
     for (state, message, change) in cases {
         assert_eq!(judged(change), (state, message.to_owned(), true));
     }
-    let nobody = judged(|case| {
+    let unassigned = judged(|case| {
         case.assign(None, None);
         [OWNER, STANDBY, SPARE].iter().for_each(|id| case.node(*id).up = false);
     });
     let message = "not assigned: 0 of 3 nodes are up, 0 accept work; start or undrain a node";
-    assert_eq!(nobody, (ConnectorState::Unassigned, message.to_owned(), true));
+    assert_eq!(unassigned, (ConnectorState::Unassigned, message.to_owned(), true));
 }

@@ -19,17 +19,17 @@ use crate::model::{
 };
 
 /// A connector with its status.
-pub(super) fn connector(scene: &ClusterSnapshot, connector: &Connector) -> admin::Connector {
-    admin::Connector { config: shown(&connector.config), ..without_config(scene, connector) }
+pub(super) fn connector(snapshot: &ClusterSnapshot, connector: &Connector) -> admin::Connector {
+    admin::Connector { config: shown(&connector.config), ..without_config(snapshot, connector) }
 }
 
 /// For lists of all connectors: configurations could exceed any message limit, and redacting them is the main cost.
-pub(super) fn without_config(scene: &ClusterSnapshot, connector: &Connector) -> admin::Connector {
+pub(super) fn without_config(snapshot: &ClusterSnapshot, connector: &Connector) -> admin::Connector {
     admin::Connector {
         name: connector.name.clone(),
         config: HashMap::new(),
         target_state: target(connector.target).into(),
-        status: Some(status(scene, connector)),
+        status: Some(status(snapshot, connector)),
         etag: connector.revision.to_string(),
         revision: connector.revision,
         create_time: timestamp(connector.created_at_ms),
@@ -59,9 +59,9 @@ fn target(target: TargetState) -> admin::TargetState {
     }
 }
 
-fn status(scene: &ClusterSnapshot, connector: &Connector) -> admin::ConnectorStatus {
-    let condition = Condition::of(scene, connector);
-    let name = |id: Option<NodeId>| id.map(|id| scene.node_name(id)).unwrap_or_default();
+fn status(snapshot: &ClusterSnapshot, connector: &Connector) -> admin::ConnectorStatus {
+    let condition = Condition::of(snapshot, connector);
+    let name = |id: Option<NodeId>| id.map(|id| snapshot.node_name(id)).unwrap_or_default();
     let owner_id = condition.assignment.map(|now| now.owner);
     let standby_id = condition.assignment.and_then(|now| now.standby);
     let nothing = WriterReport::default();
@@ -72,7 +72,7 @@ fn status(scene: &ClusterSnapshot, connector: &Connector) -> admin::ConnectorSta
         owner: name(owner_id),
         standby: name(standby_id),
         epoch: condition.assignment.map_or(0, |now| connector.epoch(now).0),
-        subscriptions: subscriptions(scene, &condition),
+        subscriptions: subscriptions(snapshot, &condition),
         at_risk: condition.at_risk,
         aligned: owner.aligned,
         records_committed: owner.records_committed,
@@ -107,7 +107,7 @@ fn status(scene: &ClusterSnapshot, connector: &Connector) -> admin::ConnectorSta
 }
 
 /// Lists the primary, the secondary (the standby's or the owner's local one) and the second standby's subscription.
-pub(super) fn subscriptions(scene: &ClusterSnapshot, condition: &Condition<'_>) -> Vec<admin::Subscription> {
+pub(super) fn subscriptions(snapshot: &ClusterSnapshot, condition: &Condition<'_>) -> Vec<admin::Subscription> {
     let owner_id = condition.assignment.map(|now| now.owner);
     let standby_id = condition.assignment.and_then(|now| now.standby);
     let feed = |report: Option<&WriterReport>| report.map(|report| report.subscription.clone()).unwrap_or_default();
@@ -119,7 +119,7 @@ pub(super) fn subscriptions(scene: &ClusterSnapshot, condition: &Condition<'_>) 
     let reserve = (condition.assignment.and_then(|now| now.reserve), feed(condition.reserve));
     [("primary", (owner_id, feed(condition.owner))), ("secondary", secondary), ("reserve", reserve)]
         .into_iter()
-        .filter_map(|(role, (id, feed))| id.map(|id| subscription(role, scene.node_name(id), feed)))
+        .filter_map(|(role, (id, feed))| id.map(|id| subscription(role, snapshot.node_name(id), feed)))
         .collect()
 }
 
@@ -138,10 +138,10 @@ fn subscription(role: &str, node: String, feed: SubscriptionReport) -> admin::Su
 }
 
 /// Lists the members, sorted by name.
-pub(super) fn members(scene: &ClusterSnapshot) -> Vec<admin::Member> {
+pub(super) fn members(snapshot: &ClusterSnapshot) -> Vec<admin::Member> {
     let mut owned: BTreeMap<NodeId, u32> = BTreeMap::new();
     let mut standing_by: BTreeMap<NodeId, u32> = BTreeMap::new();
-    for writer in scene.state.writers().values() {
+    for writer in snapshot.state.writers().values() {
         let Some(now) = &writer.assignment else { continue };
         let connectors = writer.connectors.len() as u32;
         *owned.entry(now.owner).or_default() += connectors;
@@ -150,25 +150,25 @@ pub(super) fn members(scene: &ClusterSnapshot) -> Vec<admin::Member> {
         }
     }
     let load = |loads: &BTreeMap<NodeId, u32>, id| loads.get(&id).copied().unwrap_or(0);
-    let mut members: Vec<admin::Member> = scene
+    let mut members: Vec<admin::Member> = snapshot
         .state
         .nodes()
         .values()
         .map(|node| admin::Member {
             owned: load(&owned, node.id),
             standing_by: load(&standing_by, node.id),
-            ..member(scene, node)
+            ..member(snapshot, node)
         })
         .collect();
     members.sort_by(|a, b| a.name.cmp(&b.name));
     members
 }
 
-fn member(scene: &ClusterSnapshot, node: &NodeRecord) -> admin::Member {
-    let view = scene.node(node.id);
+fn member(snapshot: &ClusterSnapshot, node: &NodeRecord) -> admin::Member {
+    let view = snapshot.node(node.id);
     let up = view.is_some_and(|view| view.up);
-    let voter = scene.raft.voters.contains(&node.id);
-    let leads = scene.raft.leader == Some(node.id);
+    let voter = snapshot.raft.voters.contains(&node.id);
+    let leads = snapshot.raft.leader == Some(node.id);
     let role = match (leads, up, voter) {
         (true, ..) => "leader",
         (false, false, _) => "unknown",

@@ -33,7 +33,7 @@ pub(super) struct UpdatePlan {
 }
 
 impl UpdatePlan {
-    pub(super) fn of(scene: &ClusterSnapshot, stored: &Connector, next: &ConnectorSpec) -> Self {
+    pub(super) fn of(snapshot: &ClusterSnapshot, stored: &Connector, next: &ConnectorSpec) -> Self {
         let present = ConnectorSpec::parse(&stored.name, &stored.config).ok().map(|(present, _)| present);
         let Some(present) = present.filter(|present| present.keeps_connections_for(next) || present.rolls_to(next))
         else {
@@ -42,11 +42,11 @@ impl UpdatePlan {
                  subscription",
             );
         };
-        let assignment = scene.state.writers().get(&stored.writer).and_then(|writer| writer.assignment.as_ref());
+        let assignment = snapshot.state.writers().get(&stored.writer).and_then(|writer| writer.assignment.as_ref());
         let resubscribes = present.feed.subscription_messages != next.feed.subscription_messages;
         let adds_standby = present.redundancy == Redundancy::Single && next.redundancy != Redundancy::Single;
         if (resubscribes || adds_standby || present.topic.name != next.topic.name)
-            && !nodes(scene, stored).all(|id| scene.node(id).is_some_and(|node| node.report.make_before_break))
+            && !nodes(snapshot, stored).all(|id| snapshot.node(id).is_some_and(|node| node.report.make_before_break))
         {
             return Self::reopened(
                 "the topic, subscription or redundancy changes while the leader or one of the connector's nodes runs an older \
@@ -60,7 +60,7 @@ impl UpdatePlan {
             // A standby may be assigned by the time the command is applied.
             return Self { rolls: true, ..Self::reopened("there is no standby to carry the stream") };
         }
-        let Condition { owner, standby, .. } = Condition::of(scene, stored);
+        let Condition { owner, standby, .. } = Condition::of(snapshot, stored);
         let is_connected = |report: &WriterReport| report.subscription.connected;
         if standby.is_some_and(is_connected) && !owner.is_some_and(is_connected) {
             return Self {
@@ -78,12 +78,12 @@ impl UpdatePlan {
 }
 
 /// Whether every node of the connector has reported to the current leader. Until then their capabilities are unknown.
-pub(super) fn are_reported(scene: &ClusterSnapshot, connector: &str) -> bool {
-    let has_reported = |id| scene.node(id).is_some_and(|node| !node.report.version.is_empty());
-    scene.state.connectors().get(connector).is_none_or(|connector| nodes(scene, connector).all(has_reported))
+pub(super) fn are_reported(snapshot: &ClusterSnapshot, connector: &str) -> bool {
+    let has_reported = |id| snapshot.node(id).is_some_and(|node| !node.report.version.is_empty());
+    snapshot.state.connectors().get(connector).is_none_or(|connector| nodes(snapshot, connector).all(has_reported))
 }
 
-fn nodes(scene: &ClusterSnapshot, connector: &Connector) -> impl Iterator<Item = NodeId> {
-    let assignment = scene.state.writers().get(&connector.writer).and_then(|writer| writer.assignment.as_ref());
+fn nodes(snapshot: &ClusterSnapshot, connector: &Connector) -> impl Iterator<Item = NodeId> {
+    let assignment = snapshot.state.writers().get(&connector.writer).and_then(|writer| writer.assignment.as_ref());
     assignment.into_iter().flat_map(|now| [Some(now.owner), now.standby, now.reserve]).flatten()
 }

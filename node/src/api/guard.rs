@@ -17,7 +17,12 @@ use tonic::{Code, Status, body::Body};
 use tower::{Layer, Service};
 use twinfeed_wire::ConnectionPeer;
 
-use super::{audit::Audit, caller::Caller, http::METRICS, status};
+use super::{
+    audit::{Audit, AuditedCall},
+    caller::Caller,
+    http::METRICS,
+    status,
+};
 use crate::{
     access::{
         AdminMethod, AuthMethod, Authenticator, Denial, PresentedCredentials, Principal, RateLimiter,
@@ -113,7 +118,8 @@ impl Guard {
                 Ok(AdmittedCall { audit, origin, method, span, caller })
             }
             Err(DeniedCall { who, denial, name }) => {
-                audit.denied(who.as_ref(), &origin, (name, None), &denial.to_string());
+                let call = AuditedCall { who: who.as_ref(), origin: &origin, method: name, subject: None };
+                audit.denied(call, &denial.to_string());
                 Err(denial)
             }
         }
@@ -216,7 +222,8 @@ impl AdmittedCall {
         let name = self.method.name();
         match ending {
             CallOutcome::Denied(why) => {
-                self.audit.denied(Some(&caller.principal), &self.origin, (name, caller.subject()), why);
+                let (who, subject) = (Some(&*caller.principal), caller.subject());
+                self.audit.denied(AuditedCall { who, origin: &self.origin, method: name, subject }, why);
             }
             CallOutcome::Refused(why) if self.method.changes => {
                 self.audit.changed(caller, &self.origin, name, Some(why))

@@ -35,14 +35,14 @@ impl LogLevels {
         self.levels.set(logger, level, wall_ms());
         let state = self.raft.state().borrow().clone();
         let reported = others(&state, self.raft.node_id()).map(|(id, name, address)| async move {
-            if let Err(error) = self.send_level((id, address), logger, level).await {
+            if let Err(error) = self.send_level(id, address, logger, level).await {
                 tracing::warn!(node = name, logger, error = error.message(), "loglevel.unheard");
             }
         });
         join_all(reported).await;
     }
 
-    async fn send_level(&self, (id, address): (NodeId, &str), logger: &str, level: LevelFilter) -> Result<(), Status> {
+    async fn send_level(&self, id: NodeId, address: &str, logger: &str, level: LevelFilter) -> Result<(), Status> {
         let peers = self.raft.peers();
         let envelope = Some(peers.envelope(id));
         let request = SetLogLevelRequest { envelope, logger: logger.to_owned(), level: level.to_string() };

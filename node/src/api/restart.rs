@@ -14,32 +14,39 @@ pub(super) enum Restart {
     AtOnce,
 }
 
+/// The reason why a restart could lose messages. The fields are node names.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum UnsafeRestart {
+    #[error("owner {owner} is not responding, and {standby} may hold the only copy of some messages")]
+    OwnerDown { owner: String, standby: String },
+    #[error("{owner} is waiting for Kafka, and {standby} holds the second copy of the pending messages")]
+    OwnerStalled { owner: String, standby: String },
+    #[error("only {standby} is reading the feed")]
+    OnlyStandbyReads { standby: String },
+}
+
 /// Chooses how to carry out a restart that is not forced.
 ///
 /// # Errors
-/// Why it would lose messages: a restarting standby discards its retained messages, which may be the only copy.
-pub(super) fn choose(scene: &ClusterSnapshot, connector: &Connector) -> Result<Restart, String> {
-    let condition = Condition::of(scene, connector);
+/// When it could lose messages: a restarting standby discards its retained messages, which may be the only copy.
+pub(super) fn choose(snapshot: &ClusterSnapshot, connector: &Connector) -> Result<Restart, UnsafeRestart> {
+    let condition = Condition::of(snapshot, connector);
     let running = connector.target == TargetState::Running && condition.state != ConnectorState::Failed;
     let Some(now) = condition.assignment.filter(|_| running) else { return Ok(Restart::AtOnce) };
     let Some(standby) = now.standby else { return Ok(Restart::AtOnce) };
-    let (owner_name, standby_name) = (scene.node_name(now.owner), scene.node_name(standby));
-    if !scene.may_be_up(now.owner) {
-        return Err(format!(
-            "owner {owner_name} is not responding, and {standby_name} may hold the only copy of some messages"
-        ));
+    let (owner_name, standby_name) = (snapshot.node_name(now.owner), snapshot.node_name(standby));
+    if !snapshot.may_be_up(now.owner) {
+        return Err(UnsafeRestart::OwnerDown { owner: owner_name, standby: standby_name });
     }
     // An owner that is still starting holds nothing yet.
     let Some(owner) = condition.owner else { return Ok(Restart::Rolling) };
     if owner.trouble.is_some() || owner.stalled_ms >= STALL_SHOWN_MS_MIN {
-        return Err(format!(
-            "{owner_name} is waiting for Kafka, and {standby_name} holds the second copy of the pending messages"
-        ));
+        return Err(UnsafeRestart::OwnerStalled { owner: owner_name, standby: standby_name });
     }
     let standby_reads = condition.standby.is_some_and(|standby| standby.subscription.connected);
     match (owner.subscription.connected, standby_reads) {
         (true, _) => Ok(Restart::Rolling),
-        (false, true) => Err(format!("only {standby_name} is reading the feed")),
+        (false, true) => Err(UnsafeRestart::OnlyStandbyReads { standby: standby_name }),
         (false, false) if owner.unacked_records + owner.retained_frames > 0 => Ok(Restart::Rolling),
         (false, false) => Ok(Restart::AtOnce),
     }

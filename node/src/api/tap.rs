@@ -38,21 +38,21 @@ pub(super) struct TappedConnector {
 ///
 /// # Errors
 /// NOT_FOUND, or FAILED_PRECONDITION naming the nodes that read it or the command that starts it.
-pub(super) fn reads_here(scene: &ClusterSnapshot, name: &str) -> Result<TappedConnector, Status> {
-    let connector = scene.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
+pub(super) fn reads_here(snapshot: &ClusterSnapshot, name: &str) -> Result<TappedConnector, Status> {
+    let connector = snapshot.state.connectors().get(name).ok_or_else(|| status::not_found(Subject::connector(name)))?;
     if connector.target != TargetState::Running {
         let text =
             format!("{name} is not running, so there is nothing to tap; start it with: wsctl connector resume {name}");
         return Err(status::precondition("NOT_RUNNING", text));
     }
-    let (node, readers) = (scene.raft.node_id, readers(&scene.state, name));
+    let (node, readers) = (snapshot.raft.node_id, readers(&snapshot.state, name));
     if readers.contains(&node) {
         return Ok(TappedConnector { name: name.to_owned(), node });
     }
-    let names: Vec<String> = readers.into_iter().map(|id| scene.node_name(id)).collect();
+    let names: Vec<String> = readers.into_iter().map(|id| snapshot.node_name(id)).collect();
     let text = match names.as_slice() {
         [] => format!("no node is reading {name}"),
-        names => format!("{} does not read {name}; it is read by {}", scene.node_name(node), names.join(" and ")),
+        names => format!("{} does not read {name}; it is read by {}", snapshot.node_name(node), names.join(" and ")),
     };
     Err(status::precondition("READ_ELSEWHERE", text))
 }

@@ -30,18 +30,18 @@ pub(super) fn connectors(
             let now = state.borrow_and_update().clone();
             view.mark_unchanged();
             raft.mark_unchanged();
-            let scene = admin.snapshot(now);
-            let changes = differences(&mut reported, &scene, &watcher);
+            let snapshot = admin.snapshot(now);
+            let changes = differences(&mut reported, &snapshot, &watcher);
             let fresh = !changes.is_empty();
             for change in changes {
                 yield Ok(change);
             }
             if fresh || Instant::now() >= bookmark_at {
                 bookmark_at = Instant::now() + BOOKMARK_EVERY;
-                yield Ok(response(Kind::Bookmark, None, scene.raft.applied_index));
+                yield Ok(response(Kind::Bookmark, None, snapshot.raft.applied_index));
             }
             let mut wake_at = bookmark_at;
-            if scene.raft.leader.is_some() {
+            if snapshot.raft.leader.is_some() {
                 leader_seen_at = Instant::now();
             } else {
                 wake_at = wake_at.min(leader_seen_at + LEADERLESS_MAX);
@@ -63,20 +63,20 @@ pub(super) fn connectors(
 /// Returns the changes since `reported`, the connectors as last sent to the watcher, and updates it.
 fn differences(
     reported: &mut BTreeMap<String, Connector>,
-    scene: &ClusterSnapshot,
+    snapshot: &ClusterSnapshot,
     watcher: &Principal,
 ) -> Vec<WatchConnectorsResponse> {
-    let revision = scene.raft.applied_index;
+    let revision = snapshot.raft.applied_index;
     let mut changes = Vec::new();
     reported.retain(|name, known| {
-        let stays = scene.state.connectors().contains_key(name);
+        let stays = snapshot.state.connectors().contains_key(name);
         if !stays {
             changes.push(response(Kind::Deleted, Some(known.clone()), revision));
         }
         stays
     });
-    for connector in scene.state.connectors().values().filter(|connector| watcher.can_access(&connector.name)) {
-        let shown = convert::connector(scene, connector);
+    for connector in snapshot.state.connectors().values().filter(|connector| watcher.can_access(&connector.name)) {
+        let shown = convert::connector(snapshot, connector);
         let steady = without_counters(shown.clone());
         match reported.insert(connector.name.clone(), steady.clone()) {
             None => changes.push(response(Kind::Added, Some(shown), revision)),

@@ -83,15 +83,15 @@ impl<'a> NodeLoads<'a> {
     /// Returns a better standby for this owner and the gain: a zone other than the owner's, or more even role totals.
     pub(super) fn better_standby(&self, owner: NodeId, standby: NodeId) -> Option<((bool, i64), NodeId)> {
         let zone = self.free.get(&owner)?.node.zone.as_str();
-        let place = |id| self.free.get(&id).map(|free| (!zone.is_empty() && free.node.zone == zone, free.total));
-        let (is_near, total) = place(standby)?;
+        let cost = |id| self.free.get(&id).map(|free| (!zone.is_empty() && free.node.zone == zone, free.total));
+        let (is_near, total) = cost(standby)?;
         let fewest = self.standbys.values().filter_map(BTreeSet::first).map(|(total, ..)| *total).min()?;
         // Usually no node is better, and that case must be cheap.
         if !is_near && total - fewest <= 1 {
             return None;
         }
         let next = self.next_standby(owner, zone, Some(standby))?;
-        let (is_next_near, next_total) = place(next)?;
+        let (is_next_near, next_total) = cost(next)?;
         let (is_farther, fewer) = (is_near && !is_next_near, total - next_total);
         (is_farther || (is_near == is_next_near && fewer > 1)).then_some(((is_farther, fewer), next))
     }

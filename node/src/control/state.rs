@@ -17,6 +17,7 @@ use super::{
         CONFIG_BYTES_MAX, CONFIGS_BYTES_MAX, CONNECTORS_MAX, EPOCH_FLOOR_MAX, NAME_BYTES_MAX, NODES_MAX,
         REMOVED_NODES_MAX, REQUEST_ID_BYTES_MAX,
     },
+    placement_model::Placement,
     requests::Requests,
     tokens::Tokens,
     upgrade,
@@ -193,14 +194,14 @@ impl State {
     fn execute(&mut self, log_index: u64, at_ms: u64, command: &Command) -> Outcome {
         match command {
             Command::InitCluster { id, name, version, epoch_floor } => {
-                self.init_cluster(log_index, (id, name), *version, *epoch_floor)
+                self.init_cluster(log_index, ClusterInit { id, name, version: *version, epoch_floor: *epoch_floor })
             }
             Command::RaiseVersion { to } => match upgrade::raise(self.cluster_version, &self.nodes, *to) {
                 Ok(version) => {
                     self.cluster_version = version;
                     Outcome::Done { revision: log_index }
                 }
-                Err(why) => refused(why),
+                Err(error) => refused(error.to_string()),
             },
             Command::PutNode { node } => self.put_node(log_index, node),
             Command::RemoveNode { id } => self.remove_node(log_index, *id),
@@ -251,8 +252,8 @@ impl State {
             Command::CreateToken { name, token } => self.tokens.create(log_index, at_ms, name, token),
             Command::RevokeToken { name } => self.tokens.revoke(log_index, at_ms, name),
             Command::Assign { writer, expected_epoch, expected_standby, owner, standby } => {
-                let seen = (*expected_epoch, *expected_standby);
-                self.assign(log_index, writer, seen, (*owner, *standby))
+                let to = Placement { writer: writer.clone(), owner: *owner, standby: *standby };
+                self.assign(log_index, &to, *expected_epoch, *expected_standby)
             }
             Command::Reserve { writer, expected_epoch, node } => {
                 self.set_second_standby(log_index, writer, *expected_epoch, *node)
@@ -260,13 +261,8 @@ impl State {
         }
     }
 
-    fn init_cluster(
-        &mut self,
-        log_index: u64,
-        (id, name): (&ClusterId, &str),
-        version: u32,
-        epoch_floor: Epoch,
-    ) -> Outcome {
+    fn init_cluster(&mut self, log_index: u64, init: ClusterInit<'_>) -> Outcome {
+        let ClusterInit { id, name, version, epoch_floor } = init;
         if epoch_floor > EPOCH_FLOOR_MAX {
             return refused(format!(
                 "no epoch would be left above {epoch_floor}: the highest floor is {EPOCH_FLOOR_MAX}"
@@ -371,13 +367,13 @@ impl State {
             writer: writer.clone(),
         };
         self.connectors.insert(name.to_owned(), Arc::new(connector));
-        let anew = || Writer {
+        let new_writer = || Writer {
             connectors: Vec::new(),
             shared: !config.wants_own_writer(),
             assignment: None,
             wanted_owner: None,
         };
-        self.writers.entry(writer).or_insert_with(anew).connectors.push(name.to_owned());
+        self.writers.entry(writer).or_insert_with(new_writer).connectors.push(name.to_owned());
         Outcome::Done { revision: stamp.log_index }
     }
 
@@ -496,15 +492,15 @@ impl State {
     }
 
     /// Records the coordinator's decision that the owner may apply a revision that its standby already runs or, with
-    /// `anew`, that both restart because their subscriptions cannot be aligned.
-    fn apply_revision(&mut self, log_index: u64, name: &str, revision: u64, anew: bool) -> Outcome {
+    /// `restart_both`, that both restart because their subscriptions cannot be aligned.
+    fn apply_revision(&mut self, log_index: u64, name: &str, revision: u64, restart_both: bool) -> Outcome {
         let epoch = self.epoch_at(log_index);
         let Some(connector) = self.connectors.get_mut(name).map(Arc::make_mut) else { return no_connector(name) };
         if connector.revision != revision {
             return Outcome::Conflict { expected: revision, actual: connector.revision };
         }
         connector.taken_up = revision;
-        if anew {
+        if restart_both {
             connector.reopened = epoch;
         }
         Outcome::Done { revision }
@@ -543,6 +539,15 @@ impl State {
         }
         Ok(())
     }
+}
+
+/// The fields of an `InitCluster` command.
+#[derive(Clone, Copy)]
+struct ClusterInit<'a> {
+    id: &'a ClusterId,
+    name: &'a str,
+    version: u32,
+    epoch_floor: Epoch,
 }
 
 /// Where and when a change was committed.

@@ -16,10 +16,18 @@ pub enum Upgrade {
     HeldBy(Vec<String>),
 }
 
+/// The reason why the cluster version cannot be raised.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum RaiseError {
+    /// The named nodes do not support version `to`.
+    #[error("the cluster stays at version {version}: {to} is not spoken by {}", .nodes.join(", "))]
+    Unsupported { version: u32, to: u32, nodes: Vec<String> },
+}
+
 /// Returns the upgrade that is possible for a cluster of this version.
 pub fn upgrade(version: u32, nodes: &BTreeMap<NodeId, NodeRecord>) -> Upgrade {
-    let spoken = || nodes.values().map(|node| node.speaks.max);
-    let (by_all, by_some) = (spoken().min().unwrap_or(version), spoken().max().unwrap_or(version));
+    let supported = || nodes.values().map(|node| node.speaks.max);
+    let (by_all, by_some) = (supported().min().unwrap_or(version), supported().max().unwrap_or(version));
     if by_all > version {
         Upgrade::To(by_all)
     } else if by_some > version {
@@ -30,15 +38,14 @@ pub fn upgrade(version: u32, nodes: &BTreeMap<NodeId, NodeRecord>) -> Upgrade {
 }
 
 /// Returns the version after a `RaiseVersion` entry, which is never lower. An error names the nodes that lack support.
-pub(super) fn raise(version: u32, nodes: &BTreeMap<NodeId, NodeRecord>, to: u32) -> Result<u32, String> {
-    let spoken = nodes.values().map(|node| node.speaks.max).min();
+pub(super) fn raise(version: u32, nodes: &BTreeMap<NodeId, NodeRecord>, to: u32) -> Result<u32, RaiseError> {
+    let supported = nodes.values().map(|node| node.speaks.max).min();
     if to <= version {
         Ok(version)
-    } else if spoken >= Some(to) {
+    } else if supported >= Some(to) {
         Ok(to)
     } else {
-        let names = behind(nodes, to).join(", ");
-        Err(format!("the cluster stays at version {version}: {to} is not spoken by {names}"))
+        Err(RaiseError::Unsupported { version, to, nodes: behind(nodes, to) })
     }
 }
 
@@ -59,7 +66,7 @@ mod tests {
     use super::*;
     use crate::model::version::SupportedVersions;
 
-    fn nodes(speak: [(u32, u32); 2]) -> BTreeMap<NodeId, NodeRecord> {
+    fn nodes(ranges: [(u32, u32); 2]) -> BTreeMap<NodeId, NodeRecord> {
         let node = |(id, (min, max)): (NodeId, (u32, u32))| {
             (
                 id,
@@ -71,12 +78,12 @@ mod tests {
                 },
             )
         };
-        (1..).zip(speak).map(node).collect()
+        (1..).zip(ranges).map(node).collect()
     }
 
     #[test]
     fn the_version_rises_as_far_as_all_members_support_and_blocking_nodes_are_named() {
-        for (version, speak, wanted) in [
+        for (version, ranges, wanted) in [
             (1, [(1, 1), (1, 1)], Upgrade::Newest),
             (1, [(1, 2), (1, 1)], Upgrade::HeldBy(vec!["n2".to_owned()])),
             (1, [(1, 2), (1, 2)], Upgrade::To(2)),
@@ -84,16 +91,16 @@ mod tests {
             (2, [(1, 2), (1, 3)], Upgrade::HeldBy(vec!["n1".to_owned()])),
             (2, [(1, 2), (2, 2)], Upgrade::Newest),
         ] {
-            let nodes = nodes(speak);
+            let nodes = nodes(ranges);
             let found = upgrade(version, &nodes);
-            assert_eq!(found, wanted, "version {version}, {speak:?}");
+            assert_eq!(found, wanted, "version {version}, {ranges:?}");
             // The check is repeated when the entry is applied, since another node may have joined meanwhile.
             let raised = raise(version, &nodes, version + 1);
             assert_eq!(raised.is_ok(), matches!(found, Upgrade::To(_)), "{raised:?}");
         }
         assert_eq!(raise(2, &nodes([(1, 2), (1, 2)]), 1), Ok(2), "a late repeat lowers nothing");
         let refusal = raise(1, &nodes([(1, 2), (1, 1)]), 2).expect_err("n2 could not read what follows");
-        assert_eq!(refusal, "the cluster stays at version 1: 2 is not spoken by n2");
+        assert_eq!(refusal.to_string(), "the cluster stays at version 1: 2 is not spoken by n2");
     }
 
     #[test]

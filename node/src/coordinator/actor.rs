@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::{
     Emit,
-    backlog::{self, Backlogs},
+    backlog::{self, BacklogInputs, Backlogs},
     balance::{self, Balance},
     changes::{ViewChange, ViewDeltaEncoder},
     damping::Damping,
@@ -92,7 +92,7 @@ pub struct Coordinator {
     health: FailureDetector,
     rounds: Rounds,
     damping: Damping,
-    changeovers: RollingUpdates,
+    rolling_updates: RollingUpdates,
     balance: Balance,
     handovers: Handovers,
     idle: IdleStreams,
@@ -131,7 +131,7 @@ pub fn coordinator(
         health: FailureDetector::new(dead_after.as_millis() as u64),
         rounds: Rounds::default(),
         damping: Damping::default(),
-        changeovers: RollingUpdates::default(),
+        rolling_updates: RollingUpdates::default(),
         balance: Balance::default(),
         handovers: Handovers::default(),
         idle: IdleStreams::default(),
@@ -213,7 +213,7 @@ impl Coordinator {
             self.reports.clear();
             self.rounds.want();
             self.damping.clear();
-            self.changeovers.clear();
+            self.rolling_updates.clear();
             self.balance.clear();
             (self.handovers, self.idle) = Default::default();
             self.timeout.clear();
@@ -269,7 +269,7 @@ impl Coordinator {
         let nodes = facts::nodes(&state, &self.reports, self.raft.node_id(), |id| self.health.liveness(id, now_ms));
         let mut writers = facts::writers(&state, &self.reports, |writer| self.damping.holds(writer, now_ms));
         self.timeout.mark_timed_out(&mut writers, now_ms);
-        self.idle.hold_back_moves((&state, &self.reports), &mut writers, now_ms);
+        self.idle.hold_back_moves(&state, &self.reports, &mut writers, now_ms);
         self.await_backlogs(&state, &mut writers, now_ms);
         let is_calm = self.balance.is_calm(&nodes, &writers, now_ms) && self.damping.is_calm(now_ms);
         self.handovers.begin_round();
@@ -280,9 +280,9 @@ impl Coordinator {
             is_settled = false;
             self.renew(&writer, epoch, now_ms).await;
         }
-        for DueUpdate { connector, revision, anew } in self.changeovers.due(&state, &self.reports, now_ms) {
+        for DueUpdate { connector, revision, restart_both } in self.rolling_updates.due(&state, &self.reports, now_ms) {
             is_settled = false;
-            let (kind, text) = if anew {
+            let (kind, text) = if restart_both {
                 (
                     "changeover.forced",
                     "both subscriptions restart at once: the owner had failed, or no standby could be aligned with it",
@@ -293,14 +293,14 @@ impl Coordinator {
                     "the standby has restarted and the owner's subscription restarts now; the standby's subscription carries the stream",
                 )
             };
-            if self.propose(Command::TakeUp { name: connector.clone(), revision, anew }).await {
+            if self.propose(Command::TakeUp { name: connector.clone(), revision, anew: restart_both }).await {
                 self.event_of(&connector, kind, text.to_owned());
             }
         }
         if !is_settled {
             self.rounds.want();
         }
-        self.even_out(&state, (&nodes, &writers), is_settled && is_calm && self.handovers.is_empty()).await;
+        self.even_out(&state, &nodes, &writers, is_settled && is_calm && self.handovers.is_empty()).await;
         if is_placed {
             let reserves = control::second_standby_changes(&nodes, &writers).into_iter();
             for reserve in reserves.filter(|reserve| !self.handovers.involves(&reserve.writer)) {
@@ -311,13 +311,13 @@ impl Coordinator {
 
     /// Proposes the next step for each writer whose placement differs. Returns whether there is any.
     async fn place(&mut self, state: &State, nodes: &[NodeFacts], writers: &[WriterFacts], now_ms: u64) -> bool {
-        let cluster = HandoverInputs { state, reports: &self.reports, nodes };
+        let cluster = HandoverInputs { state, reports: &self.reports, nodes, now_ms };
         let (mut changes, mut reserves) = (Vec::new(), Vec::new());
         for (to, facts) in owners_first(control::solve(nodes, writers), writers) {
             let Some(writer) = state.writers().get(&to.writer).filter(|w| differs(w, to.owner, to.standby)) else {
                 continue;
             };
-            match self.handovers.step(&cluster, (facts, to), MoveNecessity::Required, now_ms) {
+            match self.handovers.step(&cluster, facts, to, MoveNecessity::Required) {
                 HandoverStep::Assign(to) => changes.push((facts, to.owner, assign(writer, to))),
                 HandoverStep::Reserve(reserve) => reserves.push(reserve_command(reserve)),
                 HandoverStep::Wait | HandoverStep::Abandon => {}
@@ -338,8 +338,8 @@ impl Coordinator {
     }
 
     fn await_backlogs(&mut self, state: &State, writers: &mut [WriterFacts], now_ms: u64) {
-        let begun =
-            self.backlogs.mark_waiting((state, &self.reports), writers, |id| self.health.is_up(id, now_ms), now_ms);
+        let inputs = BacklogInputs { state, reports: &self.reports, now_ms };
+        let begun = self.backlogs.mark_waiting(inputs, writers, |id| self.health.is_up(id, now_ms));
         for connector in begun.iter().filter_map(|writer| state.writers().get(writer)?.connectors.first()) {
             let text = format!(
                 "the owner is down and may have messages on disk that no other node has; waiting up to {} s for it: restart that node",
@@ -350,15 +350,15 @@ impl Coordinator {
     }
 
     /// Takes the next step of a balancing move, if one is due.
-    async fn even_out(&mut self, state: &State, (nodes, writers): (&[NodeFacts], &[WriterFacts]), may_move: bool) {
+    async fn even_out(&mut self, state: &State, nodes: &[NodeFacts], writers: &[WriterFacts], may_move: bool) {
         let now_ms = self.now_ms();
-        let Some(to) = self.balance.next((nodes, writers), may_move, now_ms) else { return };
+        let Some(to) = self.balance.next(nodes, writers, may_move, now_ms) else { return };
         let facts = writers.iter().find(|facts| facts.id == to.writer);
         let Some((writer, facts)) = state.writers().get(&to.writer).zip(facts) else { return };
         let name = |id| state.nodes().get(&id).map_or_else(|| format!("node {id}"), |node| node.name.clone());
         let reason = balance::reason(&to, writers, self.raft.node_id(), name);
-        let cluster = HandoverInputs { state, reports: &self.reports, nodes };
-        match self.handovers.step(&cluster, (facts, to), MoveNecessity::Optional, now_ms) {
+        let cluster = HandoverInputs { state, reports: &self.reports, nodes, now_ms };
+        match self.handovers.step(&cluster, facts, to, MoveNecessity::Optional) {
             HandoverStep::Assign(to) => {
                 let is_done = self.propose(assign(writer, to)).await;
                 self.balance.assigned(self.now_ms());
@@ -432,8 +432,8 @@ impl Coordinator {
             view.nodes.retain(|id, _| state.nodes().contains_key(id));
             for (id, record) in state.nodes() {
                 let node = view.nodes.entry(*id).or_default();
-                let unheard = || NodeReport { id: *id, name: record.name.clone(), ..NodeReport::default() };
-                node.report = reports.get(id).cloned().unwrap_or_else(|| unheard().into());
+                let empty_report = || NodeReport { id: *id, name: record.name.clone(), ..NodeReport::default() };
+                node.report = reports.get(id).cloned().unwrap_or_else(|| empty_report().into());
                 node.up = health.is_up(*id, now_ms);
                 node.last_contact_ms = health.silent_ms(*id, now_ms);
             }

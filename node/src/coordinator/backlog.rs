@@ -24,6 +24,14 @@ pub(super) struct Backlogs {
     since: BTreeMap<WriterId, u64>,
 }
 
+/// The leader's inputs for one round.
+#[derive(Clone, Copy)]
+pub(super) struct BacklogInputs<'a> {
+    pub(super) state: &'a State,
+    pub(super) reports: &'a Reports,
+    pub(super) now_ms: u64,
+}
+
 impl Backlogs {
     pub(super) fn inherit(inherited: ClusterView) -> Self {
         Self { inherited, since: BTreeMap::new() }
@@ -32,11 +40,11 @@ impl Backlogs {
     /// Marks the writers that wait for their owner, and returns those that have just started waiting.
     pub(super) fn mark_waiting(
         &mut self,
-        (state, reports): (&State, &Reports),
+        inputs: BacklogInputs<'_>,
         writers: &mut [WriterFacts],
         is_up: impl Fn(NodeId) -> bool,
-        now_ms: u64,
     ) -> Vec<WriterId> {
+        let BacklogInputs { state, reports, now_ms } = inputs;
         self.inherited.nodes.retain(|id, _| !reports.contains_key(id));
         let (before, mut begun) = (std::mem::take(&mut self.since), Vec::new());
         for facts in writers {
@@ -88,7 +96,7 @@ mod tests {
 
     fn waits(backlogs: &mut Backlogs, (state, reports): &(State, Reports), now_ms: u64) -> bool {
         let mut writers = facts::writers(state, reports, |_| false);
-        backlogs.mark_waiting((state, reports), &mut writers, |_| false, now_ms);
+        backlogs.mark_waiting(BacklogInputs { state, reports, now_ms }, &mut writers, |_| false);
         writers[0].owner_has_backlog
     }
 

@@ -74,7 +74,8 @@ impl Balance {
     /// cluster is stable and has nothing else to do.
     pub(super) fn next(
         &mut self,
-        (nodes, writers): (&[NodeFacts], &[WriterFacts]),
+        nodes: &[NodeFacts],
+        writers: &[WriterFacts],
         may_move: bool,
         now_ms: u64,
     ) -> Option<Placement> {
@@ -179,7 +180,7 @@ mod tests {
         let (nodes, writers) = uneven();
         let moves = |mut balance: Balance| {
             balance.clear();
-            balance.next((&nodes, &writers), true, SEARCH_INTERVAL_MS).is_some()
+            balance.next(&nodes, &writers, true, SEARCH_INTERVAL_MS).is_some()
         };
         assert!(moves(Balance::new(true)) && !moves(Balance::new(false)));
     }
@@ -189,11 +190,11 @@ mod tests {
         let (nodes, mut writers) = uneven();
         let (mut balance, mut attempts) = (Balance::default(), Vec::new());
         for now_ms in (SEARCH_INTERVAL_MS..8 * POSTPONED_MS_MIN).step_by(SEARCH_INTERVAL_MS as usize) {
-            let Some(step) = balance.next((&nodes, &writers), true, now_ms) else { continue };
+            let Some(step) = balance.next(&nodes, &writers, true, now_ms) else { continue };
             attempts.push(now_ms / POSTPONED_MS_MIN);
-            assert_eq!(balance.next((&nodes, &writers), true, now_ms), Some(step), "it stays the same");
+            assert_eq!(balance.next(&nodes, &writers, true, now_ms), Some(step), "it stays the same");
             writers[1].harmless = false;
-            assert_eq!(balance.next((&nodes, &writers), true, now_ms), None);
+            assert_eq!(balance.next(&nodes, &writers, true, now_ms), None);
             writers[1].harmless = true;
         }
         assert_eq!(attempts, [0, 1, 3, 7]);

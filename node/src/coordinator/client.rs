@@ -101,12 +101,12 @@ async fn session(local: &mut PresenceClient, leader: NodeId, address: &str) -> R
         .await
         .map_err(|error| Status::unavailable(error.to_string()))?;
     let (out, reports) = mpsc::channel(MESSAGES_MAX);
-    let mut said = PresenceSender::new(out, local.raft.peers().envelope(leader));
+    let mut sender = PresenceSender::new(out, local.raft.peers().envelope(leader));
     let mut client = PresenceServiceClient::new(channel)
         .max_decoding_message_size(local.message_bytes_max)
         .max_encoding_message_size(local.message_bytes_max);
     // The first report may be larger than the queue, so it is sent while the call starts.
-    let first = said.send_report(local, Vec::new());
+    let first = sender.send_report(local, Vec::new());
     let answer = async { client.presence(ReceiverStream::new(reports)).await };
     let (first, answer) = timeout(LEADER_SILENT_MAX, async { tokio::join!(first, answer) })
         .await
@@ -117,14 +117,14 @@ async fn session(local: &mut PresenceClient, leader: NodeId, address: &str) -> R
     let mut raft = local.raft.status();
     let mut added = local.events.added();
     let mut pieces = ChunkAssembler::default();
-    let (mut received_at, mut said_at) = (Instant::now(), Instant::now());
+    let (mut received_at, mut sent_at) = (Instant::now(), Instant::now());
     loop {
         let mut suspects = Vec::new();
         tokio::select! {
             view = views.message() => match view? {
                 Some(view) => {
                     received_at = Instant::now();
-                    if !local.receive_view(&mut said, &mut pieces, &view)? {
+                    if !local.receive_view(&mut sender, &mut pieces, &view)? {
                         continue;
                     }
                 }
@@ -143,13 +143,13 @@ async fn session(local: &mut PresenceClient, leader: NodeId, address: &str) -> R
             }
             _ = tick.tick() => {}
             Some(suspect) = local.suspects.recv() => suspects.push(suspect),
-            () = wait_for_events(&mut added, said_at) => {}
+            () = wait_for_events(&mut added, sent_at) => {}
         }
         if local.pulse.has_stopped() {
             continue;
         }
-        said_at = Instant::now();
-        timeout(LEADER_SILENT_MAX, said.send_report(local, suspects))
+        sent_at = Instant::now();
+        timeout(LEADER_SILENT_MAX, sender.send_report(local, suspects))
             .await
             .map_err(|_| Status::unavailable("the leader is not accepting reports"))??;
     }
@@ -218,7 +218,7 @@ impl PresenceClient {
     /// Handles a message from the leader. Returns true for the first bulletin, which shows the events the leader lacks.
     fn receive_view(
         &self,
-        said: &mut PresenceSender,
+        sender: &mut PresenceSender,
         pieces: &mut ChunkAssembler,
         view: &PresenceView,
     ) -> Result<bool, Status> {
@@ -232,8 +232,8 @@ impl PresenceClient {
             return Err(Status::internal("an update from the leader depends on an earlier one that was not received"));
         }
         bulletin.events.into_iter().for_each(|event| self.events.receive(event));
-        let is_first = said.events.is_none();
-        said.events.get_or_insert_default().join(&bulletin.through);
+        let is_first = sender.events.is_none();
+        sender.events.get_or_insert_default().join(&bulletin.through);
         Ok(is_first)
     }
 }

@@ -151,14 +151,14 @@ pub(super) fn pairs_of<'a>(
 /// Returns the facts of all writers. `held` selects those that stay with a live owner even if it does not deliver.
 pub(super) fn writers(state: &State, reports: &Reports, held: impl Fn(&WriterId) -> bool) -> Vec<WriterFacts> {
     let of = |(id, writer)| {
-        let facts = writer_facts(state, reports, (id, writer));
+        let facts = writer_facts(state, reports, id, writer);
         WriterFacts { hold: facts.hold && held(id), ..facts }
     };
     state.writers().iter().map(of).collect()
 }
 
 /// A writer moves as a whole, so it can move only if none of its streams would lose anything.
-fn writer_facts(state: &State, reports: &Reports, (id, writer): (&WriterId, &Writer)) -> WriterFacts {
+fn writer_facts(state: &State, reports: &Reports, id: &WriterId, writer: &Writer) -> WriterFacts {
     let targets = writer.connectors.iter().filter_map(|name| state.connectors().get(name)).map(|c| c.target);
     let pairs: Vec<StreamPair<'_>> = pairs_of(state, reports, writer).collect();
     let owners = || pairs.iter().filter_map(|pair| pair.owner);

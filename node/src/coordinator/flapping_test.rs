@@ -124,7 +124,7 @@ impl Cluster {
             moved.extend(owner.filter(|_| owner != placement.owner).map(|_| facts.id.clone()));
             self.assign(facts, placement, now_ms);
         }
-        if let Some(step) = self.balance.next((&nodes, &writers), is_settled && is_calm, now_ms) {
+        if let Some(step) = self.balance.next(&nodes, &writers, is_settled && is_calm, now_ms) {
             self.balance.assigned(now_ms);
             let facts = writers.iter().find(|facts| facts.id == step.writer).expect("one of them");
             moved.extend(facts.assignment.iter().filter(|now| Some(now.owner) != step.owner).map(|_| facts.id.clone()));

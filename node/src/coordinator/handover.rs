@@ -28,6 +28,7 @@ pub(super) struct HandoverInputs<'a> {
     pub(super) state: &'a State,
     pub(super) reports: &'a Reports,
     pub(super) nodes: &'a [NodeFacts],
+    pub(super) now_ms: u64,
 }
 
 /// Whether a change goes ahead if its new standby does not become ready.
@@ -81,9 +82,9 @@ impl Handovers {
     pub(super) fn step(
         &mut self,
         cluster: &HandoverInputs<'_>,
-        (writer, to): (&WriterFacts, Placement),
+        writer: &WriterFacts,
+        to: Placement,
         need: MoveNecessity,
-        now_ms: u64,
     ) -> HandoverStep {
         let Some((now, standby)) = cluster.live_pair(writer) else { return HandoverStep::Assign(to) };
         let streams = cluster.streams(&writer.id);
@@ -101,6 +102,7 @@ impl Handovers {
         if !is_supported && need == MoveNecessity::Optional {
             return HandoverStep::Abandon;
         }
+        let now_ms = cluster.now_ms;
         let known = self.last_round.get(&writer.id).filter(|known| known.to == to.standby).copied();
         let mut handover = known.unwrap_or(Handover { to: to.standby, since_ms: now_ms, connected_since_ms: None });
         let is_reserve = is_supported && now.reserve == to.standby;

@@ -66,9 +66,9 @@ impl Case {
         let liveness = |id| if self.dead == Some(id) { Liveness::Dead } else { Liveness::Up };
         let nodes = facts::nodes(&self.state, &self.reports, 1, liveness);
         let writer = facts::writers(&self.state, &self.reports, |_| false).remove(0);
-        let cluster = HandoverInputs { state: &self.state, reports: &self.reports, nodes: &nodes };
+        let cluster = HandoverInputs { state: &self.state, reports: &self.reports, nodes: &nodes, now_ms };
         self.handovers.begin_round();
-        self.handovers.step(&cluster, (&writer, to), self.need, now_ms)
+        self.handovers.step(&cluster, &writer, to, self.need)
     }
 
     fn replace(&mut self, now_ms: u64) -> HandoverStep {

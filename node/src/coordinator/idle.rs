@@ -23,7 +23,8 @@ impl IdleStreams {
     /// Holds back planned moves of the writers with such a stream. `writers` must be sorted by id.
     pub(super) fn hold_back_moves(
         &mut self,
-        (state, reports): (&State, &Reports),
+        state: &State,
+        reports: &Reports,
         writers: &mut [WriterFacts],
         now_ms: u64,
     ) {
@@ -60,7 +61,7 @@ mod tests {
             let mut idle = IdleStreams::default();
             [0, WAIT_MS_MAX - 1, WAIT_MS_MAX].map(|now_ms| {
                 let mut writers = facts::writers(&state, &reports, |_| false);
-                idle.hold_back_moves((&state, &reports), &mut writers, now_ms);
+                idle.hold_back_moves(&state, &reports, &mut writers, now_ms);
                 writers[0].redundant
             })
         };

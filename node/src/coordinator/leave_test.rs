@@ -27,18 +27,18 @@ struct LeaveFixture {
 impl LeaveFixture {
     fn new() -> Self {
         let (state, view) = (watch::Sender::new(Arc::default()), watch::Sender::default());
-        let mut scene = Self { state, view, index: 0 };
+        let mut fixture = Self { state, view, index: 0 };
         let config = [("websocket.url", "ws://feed"), ("kafka.topic", "t")];
         let config: Config = config.into_iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
         let node = |id: NodeId| NodeRecord { id, name: format!("n{id}"), ..NodeRecord::default() };
-        scene.apply(Command::bootstrap(ClusterId("c".to_owned()), "c".to_owned(), Epoch::default()));
-        scene.apply(Command::PutNode { node: node(ME) });
-        scene.apply(Command::PutNode { node: node(OTHER) });
+        fixture.apply(Command::bootstrap(ClusterId("c".to_owned()), "c".to_owned(), Epoch::default()));
+        fixture.apply(Command::PutNode { node: node(ME) });
+        fixture.apply(Command::PutNode { node: node(OTHER) });
         let name = "prices".to_owned();
-        scene.apply(Command::CreateConnector { name, config, target: TargetState::Running });
-        scene.assign(ME);
-        scene.reports(ME, |_| {});
-        scene
+        fixture.apply(Command::CreateConnector { name, config, target: TargetState::Running });
+        fixture.assign(ME);
+        fixture.reports(ME, |_| {});
+        fixture
     }
 
     fn apply(&mut self, command: Command) {
@@ -94,70 +94,70 @@ impl LeaveFixture {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_stays_until_the_new_owner_delivers() {
-    let mut scene = LeaveFixture::new();
-    let leaving = scene.leaving();
-    let said = leaving.say.subscribe();
+    let mut fixture = LeaveFixture::new();
+    let leaving = fixture.leaving();
+    let is_leaving = leaving.say.subscribe();
     let mut leave = pin!(leaving.leave());
     assert!(poll!(&mut leave).is_pending());
-    assert!(*said.borrow(), "the leader would not move its writers");
-    scene.assign(OTHER);
-    scene.reports(ME, |_| {});
+    assert!(*is_leaving.borrow(), "the leader would not move its writers");
+    fixture.assign(OTHER);
+    fixture.reports(ME, |_| {});
     assert!(poll!(&mut leave).is_pending(), "the writer still runs here");
-    scene.reports(OTHER, |_| {});
+    fixture.reports(OTHER, |_| {});
     assert!(poll!(&mut leave).is_pending(), "moved, and not delivered yet");
-    scene.reports(OTHER, |report| {
+    fixture.reports(OTHER, |report| {
         report.delivering = true;
         report.epoch = Epoch(0);
     });
     assert!(poll!(&mut leave).is_pending(), "that was an earlier epoch");
-    scene.reports(OTHER, |report| report.delivering = true);
+    fixture.reports(OTHER, |report| report.delivering = true);
     assert!(poll!(&mut leave).is_ready());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_new_owner_that_failed_or_has_nothing_to_do_is_not_waited_for() {
-    let mut scene = LeaveFixture::new();
-    let mut leave = pin!(scene.leaving().leave());
+    let mut fixture = LeaveFixture::new();
+    let mut leave = pin!(fixture.leaving().leave());
     assert!(poll!(&mut leave).is_pending());
-    scene.assign(OTHER);
-    scene.reports(OTHER, |report| report.failed = Some("the topic is gone".to_owned()));
+    fixture.assign(OTHER);
+    fixture.reports(OTHER, |report| report.failed = Some("the topic is gone".to_owned()));
     assert!(poll!(&mut leave).is_ready());
 
-    let mut scene = LeaveFixture::new();
-    let mut leave = pin!(scene.leaving().leave());
+    let mut fixture = LeaveFixture::new();
+    let mut leave = pin!(fixture.leaving().leave());
     assert!(poll!(&mut leave).is_pending());
-    scene.apply(Command::DeleteConnector { name: "prices".to_owned(), expected_revision: 0 });
-    scene.nothing_runs();
+    fixture.apply(Command::DeleteConnector { name: "prices".to_owned(), expected_revision: 0 });
+    fixture.nothing_runs();
     assert!(poll!(&mut leave).is_ready());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_paused_stream_does_not_delay_leaving() {
-    let mut scene = LeaveFixture::new();
-    scene.apply(Command::SetTarget { name: "prices".to_owned(), target: TargetState::Paused });
-    scene.nothing_runs();
-    assert!(poll!(pin!(scene.leaving().leave())).is_ready());
+    let mut fixture = LeaveFixture::new();
+    fixture.apply(Command::SetTarget { name: "prices".to_owned(), target: TargetState::Paused });
+    fixture.nothing_runs();
+    assert!(poll!(pin!(fixture.leaving().leave())).is_ready());
 }
 
 #[tokio::test(start_paused = true)]
 async fn leaving_waits_no_longer_than_the_timeouts() {
-    let mut scene = LeaveFixture::new();
-    let (began, leave) = (Instant::now(), scene.leaving().leave());
+    let mut fixture = LeaveFixture::new();
+    let (began, leave) = (Instant::now(), fixture.leaving().leave());
     leave.await;
     assert_eq!(began.elapsed().as_secs(), LEAVE_MAX.as_secs(), "the writer was never moved");
 
-    scene.assign(ME);
-    let (began, mut leave) = (Instant::now(), pin!(scene.leaving().leave()));
+    fixture.assign(ME);
+    let (began, mut leave) = (Instant::now(), pin!(fixture.leaving().leave()));
     assert!(poll!(&mut leave).is_pending());
-    scene.assign(OTHER);
-    scene.reports(OTHER, |_| {});
+    fixture.assign(OTHER);
+    fixture.reports(OTHER, |_| {});
     leave.await;
     assert_eq!(began.elapsed().as_secs(), DELIVERED_WITHIN.as_secs(), "moved, and never delivered");
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_last_node_leaves_at_once() {
-    let scene = LeaveFixture::new();
-    scene.view.send_modify(|view| view.nodes.get_mut(&OTHER).unwrap().up = false);
-    assert!(poll!(pin!(scene.leaving().leave())).is_ready());
+    let fixture = LeaveFixture::new();
+    fixture.view.send_modify(|view| view.nodes.get_mut(&OTHER).unwrap().up = false);
+    assert!(poll!(pin!(fixture.leaving().leave())).is_ready());
 }

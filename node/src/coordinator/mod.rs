@@ -60,11 +60,11 @@ const EVENTS_BYTES_MAX: usize = 256 * 1024;
 /// Minimum interval before a message with new events, to batch them: each message also carries a report delta.
 const EVENT_BATCH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits until there are new events and `EVENT_BATCH_INTERVAL` has passed since `said_at`.
-async fn wait_for_events(added: &mut watch::Receiver<u64>, said_at: Instant) {
+/// Waits until there are new events and `EVENT_BATCH_INTERVAL` has passed since `sent_at`.
+async fn wait_for_events(added: &mut watch::Receiver<u64>, sent_at: Instant) {
     // The log lives as long as the node.
     let _ = added.changed().await;
-    tokio::time::sleep_until(said_at + EVENT_BATCH_INTERVAL).await;
+    tokio::time::sleep_until(sent_at + EVENT_BATCH_INTERVAL).await;
 }
 
 /// A node's message to the leader, sent as JSON in `PresenceReport`.

@@ -29,7 +29,7 @@ pub(super) struct DueUpdate {
     pub(super) connector: String,
     pub(super) revision: u64,
     /// Both owner and standby restart.
-    pub(super) anew: bool,
+    pub(super) restart_both: bool,
 }
 
 /// The pending rolling updates, by connector.
@@ -71,7 +71,7 @@ impl RollingUpdates {
             };
             let carries = wait.standby_carries(&pair, now_ms) || may_fix_failed_owner(&pair);
             if carries || wait.is_wait_pointless(&pair, now_ms) {
-                due.push(DueUpdate { connector: connector.clone(), revision, anew: !carries });
+                due.push(DueUpdate { connector: connector.clone(), revision, restart_both: !carries });
             }
             self.waits.insert(connector, wait);
         }
@@ -166,7 +166,7 @@ mod tests {
         });
         let due = RollingUpdates::default().due(&Arc::new(state), &reports, 0).pop()?;
         assert_eq!((due.connector.as_str(), due.revision), ("prices", NEWEST));
-        Some(due.anew)
+        Some(due.restart_both)
     }
 
     #[test]
@@ -208,7 +208,7 @@ mod tests {
     /// Returns the seconds until an update without redundancy is due, and whether it reopens both. The update changed
     /// `key`; `change` receives the seconds since the update.
     fn first_due(key: &str, change: impl Fn(&mut WriterReport, &mut WriterReport, u64)) -> Option<(u64, bool)> {
-        let mut changeovers = RollingUpdates::default();
+        let mut updates = RollingUpdates::default();
         let (mut state, _) = fixture(|_, _| {});
         let mut apply = |index, command| {
             state.apply(index, &Proposal { request_id: String::new(), asked: 0, proposed_at_ms: 0, command });
@@ -216,7 +216,7 @@ mod tests {
         };
         let name = "prices".to_owned();
         let before = apply(7, Command::TakeUp { name: name.clone(), revision: NEWEST, anew: false });
-        assert_eq!(changeovers.due(&before, &Reports::new(), 0), []);
+        assert_eq!(updates.due(&before, &Reports::new(), 0), []);
         let mut config = before.connectors()[&name].config.clone();
         config.insert(key.to_owned(), "other".to_owned());
         let after = apply(
@@ -229,7 +229,7 @@ mod tests {
                 (owner.delivering, owner.redundant, standby.revision) = (true, false, 8);
                 change(owner, standby, seconds);
             });
-            Some((seconds, changeovers.due(&after, &reports, seconds * 1_000).pop()?.anew))
+            Some((seconds, updates.due(&after, &reports, seconds * 1_000).pop()?.restart_both))
         })
     }
 
@@ -276,7 +276,7 @@ mod tests {
     #[test]
     fn an_update_reopens_only_streams_that_cannot_be_interrupted_or_will_never_align() {
         let due_at = |now_ms: &[u64], change: &dyn Fn(&mut WriterReport, &mut WriterReport)| {
-            let mut changeovers = RollingUpdates::default();
+            let mut updates = RollingUpdates::default();
             let due = |now_ms: &u64| {
                 let (state, reports) = fixture(|owner, standby| {
                     outdated(owner, standby);
@@ -284,7 +284,7 @@ mod tests {
                     standby.frames_received += now_ms;
                     change(owner, standby);
                 });
-                changeovers.due(&Arc::new(state), &reports, *now_ms).len()
+                updates.due(&Arc::new(state), &reports, *now_ms).len()
             };
             now_ms.iter().map(due).collect::<Vec<_>>()
         };

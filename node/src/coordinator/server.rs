@@ -117,9 +117,9 @@ impl Inbound {
             self.raft.check(self.peer.as_ref(), message.envelope.as_ref())?;
             let sender = message.envelope.map(|envelope| envelope.from_node);
             if let Some(body) = self.pieces.add(&message.body, message.more)? {
-                let told: PresenceMessage = serde_json::from_slice(&body)
+                let presence: PresenceMessage = serde_json::from_slice(&body)
                     .map_err(|error| Status::invalid_argument(format!("unreadable report: {error}")))?;
-                let reported = told.report.node_id();
+                let reported = presence.report.node_id();
                 if sender != Some(reported) || *self.from.get_or_insert(reported) != reported {
                     let sender = sender.unwrap_or_default();
                     let text = format!(
@@ -127,7 +127,7 @@ impl Inbound {
                     );
                     return Err(Status::invalid_argument(text));
                 }
-                return Ok(Some(told));
+                return Ok(Some(presence));
             }
         }
         Ok(None)
@@ -145,44 +145,44 @@ impl PresenceSession {
     /// Handles one message and returns the node's updated full report.
     async fn receive_report(
         &self,
-        told: PresenceMessage,
+        presence: PresenceMessage,
         known: Option<Arc<NodeReport>>,
     ) -> Result<Arc<NodeReport>, Status> {
         // Store the events before a bulletin can acknowledge them.
-        told.events.into_iter().for_each(|event| self.events.receive(event));
-        let report = told.report.apply_shared(known);
+        presence.events.into_iter().for_each(|event| self.events.receive(event));
+        let report = presence.report.apply_shared(known);
         let report = report.ok_or_else(|| Status::invalid_argument("a stream must begin with a full report"))?;
         let received =
-            CoordinatorInput::Report { stream: self.stream, report: report.clone(), suspects: told.suspects };
+            CoordinatorInput::Report { stream: self.stream, report: report.clone(), suspects: presence.suspects };
         self.coordinator.send(received).await;
         Ok(report)
     }
 
     /// Forwards reports to the coordinator until the stream ends or fails.
     async fn listen(&self, mut inbound: Inbound, mut known: Arc<NodeReport>) -> Result<(), Status> {
-        while let Some(told) = inbound.next().await? {
-            known = self.receive_report(told, Some(known)).await?;
+        while let Some(presence) = inbound.next().await? {
+            known = self.receive_report(presence, Some(known)).await?;
         }
         Ok(())
     }
 
     /// Sends view deltas at intervals, and events at once, for as long as this node is the leader.
-    async fn announce(&self, out: &mpsc::Sender<Result<PresenceView, Status>>, mut told: EventWatermarks) {
+    async fn announce(&self, out: &mpsc::Sender<Result<PresenceView, Status>>, mut sent: EventWatermarks) {
         let mut added = self.events.added();
         let mut tick = tokio::time::interval(BULLETIN_EVERY);
-        let (mut reported_view, mut said_at) = (ViewDeltaEncoder::default(), Instant::now());
+        let (mut reported_view, mut sent_at) = (ViewDeltaEncoder::default(), Instant::now());
         loop {
             tokio::select! {
                 _ = tick.tick() => {}
-                () = wait_for_events(&mut added, said_at) => {}
+                () = wait_for_events(&mut added, sent_at) => {}
             }
-            said_at = Instant::now();
+            sent_at = Instant::now();
             // Events that do not fit into one message follow at once.
             loop {
                 if !self.coordinator.leads() {
                     return;
                 }
-                let events: Vec<_> = self.events.next_batch(&mut told, EVENTS_BYTES_MAX);
+                let events: Vec<_> = self.events.next_batch(&mut sent, EVENTS_BYTES_MAX);
                 let more = !events.is_empty();
                 let events = events.into_iter().map(|event| (*event).clone()).collect();
                 let view = self.coordinator.view_delta(&mut reported_view);

@@ -229,8 +229,8 @@ impl ConversionConfig {
         if record.timestamp_ms != read_ms {
             return record.timestamp_ms;
         }
-        let said = self.timestamp.as_ref().and_then(|field| event_time::ms(&field.text(&record.payload)?));
-        said.map_or(read_ms, |said_ms| said_ms.min(read_ms))
+        let event_time_ms = self.timestamp.as_ref().and_then(|field| event_time::ms(&field.text(&record.payload)?));
+        event_time_ms.map_or(read_ms, |event_ms| event_ms.min(read_ms))
     }
 
     /// Builds the dead letter headers of Kafka Connect, except for topic, partition and offset, which a feed does not

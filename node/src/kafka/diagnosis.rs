@@ -38,8 +38,11 @@ impl ProducerClient {
         let lookup = self.options.topics.lookup(&self.options);
         let leaders = lookup.and_then(|lookup| lookup.readable.leaders(&partitions, deadline));
         let leaders = leaders.unwrap_or_default();
-        let without: BTreeMap<KafkaPartition, Error> =
-            partitions.into_iter().zip(leaders).filter_map(|(place, leader)| Some((place, leader.err()?))).collect();
+        let without: BTreeMap<KafkaPartition, Error> = partitions
+            .into_iter()
+            .zip(leaders)
+            .filter_map(|(partition, leader)| Some((partition, leader.err()?)))
+            .collect();
         let fault = |batch: &&Batch| Some((batch.target.stream, without.get(&batch.topic_partition())?.clone()));
         batches.iter().filter_map(fault).collect()
     }

@@ -223,10 +223,10 @@ impl<'a> RequestTimer<'a> {
     /// `Unreachable`.
     pub(super) fn timeout_error(self, why: String, trouble: Option<(Code, String)>) -> Error {
         match trouble {
-            Some((code, said)) if class(code) == ErrorClass::Rejected => {
-                refusal("the connection", code, said, "DESCRIBE")
+            Some((code, broker_message)) if class(code) == ErrorClass::Rejected => {
+                refusal("the connection", code, broker_message, "DESCRIBE")
             }
-            Some((_, said)) => self.unreachable(format!("{why}; {said}")),
+            Some((_, broker_message)) => self.unreachable(format!("{why}; {broker_message}")),
             None => self.unreachable(why),
         }
     }

@@ -44,18 +44,18 @@ impl Default for InitPermits {
 impl InitPermits {
     /// Creates the permits, with a concurrency limit for each cause.
     pub fn new(takeovers_max: usize, reopenings_max: usize) -> Self {
-        let places = |count: usize| Arc::new(Semaphore::new(count.max(1)));
-        Self { takeovers: places(takeovers_max), reopenings: places(reopenings_max) }
+        let permits = |count: usize| Arc::new(Semaphore::new(count.max(1)));
+        Self { takeovers: permits(takeovers_max), reopenings: permits(reopenings_max) }
     }
 
     /// Waits for a permit, in FIFO order within each cause. Hold it until the producer is open, but not while reading
     /// the tail: the read may wait for transactions that only another initialisation ends.
     pub async fn acquire(&self, cause: InitCause) -> InitPermit {
-        let places = match cause {
+        let permits = match cause {
             InitCause::Takeover => &self.takeovers,
             InitCause::Reopening => &self.reopenings,
         };
-        let permit = Arc::clone(places).acquire_owned().await;
+        let permit = Arc::clone(permits).acquire_owned().await;
         InitPermit { _permit: permit.expect("the semaphore is never closed") }
     }
 }

@@ -49,6 +49,15 @@ const METADATA_TTL_FACTOR: u32 = 10;
 /// Upper bound of that cache time: newly created topics must become visible well within `topic_ms_max`.
 const METADATA_TTL_MAX: Duration = Duration::from_secs(2);
 
+/// The time limits for retrying an offset request.
+#[derive(Clone, Copy)]
+struct RetryLimits {
+    /// Timeout for one attempt if there is a single leader.
+    timeout: Duration,
+    /// Deadline for all attempts.
+    deadline: Instant,
+}
+
 /// A cached metadata response for all topics.
 struct CachedMetadata {
     at: Instant,
@@ -268,7 +277,7 @@ impl MetadataClient {
             timeout *= 2;
             // A dead broker may refuse immediately and repeatedly, until there is a new leader.
             thread::sleep(STALE_PAUSE);
-            leaders = self.query_each_leader(of, which, (timeout, deadline), &mut answers);
+            leaders = self.query_each_leader(of, which, RetryLimits { timeout, deadline }, &mut answers);
         }
         let mut reasons = HashMap::new();
         for attempt in 0..=STALE_ATTEMPTS_MAX {
@@ -335,7 +344,7 @@ impl MetadataClient {
         &self,
         of: &[KafkaPartition],
         which: Offset,
-        (timeout, deadline): (Duration, Instant),
+        RetryLimits { timeout, deadline }: RetryLimits,
         answers: &mut [Result<i64, KafkaError>],
     ) -> usize {
         let mut led: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
@@ -345,10 +354,10 @@ impl MetadataClient {
         // With several leaders each gets one share of the time. A single leader is retried until the deadline.
         let share =
             if led.len() > 1 { time_left(deadline) / led.len() as u32 } else { timeout.min(time_left(deadline)) };
-        for places in led.values() {
-            let asked: Vec<KafkaPartition> = places.iter().map(|at| of[*at].clone()).collect();
+        for indices in led.values() {
+            let asked: Vec<KafkaPartition> = indices.iter().map(|at| of[*at].clone()).collect();
             let response = self.attempt(&asked, which, Instant::now() + share);
-            places.iter().zip(response).for_each(|(at, response)| answers[*at] = response);
+            indices.iter().zip(response).for_each(|(at, response)| answers[*at] = response);
         }
         led.len()
     }

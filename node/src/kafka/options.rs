@@ -168,8 +168,8 @@ impl Target {
         match of {
             0 => Some(self.at(&self.topic, partition)),
             ..0 => {
-                let places = self.dated_topics().map(|topic| (number - first_dated(topic), topic));
-                let (partition, topic) = places.filter(|(partition, _)| partition >> PARTITION_BITS == 0).min()?;
+                let candidates = self.dated_topics().map(|topic| (number - first_dated(topic), topic));
+                let (partition, topic) = candidates.filter(|(partition, _)| partition >> PARTITION_BITS == 0).min()?;
                 Some(self.at(topic, partition))
             }
             _ => self.others.iter().find(|topic| tag(topic) == of).map(|topic| self.at(topic, partition)),
@@ -193,7 +193,7 @@ impl Target {
 
     /// Returns the topic that `number` identifies, if it is a time-based topic.
     pub fn dated_topic(&self, number: i32) -> Option<String> {
-        (number < 0).then(|| self.at_partition(number))?.map(|place| place.topic)
+        (number < 0).then(|| self.at_partition(number))?.map(|partition| partition.topic)
     }
 
     /// Returns this target, extended by the topics that the stream wrote to as `former`.
@@ -209,7 +209,7 @@ impl Target {
         if number < 0 {
             return Some(number);
         }
-        former.at_partition(number).map(|place| self.number_of(&place.topic, place.partition))
+        former.at_partition(number).map(|at| self.number_of(&at.topic, at.partition))
     }
 
     /// Refuses topics whose tags collide, since acks could not tell them apart.

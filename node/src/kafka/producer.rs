@@ -143,12 +143,13 @@ impl FencedProducer {
         let second = ProducerClient::create(options, transactional_id, targets)?;
         let (commands, inbox) = mpsc::channel();
         let connected = Arc::new(AtomicBool::new(false));
-        let tell = Arc::clone(&connected);
+        let thread_connected = Arc::clone(&connected);
         let (transactional_id, targets) = (transactional_id.to_owned(), targets.to_vec());
-        let door = ProducerFactory { options: options.clone(), transactional_id, targets };
+        let factory = ProducerFactory { options: options.clone(), transactional_id, targets };
+        let prepared = WarmClients { first, second, network: None };
         thread::Builder::new()
             .name("kafka-writer".to_owned())
-            .spawn(move || run(door, (first, second), &inbox, &tell))
+            .spawn(move || run(factory, prepared, &inbox, &thread_connected))
             .map_err(|e| rejected("to start a producer thread", e.to_string()))?;
         Ok(WarmProducer { commands, connected })
     }
@@ -220,9 +221,10 @@ impl ProducerFactory {
     fn partitions(&self) -> Vec<KafkaPartition> {
         let deadline = Instant::now() + Duration::from_millis(self.options.read_ms_max);
         let lookup = self.options.topics.lookup(&self.options);
-        let places = lookup.map(|lookup| lookup.stream_partitions(&self.targets, deadline)).unwrap_or_default();
+        let stream_partitions =
+            lookup.map(|lookup| lookup.stream_partitions(&self.targets, deadline)).unwrap_or_default();
         // A topic whose lookup fails is left to the first write to it.
-        partitions_of(places.iter().flatten().flatten())
+        partitions_of(stream_partitions.iter().flatten().flatten())
     }
 
     fn create(&self) -> Result<ProducerClient, Error> {
@@ -256,11 +258,11 @@ type Leaders = Result<Vec<Result<i32, Error>>, Error>;
 
 impl PendingLookup {
     fn at(partitions: Vec<KafkaPartition>, options: &Options, within: Duration) -> Self {
-        let (tell, answer) = mpsc::channel();
+        let (sender, answer) = mpsc::channel();
         let (options, asked) = (options.clone(), partitions.clone());
         // If the thread cannot start, the sender is dropped and `answer` returns `Closed`.
         spawn("kafka-look", move || {
-            let _ = tell.send(options.topics.refresh(&options, &asked, Instant::now() + within));
+            let _ = sender.send(options.topics.refresh(&options, &asked, Instant::now() + within));
         });
         Self { partitions, answer }
     }
@@ -280,21 +282,21 @@ impl WarmClients {
     /// write.
     fn connect(
         &mut self,
-        door: &ProducerFactory,
+        factory: &ProducerFactory,
         to: &[KafkaPartition],
         leaders: Leaders,
         within: Duration,
     ) -> Result<(), Error> {
-        let options = &door.options;
+        let options = &factory.options;
         let mut network = self.network.take().unwrap_or_default();
         let met = network.partition_by_broker.len();
         network.record_leaders(to, leaders?)?;
         let has_grown = network.partition_by_broker.len() > met;
-        let batch_bytes = options.batch_bytes(door.targets.iter().map(|target| target.topic.as_str()));
+        let batch_bytes = options.batch_bytes(factory.targets.iter().map(|target| target.topic.as_str()));
         for client in [&mut self.first, &mut self.second] {
             let is_unfit = batch_bytes < client.batch_bytes || client.staleness.is_stale();
             if is_unfit {
-                *client = door.create()?;
+                *client = factory.create()?;
             }
             if is_unfit || has_grown {
                 client.connect(network.partition_by_broker.values(), within)?;
@@ -331,24 +333,18 @@ impl KnownBrokers {
 }
 
 /// Runs the producer's thread: warm, open, write. Ends when the handle is dropped or an outcome finishes the producer.
-fn run(
-    mut door: ProducerFactory,
-    (first, second): (ProducerClient, ProducerClient),
-    inbox: &Receiver<Command>,
-    connected: &AtomicBool,
-) {
-    let mut prepared = WarmClients { first, second, network: None };
-    let Some(reply) = stay_warm(&mut door, &mut prepared, inbox, connected) else { return };
-    match open(&door, prepared) {
+fn run(mut factory: ProducerFactory, mut prepared: WarmClients, inbox: &Receiver<Command>, connected: &AtomicBool) {
+    let Some(reply) = stay_warm(&mut factory, &mut prepared, inbox, connected) else { return };
+    match open(&factory, prepared) {
         // If the caller has stopped waiting, drop the producer: nothing else would close it.
         Ok(mut client) if !reply.is_closed() => {
             client.poll_in_background();
-            let cleared = client.clear(&door.partitions());
+            let cleared = client.clear(&factory.partitions());
             let is_open = cleared.is_ok();
             if reply.send(cleared).is_ok() && is_open {
                 // This overlaps with the caller confirming the assignment and reading the tails.
-                client.learn_leaders(&door.transactional_id, &partitions_of(&door.targets));
-                serve(&door.options, client, inbox);
+                client.learn_leaders(&factory.transactional_id, &partitions_of(&factory.targets));
+                serve(&factory.options, client, inbox);
             }
         }
         Ok(_) => {}
@@ -358,24 +354,24 @@ fn run(
 
 /// Keeps both clients connected until an `Open` command arrives. Returns `None` if the handle is dropped.
 fn stay_warm(
-    door: &mut ProducerFactory,
+    factory: &mut ProducerFactory,
     prepared: &mut WarmClients,
     inbox: &Receiver<Command>,
     response: &AtomicBool,
 ) -> Option<oneshot::Sender<Result<(), Error>>> {
-    let mut aim = LookupSchedule::new(&door.targets, Instant::now());
+    let mut aim = LookupSchedule::new(&factory.targets, Instant::now());
     let mut looking: Option<PendingLookup> = None;
     let within = Duration::from_millis(CONNECT_MS_MAX);
     loop {
         let wait = if looking.is_some() { LOOKUP_POLL_INTERVAL } else { aim.wait(Instant::now()) };
         match inbox.recv_timeout(wait) {
             Ok(Command::Open(targets, reply)) => {
-                door.targets = targets;
+                factory.targets = targets;
                 return Some(reply);
             }
             Ok(Command::SetTargets(targets)) => {
                 aim.set_targets(&targets, Instant::now());
-                door.targets = targets;
+                factory.targets = targets;
             }
             // No handle can write before it is open.
             Ok(Command::Write(_, reply)) => drop(reply.send((Err(Error::Closed.into()), false))),
@@ -384,7 +380,7 @@ fn stay_warm(
                 let Some(look) = looking.take() else {
                     let (partitions, all) = aim.next(Instant::now());
                     prepared.network.take_if(|_| all);
-                    looking = Some(PendingLookup::at(partitions, &door.options, within));
+                    looking = Some(PendingLookup::at(partitions, &factory.options, within));
                     continue;
                 };
                 let Some(leaders) = look.answer() else {
@@ -392,7 +388,7 @@ fn stay_warm(
                     continue;
                 };
                 let partitions = look.partitions;
-                let connected = prepared.connect(door, &partitions, leaders, within);
+                let connected = prepared.connect(factory, &partitions, leaders, within);
                 let connected = connected.inspect_err(|error| tracing::debug!(%error, "producer is not warm yet"));
                 response.store(connected.is_ok(), Ordering::Relaxed);
                 if connected.is_err() {
@@ -417,19 +413,22 @@ fn stay_warm(
 /// An abandoned client must be destroyed before its timer fires, or its next InitProducerId would fence our own
 /// producer. If that is too late, or its first request is still in flight, the cost is a `Fenced` error and another
 /// check of the assignment, never a record.
-fn open(door: &ProducerFactory, WarmClients { first, second, network }: WarmClients) -> Result<ProducerClient, Error> {
-    let deadline = Instant::now() + Duration::from_millis(door.options.open_ms_max);
+fn open(
+    factory: &ProducerFactory,
+    WarmClients { first, second, network }: WarmClients,
+) -> Result<ProducerClient, Error> {
+    let deadline = Instant::now() + Duration::from_millis(factory.options.open_ms_max);
     let left = || deadline.saturating_duration_since(Instant::now());
     let asked = Instant::now();
     let KnownBrokers { partition_by_broker: landmarks, round_trip } = match network {
         Some(network) => network,
         // Not connected yet: connecting first gives a more specific error than an init that times out.
         None => {
-            let lookup = door.options.topics.lookup(&door.options)?;
-            let partitions = partitions_of(&door.targets);
+            let lookup = factory.options.topics.lookup(&factory.options)?;
+            let partitions = partitions_of(&factory.targets);
             let leaders = lookup.readable.leaders(&partitions, deadline);
             let mut network = KnownBrokers::default();
-            network.record_leaders(&partitions, leaders.inspect_err(|_| door.options.topics.failed(&lookup))?)?;
+            network.record_leaders(&partitions, leaders.inspect_err(|_| factory.options.topics.failed(&lookup))?)?;
             first.connect(network.partition_by_broker.values(), left())?;
             network.measure(&first, left())?;
             network
@@ -440,7 +439,7 @@ fn open(door: &ProducerFactory, WarmClients { first, second, network }: WarmClie
     // connected just now, that measured the authentication time; a shorter timeout would abandon every client in
     // mid-handshake.
     let login = (began - asked).max(Duration::from_millis(HANDSHAKE_MS));
-    let handshake = if door.options.is_secured() { login } else { Duration::ZERO };
+    let handshake = if factory.options.is_secured() { login } else { Duration::ZERO };
     let mut timeout = handshake + (round_trip * QUICK_INIT_ROUND_TRIPS).max(Duration::from_millis(QUICK_INIT_MS));
     let mut connected = VecDeque::from([first, second]);
     let topic = landmarks.values().next().map(|landmark| landmark.topic.as_str());
@@ -450,7 +449,7 @@ fn open(door: &ProducerFactory, WarmClients { first, second, network }: WarmClie
         let client = match connected.pop_front() {
             Some(client) => client,
             None => {
-                let client = door.create()?;
+                let client = factory.create()?;
                 // Without a connection librdkafka looks for the coordinator once, and again 500 ms later
                 // (rd_kafka_txn_coord_query).
                 client.connect(landmarks.values(), left())?;
@@ -462,7 +461,7 @@ fn open(door: &ProducerFactory, WarmClients { first, second, network }: WarmClie
             || began.elapsed() >= Duration::from_millis(QUICK_INITS_MS);
         match client.init(topic, if last { left() } else { timeout.min(left()) }) {
             Ok(()) => {
-                let (took, writer) = (began.elapsed(), &door.transactional_id);
+                let (took, writer) = (began.elapsed(), &factory.transactional_id);
                 tracing::info!(%writer, objects, ?round_trip, ?took, "producer.opened");
                 return Ok(client);
             }

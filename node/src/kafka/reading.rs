@@ -116,10 +116,10 @@ impl PartitionReader {
 
     pub(super) fn end_offsets(&self, of: &[Target]) -> Vec<Result<Vec<(i32, i64)>, Error>> {
         let deadline = self.deadline();
-        let places = self.partitions(of, deadline);
-        let bounds = self.bounds(places.iter().flatten().flatten().map(Target::topic_partition), deadline);
+        let stream_partitions = self.partitions(of, deadline);
+        let bounds = self.bounds(stream_partitions.iter().flatten().flatten().map(Target::topic_partition), deadline);
         let end = |target: &Target| bounds[&target.topic_partition()].clone().map(|(_, end)| (target.number(), end));
-        places.into_iter().map(|places| places?.iter().map(end).collect()).collect()
+        stream_partitions.into_iter().map(|partitions| partitions?.iter().map(end).collect()).collect()
     }
 
     fn partitions(&self, of: &[Target], deadline: Instant) -> Vec<Result<Vec<Target>, Error>> {
@@ -131,17 +131,17 @@ impl PartitionReader {
 
     pub(super) fn read(&self, from: &[(Target, Vec<(i32, i64)>)]) -> Tails {
         let deadline = self.deadline();
-        let mut places = Vec::with_capacity(from.len());
+        let mut stream_partitions = Vec::with_capacity(from.len());
         for (number, (target, offsets)) in from.iter().enumerate() {
-            let place = |(named, offset): &(i32, i64)| {
+            let start_of = |(named, offset): &(i32, i64)| {
                 Some((number, *named, target.at_partition(*named)?.topic_partition(), *offset))
             };
-            places.extend(offsets.iter().filter_map(place));
+            stream_partitions.extend(offsets.iter().filter_map(start_of));
         }
-        let bounds = self.bounds(places.iter().map(|(_, _, partition, _)| partition.clone()), deadline);
+        let bounds = self.bounds(stream_partitions.iter().map(|(_, _, partition, _)| partition.clone()), deadline);
         let mut tails: Tails = from.iter().map(|_| Ok(Tail::default())).collect();
         let mut sections = BTreeMap::new();
-        for (number, named, partition, offset) in places {
+        for (number, named, partition, offset) in stream_partitions {
             let (first, end) = match &bounds[&partition] {
                 Ok(bounds) => *bounds,
                 Err(error) => {
@@ -170,16 +170,17 @@ impl PartitionReader {
 
     pub(super) fn read_last(&self, of: &[Target], records: usize) -> Tails {
         let (began, deadline) = (Instant::now(), self.deadline());
-        let places = self.partitions(of, deadline);
-        let bounds = self.bounds(places.iter().flatten().flatten().map(Target::topic_partition), deadline);
-        let known = |places: &Result<Vec<Target>, Error>| {
-            places
+        let stream_partitions = self.partitions(of, deadline);
+        let bounds = self.bounds(stream_partitions.iter().flatten().flatten().map(Target::topic_partition), deadline);
+        let known = |stream_partitions: &Result<Vec<Target>, Error>| {
+            stream_partitions
                 .as_ref()
                 .map_err(Clone::clone)?
                 .iter()
                 .try_for_each(|at| bounds[&at.topic_partition()].clone().map(drop))
         };
-        let mut tails: Tails = places.iter().map(|places| known(places).map(|()| Tail::default())).collect();
+        let mut tails: Tails =
+            stream_partitions.iter().map(|partitions| known(partitions).map(|()| Tail::default())).collect();
         let timeout = Duration::from_millis(self.options.read_ms_max) / LOOK_BACK_SHARE;
         let mut step = STEP_BACK;
         // All partitions go back by the same steps.
@@ -187,15 +188,16 @@ impl PartitionReader {
         while began.elapsed() < timeout {
             let mut sections = BTreeMap::new();
             for (number, target) in of.iter().enumerate() {
-                let (Ok(tail), Ok(places)) = (&tails[number], &places[number]) else { continue };
-                for at in places.iter().filter(|_| tail.records.len() < records) {
-                    let (place, named) = (at.topic_partition(), at.number());
-                    let Ok((first, end)) = &bounds[&place] else { continue };
+                let (Ok(tail), Ok(stream_partitions)) = (&tails[number], &stream_partitions[number]) else { continue };
+                for at in stream_partitions.iter().filter(|_| tail.records.len() < records) {
+                    let (topic_partition, named) = (at.topic_partition(), at.number());
+                    let Ok((first, end)) = &bounds[&topic_partition] else { continue };
                     let earliest = *first.max(&(end - LOOK_BACK_MAX));
                     let (next, start) = ((end - back - step).max(earliest), end - back);
                     if start > earliest {
-                        let section =
-                            sections.entry(place.clone()).or_insert_with(|| ReadRange::new(place.clone(), next, start));
+                        let section = sections
+                            .entry(topic_partition.clone())
+                            .or_insert_with(|| ReadRange::new(topic_partition.clone(), next, start));
                         section.streams.insert(target.stream, StreamCursor { number, named, from: next, seen: 0 });
                     }
                 }
@@ -210,10 +212,10 @@ impl PartitionReader {
             }
             (back, step) = (back + step, step * STEP_GROWTH);
         }
-        for ((target, places), tail) in of.iter().zip(&places).zip(&mut tails) {
-            if let (Ok(tail), Ok(places)) = (tail, places) {
+        for ((target, stream_partitions), tail) in of.iter().zip(&stream_partitions).zip(&mut tails) {
+            if let (Ok(tail), Ok(stream_partitions)) = (tail, stream_partitions) {
                 let end = |at: &Target| Some((at.number(), bounds[&at.topic_partition()].as_ref().ok()?.1));
-                tail.next_offsets = places.iter().filter_map(end).collect();
+                tail.next_offsets = stream_partitions.iter().filter_map(end).collect();
                 tail.complete(target);
                 let surplus = tail.records.len().saturating_sub(records);
                 tail.records.drain(..surplus);
@@ -277,13 +279,13 @@ impl PartitionReader {
         drop(consumer.unassign());
         for section in sections {
             let failed = section.failed.as_ref().or(collected.as_ref().err());
-            for place in section.streams.values() {
-                match (failed, &mut tails[place.number]) {
+            for cursor in section.streams.values() {
+                match (failed, &mut tails[cursor.number]) {
                     (Some(error), tail) => *tail = Err(error.clone()),
                     (None, Ok(tail)) => {
                         tail.foreign += section.foreign;
                         tail.other_cluster += section.other_cluster;
-                        tail.other_stream += section.own - place.seen;
+                        tail.other_stream += section.own - cursor.seen;
                     }
                     (None, Err(_)) => {}
                 }
@@ -426,15 +428,15 @@ impl ReadRange {
 
     /// Adds a record to the tail of its stream, if that stream is being read.
     fn add(&mut self, stamp: &Stamp, offset: i64, records_max: usize, tails: &mut Tails) {
-        let Some(place) = self.streams.get_mut(&stamp.stream) else { return };
-        place.seen += 1;
-        let Ok(tail) = &mut tails[place.number] else { return };
-        if offset < place.from {
+        let Some(cursor) = self.streams.get_mut(&stamp.stream) else { return };
+        cursor.seen += 1;
+        let Ok(tail) = &mut tails[cursor.number] else { return };
+        if offset < cursor.from {
             return;
         }
         if tail.records.len() >= records_max {
             let why = format!("it has more than {records_max} records since the last ack");
-            tails[place.number] = Err(rejected(format!("to read the tail of {}", self.partition.topic), why));
+            tails[cursor.number] = Err(rejected(format!("to read the tail of {}", self.partition.topic), why));
             return;
         }
         tail.epoch_max = tail.epoch_max.max(stamp.epoch);
@@ -445,7 +447,7 @@ impl ReadRange {
             fingerprint: stamp.fingerprint,
             subscription: stamp.subscription,
             index: stamp.index,
-            partition: place.named,
+            partition: cursor.named,
             offset,
         });
     }

@@ -30,7 +30,7 @@ const ROUNDING: Duration = Duration::from_millis(2);
 /// The staleness state of one client, shared by the threads that use it.
 #[derive(Debug)]
 pub(super) struct StalenessDetector {
-    deaf_after: Duration,
+    stale_after: Duration,
     state: Mutex<ClientHealth>,
 }
 
@@ -55,18 +55,18 @@ enum MetadataOutcome {
 
 impl StalenessDetector {
     pub(super) fn new(options: &Options) -> Self {
-        let deaf_after = if options.is_secured() { SECURED_STALE_AFTER } else { STALE_AFTER };
-        Self { deaf_after, state: Mutex::new(ClientHealth::Healthy) }
+        let stale_after = if options.is_secured() { SECURED_STALE_AFTER } else { STALE_AFTER };
+        Self { stale_after, state: Mutex::new(ClientHealth::Healthy) }
     }
 
     /// Returns a fresh state for the client's replacement.
     pub(super) fn fresh(&self) -> Self {
-        Self { deaf_after: self.deaf_after, state: Mutex::new(ClientHealth::Healthy) }
+        Self { stale_after: self.stale_after, state: Mutex::new(ClientHealth::Healthy) }
     }
 
     /// Returns how long to wait for any other call before requesting metadata, the only way to detect a stale client.
     pub(super) fn stale_after(&self) -> Duration {
-        self.deaf_after
+        self.stale_after
     }
 
     /// Returns whether the client is stale and must be replaced. Once true, it stays true.
@@ -81,7 +81,7 @@ impl StalenessDetector {
         topic: Option<&str>,
         deadline: Instant,
     ) -> KafkaResult<Metadata> {
-        let mut timeout = self.deaf_after;
+        let mut timeout = self.stale_after;
         loop {
             let asked = Instant::now();
             let within = timeout.min(deadline.saturating_duration_since(asked));
@@ -99,7 +99,7 @@ impl StalenessDetector {
                 _ => MetadataOutcome::Broker,
             };
             let mut state = self.state();
-            *state = state.after(outcome, asked, asked.elapsed(), self.deaf_after);
+            *state = state.after(outcome, asked, asked.elapsed(), self.stale_after);
             if answer.is_ok() || !has_timed_out(asked, within) || within < timeout || *state == ClientHealth::Stale {
                 return answer;
             }
@@ -119,7 +119,7 @@ impl StalenessDetector {
         within: Duration,
         call: impl Fn(Duration) -> KafkaResult<()>,
     ) -> KafkaResult<()> {
-        let (deadline, mut timeout) = (Instant::now() + within, self.deaf_after);
+        let (deadline, mut timeout) = (Instant::now() + within, self.stale_after);
         loop {
             let asked = Instant::now();
             let left = deadline.saturating_duration_since(asked);
@@ -131,7 +131,7 @@ impl StalenessDetector {
                 return outcome;
             }
             // Wait only as long as detection needs: the request may go to the one broker that hangs.
-            drop(self.metadata(of, topic, deadline.min(Instant::now() + self.deaf_after)));
+            drop(self.metadata(of, topic, deadline.min(Instant::now() + self.stale_after)));
             if self.is_stale() {
                 return outcome;
             }
@@ -146,11 +146,11 @@ impl StalenessDetector {
 }
 
 impl ClientHealth {
-    fn after(self, outcome: MetadataOutcome, asked: Instant, took: Duration, deaf_after: Duration) -> Self {
+    fn after(self, outcome: MetadataOutcome, asked: Instant, took: Duration, stale_after: Duration) -> Self {
         let since = if let Self::Searching(since) = self { since } else { asked };
         match outcome {
             _ if self == Self::Stale => Self::Stale,
-            MetadataOutcome::NoBroker if asked + took + ROUNDING >= since + deaf_after => Self::Stale,
+            MetadataOutcome::NoBroker if asked + took + ROUNDING >= since + stale_after => Self::Stale,
             MetadataOutcome::NoBroker => Self::Searching(since),
             MetadataOutcome::Broker | MetadataOutcome::NeverConnected => Self::Healthy,
         }

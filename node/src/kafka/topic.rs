@@ -151,7 +151,7 @@ fn find(
         topics.keys().filter_map(|topic| Some((topic.clone(), Err(check_name(topic).err()?)))).collect();
     let named = topics.iter().filter(|(topic, _)| !found.contains_key(*topic));
     let mut absent: MissingTopics<'_> = named.map(|(topic, creation)| (topic.as_str(), creation)).collect();
-    collect_existing(lookup, &mut absent, &mut found, (METADATA_TTL, deadline))?;
+    collect_existing(lookup, &mut absent, &mut found, METADATA_TTL, deadline)?;
     let (mut absent, refused): (MissingTopics<'_>, MissingTopics<'_>) =
         absent.into_iter().partition(|(_, creation)| creation.create);
     found.extend(missing(refused, "does not exist and this connector may not create it"));
@@ -164,7 +164,7 @@ fn find(
     let _turn = lookup.lock_creation();
     // The previous holder of the lock may have created these along with its own.
     let deadline = Instant::now() + Duration::from_millis(options.topic_ms_max);
-    collect_existing(lookup, &mut absent, &mut found, (METADATA_TTL, deadline))?;
+    collect_existing(lookup, &mut absent, &mut found, METADATA_TTL, deadline)?;
     if absent.is_empty() {
         return Ok(found);
     }
@@ -204,7 +204,7 @@ fn create(
     }
     let (mut created, mut age_max, mut pause) = (TopicResults::new(), Duration::ZERO, POLL_PAUSE_MIN);
     loop {
-        collect_existing(lookup, &mut wanted, &mut created, (age_max, deadline))?;
+        collect_existing(lookup, &mut wanted, &mut created, age_max, deadline)?;
         if wanted.is_empty() || Instant::now() >= deadline {
             break;
         }
@@ -221,7 +221,8 @@ fn collect_existing(
     lookup: &TopicClient,
     absent: &mut MissingTopics<'_>,
     found: &mut TopicResults<usize>,
-    (age_max, deadline): (Duration, Instant),
+    age_max: Duration,
+    deadline: Instant,
 ) -> Result<(), Error> {
     let names: Vec<&str> = absent.keys().copied().collect();
     for (topic, partitions) in names.iter().zip(lookup.partitions(&names, age_max, deadline)?) {

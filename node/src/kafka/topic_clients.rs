@@ -247,21 +247,21 @@ impl TopicClient {
         let counts =
             if topics.is_empty() { Ok(Vec::new()) } else { self.partitions(&topics, Duration::ZERO, deadline) };
         let counts = counts.map(|counts| topics.into_iter().zip(counts).collect::<BTreeMap<_, _>>());
-        let places = |target: &Target| {
+        let stream_partitions = |target: &Target| {
             if !target.is_spread() {
                 return Ok(vec![target.clone()]);
             }
             let counts = counts.as_ref().map_err(Clone::clone)?;
-            let mut places = Vec::new();
+            let mut stream_partitions = Vec::new();
             for topic in target.topics() {
                 // A missing topic has no records.
                 let count = counts.get(topic).cloned().transpose()?.flatten().unwrap_or(0);
-                places.extend((0..count as i32).map(|partition| target.at(topic, partition)));
+                stream_partitions.extend((0..count as i32).map(|partition| target.at(topic, partition)));
             }
             // If no topic exists, return the stream's own partition, so that reading it reports the error.
-            if places.is_empty() { Ok(vec![target.clone()]) } else { Ok(places) }
+            if stream_partitions.is_empty() { Ok(vec![target.clone()]) } else { Ok(stream_partitions) }
         };
-        of.iter().map(places).collect()
+        of.iter().map(stream_partitions).collect()
     }
 
     /// Returns the rules of the topics that Kafka describes. This needs an ACL (DescribeConfigs) that nothing else
@@ -279,8 +279,8 @@ impl TopicClient {
         });
         let response = match response {
             Ok(Ok(response)) => response,
-            not_told => {
-                tracing::debug!(?topics, error = ?not_told.err(), "cannot read topic configurations");
+            failed => {
+                tracing::debug!(?topics, error = ?failed.err(), "cannot read topic configurations");
                 return Vec::new();
             }
         };

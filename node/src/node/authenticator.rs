@@ -36,24 +36,24 @@ mod tests {
                     access.claims = [\"groups:ops=admin\"]\n";
         std::fs::write(file.path(), text).expect("written");
         let gate = authenticator(&config::load(Some(file.path())).expect("valid").config, &IssuerKeys::default());
-        let said = |shown| {
+        let authenticate_as = |shown| {
             let known = gate.authenticate(&BTreeMap::new(), shown, 1).map_err(|denial| denial.reason())?;
             Ok(format!("{} {} {}", known.name, known.role, known.connectors.as_str()))
         };
         let header = Some("Bearer 0123456789abcdef");
         assert_eq!(
-            said(PresentedCredentials { authorization: header, certificate: &[] }).as_deref(),
+            authenticate_as(PresentedCredentials { authorization: header, certificate: &[] }).as_deref(),
             Ok("root admin ")
         );
         let shown = |uri: &str| [uri.to_owned()];
         let alice = shown("twinfeed://prod/client/alice");
         assert_eq!(
-            said(PresentedCredentials { certificate: &alice, ..PresentedCredentials::default() }).as_deref(),
+            authenticate_as(PresentedCredentials { certificate: &alice, ..PresentedCredentials::default() }).as_deref(),
             Ok("alice operate btc-*")
         );
         let other = shown("twinfeed://test/client/alice");
         assert_eq!(
-            said(PresentedCredentials { certificate: &other, ..PresentedCredentials::default() }),
+            authenticate_as(PresentedCredentials { certificate: &other, ..PresentedCredentials::default() }),
             Err("CERTIFICATE_WITHOUT_ROLE")
         );
         let issuer = gate.issuer.as_ref().expect("an issuer");

@@ -99,7 +99,8 @@ impl WriterActor {
     pub(super) fn new(
         options: WriterOptions,
         role: AssignedRole,
-        (commands, offers): (mpsc::Receiver<WriterCommand>, mpsc::Receiver<SessionOffer>),
+        commands: mpsc::Receiver<WriterCommand>,
+        offers: mpsc::Receiver<SessionOffer>,
         cancel: CancellationToken,
     ) -> Self {
         Self {
@@ -516,10 +517,10 @@ impl WriterActor {
 
     /// Copies frames to the open taps.
     fn copy_to_taps(&self, traffic: &Traffic) {
-        if let Traffic::Fed((stream, place), FeedEvent::Frames { frames, .. }) = traffic
+        if let Traffic::Fed((stream, slot), FeedEvent::Frames { frames, .. }) = traffic
             && let Some((connector, _)) = self.members.feed(*stream)
         {
-            self.options.taps.publish(connector, frames, *place == ConnectionSlot::LocalSecondary);
+            self.options.taps.publish(connector, frames, *slot == ConnectionSlot::LocalSecondary);
         }
     }
 

@@ -101,6 +101,6 @@ pub fn start(
     let (commands_in, commands) = mpsc::channel(COMMANDS_MAX);
     let (offers_in, offers) = mpsc::channel(COMMANDS_MAX);
     let cancel = CancellationToken::new();
-    let actor = WriterActor::new(options, role, (commands, offers), cancel.clone());
+    let actor = WriterActor::new(options, role, commands, offers, cancel.clone());
     (WriterHandle { commands: commands_in, offers: offers_in, cancel }, actor.run(streams))
 }

@@ -124,13 +124,13 @@ pub(super) fn start(
     streams: Vec<LookupRequest>,
     warm: Option<TakeoverClients>,
 ) -> impl Future<Output = Result<ReadyProducer, TakeoverError>> {
-    let (mut tell, reported) = oneshot::channel();
+    let (mut sender, reported) = oneshot::channel();
     options.spawner.clone().spawn(TaskKind::Opening, format!("opening of {}", options.id), |_| async move {
         tokio::select! {
             // Checked first, so that a cancelled sequence does not go on to fence another producer.
             biased;
-            () = tell.closed() => {}
-            opened = open(options, plan, streams, warm) => drop(tell.send(opened)),
+            () = sender.closed() => {}
+            opened = open(options, plan, streams, warm) => drop(sender.send(opened)),
         }
         Ok(())
     });
@@ -162,7 +162,7 @@ async fn sequence(
     if plan.ask_first || checked_before {
         require_owner(confirm().await, plan.epoch)?;
     }
-    let place = options
+    let permit = options
         .openings
         .acquire(if plan.ask_first { kafka::InitCause::Reopening } else { kafka::InitCause::Takeover })
         .await;
@@ -179,7 +179,7 @@ async fn sequence(
     step.end(None);
     let fenced = Instant::now();
     // Release the permit before reading tails: that may wait for transactions which only another initialisation ends.
-    drop(place);
+    drop(permit);
     faults::pass(Point::OpeningAfterInit).await;
     let step = span.step("confirm");
     if !checked_before {

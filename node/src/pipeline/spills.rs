@@ -47,8 +47,8 @@ impl WriterSpills {
     }
 
     fn take(&mut self, stream: StreamId) -> SpillResult {
-        let (tell, news) = mpsc::unbounded_channel();
-        let (spill, found) = self.spills.take(stream, tell);
+        let (sender, news) = mpsc::unbounded_channel();
+        let (spill, found) = self.spills.take(stream, sender);
         self.taken.insert(stream, spill);
         self.news.insert(stream, news.into());
         found

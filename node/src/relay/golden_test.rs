@@ -76,10 +76,10 @@ fn relay_messages_match_their_golden_bytes() {
     let owners = owners()
         .into_iter()
         .map(|(name, message)| (name, owner_to_wire(StreamMessage { stream, message }).encode_to_vec(), false));
-    let said: Vec<(&str, Vec<u8>, bool)> = standbys.chain(owners).collect();
-    let text: String = said.iter().map(|(name, bytes, _)| format!("{name}: {}\n", hex(bytes))).collect();
+    let encoded: Vec<(&str, Vec<u8>, bool)> = standbys.chain(owners).collect();
+    let text: String = encoded.iter().map(|(name, bytes, _)| format!("{name}: {}\n", hex(bytes))).collect();
     assert_eq!(text, GOLDEN, "\n{text}");
-    for ((name, _, is_standbys), line) in said.iter().zip(GOLDEN.lines()) {
+    for ((name, _, is_standbys), line) in encoded.iter().zip(GOLDEN.lines()) {
         let golden = bytes(line.rsplit(' ').next().unwrap());
         let again = if *is_standbys {
             let received = standby_from_wire(wire::StandbyMessage::decode(golden.as_slice()).unwrap()).unwrap();

@@ -63,11 +63,12 @@ impl OwnerRegistry {
         &self,
         writer: &WriterId,
         epoch: Epoch,
-        (node, is_reserve): (NodeId, bool),
+        node: NodeId,
+        is_reserve: bool,
     ) -> Option<mpsc::Sender<SessionOffer>> {
         let owners = self.lock();
-        let place = |owned: &OwnedWriter| if is_reserve { owned.reserve } else { owned.standby };
-        let owned = owners.get(writer).filter(|owned| owned.epoch == epoch && place(owned) == Some(node))?;
+        let expected_node = |owned: &OwnedWriter| if is_reserve { owned.reserve } else { owned.standby };
+        let owned = owners.get(writer).filter(|owned| owned.epoch == epoch && expected_node(owned) == Some(node))?;
         Some(owned.offers.clone())
     }
 
@@ -103,7 +104,7 @@ impl RelayService for RelayServer {
         let opening = opening(&mut inbound).await?;
         let node = self.check(peer.as_ref(), opening.envelope.as_ref())?;
         let (writer, epoch, is_reserve) = (WriterId(opening.writer), Epoch(opening.epoch), opening.reserve);
-        let offers = self.registry.find(&writer, epoch, (node, is_reserve)).ok_or_else(|| {
+        let offers = self.registry.find(&writer, epoch, node, is_reserve).ok_or_else(|| {
             Status::unavailable(format!(
                 "this node does not own writer `{writer}` at epoch {epoch} with node {node} in that standby role; try again"
             ))

@@ -49,7 +49,7 @@ pub struct Worker {
     /// Writers that are draining. A writer with the same `transactional.id` waits until its predecessor has ended.
     /// Nothing else waits, because a drain must not delay the takeover of another stream.
     stopping: BTreeMap<WriterId, TaskHandle>,
-    rests: RestartBackoff,
+    backoff: RestartBackoff,
     history: History,
     /// Traffic of the relay sessions that this node has opened.
     relayed: Arc<TrafficCounters>,
@@ -81,7 +81,7 @@ impl Worker {
             reports: watch::Sender::new(StreamReports::new()),
             running: BTreeMap::new(),
             stopping: BTreeMap::new(),
-            rests: RestartBackoff::default(),
+            backoff: RestartBackoff::default(),
             history: History::default(),
             relayed,
             epoch_at_start: None,
@@ -168,7 +168,7 @@ impl Worker {
         let Some(spec) = control::role(&state, self.me, writer) else { return };
         let running = if self.is_owner_from_earlier_process(&spec) {
             RunningWriter::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, &state))
-        } else if self.rests.is_backing_off(writer, self.now_ms()) {
+        } else if self.backoff.is_backing_off(writer, self.now_ms()) {
             RunningWriter::backing_off(spec)
         } else {
             match start::writer(&self.settings, &self.raft, &self.spawner, &state, writer).await {
@@ -270,7 +270,7 @@ impl Worker {
         let (now_ms, state) = (self.now_ms(), self.raft.state().borrow().clone());
         let ended = self.running.iter().filter(|(_, running)| running.has_ended());
         for (writer, spec) in ended.map(|(id, running)| (id.clone(), running.spec.clone())).collect::<Vec<_>>() {
-            let pause_ms = self.rests.ended(&writer, now_ms);
+            let pause_ms = self.backoff.ended(&writer, now_ms);
             tracing::error!(%writer, epoch = %spec.epoch, role = ?spec.role, pause_ms, "worker.writer_ended");
             self.stop(&writer);
             // There is nothing left to drain.
@@ -284,7 +284,7 @@ impl Worker {
         let rested = self
             .running
             .iter()
-            .filter(|(id, running)| running.is_backing_off() && !self.rests.is_backing_off(id, now_ms));
+            .filter(|(id, running)| running.is_backing_off() && !self.backoff.is_backing_off(id, now_ms));
         for writer in rested.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
             self.stop(&writer);
             self.start(&writer).await;

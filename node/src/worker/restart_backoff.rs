@@ -48,20 +48,20 @@ mod tests {
 
     #[test]
     fn a_crashing_writer_restarts_once_a_minute_and_a_healthy_one_at_once() {
-        let (mut rests, writer, other) =
+        let (mut backoff, writer, other) =
             (RestartBackoff::default(), WriterId("a".to_owned()), WriterId("b".to_owned()));
         let mut now_ms = 5;
         let mut pauses = Vec::new();
         for _ in 0..9 {
-            let pause_ms = rests.ended(&writer, now_ms);
-            assert_eq!(rests.is_backing_off(&writer, now_ms), pause_ms > 0);
+            let pause_ms = backoff.ended(&writer, now_ms);
+            assert_eq!(backoff.is_backing_off(&writer, now_ms), pause_ms > 0);
             now_ms += pause_ms;
-            assert!(!rests.is_backing_off(&writer, now_ms));
+            assert!(!backoff.is_backing_off(&writer, now_ms));
             pauses.push(pause_ms);
         }
         assert_eq!(pauses, [0, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000]);
-        assert_eq!(rests.ended(&other, now_ms), 0, "each writer has its own backoff");
-        assert_eq!(rests.ended(&writer, now_ms + RESET_AFTER_MS), 0);
-        assert_eq!(rests.0.len(), 1, "expired entries are removed");
+        assert_eq!(backoff.ended(&other, now_ms), 0, "each writer has its own backoff");
+        assert_eq!(backoff.ended(&writer, now_ms + RESET_AFTER_MS), 0);
+        assert_eq!(backoff.0.len(), 1, "expired entries are removed");
     }
 }

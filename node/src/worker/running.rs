@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use tokio::sync::{mpsc, watch};
 
-use super::history::History;
+use super::{history::History, start::StartError};
 use crate::{
     control::{RoleSpec, StreamSpec},
     kafka,
@@ -21,7 +21,7 @@ use crate::{
 /// A role of this node, and the tasks that carry it out.
 pub(super) struct RunningWriter {
     pub(super) spec: RoleSpec,
-    life: WriterRunState,
+    run_state: WriterRunState,
     streams: BTreeMap<String, Stream>,
     relay: Option<TaskHandle>,
 }
@@ -52,15 +52,15 @@ enum Stream {
 }
 
 /// The options of a stream, or why it cannot run here.
-pub(super) type StreamOptionsResult = Result<StreamOptions, String>;
+pub(super) type StreamOptionsResult = Result<StreamOptions, StartError>;
 
 impl Stream {
-    fn of(name: &str, (role, spec): (&RoleSpec, &StreamSpec), made: &StreamOptionsResult) -> Self {
-        match made {
+    fn of(name: &str, role: &RoleSpec, spec: &StreamSpec, built: &StreamOptionsResult) -> Self {
+        match built {
             Ok(options) => Self::Runs { id: options.settings.stream, report: options.report.subscribe() },
             Err(why) => {
                 tracing::error!(connector = name, revision = spec.revision, %why, "worker.failed");
-                let report = WriterReport { failed: Some(why.clone()), ..blank(role, spec) };
+                let report = WriterReport { failed: Some(why.to_string()), ..blank(role, spec) };
                 Self::Idle(watch::Sender::new(Arc::new(report)))
             }
         }
@@ -78,22 +78,22 @@ impl RunningWriter {
         let (name, kafka) = (format!("writer {}", options.id), options.kafka.clone());
         let (mut streams, mut first) = (BTreeMap::new(), Vec::new());
         for (name, stream) in &spec.streams {
-            let made = make(name, stream);
-            streams.insert(name.clone(), Stream::of(name, (&spec, stream), &made));
-            first.extend(made);
+            let built = make(name, stream);
+            streams.insert(name.clone(), Stream::of(name, &spec, stream, &built));
+            first.extend(built);
         }
-        let (handle, life) = pipeline::start(options, role(&spec), first);
+        let (handle, actor) = pipeline::start(options, role(&spec), first);
         let stopper = handle.clone();
         let task = spawner.spawn(TaskKind::Writer, name, move |stop| async move {
-            tokio::pin!(life);
+            tokio::pin!(actor);
             tokio::select! {
-                () = &mut life => return Ok(()),
+                () = &mut actor => return Ok(()),
                 () = stop.cancelled() => stopper.stop(),
             }
-            life.await;
+            actor.await;
             Ok(())
         });
-        Self { spec, life: WriterRunState::Writer { handle, task, kafka }, streams, relay: None }
+        Self { spec, run_state: WriterRunState::Writer { handle, task, kafka }, streams, relay: None }
     }
 
     pub(super) fn waiting_for_epoch(spec: RoleSpec, spilled_bytes: impl Fn(&str) -> u64) -> Self {
@@ -103,9 +103,9 @@ impl RunningWriter {
     }
 
     /// Records that the writer cannot run on this node.
-    pub(super) fn failed(writer: &WriterId, spec: RoleSpec, why: &str) -> Self {
+    pub(super) fn failed(writer: &WriterId, spec: RoleSpec, why: &StartError) -> Self {
         tracing::error!(%writer, epoch = %spec.epoch, %why, "worker.failed");
-        Self::idle(spec, Idle::Failed, |_, report| report.failed = Some(why.to_owned()))
+        Self::idle(spec, Idle::Failed, |_, report| report.failed = Some(why.to_string()))
     }
 
     pub(super) fn backing_off(spec: RoleSpec) -> Self {
@@ -115,25 +115,25 @@ impl RunningWriter {
         })
     }
 
-    fn idle(spec: RoleSpec, why: Idle, say: impl Fn(&str, &mut WriterReport)) -> Self {
+    fn idle(spec: RoleSpec, why: Idle, fill_in: impl Fn(&str, &mut WriterReport)) -> Self {
         let stream = |(name, stream): (&String, &StreamSpec)| {
             let mut report = blank(&spec, stream);
-            say(name, &mut report);
+            fill_in(name, &mut report);
             (name.clone(), Stream::Idle(watch::Sender::new(Arc::new(report))))
         };
         let streams = spec.streams.iter().map(stream).collect();
-        Self { spec, life: WriterRunState::Idle(why), streams, relay: None }
+        Self { spec, run_state: WriterRunState::Idle(why), streams, relay: None }
     }
 
     /// Returns whether the writer is waiting to be restarted.
     pub(super) fn is_backing_off(&self) -> bool {
-        matches!(self.life, WriterRunState::Idle(Idle::BackingOff))
+        matches!(self.run_state, WriterRunState::Idle(Idle::BackingOff))
     }
 
     /// Returns whether, under `spec`, this is still an owner that has lost its state. Sequences are dense within an
     /// epoch, and it does not know how far they got in this one.
     pub(super) fn awaits_epoch(&self, spec: &RoleSpec) -> bool {
-        matches!(self.life, WriterRunState::Idle(Idle::AwaitsEpoch))
+        matches!(self.run_state, WriterRunState::Idle(Idle::AwaitsEpoch))
             && spec.role == Role::Owner
             && spec.epoch == self.spec.epoch
     }
@@ -148,15 +148,16 @@ impl RunningWriter {
         make: impl Fn(&str, &StreamSpec) -> StreamOptionsResult,
         history: &History,
     ) -> bool {
-        let WriterRunState::Writer { handle, .. } = &self.life else { return false };
+        let WriterRunState::Writer { handle, .. } = &self.run_state else { return false };
         let handle = handle.clone();
         let from = std::mem::replace(&mut self.spec, to.clone());
-        let keeps_line = |before: &StreamSpec, now: &StreamSpec| (before.since, before.lines) == (now.since, now.lines);
+        let keeps_connection =
+            |before: &StreamSpec, now: &StreamSpec| (before.since, before.lines) == (now.since, now.lines);
         // Apply these first: a takeover must know the topic that the former owner may have switched to. All else can
         // follow.
         for (name, stream) in &to.streams {
-            if from.streams.get(name).is_some_and(|before| before != stream && keeps_line(before, stream)) {
-                self.configure(name, stream, (make(name, stream), true)).await;
+            if from.streams.get(name).is_some_and(|before| before != stream && keeps_connection(before, stream)) {
+                self.configure(name, stream, make(name, stream), true).await;
             }
         }
         if role(&from) != role(&to) {
@@ -169,9 +170,9 @@ impl RunningWriter {
         for (name, stream) in &to.streams {
             match from.streams.get(name) {
                 Some(before) if before == stream => continue,
-                Some(before) if keeps_line(before, stream) => {}
+                Some(before) if keeps_connection(before, stream) => {}
                 Some(before) if before.since == stream.since => {
-                    self.configure(name, stream, (make(name, stream), false)).await;
+                    self.configure(name, stream, make(name, stream), false).await;
                 }
                 _ => {
                     self.leave(name).await;
@@ -192,7 +193,7 @@ impl RunningWriter {
 
     /// Notifies an owner which of its streams use older subscription messages than their standby. Idempotent.
     pub(super) async fn announce_resubscriptions(&self, history: &History) {
-        let (Role::Owner, WriterRunState::Writer { handle, .. }) = (self.spec.role, &self.life) else { return };
+        let (Role::Owner, WriterRunState::Writer { handle, .. }) = (self.spec.role, &self.run_state) else { return };
         for (name, spec) in &self.spec.streams {
             if history.has_resubscribed(name, spec.revision)
                 && let Some(Stream::Runs { id, .. }) = self.streams.get(name)
@@ -204,7 +205,7 @@ impl RunningWriter {
 
     async fn resume(&self, name: &str, history: &History) {
         if let (Some(Stream::Runs { id, .. }), WriterRunState::Writer { handle, .. }) =
-            (self.streams.get(name), &self.life)
+            (self.streams.get(name), &self.run_state)
             && let Some(stream) = self.spec.streams.get(name)
             && let Some(since_ms) = history.read_since_ms(name, self.spec.epoch.max(stream.since))
         {
@@ -212,30 +213,30 @@ impl RunningWriter {
         }
     }
 
-    async fn join(&mut self, name: &str, spec: &StreamSpec, made: StreamOptionsResult) {
-        let WriterRunState::Writer { handle, .. } = &self.life else { return };
-        self.streams.insert(name.to_owned(), Stream::of(name, (&self.spec, spec), &made));
-        if let Ok(options) = made {
+    async fn join(&mut self, name: &str, spec: &StreamSpec, built: StreamOptionsResult) {
+        let WriterRunState::Writer { handle, .. } = &self.run_state else { return };
+        self.streams.insert(name.to_owned(), Stream::of(name, &self.spec, spec, &built));
+        if let Ok(options) = built {
             handle.join(options).await;
         }
     }
 
     async fn leave(&mut self, name: &str) {
         if let (Some(Stream::Runs { id, .. }), WriterRunState::Writer { handle, .. }) =
-            (self.streams.remove(name), &self.life)
+            (self.streams.remove(name), &self.run_state)
         {
             handle.leave(id).await;
         }
     }
 
-    /// Moves a stream to another revision, keeping its connection if `keeps_line`. An owner that cannot apply the
+    /// Moves a stream to another revision, keeping its connection if `keeps_connection`. An owner that cannot apply the
     /// revision continues unchanged, and keeps reporting the old one.
-    async fn configure(&mut self, name: &str, spec: &StreamSpec, (made, keeps_line): (StreamOptionsResult, bool)) {
-        let WriterRunState::Writer { handle, .. } = &self.life else { return };
-        match (self.streams.get(name), made) {
+    async fn configure(&mut self, name: &str, spec: &StreamSpec, built: StreamOptionsResult, keeps_connection: bool) {
+        let WriterRunState::Writer { handle, .. } = &self.run_state else { return };
+        match (self.streams.get(name), built) {
             (Some(Stream::Runs { id, .. }), Ok(options)) => {
                 let (id, report) = (*id, options.report.subscribe());
-                if keeps_line {
+                if keeps_connection {
                     handle.convert(options).await
                 } else {
                     handle.configure(options).await
@@ -245,16 +246,16 @@ impl RunningWriter {
             (Some(Stream::Runs { .. }), Err(why)) if self.spec.role == Role::Owner => {
                 tracing::error!(connector = name, revision = spec.revision, %why, "worker.not_taken_up");
             }
-            (_, made) => {
+            (_, built) => {
                 self.leave(name).await;
-                self.join(name, spec, made).await;
+                self.join(name, spec, built).await;
             }
         }
     }
 
     /// Switches the writer to new Kafka options if their properties differ.
     pub(super) async fn set_kafka_options(&mut self, next: kafka::Options) {
-        let WriterRunState::Writer { handle, kafka, .. } = &mut self.life else { return };
+        let WriterRunState::Writer { handle, kafka, .. } = &mut self.run_state else { return };
         if kafka.properties != next.properties {
             kafka.clone_from(&next);
             handle.set_kafka_options(next).await;
@@ -264,7 +265,7 @@ impl RunningWriter {
     // --- relay -----------------------------------------------------------------------------------------------------
 
     pub(super) fn offers(&self) -> Option<mpsc::Sender<SessionOffer>> {
-        match &self.life {
+        match &self.run_state {
             WriterRunState::Writer { handle, .. } => Some(handle.offers()),
             WriterRunState::Idle(_) => None,
         }
@@ -309,14 +310,14 @@ impl RunningWriter {
 
     /// Returns whether the writer's task has ended unexpectedly.
     pub(super) fn has_ended(&self) -> bool {
-        matches!(&self.life, WriterRunState::Writer { task, .. } if task.is_ended())
+        matches!(&self.run_state, WriterRunState::Writer { task, .. } if task.is_ended())
     }
 
     /// Asks the writer to drain. Returns the task to wait for before another with the same `transactional.id` may
     /// start.
     pub(super) fn stop(mut self) -> Option<TaskHandle> {
         self.disconnect();
-        match self.life {
+        match self.run_state {
             WriterRunState::Writer { handle, task, .. } => {
                 handle.stop();
                 Some(task)
@@ -330,7 +331,7 @@ impl RunningWriter {
 impl RunningWriter {
     /// Replaces the writer's task with another.
     pub(super) fn replace_task(&mut self, by: TaskHandle) {
-        let WriterRunState::Writer { task, .. } = &mut self.life else { panic!("nothing runs") };
+        let WriterRunState::Writer { task, .. } = &mut self.run_state else { panic!("nothing runs") };
         std::mem::replace(task, by).cancel();
     }
 }

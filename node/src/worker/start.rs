@@ -12,7 +12,7 @@ use crate::{
     model::{
         connector::{Config, Connector, Redundancy, UrlSide},
         ids::{StreamId, WriterId},
-        spec::ConnectorSpec,
+        spec::{ConnectorSpec, FieldError},
         spec_keys::MESSAGE_BYTES_LARGEST,
     },
     pipeline::{self, Confirm, ConfirmError, EventSink, StreamOptions},
@@ -45,6 +45,41 @@ pub struct Settings {
 /// Timeout for resolving references: a file may be on an unresponsive network file system.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The reason why a writer or one of its streams cannot run on this node.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StartError {
+    #[error("there is no connector `{name}`")]
+    NoConnector { name: String },
+    #[error(
+        "the stored configuration is not valid for this version: {}",
+        list(.errors, |error| format!("{}: {}", error.key, error.message))
+    )]
+    InvalidConfig { errors: Vec<FieldError> },
+    /// Two topics of the connector have the same tag; `why` names them.
+    #[error("{why}")]
+    TopicCollision { why: String },
+    #[error(
+        "twinfeed.websocket.message.bytes.max is {feed_bytes_max}, but messages between nodes are limited to \
+         {relay_bytes_max} bytes, including {} for framing; lower it, or raise limits.internal_message_bytes_max on \
+         every node",
+        relay::OVERHEAD_BYTES_MAX
+    )]
+    TooLargeForRelay { feed_bytes_max: usize, relay_bytes_max: usize },
+    /// A reference in a producer override cannot be resolved; `why` names the property.
+    #[error("producer.override.*: {why}")]
+    UnresolvedOverride { why: String },
+    #[error("producer.override.*: timed out resolving references")]
+    ResolveTimeout,
+    #[error("{}", list(.errors, |error| format!("{} ({})", error.message, error.hint)))]
+    RefusedOverrides { errors: Vec<FieldError> },
+    #[error(transparent)]
+    KafkaOptions(#[from] kafka::Error),
+}
+
+fn list(errors: &[FieldError], describe: impl Fn(&FieldError) -> String) -> String {
+    errors.iter().map(describe).collect::<Vec<_>>().join("; ")
+}
+
 /// Builds the options of a writer. The error says why it cannot run on this node.
 pub(super) async fn writer(
     settings: &Settings,
@@ -52,9 +87,9 @@ pub(super) async fn writer(
     spawner: &Spawner,
     state: &State,
     writer: &WriterId,
-) -> Result<pipeline::WriterOptions, String> {
+) -> Result<pipeline::WriterOptions, StartError> {
     let kafka = kafka(settings, state, writer).await?;
-    kafka.check().map_err(|error| error.to_string())?;
+    kafka.check()?;
     Ok(pipeline::WriterOptions {
         id: writer.clone(),
         kafka,
@@ -75,16 +110,11 @@ pub(super) fn streams(
     role: &RoleSpec,
 ) -> impl Fn(&str, &StreamSpec) -> StreamOptionsResult {
     let role = role.clone();
-    move |name, spec| stream(settings, state, &role, (name, spec))
+    move |name, spec| stream(settings, state, &role, name, spec)
 }
 
-fn stream(
-    settings: &Settings,
-    state: &State,
-    role: &RoleSpec,
-    (name, spec): (&str, &StreamSpec),
-) -> StreamOptionsResult {
-    let connector = state.connectors().get(name).ok_or_else(|| format!("there is no connector `{name}`"))?;
+fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec: &StreamSpec) -> StreamOptionsResult {
+    let connector = state.connectors().get(name).ok_or_else(|| StartError::NoConnector { name: name.to_owned() })?;
     let report = blank(role, spec);
     let (revision, since) = (spec.revision, spec.since);
     let spec = parsed(connector)?;
@@ -97,7 +127,7 @@ fn stream(
     let calendar = spec.records.calendar().map(Arc::new);
     let dated = calendar.is_some().then(Arc::default);
     let target = kafka::Target { by_key, others, dated, ..kafka::Target::new(&spec.topic.name, stream.0) };
-    target.check()?;
+    target.check().map_err(|why| StartError::TopicCollision { why })?;
     let feed = Arc::new(spec.feed);
     let url = match (role.line, &feed.secondary_url) {
         (UrlSide::Secondary, Some(url)) => url.clone(),
@@ -143,12 +173,9 @@ pub(super) fn stream_id(state: &State, connector: &Connector) -> StreamId {
     StreamId(kafka::record::stream_id(state.cluster_id(), &connector.name, connector.created))
 }
 
-fn parsed(connector: &Connector) -> Result<ConnectorSpec, String> {
-    let parsed = ConnectorSpec::parse(&connector.name, &connector.config).map_err(|errors| {
-        let list: Vec<String> = errors.iter().map(|e| format!("{}: {}", e.key, e.message)).collect();
-        format!("the stored configuration is not valid for this version: {}", list.join("; "))
-    });
-    parsed.map(|(spec, _)| spec)
+fn parsed(connector: &Connector) -> Result<ConnectorSpec, StartError> {
+    let parsed = ConnectorSpec::parse(&connector.name, &connector.config);
+    parsed.map(|(spec, _)| spec).map_err(|errors| StartError::InvalidConfig { errors })
 }
 
 /// Returns the `transactional.id`. It is the same on every node and in every epoch, which is what makes fencing work.
@@ -159,39 +186,31 @@ fn transactional_id(settings: &Settings, state: &State, writer: &WriterId) -> St
 
 /// Builds a writer's Kafka options from the node's settings. For a dedicated writer, the connector's overrides take
 /// precedence, with their references resolved on this node now.
-pub(super) async fn kafka(settings: &Settings, state: &State, writer: &WriterId) -> Result<kafka::Options, String> {
+pub(super) async fn kafka(settings: &Settings, state: &State, writer: &WriterId) -> Result<kafka::Options, StartError> {
     let mut options = kafka::Options::new(state.cluster_id().clone(), &settings.bootstrap);
     options.topics = settings.topics.clone();
     options.message_bytes_max = MESSAGE_BYTES_LARGEST;
     options.properties.clone_from(&settings.kafka_properties);
-    let alone =
+    let sole_connector =
         state.writers().get(writer).filter(|writer| !writer.shared).and_then(|writer| writer.connectors.first());
-    let Some(connector) = alone.and_then(|name| state.connectors().get(name)) else { return Ok(options) };
+    let Some(connector) = sole_connector.and_then(|name| state.connectors().get(name)) else { return Ok(options) };
     let spec = parsed(connector)?;
     let resolved = settings.dial.secrets.resolve_all(&spec.producer_overrides);
-    let resolved = tokio::time::timeout(RESOLVE_TIMEOUT, resolved).await;
-    let resolved = resolved.unwrap_or_else(|_| Err("timed out resolving references".to_owned()));
-    let given = resolved.map_err(|why| format!("producer.override.*: {why}"))?;
-    let judged = kafka::overrides(&given, spec.feed.message_bytes_max).map_err(|errors| {
-        let list: Vec<String> = errors.iter().map(|e| format!("{} ({})", e.message, e.hint)).collect();
-        list.join("; ")
-    })?;
-    options.properties.extend(judged.properties);
+    let resolved = tokio::time::timeout(RESOLVE_TIMEOUT, resolved).await.map_err(|_| StartError::ResolveTimeout)?;
+    let given = resolved.map_err(|why| StartError::UnresolvedOverride { why })?;
+    let accepted = kafka::overrides(&given, spec.feed.message_bytes_max)
+        .map_err(|errors| StartError::RefusedOverrides { errors })?;
+    options.properties.extend(accepted.properties);
     Ok(options)
 }
 
 /// Refuses a message limit that the relay cannot carry: such a frame would end the relay session repeatedly.
-fn check_relay(settings: &Settings, spec: &ConnectorSpec) -> Result<(), String> {
+fn check_relay(settings: &Settings, spec: &ConnectorSpec) -> Result<(), StartError> {
     let bytes_max = settings.message_bytes_max;
     if spec.redundancy == Redundancy::Single || spec.feed.message_bytes_max + relay::OVERHEAD_BYTES_MAX <= bytes_max {
         return Ok(());
     }
-    Err(format!(
-        "twinfeed.websocket.message.bytes.max is {}, but messages between nodes are limited to {bytes_max} bytes, including \
-         {} for framing; lower it, or raise limits.internal_message_bytes_max on every node",
-        spec.feed.message_bytes_max,
-        relay::OVERHEAD_BYTES_MAX,
-    ))
+    Err(StartError::TooLargeForRelay { feed_bytes_max: spec.feed.message_bytes_max, relay_bytes_max: bytes_max })
 }
 
 fn recipe(spec: &ConnectorSpec) -> Option<Arc<kafka::ConversionConfig>> {
@@ -265,7 +284,8 @@ mod tests {
     async fn properties(pairs: &[(&str, &str)]) -> Result<Config, String> {
         let least = [("websocket.url", "ws://h/x"), ("kafka.topic", "t")];
         let pairs: Vec<_> = least.iter().chain(pairs).copied().collect();
-        kafka(&settings(), &state(1, &pairs), &WriterId("c".to_owned())).await.map(|options| options.properties)
+        let options = kafka(&settings(), &state(1, &pairs), &WriterId("c".to_owned())).await;
+        options.map(|options| options.properties).map_err(|error| error.to_string())
     }
 
     /// Returns the state of a single-node cluster that runs the connector `c`.
@@ -397,7 +417,8 @@ mod tests {
     #[test]
     fn messages_that_the_relay_cannot_carry_are_refused_unless_nothing_is_relayed() {
         let large = ("twinfeed.websocket.message.bytes.max", "16777216");
-        assert!(check_relay(&settings(), &spec(&[large])).expect_err("too large").contains("limits.internal"));
+        let error = check_relay(&settings(), &spec(&[large])).expect_err("too large");
+        assert!(error.to_string().contains("limits.internal"));
         assert!(check_relay(&settings(), &spec(&[large, ("twinfeed.redundancy", "single")])).is_ok());
         assert!(check_relay(&settings(), &spec(&[])).is_ok());
     }

@@ -102,40 +102,40 @@ impl WorkerFixture {
 
 #[tokio::test]
 async fn a_standby_whose_task_panics_restarts_at_once_and_then_with_backoff() {
-    let mut scene = fixture(Role::Standby).await;
-    assert!(scene.runs());
-    scene.panic().await;
-    assert!(scene.runs(), "at once, the first time: {:?}", scene.report());
-    scene.panic().await;
-    let report = scene.report();
-    assert!(!scene.runs() && report.failed.is_none(), "{report:?}");
+    let mut setup = fixture(Role::Standby).await;
+    assert!(setup.runs());
+    setup.panic().await;
+    assert!(setup.runs(), "at once, the first time: {:?}", setup.report());
+    setup.panic().await;
+    let report = setup.report();
+    assert!(!setup.runs() && report.failed.is_none(), "{report:?}");
     assert!(report.trouble.unwrap().contains("restarts within a minute"));
     // Neither the periodic check nor a reconciliation starts it before the backoff is over.
-    scene.worker.restart_ended().await;
-    scene.worker.reconcile().await;
-    assert!(!scene.runs());
-    scene.worker.rests = RestartBackoff::default();
-    scene.worker.restart_ended().await;
-    assert!(scene.runs());
+    setup.worker.restart_ended().await;
+    setup.worker.reconcile().await;
+    assert!(!setup.runs());
+    setup.worker.backoff = RestartBackoff::default();
+    setup.worker.restart_ended().await;
+    assert!(setup.runs());
 }
 
 #[tokio::test]
 async fn an_owner_whose_task_panics_requests_a_new_epoch_at_once() {
-    let mut scene = fixture(Role::Owner).await;
-    assert!(scene.runs());
-    scene.panic().await;
-    let report = scene.report();
-    assert!(!scene.runs() && report.needs_epoch && report.failed.is_none(), "{report:?}");
+    let mut setup = fixture(Role::Owner).await;
+    assert!(setup.runs());
+    setup.panic().await;
+    let report = setup.report();
+    assert!(!setup.runs() && report.needs_epoch && report.failed.is_none(), "{report:?}");
 }
 
 #[tokio::test]
 async fn an_owner_from_an_earlier_process_starts_only_under_a_new_epoch() {
-    let mut scene = fixture(Role::Owner).await;
-    scene.worker.raft.clone().shutdown().await;
-    let raft = start(&scene.directory, &scene.supervisor).await;
+    let mut setup = fixture(Role::Owner).await;
+    setup.worker.raft.clone().shutdown().await;
+    let raft = start(&setup.directory, &setup.supervisor).await;
     let replayed = raft.log_index_at_start();
     raft.status().wait_for(|status| status.applied_index >= replayed).await.unwrap();
-    scene.worker = work(raft, &scene.supervisor).await;
-    let report = scene.report();
-    assert!(!scene.runs() && report.needs_epoch && report.epoch > Epoch(1_000), "{report:?}");
+    setup.worker = work(raft, &setup.supervisor).await;
+    let report = setup.report();
+    assert!(!setup.runs() && report.needs_epoch && report.epoch > Epoch(1_000), "{report:?}");
 }

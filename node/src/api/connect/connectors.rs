@@ -49,23 +49,23 @@ struct Offsets {
 
 impl Connect {
     pub(super) async fn list(&self, query: &[(String, String)]) -> RestResult {
-        let scene = self.scene().await?;
+        let snapshot = self.snapshot().await?;
         let expanded: Vec<&str> = query
             .iter()
             .filter(|(key, _)| matches!(key.as_str(), "expand" | "expand[]"))
             .map(|(_, what)| what.as_str())
             .collect();
-        let connectors = scene.state.connectors().iter().filter(|(name, _)| self.reaches(name).is_ok());
+        let connectors = snapshot.state.connectors().iter().filter(|(name, _)| self.reaches(name).is_ok());
         if expanded.is_empty() {
             return Ok(ok(&connectors.map(|(name, _)| name).collect::<Vec<_>>()));
         }
         let expand = |connector: &Connector| {
             let mut parts = serde_json::Map::new();
             if expanded.contains(&"status") {
-                parts.insert("status".to_owned(), json!(ConnectorStateInfo::of(&scene, connector)));
+                parts.insert("status".to_owned(), json!(ConnectorStateInfo::of(&snapshot, connector)));
             }
             if expanded.contains(&"info") {
-                parts.insert("info".to_owned(), json!(ConnectorInfo::of(&scene, connector)));
+                parts.insert("info".to_owned(), json!(ConnectorInfo::of(&snapshot, connector)));
             }
             parts
         };
@@ -93,29 +93,29 @@ impl Connect {
         let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or("localhost");
         let scheme = if self.is_protected { "https" } else { "http" };
         let location = format!("{scheme}://{host}/connectors/{}", utf8_percent_encode(name, NAME));
-        let scene = self.scene().await?;
-        let mut info = ConnectorInfo::of(&scene, self.find_connector(&scene, name)?);
+        let snapshot = self.snapshot().await?;
+        let mut info = ConnectorInfo::of(&snapshot, self.find_connector(&snapshot, name)?);
         // Like distributed Connect, return the connector as stored, before any task has started.
         info.tasks.clear();
         Ok((StatusCode::CREATED, [(header::LOCATION, location)], ok(&info)).into_response())
     }
 
     pub(super) async fn info(&self, name: &str) -> RestResult {
-        let scene = self.scene().await?;
-        Ok(ok(&ConnectorInfo::of(&scene, self.find_connector(&scene, name)?)))
+        let snapshot = self.snapshot().await?;
+        Ok(ok(&ConnectorInfo::of(&snapshot, self.find_connector(&snapshot, name)?)))
     }
 
     pub(super) async fn config(&self, name: &str) -> RestResult {
-        let scene = self.scene().await?;
-        Ok(ok(&responses::config(self.find_connector(&scene, name)?)))
+        let snapshot = self.snapshot().await?;
+        Ok(ok(&responses::config(self.find_connector(&snapshot, name)?)))
     }
 
     /// Replaces the whole configuration, and creates the connector if it does not exist.
     pub(super) async fn put_config(&self, name: &str, headers: &HeaderMap, body: &[u8]) -> RestResult {
         let name = name.trim();
         let config = body::config(&body::parse::<RawConfigValues>(body)?)?;
-        let scene = self.scene().await?;
-        let is_there = scene.state.connectors().contains_key(name);
+        let snapshot = self.snapshot().await?;
+        let is_there = snapshot.state.connectors().contains_key(name);
         let config = self.checked(name, config)?;
         self.update(name, config, None).await?;
         if is_there { self.info(name).await } else { self.created(name, headers).await }
@@ -124,8 +124,8 @@ impl Connect {
     /// Applies a JSON merge patch: null removes a key.
     pub(super) async fn patch_config(&self, name: &str, body: &[u8]) -> RestResult {
         let patch = body::texts(&body::parse::<RawConfigValues>(body)?)?;
-        let scene = self.scene().await?;
-        let mut config = self.find_connector(&scene, name)?.config.clone();
+        let snapshot = self.snapshot().await?;
+        let mut config = self.find_connector(&snapshot, name)?.config.clone();
         let paths = patch.keys().map(|key| format!("config.{key}")).collect();
         for (key, value) in &patch {
             match value {
@@ -163,27 +163,27 @@ impl Connect {
     }
 
     pub(super) async fn status(&self, name: &str) -> RestResult {
-        let scene = self.scene().await?;
+        let snapshot = self.snapshot().await?;
         let connector = self
-            .find_connector(&scene, name)
+            .find_connector(&snapshot, name)
             .map_err(|refusal| refusal.or_missing(format!("No status found for connector {name}")))?;
-        Ok(ok(&ConnectorStateInfo::of(&scene, connector)))
+        Ok(ok(&ConnectorStateInfo::of(&snapshot, connector)))
     }
 
     pub(super) async fn tasks(&self, name: &str) -> RestResult {
-        let scene = self.scene().await?;
-        let connector = self.find_connector(&scene, name)?;
+        let snapshot = self.snapshot().await?;
+        let connector = self.find_connector(&snapshot, name)?;
         let mut config = responses::config(connector);
         config.insert("task.class".to_owned(), TASK_CLASS.to_owned());
-        let tasks = ConnectorInfo::of(&scene, connector).tasks;
+        let tasks = ConnectorInfo::of(&snapshot, connector).tasks;
         Ok(ok(&tasks.iter().map(|id| json!({"id": id, "config": config})).collect::<Vec<_>>()))
     }
 
     pub(super) async fn task_status(&self, name: &str, task: u32) -> RestResult {
-        let scene = self.scene().await?;
+        let snapshot = self.snapshot().await?;
         let states = self
-            .find_connector(&scene, name)
-            .map(|connector| ConnectorStateInfo::of(&scene, connector).tasks)
+            .find_connector(&snapshot, name)
+            .map(|connector| ConnectorStateInfo::of(&snapshot, connector).tasks)
             .unwrap_or_default();
         let state = states.iter().find(|state| state.id == task);
         state.map(ok).ok_or_else(|| RestError::not_found(format!("No status found for task {name}-{task}")))
@@ -213,8 +213,8 @@ impl Connect {
     pub(super) async fn restart(&self, name: &str, query: &[(String, String)]) -> RestResult {
         let asks = |flag: &str| query.iter().any(|(key, value)| key == flag && value == "true");
         let unknown = || format!("Unknown connector: {name}");
-        let scene = self.scene().await?;
-        let state = self.find_connector(&scene, name).map(|connector| ConnectorStateInfo::of(&scene, connector));
+        let snapshot = self.snapshot().await?;
+        let state = self.find_connector(&snapshot, name).map(|connector| ConnectorStateInfo::of(&snapshot, connector));
         let state = state.map_err(|refusal| refusal.or_missing(unknown()))?;
         if asks("onlyFailed") && !state.has_failed() {
             return Ok((StatusCode::ACCEPTED, ok(&state)).into_response());
@@ -229,11 +229,11 @@ impl Connect {
 
     /// Restarts the whole connector, since it is a single stream.
     pub(super) async fn restart_task(&self, name: &str, task: u32) -> RestResult {
-        let scene = self.scene().await?;
+        let snapshot = self.snapshot().await?;
         let connector = self
-            .find_connector(&scene, name)
+            .find_connector(&snapshot, name)
             .map_err(|refusal| refusal.or_missing(format!("Unknown connector: {name}")))?;
-        if !ConnectorStateInfo::of(&scene, connector).tasks.iter().any(|state| state.id == task) {
+        if !ConnectorStateInfo::of(&snapshot, connector).tasks.iter().any(|state| state.id == task) {
             return Err(RestError::not_found(format!("Unknown task: {name}-{task}")));
         }
         self.restart_with_retry(name).await?;
@@ -258,15 +258,16 @@ impl Connect {
     /// Lists the topics that the current owner has written to. An unknown connector has none.
     pub(super) async fn topics(&self, name: &str) -> RestResult {
         self.reaches(name)?;
-        let scene = self.scene().await?;
-        let topics = scene.state.connectors().get(name).map(|connector| topics(&scene, connector)).unwrap_or_default();
+        let snapshot = self.snapshot().await?;
+        let topics =
+            snapshot.state.connectors().get(name).map(|connector| topics(&snapshot, connector)).unwrap_or_default();
         Ok(ok(&json!({name: {"topics": topics}})))
     }
 
     /// Returns no offsets: a feed cannot be replayed from an earlier position.
     pub(super) async fn offsets(&self, name: &str) -> RestResult {
-        let scene = self.scene().await?;
-        self.find_connector(&scene, name)?;
+        let snapshot = self.snapshot().await?;
+        self.find_connector(&snapshot, name)?;
         Ok(ok(&json!({"offsets": []})))
     }
 
@@ -287,8 +288,8 @@ impl Connect {
     }
 
     async fn require_stopped(&self, name: &str) -> Result<(), RestError> {
-        let scene = self.scene().await?;
-        if self.find_connector(&scene, name)?.target == TargetState::Stopped {
+        let snapshot = self.snapshot().await?;
+        if self.find_connector(&snapshot, name)?.target == TargetState::Stopped {
             return Ok(());
         }
         Err(RestError::bad_request(format!(
@@ -297,9 +298,9 @@ impl Connect {
         )))
     }
 
-    fn find_connector<'a>(&self, scene: &'a ClusterSnapshot, name: &str) -> Result<&'a Connector, RestError> {
+    fn find_connector<'a>(&self, snapshot: &'a ClusterSnapshot, name: &str) -> Result<&'a Connector, RestError> {
         self.reaches(name)?;
-        let connector = scene.state.connectors().get(name).map(AsRef::as_ref);
+        let connector = snapshot.state.connectors().get(name).map(AsRef::as_ref);
         connector.ok_or_else(|| RestError::not_found(format!("Connector {name} not found")))
     }
 
@@ -374,8 +375,8 @@ fn target(target: TargetState) -> admin::TargetState {
     }
 }
 
-fn topics(scene: &ClusterSnapshot, connector: &Connector) -> Vec<String> {
-    let has_written = Condition::of(scene, connector).owner.is_some_and(|owner| owner.records_committed > 0);
+fn topics(snapshot: &ClusterSnapshot, connector: &Connector) -> Vec<String> {
+    let has_written = Condition::of(snapshot, connector).owner.is_some_and(|owner| owner.records_committed > 0);
     let spec = ConnectorSpec::parse(&connector.name, &connector.config).ok().filter(|_| has_written);
     let Some((spec, _)) = spec else { return Vec::new() };
     let own = spec

@@ -15,13 +15,27 @@ pub(super) struct FrameworkKey {
     pub(super) doc: &'static str,
 }
 
+/// The position and appearance of a key in a UI's form.
+#[derive(Clone, Copy)]
+struct FormField {
+    group: &'static str,
+    order: i32,
+    width: &'static str,
+    display_name: &'static str,
+}
+
+const fn field(group: &'static str, order: i32, width: &'static str, display_name: &'static str) -> FormField {
+    FormField { group, order, width, display_name }
+}
+
 const fn key(
     name: &'static str,
-    (kind, default): (&'static str, Option<&'static str>),
-    (group, order): (&'static str, i32),
-    (width, display_name): (&'static str, &'static str),
+    kind: &'static str,
+    default: Option<&'static str>,
+    field: FormField,
     doc: &'static str,
 ) -> FrameworkKey {
+    let FormField { group, order, width, display_name } = field;
     FrameworkKey { name, kind, default, importance: "LOW", group, order, width, display_name, doc }
 }
 
@@ -39,93 +53,108 @@ const EXACTLY_ONCE: &str = "Exactly Once Support";
 pub(super) const FRAMEWORK_KEYS: [FrameworkKey; 20] = [
     important(
         "HIGH",
-        key("name", ("STRING", None), (COMMON, 1), ("MEDIUM", "Connector name"), "Name of the connector."),
+        key("name", "STRING", None, field(COMMON, 1, "MEDIUM", "Connector name"), "Name of the connector."),
     ),
-    important("HIGH", key("connector.class", ("STRING", None), (COMMON, 2), ("LONG", "Connector class"), "")),
-    important("HIGH", key("tasks.max", ("INT", Some("1")), (COMMON, 4), ("SHORT", "Tasks max"), "")),
-    key("tasks.max.enforce", ("BOOLEAN", Some("true")), (COMMON, 5), ("SHORT", "Enforce tasks max"), ""),
+    important("HIGH", key("connector.class", "STRING", None, field(COMMON, 2, "LONG", "Connector class"), "")),
+    important("HIGH", key("tasks.max", "INT", Some("1"), field(COMMON, 4, "SHORT", "Tasks max"), "")),
+    key("tasks.max.enforce", "BOOLEAN", Some("true"), field(COMMON, 5, "SHORT", "Enforce tasks max"), ""),
     key(
         "key.converter",
-        ("CLASS", Some(STRING_CONVERTER)),
-        (COMMON, 6),
-        ("SHORT", "Key converter class"),
+        "CLASS",
+        Some(STRING_CONVERTER),
+        field(COMMON, 6, "SHORT", "Key converter class"),
         "Converter that serialises record keys.",
     ),
     key(
         "value.converter",
-        ("CLASS", Some(STRING_CONVERTER)),
-        (COMMON, 8),
-        ("SHORT", "Value converter class"),
+        "CLASS",
+        Some(STRING_CONVERTER),
+        field(COMMON, 8, "SHORT", "Value converter class"),
         "Converter that serialises record values.",
     ),
     key(
         "header.converter",
-        ("CLASS", Some(HEADER_CONVERTER)),
-        (COMMON, 10),
-        ("SHORT", "Header converter class"),
+        "CLASS",
+        Some(HEADER_CONVERTER),
+        field(COMMON, 10, "SHORT", "Header converter class"),
         "Converter that serialises record headers.",
     ),
     key(
         "transforms",
-        ("LIST", Some("")),
-        ("Transforms", 12),
-        ("LONG", "Transforms"),
+        "LIST",
+        Some(""),
+        field("Transforms", 12, "LONG", "Transforms"),
         "Aliases of the transforms, in the order in which they are applied.",
     ),
     key(
         "predicates",
-        ("LIST", Some("")),
-        ("Predicates", 13),
-        ("LONG", "Predicates"),
+        "LIST",
+        Some(""),
+        field("Predicates", 13, "LONG", "Predicates"),
         "Aliases of the predicates that transforms refer to.",
     ),
-    key("config.action.reload", ("STRING", Some("restart")), (COMMON, 14), ("MEDIUM", "Reload Action"), ""),
+    key("config.action.reload", "STRING", Some("restart"), field(COMMON, 14, "MEDIUM", "Reload Action"), ""),
     important(
         "MEDIUM",
-        key("errors.retry.timeout", ("LONG", Some("0")), (ERRORS, 1), ("MEDIUM", "Retry Timeout for Errors"), ""),
+        key("errors.retry.timeout", "LONG", Some("0"), field(ERRORS, 1, "MEDIUM", "Retry Timeout for Errors"), ""),
     ),
     important(
         "MEDIUM",
         key(
             "errors.retry.delay.max.ms",
-            ("LONG", Some("60000")),
-            (ERRORS, 2),
-            ("MEDIUM", "Maximum Delay Between Retries for Errors"),
+            "LONG",
+            Some("60000"),
+            field(ERRORS, 2, "MEDIUM", "Maximum Delay Between Retries for Errors"),
             "",
         ),
     ),
     important(
         "MEDIUM",
-        key("errors.tolerance", ("STRING", Some("none")), (ERRORS, 3), ("SHORT", "Error Tolerance"), ""),
+        key("errors.tolerance", "STRING", Some("none"), field(ERRORS, 3, "SHORT", "Error Tolerance"), ""),
     ),
-    important("MEDIUM", key("errors.log.enable", ("BOOLEAN", Some("false")), (ERRORS, 4), ("SHORT", "Log Errors"), "")),
     important(
         "MEDIUM",
-        key("errors.log.include.messages", ("BOOLEAN", Some("false")), (ERRORS, 5), ("SHORT", "Log Error Details"), ""),
+        key("errors.log.enable", "BOOLEAN", Some("false"), field(ERRORS, 4, "SHORT", "Log Errors"), ""),
     ),
-    key("topic.creation.groups", ("LIST", Some("")), ("Topic Creation", 1), ("LONG", "Topic Creation Groups"), ""),
+    important(
+        "MEDIUM",
+        key(
+            "errors.log.include.messages",
+            "BOOLEAN",
+            Some("false"),
+            field(ERRORS, 5, "SHORT", "Log Error Details"),
+            "",
+        ),
+    ),
+    key("topic.creation.groups", "LIST", Some(""), field("Topic Creation", 1, "LONG", "Topic Creation Groups"), ""),
     important(
         "MEDIUM",
         key(
             "exactly.once.support",
-            ("STRING", Some("requested")),
-            (EXACTLY_ONCE, 2),
-            ("SHORT", "Exactly once support"),
+            "STRING",
+            Some("requested"),
+            field(EXACTLY_ONCE, 2, "SHORT", "Exactly once support"),
             "",
         ),
     ),
     important(
         "MEDIUM",
-        key("transaction.boundary", ("STRING", Some("poll")), (EXACTLY_ONCE, 3), ("SHORT", "Transaction Boundary"), ""),
+        key(
+            "transaction.boundary",
+            "STRING",
+            Some("poll"),
+            field(EXACTLY_ONCE, 3, "SHORT", "Transaction Boundary"),
+            "",
+        ),
     ),
     key(
         "transaction.boundary.interval.ms",
-        ("LONG", None),
-        (EXACTLY_ONCE, 4),
-        ("SHORT", "Transaction boundary interval"),
+        "LONG",
+        None,
+        field(EXACTLY_ONCE, 4, "SHORT", "Transaction boundary interval"),
         "",
     ),
-    key("offsets.storage.topic", ("STRING", None), ("offsets.topic", 1), ("LONG", "Offsets topic"), ""),
+    key("offsets.storage.topic", "STRING", None, field("offsets.topic", 1, "LONG", "Offsets topic"), ""),
 ];
 
 /// Connect's group names, in its order.

@@ -184,7 +184,7 @@ impl Connect {
     }
 
     /// Returns a linearizable snapshot, waiting for a leader if necessary.
-    async fn scene(&self) -> Result<ClusterSnapshot, RestError> {
+    async fn snapshot(&self) -> Result<ClusterSnapshot, RestError> {
         retry_without_leader(|| self.admin.linearizable_snapshot()).await
     }
 }

@@ -67,8 +67,8 @@ struct WorkerState {
 }
 
 impl ConnectorInfo {
-    pub(super) fn of(scene: &ClusterSnapshot, connector: &Connector) -> Self {
-        let tasks = ConnectorStateInfo::of(scene, connector).tasks.into_iter();
+    pub(super) fn of(snapshot: &ClusterSnapshot, connector: &Connector) -> Self {
+        let tasks = ConnectorStateInfo::of(snapshot, connector).tasks.into_iter();
         let tasks = tasks.map(|task| TaskId { connector: connector.name.clone(), task: task.id });
         Self { name: connector.name.clone(), config: config(connector), tasks: tasks.collect(), kind: SOURCE }
     }
@@ -82,16 +82,16 @@ pub(super) fn config(connector: &Connector) -> Config {
 }
 
 impl ConnectorStateInfo {
-    pub(super) fn of(scene: &ClusterSnapshot, connector: &Connector) -> Self {
-        let condition = Condition::of(scene, connector);
+    pub(super) fn of(snapshot: &ClusterSnapshot, connector: &Connector) -> Self {
+        let condition = Condition::of(snapshot, connector);
         let owner = condition.assignment.map(|now| now.owner);
         let state = connector_state(condition.state);
         let is_failed = condition.state == ConnectorState::Failed;
         let trace = if is_failed { condition.message.clone() } else { String::new() };
         Self {
             name: connector.name.clone(),
-            connector: part(scene, state, owner, trace),
-            tasks: tasks(scene, connector, &condition),
+            connector: part(snapshot, state, owner, trace),
+            tasks: tasks(snapshot, connector, &condition),
             kind: SOURCE,
         }
     }
@@ -108,8 +108,8 @@ impl ConnectorStateInfo {
     }
 }
 
-fn part(scene: &ClusterSnapshot, state: &'static str, node: Option<NodeId>, trace: String) -> WorkerState {
-    let address = node.and_then(|id| scene.state.nodes().get(&id)).map(|node| node.admin_address.clone());
+fn part(snapshot: &ClusterSnapshot, state: &'static str, node: Option<NodeId>, trace: String) -> WorkerState {
+    let address = node.and_then(|id| snapshot.state.nodes().get(&id)).map(|node| node.admin_address.clone());
     WorkerState { state, worker_id: address.unwrap_or_default(), version: VERSION, trace }
 }
 
@@ -125,7 +125,7 @@ fn connector_state(state: ConnectorState) -> &'static str {
     }
 }
 
-fn tasks(scene: &ClusterSnapshot, connector: &Connector, condition: &Condition<'_>) -> Vec<TaskState> {
+fn tasks(snapshot: &ClusterSnapshot, connector: &Connector, condition: &Condition<'_>) -> Vec<TaskState> {
     // A stopped connector has no tasks, and one that was created paused has none yet.
     let is_as_created =
         connector.revision == connector.configured && connector.updated_at_ms == connector.created_at_ms;
@@ -138,7 +138,8 @@ fn tasks(scene: &ClusterSnapshot, connector: &Connector, condition: &Condition<'
     let is_tried_again = condition.state == ConnectorState::Starting && !condition.is_starting_cleanly();
     let state = if is_tried_again { RESTARTING } else { connector_state(condition.state) };
     let why = if state == RUNNING { String::new() } else { condition.message.clone() };
-    let mut tasks = vec![TaskState { id: 0, part: part(scene, state, condition.assignment.map(|now| now.owner), why) }];
+    let mut tasks =
+        vec![TaskState { id: 0, part: part(snapshot, state, condition.assignment.map(|now| now.owner), why) }];
     let asks_for_two =
         connector.config.get(TASKS_MAX).and_then(|max| max.trim().parse().ok()).is_some_and(|max: u32| max > 1);
     if asks_for_two && condition.redundancy == Redundancy::Dual {
@@ -152,7 +153,7 @@ fn tasks(scene: &ClusterSnapshot, connector: &Connector, condition: &Condition<'
         };
         let trace = condition.standby.and_then(|standby| standby.failed.clone()).unwrap_or_default();
         let standby = condition.assignment.and_then(|now| now.standby);
-        tasks.push(TaskState { id: 1, part: part(scene, state, standby, trace) });
+        tasks.push(TaskState { id: 1, part: part(snapshot, state, standby, trace) });
     }
     tasks
 }

@@ -168,16 +168,16 @@ impl StatusPage {
     }
 
     async fn status(&self, caller: &Caller, wanted: &StreamsQuery) -> Answer {
-        let (scene, is_confirmed) = self.admin.best_snapshot().await;
-        let head = PageHeader::of(&scene, is_confirmed, &caller.principal, *self.admin.events.added().borrow());
-        Ok(ok(&streams::Overview::of(&scene, head, &caller.principal, wanted)))
+        let (snapshot, is_confirmed) = self.admin.best_snapshot().await;
+        let head = PageHeader::of(&snapshot, is_confirmed, &caller.principal, *self.admin.events.added().borrow());
+        Ok(ok(&streams::Overview::of(&snapshot, head, &caller.principal, wanted)))
     }
 
     async fn stream(&self, caller: &Caller, name: &str) -> Answer {
         caller.principal.check_access(name).map_err(|denial| status::of_denial(&denial))?;
-        let (scene, is_confirmed) = self.admin.best_snapshot().await;
-        let head = PageHeader::of(&scene, is_confirmed, &caller.principal, *self.admin.events.added().borrow());
-        let connector = super::admin_connectors::show(&scene, name)?;
+        let (snapshot, is_confirmed) = self.admin.best_snapshot().await;
+        let head = PageHeader::of(&snapshot, is_confirmed, &caller.principal, *self.admin.events.added().borrow());
+        let connector = super::admin_connectors::show(&snapshot, name)?;
         let config: std::collections::BTreeMap<_, _> = connector.config.clone().into_iter().collect();
         Ok(ok(&json!({"head": head, "stream": Stream::of(connector), "config": config})))
     }

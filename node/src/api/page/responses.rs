@@ -117,12 +117,12 @@ pub(super) struct Event {
 }
 
 impl PageHeader {
-    pub(super) fn of(scene: &ClusterSnapshot, confirmed: bool, caller: &Principal, events: u64) -> Self {
-        let shown = convert::members(scene);
+    pub(super) fn of(snapshot: &ClusterSnapshot, confirmed: bool, caller: &Principal, events: u64) -> Self {
+        let shown = convert::members(snapshot);
         let newest = shown.iter().find(|member| member.role == "leader").map_or(0, |leader| leader.last_log_index);
         let page = |name: &str| {
-            let id = scene.state.node_named(name).map(|node| node.id);
-            id.and_then(|id| scene.node(id)).map(|node| node.report.page.clone()).unwrap_or_default()
+            let id = snapshot.state.node_named(name).map(|node| node.id);
+            id.and_then(|id| snapshot.node(id)).map(|node| node.report.page.clone()).unwrap_or_default()
         };
         let member = |member: admin::Member| Member {
             page: page(&member.name),
@@ -137,11 +137,11 @@ impl PageHeader {
             version: member.version,
         };
         Self {
-            cluster: scene.state.cluster_name().to_owned(),
-            node: scene.node_name(scene.raft.node_id),
+            cluster: snapshot.state.cluster_name().to_owned(),
+            node: snapshot.node_name(snapshot.raft.node_id),
             version: env!("CARGO_PKG_VERSION"),
-            leader: scene.raft.leader.map(|leader| scene.node_name(leader)).unwrap_or_default(),
-            term: scene.raft.term,
+            leader: snapshot.raft.leader.map(|leader| snapshot.node_name(leader)).unwrap_or_default(),
+            term: snapshot.raft.term,
             confirmed,
             now_ms: wall_ms(),
             events,

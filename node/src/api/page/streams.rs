@@ -125,7 +125,7 @@ impl StreamRow<'_> {
         lines.map(|line| line.subscription.last_message_ms).max().unwrap_or(0)
     }
 
-    fn matches(&self, scene: &ClusterSnapshot, wanted: &StreamsQuery, search: &str) -> bool {
+    fn matches(&self, snapshot: &ClusterSnapshot, wanted: &StreamsQuery, search: &str) -> bool {
         let is_shown = match wanted.show {
             Show::All => true,
             Show::Trouble => self.is_troubled(),
@@ -140,7 +140,7 @@ impl StreamRow<'_> {
             && (search.is_empty()
                 || has(&self.connector.name)
                 || self.connector.config.get("kafka.topic").is_some_and(|topic| has(topic))
-                || nodes.into_iter().any(|id| scene.node_name(id).to_lowercase() == search))
+                || nodes.into_iter().any(|id| snapshot.node_name(id).to_lowercase() == search))
     }
 
     fn order(&self, other: &Self, sort: Sort) -> Ordering {
@@ -153,23 +153,23 @@ impl StreamRow<'_> {
 }
 
 impl Overview {
-    pub(super) fn of(scene: &ClusterSnapshot, head: PageHeader, caller: &Principal, wanted: &StreamsQuery) -> Self {
-        let reached = scene.state.connectors().values().filter(|connector| caller.can_access(&connector.name));
-        let judge = |connector| StreamRow { condition: Condition::of(scene, connector), connector };
+    pub(super) fn of(snapshot: &ClusterSnapshot, head: PageHeader, caller: &Principal, wanted: &StreamsQuery) -> Self {
+        let reached = snapshot.state.connectors().values().filter(|connector| caller.can_access(&connector.name));
+        let judge = |connector| StreamRow { condition: Condition::of(snapshot, connector), connector };
         // Connectors come in name order, which the stable sort keeps for ties.
         let mut streams: Vec<StreamRow<'_>> = reached.map(|connector| judge(connector)).collect();
         let totals = totals(&streams);
         let search = wanted.search.trim().to_lowercase();
-        streams.retain(|stream| stream.matches(scene, wanted, &search));
+        streams.retain(|stream| stream.matches(snapshot, wanted, &search));
         streams.sort_by(|a, b| a.order(b, wanted.sort));
         if wanted.reverse {
             streams.reverse();
         }
         let (found, pages) = (streams.len(), streams.len().div_ceil(PAGE_ROWS).max(1));
         let page = wanted.page.min(pages - 1);
-        let row = |stream: &StreamRow<'_>| Stream::of(convert::without_config(scene, stream.connector));
+        let row = |stream: &StreamRow<'_>| Stream::of(convert::without_config(snapshot, stream.connector));
         let streams = streams.iter().skip(page * PAGE_ROWS).take(PAGE_ROWS).map(row).collect();
-        Self { head, problems: cluster_problems(scene), totals, streams, found, page, pages }
+        Self { head, problems: cluster_problems(snapshot), totals, streams, found, page, pages }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The commands that change a writer's owner and standbys, and its epoch with them.
 
-use super::{State, no_node, no_writer, refused};
+use super::{Placement, State, no_node, no_writer, refused};
 use crate::model::{
     command::Outcome,
     connector::{Assignment, UrlSide},
@@ -27,10 +27,11 @@ impl State {
     pub(super) fn assign(
         &mut self,
         log_index: u64,
-        id: &WriterId,
-        (expected_epoch, expected_standby): (Epoch, Option<NodeId>),
-        (owner, standby): (Option<NodeId>, Option<NodeId>),
+        to: &Placement,
+        expected_epoch: Epoch,
+        expected_standby: Option<NodeId>,
     ) -> Outcome {
+        let &Placement { writer: ref id, owner, standby } = to;
         let next = self.epoch_at(log_index);
         let Some(writer) = self.writers.get_mut(id) else { return no_writer(id) };
         if let Some(stranger) = [owner, standby].into_iter().flatten().find(|id| !self.nodes.contains_key(id)) {

@@ -46,21 +46,21 @@ pub(super) async fn run(args: Args) -> Result<bool, Error> {
     let supervisor = Supervisor::default();
     let feed = FeedServer::start(feed_args(&args), &supervisor.spawner()).await?;
     let (nodes, _ports) = children::prepare(dir.path(), NODES, &kafka.bootstrap())?;
-    let mut stage = DemoCluster { nodes, screen: Screen::new(), dir: dir.path().to_owned() };
-    stage.screen.print_line(kafka.note());
-    stage.screen.print_line(&format!("feed: {} and {}, {} msg/s", feed.url("a"), feed.url("b"), args.rate));
+    let mut demo = DemoCluster { nodes, screen: Screen::new(), dir: dir.path().to_owned() };
+    demo.screen.print_line(kafka.note());
+    demo.screen.print_line(&format!("feed: {} and {}, {} msg/s", feed.url("a"), feed.url("b"), args.rate));
 
     let verify_args = verify_args(&kafka.bootstrap(), &topic, &feed);
     let verifying = verify::verify(&verify_args, std::future::pending());
     let playing = async {
-        stage.start_cluster().await?;
-        stage.create_connector(&feed, &topic).await?;
-        stage.calm(Duration::from_secs(args.calm)).await?;
+        demo.start_cluster().await?;
+        demo.create_connector(&feed, &topic).await?;
+        demo.calm(Duration::from_secs(args.calm)).await?;
         for kill in 1..=args.kills {
-            stage.kill_owner(kill, args.kills).await?;
-            stage.calm(Duration::from_secs(args.calm)).await?;
+            demo.kill_owner(kill, args.kills).await?;
+            demo.calm(Duration::from_secs(args.calm)).await?;
         }
-        stage.screen.print_line("the feed ends; the verifier reads the rest");
+        demo.screen.print_line("the feed ends; the verifier reads the rest");
         feed.finish();
         // The verifier now finishes by itself.
         std::future::pending::<Result<(), Error>>().await
@@ -75,9 +75,9 @@ pub(super) async fn run(args: Args) -> Result<bool, Error> {
             return failed.map(|()| false);
         }
     };
-    stage.screen.verdict(&verdict.line());
+    demo.screen.verdict(&verdict.line());
     for finding in &verdict.findings {
-        stage.screen.verdict(&format!("  {finding}"));
+        demo.screen.verdict(&format!("  {finding}"));
     }
     Ok(verdict.holds())
 }

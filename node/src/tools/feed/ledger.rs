@@ -114,12 +114,12 @@ impl Ledger {
         entry.next_n = next_n;
         entry.sent += numbers.len() as u64;
         numbers.sort_unstable();
-        numbers.chunk_by(|one, next| one + 1 == *next).for_each(|run| self.cover((run[0], run[run.len() - 1] + 1)));
+        numbers.chunk_by(|one, next| one + 1 == *next).for_each(|run| self.cover(run[0], run[run.len() - 1] + 1));
     }
 
     /// Records messages that were fetched from the archive, without a subscription.
     pub(super) fn given(&mut self, from: u64, end: u64) {
-        self.cover((from, end));
+        self.cover(from, end);
     }
 
     pub(super) fn refused(&mut self, refusal: Refusal) {
@@ -145,7 +145,7 @@ impl Ledger {
         self.connections.get_mut(at)
     }
 
-    fn cover(&mut self, (from, to): (u64, u64)) {
+    fn cover(&mut self, from: u64, to: u64) {
         if from >= to {
             return;
         }

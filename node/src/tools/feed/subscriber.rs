@@ -130,8 +130,8 @@ impl Subscriber {
                     ConnectionCommand::Mute => connection.muted = true,
                 },
                 () = sleep_until(says_at.unwrap_or(fault_at)), if says_at.is_some() => {
-                    let said = connection.voice.take(Instant::now());
-                    send_own_message(socket, &mut connection, said).await?;
+                    let own_message = connection.voice.take(Instant::now());
+                    send_own_message(socket, &mut connection, own_message).await?;
                 }
                 _ = self.shared.started(), if !is_started => is_started = true,
                 () = sleep_until(connection.next), if is_started => {
@@ -241,9 +241,9 @@ fn first_fault(faults: &Faults) -> (Fault, Instant) {
 async fn send_own_message(
     socket: &mut Socket,
     connection: &mut Connection,
-    said: Option<String>,
+    own_message: Option<String>,
 ) -> Result<(), tungstenite::Error> {
-    let Some(text) = said else { return Ok(()) };
+    let Some(text) = own_message else { return Ok(()) };
     if !text.is_empty() {
         connection.sent_at = Instant::now();
     }

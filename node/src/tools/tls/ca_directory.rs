@@ -45,9 +45,9 @@ impl CaDirectory {
         }
         let office = Self::open(directory)?;
         if office.cluster != cluster {
-            let (place, theirs) = (directory.display(), &office.cluster);
+            let (shown_path, theirs) = (directory.display(), &office.cluster);
             return Err(Error::Unusable(format!(
-                "{place} belongs to cluster `{theirs}`: use another --out for `{cluster}`"
+                "{shown_path} belongs to cluster `{theirs}`: use another --out for `{cluster}`"
             )));
         }
         Ok(office)

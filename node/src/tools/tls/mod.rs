@@ -113,8 +113,8 @@ fn is_with_port(host: &str) -> bool {
 /// Runs the command and prints what it created. Returns exit code 0, or 1 after printing the error.
 pub fn run(command: Command) -> ExitCode {
     match act(command) {
-        Ok(said) => {
-            print!("{said}");
+        Ok(report) => {
+            print!("{report}");
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -127,16 +127,16 @@ pub fn run(command: Command) -> ExitCode {
 fn act(command: Command) -> Result<String, Error> {
     match command {
         Command::Init { cluster, nodes, place } => {
-            let office = CaDirectory::open_or_create(&place.out, &cluster)?;
-            let mut said = String::new();
+            let ca = CaDirectory::open_or_create(&place.out, &cluster)?;
+            let mut report = String::new();
             for (name, hosts) in &nodes {
-                let made = office.issue_if_missing(HolderKind::Node, name, hosts, place.days)?;
-                said += &match made {
+                let made = ca.issue_if_missing(HolderKind::Node, name, hosts, place.days)?;
+                report += &match made {
                     Some(directory) => format!("created {}\n", directory.display()),
                     None => format!("{name} already has a certificate; `twinfeed tls renew {name}` issues a new one\n"),
                 };
             }
-            Ok(said + &instructions(&place.out))
+            Ok(report + &instructions(&place.out))
         }
         Command::Client { name, place } => {
             let made = CaDirectory::open(&place.out)?.issue_if_missing(HolderKind::Client, &name, &[], place.days)?;
@@ -183,14 +183,14 @@ fn instructions(out: &std::path::Path) -> String {
 }
 
 fn show(file: &std::path::Path) -> Result<String, Error> {
-    let mut said = String::new();
+    let mut report = String::new();
     for certificate in ca_directory::certificates(file)? {
         let Certificate { issuer, not_after, .. } = &certificate;
         let until = humantime::format_rfc3339_seconds(*not_after);
         let state = if *not_after < std::time::SystemTime::now() { "EXPIRED" } else { "valid until" };
-        said += &format!("{}: for {certificate}; {state} {until}; signed by {issuer}\n", file.display());
+        report += &format!("{}: for {certificate}; {state} {until}; signed by {issuer}\n", file.display());
     }
-    Ok(said)
+    Ok(report)
 }
 
 #[cfg(test)]

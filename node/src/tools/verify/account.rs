@@ -515,14 +515,14 @@ impl Verifier {
 
     fn record_occurrence(&mut self, n: u64, offset: i64) {
         let chunk = self.unique.entry(n / CHUNK).or_insert_with(|| vec![MessageOccurrences::default(); CHUNK as usize]);
-        let sighting = &mut chunk[(n % CHUNK) as usize];
-        if sighting.times == 0 {
-            sighting.offset = offset as u32;
+        let seen_at = &mut chunk[(n % CHUNK) as usize];
+        if seen_at.times == 0 {
+            seen_at.offset = offset as u32;
         } else {
-            let first = sighting.offset;
+            let first = seen_at.offset;
             find(&mut self.findings, || format!("message {n} is written again at offset {offset}, first at {first}"));
         }
-        sighting.times = sighting.times.saturating_add(1);
+        seen_at.times = seen_at.times.saturating_add(1);
     }
 
     fn occurrences(&self, n: u64) -> MessageOccurrences {
@@ -530,13 +530,13 @@ impl Verifier {
     }
 
     fn describe_lost(&self, n: u64) -> String {
-        let place = |n: Option<u64>| match n.map(|n| (n, self.pattern.identity(n), self.occurrences(n))) {
+        let describe = |n: Option<u64>| match n.map(|n| (n, self.pattern.identity(n), self.occurrences(n))) {
             Some((n, Identity::Unique(_), MessageOccurrences { times: 0, .. })) => format!("{n} is lost too"),
-            Some((n, Identity::Unique(_), sighting)) => format!("{n} is at offset {}", sighting.offset),
+            Some((n, Identity::Unique(_), seen_at)) => format!("{n} is at offset {}", seen_at.offset),
             Some((n, Identity::Shared(_), _)) => format!("{n} is a repeat"),
             None => "it is the first".to_owned(),
         };
-        format!("message {n} is lost; {}; {}", place(n.checked_sub(1)), place(n.checked_add(1)))
+        format!("message {n} is lost; {}; {}", describe(n.checked_sub(1)), describe(n.checked_add(1)))
     }
 
     fn check_provenance(&mut self, record: &Record<'_>, provenance: Provenance) {

@@ -92,8 +92,8 @@ fn a_record_written_twice_is_a_duplicate_whether_unique_or_a_repeat() {
 #[test]
 fn one_loss_and_one_duplicate_do_not_cancel_out() {
     let mut records = faultless();
-    let (lost, doubled) = (first(unique, 300), first(unique, 600));
-    records[lost] = (records[doubled].0, records[lost].1);
+    let (lost, duplicated) = (first(unique, 300), first(unique, 600));
+    records[lost] = (records[duplicated].0, records[lost].1);
     let verdict = judge(&records);
     assert_eq!((verdict.lost, verdict.duplicated), (1, 1));
 }
@@ -237,8 +237,8 @@ fn while_the_feed_continues_late_messages_are_neither_lost_nor_duplicated() {
         let missing = first(kind, 500) as u64;
         assert_eq!(judge(&mut (0..1_000).filter(|n| *n != missing)).lost, 1);
     }
-    let doubled = first(unique, 1_200) as u64;
-    assert_eq!(judge(&mut (0..1_500).flat_map(|n| vec![n; 1 + usize::from(n == doubled)])).duplicated, 1);
+    let duplicated = first(unique, 1_200) as u64;
+    assert_eq!(judge(&mut (0..1_500).flat_map(|n| vec![n; 1 + usize::from(n == duplicated)])).duplicated, 1);
     assert!(
         judge(&mut (0..1_500).chain(1_600..SENT).chain(0..SENT).filter(|n| !unique(&pattern().identity(*n))))
             .duplicated
@@ -338,11 +338,11 @@ fn per_connection_messages_are_neither_lost_nor_foreign_but_must_not_be_duplicat
     use crate::tools::own_message::{OwnMessage, OwnMessageKind};
     let book = |own: &[(u64, u64)]| {
         let mut verifier = Verifier::new(pattern());
-        let said = |&(connection, number): &(u64, u64)| {
+        let own_payload = |&(connection, number): &(u64, u64)| {
             OwnMessage { own: OwnMessageKind::Heartbeat, connection, number, seed: 5 }.payload().into_bytes()
         };
         let mut payloads: Vec<Vec<u8>> = (0..3).map(|n| pattern().payload(n).to_vec()).collect();
-        payloads.extend(own.iter().map(said));
+        payloads.extend(own.iter().map(own_payload));
         payloads.push(Vec::new());
         for (offset, payload) in (0..).zip(&payloads) {
             let provenance = Some(faultless()[offset as usize].1);

@@ -164,8 +164,9 @@ pub async fn run(args: Args) -> Result<bool, Error> {
     } else {
         println!("{line}");
         if verdict.streams.len() > 1 {
-            let told = |s: &Stream| println!("  stream {}: records={} epochs={}", s.id, s.records, s.epochs.len());
-            verdict.streams.iter().for_each(told);
+            let print_stream =
+                |s: &Stream| println!("  stream {}: records={} epochs={}", s.id, s.records, s.epochs.len());
+            verdict.streams.iter().for_each(print_stream);
         }
         verdict.findings.iter().for_each(|finding| println!("  {finding}"));
     }
@@ -250,8 +251,8 @@ async fn read_last(owed: &SentMessages, reader: &mut TopicReaders, books: &mut T
         verifier.written() < verifier.owed_count(&owed.covered) || verifier.lost(&owed.covered) > 0
     };
     while lacks(&books.verifier) && began.elapsed() < LAST_WAIT {
-        let look = Instant::now();
-        while look.elapsed() < LAST_POLL_INTERVAL {
+        let poll_began = Instant::now();
+        while poll_began.elapsed() < LAST_POLL_INTERVAL {
             if let Some(message) = reader.next(STEP).await {
                 books.record(message);
             }
