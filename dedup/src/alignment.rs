@@ -149,32 +149,32 @@ pub(crate) fn find_cut_of_lacking(
     })
 }
 
-/// Returns the positions of the records in `topic` that the subscription (`line`) will not deliver any more, although
+/// Returns the positions of the records in `topic` that the subscription (`delivered`) will not deliver any more, although
 /// both lists start at the same point. These records were written out of order because only another subscription had
 /// them, and can be arbitrarily old. A repeat on this subscription must not be matched with one of them.
 ///
 /// Apart from these records, both lists hold the same frames up to a common message, except where they interleave
 /// differently. So the most recent difference that occurs several times is used. A frame delivered at most
 /// `interleave` frames after that point is late rather than a repeat, and may still be in flight.
-pub(crate) fn skipped(line: &[Fingerprint], topic: &[Fingerprint], interleave: usize) -> Vec<usize> {
-    let (of_line, of_topic) = (running_sums(line), running_sums(topic));
+pub(crate) fn skipped(delivered: &[Fingerprint], topic: &[Fingerprint], interleave: usize) -> Vec<usize> {
+    let (of_delivered, of_topic) = (running_sums(delivered), running_sums(topic));
     let mut levels: HashMap<u128, (usize, CleanCut), BuildFoldingHasher> = HashMap::default();
-    for anchor in common(line, topic) {
-        let level = of_topic[anchor.ring].wrapping_sub(of_line[anchor.joiner]);
+    for anchor in common(delivered, topic) {
+        let level = of_topic[anchor.ring].wrapping_sub(of_delivered[anchor.joiner]);
         let (cuts, last) = levels.entry(level).or_insert((0, anchor));
         (*cuts, *last) = (*cuts + 1, anchor);
     }
     let clean = levels.into_values().filter(|(cuts, _)| *cuts >= EQUAL_FRAMES_MIN);
     let Some((_, last)) = clean.max_by_key(|(_, last)| last.joiner) else { return Vec::new() };
-    let (before, after) = line.split_at(last.joiner);
+    let (before, after) = delivered.split_at(last.joiner);
     let (written, later) = topic.split_at(last.ring);
-    let mut delivered = occurrence_counts(before);
+    let mut counts = occurrence_counts(before);
     let mut late = occurrence_counts(&after[..after.len().min(interleave)]);
     later.iter().for_each(|fingerprint| _ = take_one(&mut late, *fingerprint));
     let may_be_late = written.len().saturating_sub(interleave)..;
     let may_come = after.len() < interleave;
     let is_skipped = |(position, fingerprint): &(usize, &Fingerprint)| {
-        !take_one(&mut delivered, **fingerprint)
+        !take_one(&mut counts, **fingerprint)
             && !(may_be_late.contains(position) && (take_one(&mut late, **fingerprint) || may_come))
     };
     // Match equal records newest first: the older ones are too far from the end to be late.
@@ -294,24 +294,24 @@ mod tests {
 
     #[test]
     fn records_written_out_of_order_are_skipped_but_their_repeats_are_not() {
-        let line = feed((0..200).map(|n| if n % 4 == 0 { 1_000 } else { n }));
+        let delivered = feed((0..200).map(|n| if n % 4 == 0 { 1_000 } else { n }));
         // The subscription's last frames are either not written yet, or all written.
         for written in [150, 200] {
-            let mut topic = line[..written].to_vec();
+            let mut topic = delivered[..written].to_vec();
             let late = feed([1_000, 5_000, 1_000]);
             topic.splice(40..40, late);
-            let skipped = skipped(&line, &topic, 16);
+            let skipped = skipped(&delivered, &topic, 16);
             let of = |fingerprint| skipped.iter().filter(|position| topic[**position] == fingerprint).count();
             let [hot, old] = [1_000, 5_000].map(|n| feed([n])[0]);
             assert_eq!((skipped.len(), of(hot), of(old)), (3, 2, 1));
         }
-        assert_eq!(skipped(&line, &line[..100], 16), [0; 0]);
+        assert_eq!(skipped(&delivered, &delivered[..100], 16), [0; 0]);
         // One message arrives 14 positions later than in the topic, or has not arrived yet.
-        let mut late = line.clone();
+        let mut late = delivered.clone();
         late[81..=95].rotate_left(1);
-        assert_eq!(skipped(&late, &line[..95], 16), [0; 0]);
-        assert_eq!(skipped(&late[..95], &line[..95], 16), [0; 0]);
-        assert_eq!(skipped(&late, &line[..95], 1), [81], "later than the interleave limit");
+        assert_eq!(skipped(&late, &delivered[..95], 16), [0; 0]);
+        assert_eq!(skipped(&late[..95], &delivered[..95], 16), [0; 0]);
+        assert_eq!(skipped(&late, &delivered[..95], 1), [81], "later than the interleave limit");
     }
 
     /// A feed in which every fourth payload is unique and the others repeat one of `hot` payloads.

@@ -25,7 +25,7 @@ use self::shares::Shares;
 use self::skew::Skew;
 use self::solo::SoloPeriods;
 pub(crate) use self::starving::SideProgress;
-use self::starving::StarvationDetector;
+use self::starving::{ProgressPair, StarvationDetector};
 use crate::{MessageShare, Shape, Side, UnmatchedMessage};
 
 /// Maximum number of unmatched messages kept as samples per side.
@@ -376,7 +376,7 @@ impl LagMonitor {
             } else {
                 let clock = &self.clocks[side.index()];
                 let timeout_ms = self.skew.span_ms() + TIMEOUT_MARGIN_MS;
-                self.starving[side.index()].check((mine, other), clock, timeout_ms, now_ms)
+                self.starving[side.index()].check(ProgressPair { mine, other }, clock, timeout_ms, now_ms)
             };
             let was = self.behind[side.index()];
             match (was, found) {

@@ -100,7 +100,7 @@ pub(crate) struct Received {
 #[derive(Debug)]
 pub(crate) struct RetentionParts<P> {
     /// The subscription found its own position in the topic; `surplus` and the tail hold everything written after it.
-    pub(crate) has_place: bool,
+    pub(crate) has_position: bool,
     pub(crate) current: Option<RemainingSubscription>,
     pub(crate) held: VecDeque<RetainedFrames<P>>,
     pub(crate) earlier: BTreeSet<SubscriptionId>,
@@ -451,7 +451,7 @@ impl<P> Retention<P> {
 
     /// Splits the retention into the parts that a takeover needs.
     pub(crate) fn into_parts(mut self) -> RetentionParts<P> {
-        let has_place = self.apply_position();
+        let has_position = self.apply_position();
         let current = self.current.map(
             |CurrentSubscription { id, connected, next_index, history, first_ms, was_aligned, .. }| {
                 RemainingSubscription { id, connected, next_index, history, first_ms, was_aligned }
@@ -459,7 +459,7 @@ impl<P> Retention<P> {
         );
         let earlier = self.earlier.into_iter().collect();
         RetentionParts {
-            has_place,
+            has_position,
             current,
             held: self.held,
             earlier,

@@ -5,7 +5,7 @@
 //! either seen it or is more than the span past it. If messages never repeat, all must be past it. The window never reads
 //! payloads, and knows subscriptions only as slots.
 
-use std::collections::hash_map::Entry as Place;
+use std::collections::hash_map::Entry as MapEntry;
 use std::collections::{HashMap, VecDeque};
 
 use crate::bug::MergeBug;
@@ -280,10 +280,10 @@ impl Window {
     pub(crate) fn forget_front(&mut self) {
         let Some(entry) = self.entries.pop_front() else { return };
         self.base += 1;
-        if let Place::Occupied(mut place) = self.chains.entry(entry.fingerprint)
-            && place.get_mut().pop_is_empty()
+        if let MapEntry::Occupied(mut chain) = self.chains.entry(entry.fingerprint)
+            && chain.get_mut().pop_is_empty()
         {
-            place.remove();
+            chain.remove();
         }
         shrink::shrink_if_sparse(&mut self.entries);
         if let Some(capacity) = shrink::shrunk_capacity(self.chains.len(), self.chains.capacity()) {

@@ -18,7 +18,7 @@ fn frame(subscription: SubscriptionId, index: u64, payload: &str) -> Frame<Strin
     Frame { subscription, index, fingerprint: fingerprint(payload), bytes: payload.len(), payload: payload.to_owned() }
 }
 
-fn tail_record(id: RecordId, payload: &str, (subscription, index): (SubscriptionId, u64)) -> TailRecord {
+fn tail_record(id: RecordId, payload: &str, subscription: SubscriptionId, index: u64) -> TailRecord {
     TailRecord { id, fingerprint: fingerprint(payload), subscription, index, acknowledged: false }
 }
 
@@ -365,10 +365,10 @@ fn takeover_writes_what_the_topic_lacks_and_nothing_else() {
     }
     let record = |sequence| RecordId { epoch: 3, sequence };
     let tail = [
-        tail_record(record(1), "a", (OWN, 9)),
-        tail_record(record(2), "c", (STANDBY, 4)),
-        tail_record(record(3), "d", (OWN, 10)),
-        tail_record(record(4), "e", (OWN, 11)),
+        tail_record(record(1), "a", OWN, 9),
+        tail_record(record(2), "c", STANDBY, 4),
+        tail_record(record(3), "d", OWN, 10),
+        tail_record(record(4), "e", OWN, 11),
     ];
     let mut merge = Merge::take_over(MergeOptions::default(), 4, retention, tail, 0);
     let written: Vec<String> = cut(&mut merge, 0).into_iter().map(|record| record.payload).collect();
@@ -387,7 +387,7 @@ fn a_joining_subscription_matches_what_a_partitioned_owner_wrote_after_its_last_
     let resolved = (1..=50).map(|index| Resolved { subscription: STANDBY, index, record: RecordId::UNKNOWN }).collect();
     let ack = Ack { subscription: STANDBY, unseen: Vec::new(), resolved, aligned: true, whole: true, redundant: true };
     retention.receive(ToStandby::Ack(ack)).expect("an ack cannot fail to decode");
-    let tail = (51..=2_000).map(|n| tail_record(RecordId { epoch: 3, sequence: n }, &format!("m{n}"), (OWN, n)));
+    let tail = (51..=2_000).map(|n| tail_record(RecordId { epoch: 3, sequence: n }, &format!("m{n}"), OWN, n));
     let mut merge = Merge::take_over(MergeOptions::default(), 4, retention, tail, 0);
     assert_eq!(cut(&mut merge, 0).len(), 0, "the topic has everything");
     merge.standby_joined();
@@ -426,7 +426,7 @@ fn a_standby_that_was_never_aligned_finds_its_position_in_the_tail() {
             retention.frame(frame(STANDBY, n + 1 - first, &payload(n)));
         }
         assert!(retention.has_unaligned());
-        let tail = (1..=1_000).map(|n| tail_record(RecordId { epoch: 3, sequence: n }, &payload(n), (OWN, n)));
+        let tail = (1..=1_000).map(|n| tail_record(RecordId { epoch: 3, sequence: n }, &payload(n), OWN, n));
         let mut merge = Merge::take_over(MergeOptions::default(), 4, retention, tail, 0);
         let written: Vec<String> = cut(&mut merge, 0).into_iter().map(|record| record.payload).collect();
         let expected: Vec<String> = (expected_from..=1_100).map(payload).collect();
@@ -440,14 +440,14 @@ fn a_standby_without_an_overlap_loses_no_repeat() {
     for lacks in [0, 1] {
         let mut retention = Retention::new(MergeOptions::default());
         retention.subscribed(STANDBY);
-        let said = |n: u64| if n.is_multiple_of(3) { format!("m{}", n - 900 - lacks) } else { format!("m{n}") };
+        let text_of = |n: u64| if n.is_multiple_of(3) { format!("m{}", n - 900 - lacks) } else { format!("m{n}") };
         for n in 1_101..=1_400 {
-            retention.frame(frame(STANDBY, n - 1_100, &said(n)));
+            retention.frame(frame(STANDBY, n - 1_100, &text_of(n)));
         }
-        let tail = (1..=1_000).map(|n| tail_record(RecordId { epoch: 3, sequence: n }, &format!("m{n}"), (OWN, n)));
+        let tail = (1..=1_000).map(|n| tail_record(RecordId { epoch: 3, sequence: n }, &format!("m{n}"), OWN, n));
         let mut merge = Merge::take_over(MergeOptions::default(), 4, retention, tail, 0);
         let written: Vec<String> = cut(&mut merge, 0).into_iter().map(|record| record.payload).collect();
-        let expected: Vec<String> = (1_101..=1_400).map(said).collect();
+        let expected: Vec<String> = (1_101..=1_400).map(text_of).collect();
         assert_eq!(written, expected);
         assert_eq!(merge.frame(frame(STANDBY, 301, "m999"), 10), Observed::Fresh);
     }
@@ -463,7 +463,7 @@ fn a_standby_that_lacks_a_channel_finds_its_position_in_the_tail() {
     for (index, n) in (1..).zip((701..=1_100).filter(|n| !is_lacked(*n))) {
         retention.frame(frame(STANDBY, index, &payload(n)));
     }
-    let tail = (1..=1_000).map(|n| tail_record(RecordId { epoch: 3, sequence: n }, &payload(n), (OWN, n)));
+    let tail = (1..=1_000).map(|n| tail_record(RecordId { epoch: 3, sequence: n }, &payload(n), OWN, n));
     let mut merge = Merge::take_over(MergeOptions::default(), 4, retention, tail, 0);
     let written: Vec<String> = cut(&mut merge, 0).into_iter().map(|record| record.payload).collect();
     let expected: Vec<String> = (1_001..=1_100).filter(|n| !is_lacked(*n)).map(payload).collect();
@@ -529,7 +529,7 @@ fn an_aligned_and_an_unaligned_subscription_each_match_their_own_part_of_the_tai
     let first = ["heartbeat".to_owned()].into_iter().chain((1..=150).map(|n| format!("m{n}")));
     let tail = (1..).zip(first).map(|(n, payload)| TailRecord {
         acknowledged: n <= 140,
-        ..tail_record(RecordId { epoch: 3, sequence: n }, &payload, (OWN, n))
+        ..tail_record(RecordId { epoch: 3, sequence: n }, &payload, OWN, n)
     });
     let mut merge = Merge::take_over(MergeOptions::default(), 4, retention, tail, 0);
     let written: Vec<String> = cut(&mut merge, 0).into_iter().map(|record| record.payload).collect();
@@ -847,7 +847,7 @@ fn the_first_message_after_an_idle_time_is_safe() {
         retention.subscribed(STANDBY);
         retention.frame(frame(STANDBY, 1, "first"));
         let id = RecordId { epoch: 3, sequence: 1 };
-        let tail = written.then_some(tail_record(id, "first", (OWN, 1)));
+        let tail = written.then_some(tail_record(id, "first", OWN, 1));
         let mut merge = Merge::take_over(MergeOptions::default(), 4, retention, tail, 0);
         assert_eq!(cut(&mut merge, 0).len(), usize::from(!written));
     }
@@ -856,7 +856,7 @@ fn the_first_message_after_an_idle_time_is_safe() {
 /// The new owner has no subscription, and its standby delivers messages that the former owner wrote while this node was frozen.
 #[test]
 fn an_owner_without_a_subscription_aligns_its_standby_with_the_topic() {
-    let written = |n: u64| tail_record(RecordId { epoch: 3, sequence: n + 1 }, &format!("m{n}"), (OWN, n + 1));
+    let written = |n: u64| tail_record(RecordId { epoch: 3, sequence: n + 1 }, &format!("m{n}"), OWN, n + 1);
     let mut merge =
         Merge::take_over(MergeOptions::default(), 4, Retention::new(MergeOptions::default()), (0..200).map(written), 0);
     merge.standby_joined();

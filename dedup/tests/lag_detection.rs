@@ -213,31 +213,33 @@ impl LagFixture {
         self.notices.iter().filter(|(_, notice)| matches!(notice, Notice::Behind { .. })).collect()
     }
 
-    fn assert_never_behind(&self, scene: &str) {
-        let said = self.behind_notices();
-        assert!(said.is_empty(), "{scene}: {said:?}");
+    fn assert_never_behind(&self, scenario: &str) {
+        let reported = self.behind_notices();
+        assert!(reported.is_empty(), "{scenario}: {reported:?}");
     }
 
     /// Runs a feed in which `side` lacks messages from now on, until the merge reports it as behind.
-    fn assert_detected(&mut self, side: Side, within_ms: u64, scene: &str, mut feed: impl FnMut(&mut Self)) {
+    fn assert_detected(&mut self, side: Side, within_ms: u64, scenario: &str, mut feed: impl FnMut(&mut Self)) {
         let began_ms = self.now_ms;
         while self.behind_since_ms(side).is_none() {
-            assert!(self.now_ms < began_ms + within_ms, "{scene}: {side:?} not detected in {within_ms} ms");
+            assert!(self.now_ms < began_ms + within_ms, "{scenario}: {side:?} not detected in {within_ms} ms");
             feed(self);
             self.step();
         }
         let since_ms = self.behind_since_ms(side).expect("the loop waited for it");
-        assert!((began_ms..began_ms + within_ms).contains(&since_ms), "{scene}: since {since_ms}, began {began_ms}");
-        assert_eq!(self.behind_since_ms(side.other()), None, "{scene}: the other side is not behind");
+        assert!((began_ms..began_ms + within_ms).contains(&since_ms), "{scenario}: since {since_ms}, began {began_ms}");
+        assert_eq!(self.behind_since_ms(side.other()), None, "{scenario}: the other side is not behind");
         let status = self.merge.status();
-        assert!(status.at_risk, "{scene}: {status:?}");
-        assert_eq!(status.redundant, side == Side::Own, "{scene}: {status:?}");
+        assert!(status.at_risk, "{scenario}: {status:?}");
+        assert_eq!(status.redundant, side == Side::Own, "{scenario}: {status:?}");
         self.commit();
-        assert_eq!(self.acked_redundant, side == Side::Own, "{scene}: the ack to the standby");
+        assert_eq!(self.acked_redundant, side == Side::Own, "{scenario}: the ack to the standby");
         let last = self.behind_notices().last().map(|(_, notice)| notice.clone());
-        let Some(Notice::Behind { side: said, since_ms: at_ms, lacks, .. }) = last else { panic!("{scene}: {last:?}") };
-        assert_eq!((said, at_ms), (side, since_ms), "{scene}");
-        assert!(lacks > 0, "{scene}");
+        let Some(Notice::Behind { side: reported, since_ms: at_ms, lacks, .. }) = last else {
+            panic!("{scenario}: {last:?}")
+        };
+        assert_eq!((reported, at_ms), (side, since_ms), "{scenario}");
+        assert!(lacks > 0, "{scenario}");
     }
 }
 
@@ -247,12 +249,12 @@ impl LagFixture {
 fn a_silent_side_is_soon_behind() {
     for (every_ms, within_ms) in [(1, 1_700), (10, 1_700), (100, 1_900), (1_000, 6_000), (10_000, 22_000)] {
         for side in Side::BOTH {
-            let scene = format!("one message in {every_ms} ms");
+            let scenario = format!("one message in {every_ms} ms");
             let mut rig = LagFixture::new([0, 20]);
             rig.warm_up(every_ms.min(1_000));
             rig.run(MINUTE, |rig| rig.every(every_ms, |rig| rig.trade("ticker", BOTH)));
-            rig.assert_never_behind(&scene);
-            rig.assert_detected(side, within_ms, &scene, |rig| {
+            rig.assert_never_behind(&scenario);
+            rig.assert_detected(side, within_ms, &scenario, |rig| {
                 rig.every(every_ms, |rig| rig.trade("ticker", only(side.other())));
             });
         }
@@ -265,7 +267,7 @@ fn a_side_with_one_silent_channel_of_three_is_behind() {
     for (every_ms, within_ms) in [(10, 3_000), (1_000, 6_000), (5_000, 25_000)] {
         for side in Side::BOTH {
             for silent in ["ticker", "book", "trades"] {
-                let scene = format!("{silent} of three channels, each {every_ms} ms");
+                let scenario = format!("{silent} of three channels, each {every_ms} ms");
                 let mut rig = LagFixture::new([15, 0]);
                 rig.warm_up(100);
                 let feed = |rig: &mut LagFixture, gets: Recipients| {
@@ -275,8 +277,8 @@ fn a_side_with_one_silent_channel_of_three_is_behind() {
                     }
                 };
                 rig.run(MINUTE, |rig| feed(rig, BOTH));
-                rig.assert_never_behind(&scene);
-                rig.assert_detected(side, within_ms, &scene, |rig| feed(rig, only(side.other())));
+                rig.assert_never_behind(&scenario);
+                rig.assert_detected(side, within_ms, &scenario, |rig| feed(rig, only(side.other())));
             }
         }
     }
@@ -303,7 +305,7 @@ fn partial_silence_is_detected_without_shapes() {
 fn a_side_that_delivers_a_trickle_is_behind() {
     for every_ms in [1, 10, 100] {
         for side in Side::BOTH {
-            let scene = format!("one in a hundred is delivered, one message in {every_ms} ms");
+            let scenario = format!("one in a hundred is delivered, one message in {every_ms} ms");
             let mut rig = LagFixture::new([0, 30]);
             rig.warm_up(every_ms);
             let mut drip = 0;
@@ -313,10 +315,10 @@ fn a_side_that_delivers_a_trickle_is_behind() {
                     rig.trade("ticker", if drip % 100 == 0 { BOTH } else { only(side.other()) });
                 });
             };
-            rig.assert_detected(side, 3_500, &scene, &mut feed);
+            rig.assert_detected(side, 3_500, &scenario, &mut feed);
             rig.run(30 * SECOND, feed);
-            assert!(rig.behind_since_ms(side).is_some(), "{scene}: a trickle is not a recovery");
-            assert_eq!(rig.behind_notices().len(), 1, "{scene}: reported once");
+            assert!(rig.behind_since_ms(side).is_some(), "{scenario}: a trickle is not a recovery");
+            assert_eq!(rig.behind_notices().len(), 1, "{scenario}: reported once");
         }
     }
 }
@@ -386,7 +388,7 @@ fn per_connection_messages_make_no_side_behind() {
         for (beat_ms, trade_ms) in
             [(1_000, 10), (1_000, 1_000), (1_000, MINUTE), (30_000, MINUTE), (30_000, 200), (100, 20)]
         {
-            let scene = format!("heartbeats each {beat_ms} ms, trades each {trade_ms} ms, shapes: {with_shapes}");
+            let scenario = format!("heartbeats each {beat_ms} ms, trades each {trade_ms} ms, shapes: {with_shapes}");
             let mut rig = LagFixture::new([0, 20]);
             if !with_shapes {
                 rig.merge.set_shape_fn(|_| Shape::UNKNOWN);
@@ -410,9 +412,9 @@ fn per_connection_messages_make_no_side_behind() {
                     }
                 }
             });
-            rig.assert_never_behind(&scene);
+            rig.assert_never_behind(&scenario);
             let status = rig.merge.status();
-            assert!(status.own_alone.messages > 0 && status.standby_alone.messages > 0, "{scene}: {status:?}");
+            assert!(status.own_alone.messages > 0 && status.standby_alone.messages > 0, "{scenario}: {status:?}");
         }
     }
 }
@@ -422,7 +424,7 @@ fn per_connection_messages_make_no_side_behind() {
 fn silence_is_detected_despite_heartbeats() {
     for side in Side::BOTH {
         for (trade_ms, within_ms) in [(100, 3_000), (1_000, 6_000), (20_000, 35_000)] {
-            let scene = format!("trades each {trade_ms} ms");
+            let scenario = format!("trades each {trade_ms} ms");
             let mut rig = LagFixture::new([0, 20]);
             rig.warm_up(50);
             let feed = |rig: &mut LagFixture, gets: Recipients| {
@@ -435,8 +437,8 @@ fn silence_is_detected_despite_heartbeats() {
                 rig.every(trade_ms, |rig| rig.trade("ticker", gets));
             };
             rig.run(2 * MINUTE, |rig| feed(rig, BOTH));
-            rig.assert_never_behind(&scene);
-            rig.assert_detected(side, within_ms, &scene, |rig| feed(rig, only(side.other())));
+            rig.assert_never_behind(&scenario);
+            rig.assert_detected(side, within_ms, &scenario, |rig| feed(rig, only(side.other())));
         }
     }
 }
@@ -446,7 +448,7 @@ fn silence_is_detected_despite_heartbeats() {
 fn a_small_loss_is_a_difference_and_not_silence() {
     for every_ms in [1, 10, 100, 1_000] {
         for side in Side::BOTH {
-            let scene = format!("one message in {every_ms} ms, {side:?} loses one of a hundred");
+            let scenario = format!("one message in {every_ms} ms, {side:?} loses one of a hundred");
             let mut rig = LagFixture::new([0, 20]);
             rig.warm_up(every_ms);
             let minutes = if every_ms < 10 { 2 } else { 20 };
@@ -456,7 +458,7 @@ fn a_small_loss_is_a_difference_and_not_silence() {
                     rig.trade("ticker", if is_lost { only(side.other()) } else { BOTH });
                 });
             });
-            rig.assert_never_behind(&scene);
+            rig.assert_never_behind(&scenario);
             if every_ms == 1_000 {
                 continue; // too few for a share of one minute
             }
@@ -465,10 +467,10 @@ fn a_small_loss_is_a_difference_and_not_silence() {
                 Side::Standby => [status.own_alone, status.standby_alone],
                 Side::Own => [status.standby_alone, status.own_alone],
             };
-            assert_eq!(none.messages, 0, "{scene}");
+            assert_eq!(none.messages, 0, "{scenario}");
             let (least, most) = (alone.of / 400, alone.of / 30);
-            assert!(alone.messages >= least && alone.messages <= most, "{scene}: {alone:?}");
-            assert!(alone.of * every_ms >= 50 * SECOND, "{scene}: of the last minute: {alone:?}");
+            assert!(alone.messages >= least && alone.messages <= most, "{scenario}: {alone:?}");
+            assert!(alone.of * every_ms >= 50 * SECOND, "{scenario}: of the last minute: {alone:?}");
         }
     }
 }
@@ -650,7 +652,7 @@ fn gaps(rig: &LagFixture) -> Vec<(u64, u64)> {
 fn a_gap_is_reported_for_the_time_when_an_incomplete_side_was_the_only_one() {
     for (every_ms, known_after_ms) in [(20, 200), (20, 5_000), (1_000, 1_500), (1_000, 12_000)] {
         for side in Side::BOTH {
-            let scene =
+            let scenario =
                 format!("{side:?}, a message in {every_ms} ms, {known_after_ms} ms before the other side disconnects");
             let mut rig = LagFixture::new([0, 20]);
             let feed = |rig: &mut LagFixture, gets: Recipients, of_channel: Recipients| {
@@ -659,25 +661,25 @@ fn a_gap_is_reported_for_the_time_when_an_incomplete_side_was_the_only_one() {
             };
             rig.run(MINUTE, |rig| feed(rig, BOTH, BOTH));
             rig.run(known_after_ms, |rig| feed(rig, BOTH, only(side.other())));
-            assert_eq!(rig.behind_since_ms(side).is_some(), known_after_ms > 4 * every_ms + 3_000, "{scene}");
+            assert_eq!(rig.behind_since_ms(side).is_some(), known_after_ms > 4 * every_ms + 3_000, "{scenario}");
             let gone_ms = rig.now_ms;
             rig.disconnect(side.other());
             rig.run(1_500, |rig| feed(rig, only(side), [false; 2]));
-            assert_eq!(gaps(&rig), [], "{scene}: not detectable yet");
+            assert_eq!(gaps(&rig), [], "{scenario}: not detectable yet");
             rig.connect(side.other());
             let back_ms = rig.now_ms;
             rig.called_redundant_ms = 0;
             rig.run(MINUTE, |rig| feed(rig, BOTH, only(side.other())));
-            let [(from_ms, to_ms)] = gaps(&rig)[..] else { panic!("{scene}: {:?}", rig.notices) };
-            assert_eq!(rig.called_redundant_ms, 0, "{scene}: at risk ever since the other side reconnected");
+            let [(from_ms, to_ms)] = gaps(&rig)[..] else { panic!("{scenario}: {:?}", rig.notices) };
+            assert_eq!(rig.called_redundant_ms, 0, "{scenario}: at risk ever since the other side reconnected");
             // The bounds are the other side's last and first frames. Allow for the fast channel's 20 ms interval and for skew.
-            assert!((gone_ms - 60..=gone_ms).contains(&from_ms), "{scene}: {from_ms}, gone at {gone_ms}");
+            assert!((gone_ms - 60..=gone_ms).contains(&from_ms), "{scenario}: {from_ms}, gone at {gone_ms}");
             let aligned_ms = rig.aligned_ms().expect("the sides are aligned although one omits a channel");
-            assert!((back_ms..=back_ms + 8_000).contains(&to_ms), "{scene}: {to_ms}, back at {back_ms}");
-            assert_eq!(to_ms, aligned_ms, "{scene}: frames before the alignment may have been mistaken for copies");
+            assert!((back_ms..=back_ms + 8_000).contains(&to_ms), "{scenario}: {to_ms}, back at {back_ms}");
+            assert_eq!(to_ms, aligned_ms, "{scenario}: frames before the alignment may have been mistaken for copies");
             // The other side's unmatched frames from before the alignment are written too.
             let lost = rig.sent - rig.written;
-            assert!(lost <= 1_500 / every_ms + 4, "{scene}: {lost} lost");
+            assert!(lost <= 1_500 / every_ms + 4, "{scenario}: {lost} lost");
         }
     }
 }

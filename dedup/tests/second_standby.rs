@@ -29,13 +29,13 @@ fn a_repeat_is_not_mistaken_for_a_message_that_was_written_late() {
     let late = topic.remove(104);
     topic.insert(280, late);
     let record = |at: usize| RecordId { epoch: 1, sequence: at as u64 + 1 };
-    let trail: Vec<(RecordId, Fingerprint)> =
+    let recent_commits: Vec<(RecordId, Fingerprint)> =
         topic[..300].iter().enumerate().map(|(at, n)| (record(at), fingerprint(*n))).collect();
 
     let mut retention = Retention::new(MergeOptions::default());
     retention.subscribed(SECOND_STANDBY);
     (1..=350).for_each(|n| retention.frame(frame(n)));
-    retention.follow(&trail, |_, _| false).expect("hundreds of messages in common");
+    retention.follow(&recent_commits, |_, _| false).expect("hundreds of messages in common");
     assert!(retention.is_redundant(), "it has found its position");
     (351..=400).for_each(|n| retention.frame(frame(n)));
 

@@ -70,17 +70,15 @@ impl DigestParser<'_> {
             SelectedPart::Nothing => false,
             // A scalar cannot contain the named fields.
             SelectedPart::By(_) => self.fields.rest_counts,
-            SelectedPart::Number(place) => return self.number(place, depth),
+            SelectedPart::Number(index) => return self.number(index, depth),
         };
-        let of = |form: &[u8], what: u64| if counts { xxh3_128_with_seed(form, seed ^ what) } else { NOTHING };
+        let of = |form: &[u8], kind: u64| if counts { xxh3_128_with_seed(form, seed ^ kind) } else { NOTHING };
         match self.next()? {
             b'"' => self.text(|text| of(text, TEXT)),
             b'{' if depth < DEPTH_MAX => {
-                self.object(part, depth).map(|sum| self.container_digest(sum, (seed, OBJECT), part))
+                self.object(part, depth).map(|sum| self.container_digest(sum, seed, OBJECT, part))
             }
-            b'[' if depth < DEPTH_MAX => {
-                self.list(part, depth).map(|sum| self.container_digest(sum, (seed, LIST), part))
-            }
+            b'[' if depth < DEPTH_MAX => self.list(part, depth).map(|sum| self.container_digest(sum, seed, LIST, part)),
             b'-' | b'0'..=b'9' => {
                 let mut scratch = Scratch::new();
                 let (end, form) = number(self.bytes, self.at - 1, &mut scratch)?;
@@ -95,10 +93,10 @@ impl DigestParser<'_> {
     }
 
     /// Extracts a sequence number, which many feeds send as a string. Any other value yields no number.
-    fn number(&mut self, place: usize, depth: u32) -> Option<u128> {
+    fn number(&mut self, index: usize, depth: u32) -> Option<u128> {
         let of = |digits: &[u8]| std::str::from_utf8(digits).ok()?.parse::<u64>().ok();
         self.skip_space();
-        self.numbers[place] = match self.bytes.get(self.at)? {
+        self.numbers[index] = match self.bytes.get(self.at)? {
             b'"' => {
                 self.at += 1;
                 self.text(of)?
@@ -116,14 +114,14 @@ impl DigestParser<'_> {
 
     /// Returns the digest of an object or array. If it only leads to named fields, it counts only when one is present.
     #[inline]
-    fn container_digest(&self, sum: u128, (seed, what): (u64, u64), part: SelectedPart<'_>) -> u128 {
+    fn container_digest(&self, sum: u128, seed: u64, kind: u64, part: SelectedPart<'_>) -> u128 {
         let counts = match part {
             SelectedPart::All => true,
             SelectedPart::Nothing => false,
             SelectedPart::By(_) => self.fields.rest_counts || sum != NOTHING,
             SelectedPart::Number(_) => false,
         };
-        if counts { xxh3_128_with_seed(&sum.to_le_bytes(), seed ^ what) } else { NOTHING }
+        if counts { xxh3_128_with_seed(&sum.to_le_bytes(), seed ^ kind) } else { NOTHING }
     }
 
     fn object(&mut self, part: SelectedPart<'_>, depth: u32) -> Option<u128> {
@@ -163,9 +161,9 @@ impl DigestParser<'_> {
             self.at += 1;
             return Some(sum);
         }
-        for place in 0_u64.. {
-            let below = self.fields.of_element(part, place);
-            let seed = (place + 1).wrapping_mul(INDEX_MULTIPLIER);
+        for index in 0_u64.. {
+            let below = self.fields.of_element(part, index);
+            let seed = (index + 1).wrapping_mul(INDEX_MULTIPLIER);
             sum = sum.wrapping_add(self.value(seed, below, depth + 1)?);
             match self.next()? {
                 b',' => {}

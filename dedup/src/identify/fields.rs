@@ -104,13 +104,13 @@ impl Fields {
     }
 
     /// Selects one or two sequence numbers, and the fields that identify their channel.
-    pub(super) fn numbered((number, other): (&str, Option<&str>), by: &[&str]) -> Result<Self, PointerError> {
+    pub(super) fn numbered(number: &str, other: Option<&str>, by: &[&str]) -> Result<Self, PointerError> {
         if by.len() > POINTERS_MAX {
             return Err(PointerError::TooMany);
         }
         let (mut root, mut seed) = (FieldTree::default(), ONLY_SEED);
         let numbers = [Some(number), other].into_iter().flatten().enumerate();
-        let numbers = numbers.map(|(place, pointer)| (pointer, FieldTarget::Number(place)));
+        let numbers = numbers.map(|(index, pointer)| (pointer, FieldTarget::Number(index)));
         for (pointer, leads) in numbers.chain(by.iter().map(|pointer| (*pointer, FieldTarget::Field))) {
             let way = pointer_names(pointer)?;
             if !root.add(&way, &leads) {
@@ -160,8 +160,8 @@ impl Fields {
 
     /// Returns the selected part of an array element.
     #[inline]
-    pub(super) fn of_element<'a>(&self, part: SelectedPart<'a>, place: u64) -> SelectedPart<'a> {
-        self.below(part, |named| named.array_index == Some(place))
+    pub(super) fn of_element<'a>(&self, part: SelectedPart<'a>, index: u64) -> SelectedPart<'a> {
+        self.below(part, |named| named.array_index == Some(index))
     }
 
     #[inline]
@@ -173,7 +173,7 @@ impl Fields {
         };
         match names.0.iter().find(|named| is_it(named)).map(|named| &named.leads) {
             Some(FieldTarget::To(below)) => SelectedPart::By(below),
-            Some(FieldTarget::Number(place)) => SelectedPart::Number(*place),
+            Some(FieldTarget::Number(index)) => SelectedPart::Number(*index),
             Some(FieldTarget::Field) if self.rest_counts => SelectedPart::Nothing,
             None if !self.rest_counts => SelectedPart::Nothing,
             Some(FieldTarget::Field) | None => SelectedPart::All,
@@ -190,7 +190,7 @@ impl FieldTree {
             return names.add(below, leads);
         }
         // `01` is not an array index (RFC 6901).
-        let place = name.parse().ok().filter(|place: &u64| place.to_string() == *name);
+        let index = name.parse().ok().filter(|index: &u64| index.to_string() == *name);
         let leads = if below.is_empty() {
             leads.clone()
         } else {
@@ -198,7 +198,7 @@ impl FieldTree {
             names.add(below, leads);
             FieldTarget::To(names)
         };
-        self.0.push(FieldNode { name: name.as_bytes().into(), array_index: place, leads });
+        self.0.push(FieldNode { name: name.as_bytes().into(), array_index: index, leads });
         true
     }
 }

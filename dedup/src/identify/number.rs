@@ -24,7 +24,7 @@ pub(super) fn number<'a>(bytes: &'a [u8], at: usize, scratch: &'a mut Scratch) -
         form_end = if end - zeros == point + 1 { point } else { end - zeros };
     }
     if let Some(b'e' | b'E') = bytes.get(end) {
-        return with_exponent(bytes, (at, whole, point, end), scratch);
+        return with_exponent(bytes, Mantissa { start: at, whole, point, end }, scratch);
     }
     let form = &bytes[at..form_end];
     Some((end, if form == b"-0" { b"0" } else { form }))
@@ -36,12 +36,21 @@ fn digits(bytes: &[u8], from: usize) -> Option<usize> {
     (count > 0).then_some(from + count)
 }
 
+/// Byte offsets of the part of a number before its exponent.
+#[derive(Clone, Copy)]
+struct Mantissa {
+    /// The sign, or the first digit if there is no sign.
+    start: usize,
+    /// The first digit.
+    whole: usize,
+    /// The decimal point; equal to `end` if there is none.
+    point: usize,
+    end: usize,
+}
+
 #[cold]
-fn with_exponent<'a>(
-    bytes: &'a [u8],
-    (at, whole, point, mantissa_end): (usize, usize, usize, usize),
-    scratch: &'a mut Scratch,
-) -> Option<(usize, &'a [u8])> {
+fn with_exponent<'a>(bytes: &'a [u8], mantissa: Mantissa, scratch: &'a mut Scratch) -> Option<(usize, &'a [u8])> {
+    let Mantissa { start: at, whole, point, end: mantissa_end } = mantissa;
     let sign = bytes.get(mantissa_end + 1).copied().filter(|sign| matches!(sign, b'+' | b'-'));
     let exponent_at = mantissa_end + 1 + usize::from(sign.is_some());
     let end = digits(bytes, exponent_at)?;
@@ -49,9 +58,9 @@ fn with_exponent<'a>(
         .iter()
         .fold(0_i64, |sum, digit| sum.saturating_mul(10).saturating_add(i64::from(digit - b'0')));
     let exponent = if sign == Some(b'-') { -size } else { size };
-    let mantissa = || bytes[whole..mantissa_end].iter().copied().filter(|byte| *byte != b'.');
-    let zeros = mantissa().take_while(|digit| *digit == b'0').count();
-    let significant = mantissa().skip(zeros).collect::<Scratch>();
+    let mantissa_digits = || bytes[whole..mantissa_end].iter().copied().filter(|byte| *byte != b'.');
+    let zeros = mantissa_digits().take_while(|digit| *digit == b'0').count();
+    let significant = mantissa_digits().skip(zeros).collect::<Scratch>();
     let trailing = significant.iter().rev().take_while(|digit| **digit == b'0').count();
     let significant = &significant[..significant.len() - trailing];
     if significant.is_empty() {

@@ -52,7 +52,7 @@ impl SequenceFields {
             Predecessor::Number(pointer) => (Some(pointer), true),
             Predecessor::First(pointer) => (Some(pointer), false),
         };
-        let fields = Fields::numbered((number, other), by)?;
+        let fields = Fields::numbered(number, other, by)?;
         Ok(Self {
             fields,
             by: by.iter().map(ToString::to_string).collect(),
@@ -109,13 +109,13 @@ mod tests {
     use super::*;
 
     fn range(numbered: &SequenceFields, text: &str) -> Option<(u64, u64)> {
-        numbered.range(text.as_bytes()).map(|place| (place.from, place.to))
+        numbered.range(text.as_bytes()).map(|numbers| (numbers.from, numbers.to))
     }
 
     #[test]
     fn a_message_covers_its_number_or_the_range_since_its_predecessor() {
-        let alone = SequenceFields::new("/data/u", Predecessor::Nothing, &[]).expect("pointers");
-        assert_eq!(range(&alone, r#"{"data":{"x":[1,{}],"u":7,"pu":3}}"#), Some((7, 7)));
+        let single = SequenceFields::new("/data/u", Predecessor::Nothing, &[]).expect("pointers");
+        assert_eq!(range(&single, r#"{"data":{"x":[1,{}],"u":7,"pu":3}}"#), Some((7, 7)));
         let linked = SequenceFields::new("/data/u", Predecessor::Number("/data/pu"), &[]).expect("pointers");
         assert_eq!(range(&linked, r#"{"data":{"pu":3,"u":7}}"#), Some((4, 7)));
         assert_eq!(range(&linked, r#"{"data":{"u":7}}"#), Some((7, 7)), "the first message has no predecessor");
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn each_channel_has_its_own_counter() {
         let numbered = SequenceFields::new("/n", Predecessor::Nothing, &["/s", "/a/0"]).expect("pointers");
-        let channel = |text: &str| numbered.range(text.as_bytes()).map(|place| place.channel);
+        let channel = |text: &str| numbered.range(text.as_bytes()).map(|numbers| numbers.channel);
         let one = channel(r#"{"s":"btc","a":["x",1],"n":1}"#);
         assert!(one.is_some());
         assert_eq!(one, channel(r#"{"n":2,"a":["x"],"s":"btc","more":true}"#));

@@ -50,10 +50,10 @@ impl ReadClock {
     /// Adds a mark, halving the resolution of the history if it is full.
     fn mark(&mut self, mark: Mark) {
         if self.marks.len() >= MARKS_MAX {
-            let mut place = 0;
+            let mut position = 0;
             self.marks.retain(|_| {
-                place += 1;
-                place % 2 == 1
+                position += 1;
+                position % 2 == 1
             });
         }
         self.marks.push_back(mark);
@@ -138,10 +138,10 @@ mod tests {
         }
         let (now_ms, all) = (counted.len() - 1, counted[counted.len() - 1]);
         for moment in (0..=now_ms).step_by(61) {
-            let (said, real) = (clock.counted_since(moment as u64), all - counted[moment]);
-            assert!(said <= real, "{said} of {real} since {moment}");
+            let (estimated, real) = (clock.counted_since(moment as u64), all - counted[moment]);
+            assert!(estimated <= real, "{estimated} of {real} since {moment}");
             if now_ms - moment < 30_000 {
-                assert!(real <= said + 2 * STRETCH_MS, "{said} of {real} since {moment}");
+                assert!(real <= estimated + 2 * STRETCH_MS, "{estimated} of {real} since {moment}");
             }
         }
         for wanted in (0..all).step_by(61) {

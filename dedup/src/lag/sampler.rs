@@ -32,17 +32,17 @@ mod tests {
     #[test]
     fn a_slow_feed_is_inspected_in_full_and_a_fast_one_is_sampled() {
         let mut sampler = Sampler::default();
-        let mut looks = |per_second: u64| {
+        let mut samples_at = |per_second: u64| {
             (0..3 * per_second)
                 .filter(|n| sampler.picks(n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 7, n * 1_000 / per_second))
                 .count()
         };
-        assert_eq!(looks(100), 300);
+        assert_eq!(samples_at(100), 300);
         let mut sampler = Sampler::default();
-        let mut looked = 0;
+        let mut sampled = 0;
         for n in 0..300_000_u64 {
-            looked += u64::from(sampler.picks(n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 7, n / 100) && n >= 100_000);
+            sampled += u64::from(sampler.picks(n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 7, n / 100) && n >= 100_000);
         }
-        assert!((500..3_000).contains(&looked), "{looked} in two seconds");
+        assert!((500..3_000).contains(&sampled), "{sampled} in two seconds");
     }
 }

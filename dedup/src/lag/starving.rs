@@ -24,6 +24,13 @@ pub(crate) struct SideProgress {
     pub(crate) frames: u64,
 }
 
+/// The progress of the side being checked, and of the other side.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ProgressPair {
+    pub(crate) mine: SideProgress,
+    pub(crate) other: SideProgress,
+}
+
 /// The message counts of both sides since a starting point.
 #[derive(Debug, Default)]
 pub(crate) struct StarvationDetector {
@@ -40,39 +47,45 @@ struct CountBaseline {
 }
 
 impl StarvationDetector {
-    /// Checks the side. `patience_ms` is the timeout for its copies of the other's messages, as no skew is known yet.
+    /// Checks the side. `timeout_ms` is the timeout for its copies of the other's messages, as no skew is known yet.
     pub(crate) fn check(
         &mut self,
-        (mine, other): (SideProgress, SideProgress),
+        progress: ProgressPair,
         clock: &ReadClock,
         timeout_ms: u64,
         now_ms: u64,
     ) -> LagVerdict {
+        let ProgressPair { mine, other } = progress;
         let fresh = CountBaseline { at_ms: now_ms, mine: mine.frames, other: other.frames, enough: None };
         let began = self.began.get_or_insert(fresh);
         if now_ms < began.at_ms.saturating_add(BEGINS_AFTER_MS) {
             (began.mine, began.other) = (mine.frames, other.frames);
             return LagVerdict::Unclear;
         }
-        let came = mine.frames.saturating_sub(began.mine);
-        let there = other.frames.saturating_sub(began.other);
-        if there < OTHER_MESSAGES_MIN || now_ms < began.at_ms.saturating_add(BEGINS_AFTER_MS + COUNTED_MS) {
+        let delivered = mine.frames.saturating_sub(began.mine);
+        let other_delivered = other.frames.saturating_sub(began.other);
+        if other_delivered < OTHER_MESSAGES_MIN || now_ms < began.at_ms.saturating_add(BEGINS_AFTER_MS + COUNTED_MS) {
             return LagVerdict::Unclear;
         }
         // Compare this side's current count with the other side's count of one timeout ago.
-        let (enough_at_ms, was_there) = *began.enough.get_or_insert((now_ms, there));
+        let (enough_at_ms, other_earlier) = *began.enough.get_or_insert((now_ms, other_delivered));
         if clock.counted_since(enough_at_ms) < timeout_ms {
             return LagVerdict::Unclear;
         }
-        let drips = was_there >= TRICKLE_MESSAGES_MIN && came.saturating_mul(STARVES_BELOW) < was_there;
-        if came == 0 || drips {
-            return LagVerdict::Lacks(Behind { since_ms: began.at_ms, lacks: there - came });
+        let is_trickle =
+            other_earlier >= TRICKLE_MESSAGES_MIN && delivered.saturating_mul(STARVES_BELOW) < other_earlier;
+        if delivered == 0 || is_trickle {
+            return LagVerdict::Lacks(Behind { since_ms: began.at_ms, lacks: other_delivered - delivered });
         }
-        if came.saturating_mul(STARVES_BELOW) < there {
-            began.enough = Some((now_ms, there));
+        if delivered.saturating_mul(STARVES_BELOW) < other_delivered {
+            began.enough = Some((now_ms, other_delivered));
             return LagVerdict::Unclear;
         }
         self.began = Some(fresh);
-        if came.saturating_mul(RECOVERS_FROM) >= there { LagVerdict::KeepsUp } else { LagVerdict::Unclear }
+        if delivered.saturating_mul(RECOVERS_FROM) >= other_delivered {
+            LagVerdict::KeepsUp
+        } else {
+            LagVerdict::Unclear
+        }
     }
 }

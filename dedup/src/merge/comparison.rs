@@ -100,7 +100,7 @@ impl<P> Merge<P> {
             return;
         }
         match self.aligned_slots() {
-            Some(lines) => compare(&mut self.watch, ordinal, entry, lines),
+            Some(slots) => compare(&mut self.watch, ordinal, entry, slots),
             None => self.watch.pass(ordinal),
         }
     }
@@ -110,16 +110,16 @@ impl<P> Merge<P> {
         if !self.watch.is_due(self.now_ms) {
             return;
         }
-        if let Some(lines) = self.aligned_slots()
+        if let Some(slots) = self.aligned_slots()
             && let Some(ripe_ms) = self.watch.comparable_until_ms()
         {
             let mut ordinal = self.watch.next();
             let is_on_probation = self.members.iter().flatten().any(|member| member.probation.is_some());
             while let Some(entry) = self.window.get(ordinal).filter(|entry| entry.created_at_ms <= ripe_ms).copied() {
-                compare(&mut self.watch, ordinal, &entry, lines);
+                compare(&mut self.watch, ordinal, &entry, slots);
                 ordinal += 1;
                 if is_on_probation
-                    && let Some(side) = self.test_assumption(&entry, lines.map(|slot| !entry.seen.contains(slot)))
+                    && let Some(side) = self.test_assumption(&entry, slots.map(|slot| !entry.seen.contains(slot)))
                 {
                     self.unalign(side, false);
                     self.end_probation(side.other());
@@ -209,8 +209,8 @@ impl<P> Merge<P> {
 
 /// Passes an entry to the watch. An entry that neither current subscription delivered is skipped.
 #[inline]
-fn compare(watch: &mut LagMonitor, ordinal: u64, entry: &WindowEntry, lines: [Slot; 2]) {
-    let lacks = lines.map(|slot| !entry.seen.contains(slot));
+fn compare(watch: &mut LagMonitor, ordinal: u64, entry: &WindowEntry, slots: [Slot; 2]) {
+    let lacks = slots.map(|slot| !entry.seen.contains(slot));
     if lacks == [false; 2] && entry.shape == Shape::UNKNOWN {
         watch.agree(ordinal, entry.created_at_ms);
     } else if lacks == [true; 2] {

@@ -285,8 +285,8 @@ impl<P> Merge<P> {
             let is_replay = is_replay.collect::<BTreeSet<_>>().len() >= REPLAY_FRAMES_MIN;
             repeats().last().filter(|_| is_replay).map_or(0, |last| last.frame.index)
         });
-        let is_alone = || !recurs(held) && !waiting().any(|held| !held.is_known && recurs(held));
-        if is_young && (held.frame.index <= replay_until || is_alone()) {
+        let has_no_recurring = || !recurs(held) && !waiting().any(|held| !held.is_known && recurs(held));
+        if is_young && (held.frame.index <= replay_until || has_no_recurring()) {
             HoldDecision::Discard(reason)
         } else if !matches!(on.trust, Trust::Matched) && self.has_counterpart(member, held) {
             HoldDecision::Discard(DiscardReason::Passive)

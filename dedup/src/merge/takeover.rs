@@ -79,10 +79,10 @@ impl<P> Merge<P> {
         merge.advance(times.now_ms);
         // The topic may hold records, so even the first subscription has to be aligned.
         merge.is_first = false;
-        let RetentionParts { has_place, current, mut held, earlier, mut surplus, reconciled: sifted, inspector } =
+        let RetentionParts { has_position, current, mut held, earlier, mut surplus, reconciled, inspector } =
             retention.into_parts();
         merge.inspector = inspector;
-        merge.queue.begin_with_spilled(sifted);
+        merge.queue.begin_with_spilled(reconciled);
         let frames = |held: &VecDeque<RetainedFrames<P>>| held.iter().map(|held| held.frames.len() as u64).sum::<u64>();
         merge.counts.received[0] = frames(&held);
         let mut mine: BTreeSet<SubscriptionId> = held.iter().map(|held| held.id).chain(earlier).collect();
@@ -91,11 +91,11 @@ impl<P> Merge<P> {
         // Records that no subscription delivered have no position in the feed's order; they can only match later frames.
         let (outside, mut tail): (Vec<TailRecord>, Vec<_>) =
             tail.into_iter().partition(|record| record.subscription == SubscriptionId::NONE);
-        if has_place {
-            let line = held.iter().flat_map(|held| held.frames.values()).map(|frame| frame.fingerprint).collect();
-            remove_skipped(line, &mut surplus, &mut tail, merge.options.interleave_frames_max);
+        if has_position {
+            let delivered = held.iter().flat_map(|held| held.frames.values()).map(|frame| frame.fingerprint).collect();
+            remove_skipped(delivered, &mut surplus, &mut tail, merge.options.interleave_frames_max);
         }
-        let (mut places, handover) = merge.position_unaligned(&mut held, current.as_ref(), &tail, times.written_ms);
+        let (mut matchable, handover) = merge.position_unaligned(&mut held, current.as_ref(), &tail, times.written_ms);
         let placed = frames(&held);
         merge.counts.discarded[DiscardReason::Passive as usize] = merge.counts.received[0] - placed;
         let is_news =
@@ -116,16 +116,16 @@ impl<P> Merge<P> {
                     held.frames.remove(&record.index);
                 }
             } else if !known.contains(&record.id)
-                && (merge.options.distinct == Distinct::All || !record.acknowledged || places.overlaps(record.id))
+                && (merge.options.distinct == Distinct::All || !record.acknowledged || matchable.overlaps(record.id))
             {
                 ordinal = Some(merge.insert_known(record.id, record.fingerprint, SlotSet::EMPTY));
-                places.acknowledged.extend(record.acknowledged.then_some(record.id));
+                matchable.acknowledged.extend(record.acknowledged.then_some(record.id));
             }
             written.extend(is_mute.then_some((record, ordinal)));
         }
         merge.counts.duplicate[0] = placed - frames(&held);
         let in_topic = first_in_topic..merge.window.next_ordinal();
-        merge.replay_held(current, held, &places, times);
+        merge.replay_held(current, held, &matchable, times);
         if !written.is_empty() {
             let at_ms = if times.written_ms == 0 { times.now_ms } else { times.local_ms(times.written_ms) };
             merge.refer_to_topic(written, in_topic, at_ms);
@@ -141,7 +141,7 @@ impl<P> Merge<P> {
         tail: &[TailRecord],
         written_ms: u64,
     ) -> (MatchableRecords, TakeoverContinuity) {
-        let (mut places, mut handover, received_ms) =
+        let (mut matchable, mut handover, received_ms) =
             (MatchableRecords::default(), TakeoverContinuity::default(), self.inspector.received_ms);
         let written_ms = if self.options.has(MergeBug::WholeBuffer) { 0 } else { written_ms };
         let is_only = held.len() == 1;
@@ -164,9 +164,9 @@ impl<P> Merge<P> {
             };
             let (earliest_ms, latest_ms) = handover.doubt_ms.unwrap_or((from_ms, skipped_ms));
             handover.doubt_ms = Some((earliest_ms.min(from_ms), latest_ms.max(skipped_ms)));
-            places.overlaps.insert(held.id, open);
+            matchable.overlaps.insert(held.id, open);
         }
-        (places, handover)
+        (matchable, handover)
     }
 
     /// Makes the topic the reference, because this node's subscription is absent or has no frames yet. The standby's may have
@@ -195,7 +195,7 @@ impl<P> Merge<P> {
         &mut self,
         current: Option<RemainingSubscription>,
         held: VecDeque<RetainedFrames<P>>,
-        places: &MatchableRecords,
+        matchable: &MatchableRecords,
         times: TakeoverTimes,
     ) {
         let current_id = current.as_ref().map(|current| current.id);
@@ -205,21 +205,21 @@ impl<P> Merge<P> {
                 own = frames;
                 continue;
             }
-            let slot = self.open_slot(id, places);
+            let slot = self.open_slot(id, matchable);
             for frame in frames.into_values() {
                 self.replay_one(slot, frame, times);
             }
             self.window.close_slot(slot);
         }
         if let Some(current) = current {
-            self.replay_own(current, own, places, times);
+            self.replay_own(current, own, matchable, times);
         }
     }
 
     /// Opens a slot for a subscription of this node, and closes it to the entries that its frames cannot be copies of.
-    fn open_slot(&mut self, subscription: SubscriptionId, places: &MatchableRecords) -> Slot {
+    fn open_slot(&mut self, subscription: SubscriptionId, matchable: &MatchableRecords) -> Slot {
         let slot = self.window.open_slot(0);
-        self.window.close_for(slot, |_, entry| !places.are_open_to(subscription, entry.record));
+        self.window.close_for(slot, |_, entry| !matchable.are_open_to(subscription, entry.record));
         slot
     }
 
@@ -227,7 +227,7 @@ impl<P> Merge<P> {
         &mut self,
         current: RemainingSubscription,
         mut frames: BTreeMap<u64, Frame<P>>,
-        places: &MatchableRecords,
+        matchable: &MatchableRecords,
         times: TakeoverTimes,
     ) {
         // If the connection is down now, a gap begins here at the latest.
@@ -242,7 +242,7 @@ impl<P> Merge<P> {
             self.members[Side::Own.index()] = Some(MergeInput { live: current.connected, ..member });
             return;
         }
-        let slot = self.open_slot(current.id, places);
+        let slot = self.open_slot(current.id, matchable);
         let mut ring = Ring::new(&self.options);
         let mut recent = frames.split_off(&current.history.front().map_or(u64::MAX, |oldest| oldest.index));
         for frame in frames.into_values() {
@@ -275,7 +275,7 @@ impl<P> Merge<P> {
     }
 
     /// Backdates the start of a possible gap; call it right after a takeover. `own_ms` is when this node's subscription last
-    /// delivered, and `twins_ms` is the time up to which the former owner's frames are in the topic. `None` means unknown.
+    /// delivered, and `others_ms` is the time up to which the former owner's frames are in the topic. `None` means unknown.
     pub fn delivered_until(&mut self, own_ms: Option<u64>, others_ms: Option<u64>) {
         if let Some(last_ms) = own_ms.max(others_ms).filter(|last_ms| *last_ms < self.now_ms) {
             self.covered_until_ms = self.covered_until_ms.map(|_| last_ms);
@@ -338,7 +338,7 @@ impl MatchableRecords {
 
 /// Removes the records that were written after the subscription's position was found but precede it; see [`skipped`].
 fn remove_skipped(
-    line: Vec<Fingerprint>,
+    delivered: Vec<Fingerprint>,
     surplus: &mut BTreeMap<RecordId, Fingerprint>,
     tail: &mut Vec<TailRecord>,
     interleave: usize,
@@ -351,7 +351,7 @@ fn remove_skipped(
         .collect();
     let written: Vec<Fingerprint> = topic.iter().map(|(_, fingerprint)| *fingerprint).collect();
     let skipped: BTreeSet<RecordId> =
-        skipped(&line, &written, interleave).into_iter().map(|position| topic[position].0).collect();
+        skipped(&delivered, &written, interleave).into_iter().map(|position| topic[position].0).collect();
     surplus.retain(|id, _| !skipped.contains(id));
     tail.retain(|record| !skipped.contains(&record.id));
 }

@@ -63,20 +63,21 @@ impl<P> Retention<P> {
         let current = self.current.as_ref().filter(|current| current.connected)?;
         let (id, released_through) = (current.id, current.released_through);
         let held = self.held.iter().find(|held| held.id == id);
-        let line: Vec<&Frame<P>> =
+        let sequence: Vec<&Frame<P>> =
             self.settled.frames.iter().chain(held.iter().flat_map(|held| held.frames.values())).collect();
-        let fingerprints: Vec<Fingerprint> = line.iter().map(|frame| frame.fingerprint).collect();
+        let fingerprints: Vec<Fingerprint> = sequence.iter().map(|frame| frame.fingerprint).collect();
         let written: Vec<Fingerprint> = topic.iter().map(|(_, fingerprint)| *fingerprint).collect();
         let cut = find_cut(&fingerprints, &written, |run| {
-            run.is_sure || run.frames() >= EQUAL_FRAMES_MIN && lasts(line[run.first.joiner], line[run.last.joiner])
+            run.is_sure
+                || run.frames() >= EQUAL_FRAMES_MIN && lasts(sequence[run.first.joiner], sequence[run.last.joiner])
         })?;
-        let last = line.get(cut.joiner.checked_sub(1)?)?.index;
+        let last = sequence.get(cut.joiner.checked_sub(1)?)?.index;
         let (before, after) = topic.split_at(cut.ring);
         let surplus = self.surplus_of(&fingerprints[cut.joiner..], after);
         let through =
             last_before_undelivered(&fingerprints[cut.joiner..], &surplus, after).or(before.last().copied())?.0;
         // Frames after the cut that a former owner resolved may be in any record. Frames before the known position are gone.
-        if last < released_through || self.position.as_ref().is_some_and(|place| last + 1 < place.before) {
+        if last < released_through || self.position.as_ref().is_some_and(|position| last + 1 < position.before) {
             return None;
         }
         if held.is_some_and(|held| held.evicted.within(last + 1..u64::MAX).next().is_some()) {
@@ -89,9 +90,9 @@ impl<P> Retention<P> {
     }
 
     /// Returns the records of the topic that the subscription may still deliver, or has delivered since the cut.
-    fn surplus_of(&self, line: &[Fingerprint], topic: &[(RecordId, Fingerprint)]) -> Vec<(RecordId, Fingerprint)> {
+    fn surplus_of(&self, sequence: &[Fingerprint], topic: &[(RecordId, Fingerprint)]) -> Vec<(RecordId, Fingerprint)> {
         let written: Vec<Fingerprint> = topic.iter().map(|(_, fingerprint)| *fingerprint).collect();
-        let mut skipped = skipped(line, &written, self.options.interleave_frames_max).into_iter().peekable();
+        let mut skipped = skipped(sequence, &written, self.options.interleave_frames_max).into_iter().peekable();
         let is_open = |(position, _): &(usize, &(RecordId, Fingerprint))| skipped.next_if_eq(position).is_none();
         topic.iter().enumerate().filter(is_open).map(|(_, record)| *record).collect()
     }
@@ -139,15 +140,15 @@ impl<P> Retention<P> {
     /// Gives the subscription a new id, for an owner that does not know it, and renumbers its frames from 1, starting
     /// shortly before its position. Returns the number of frames under the new id.
     pub fn renamed(&mut self, id: SubscriptionId) -> u64 {
-        let Self { current: Some(current), position: Some(place), .. } = self else { return 0 };
+        let Self { current: Some(current), position: Some(position), .. } = self else { return 0 };
         let settled = std::mem::take(&mut self.settled).frames;
         self.bytes += settled.iter().map(|frame| frame.bytes).sum::<usize>();
         let held = std::mem::take(&mut self.held).into_iter().filter(|held| held.id == current.id);
-        let line = settled.into_iter().chain(held.flat_map(|held| held.frames.into_values()));
+        let sequence = settled.into_iter().chain(held.flat_map(|held| held.frames.into_values()));
         let (mut frames, mut numbers, mut before) = (BTreeMap::new(), HashMap::new(), 1);
-        for (frame, index) in line.zip(1..) {
+        for (frame, index) in sequence.zip(1..) {
             numbers.insert(frame.index, index);
-            if frame.index < place.before {
+            if frame.index < position.before {
                 before = index + 1;
             }
             frames.insert(index, Frame { subscription: id, index, ..frame });
@@ -156,8 +157,8 @@ impl<P> Retention<P> {
         for received in &mut current.history {
             received.index = numbers.get(&received.index).copied().unwrap_or(0);
         }
-        (place.before, current.id) = (before, id);
-        place.later.clear();
+        (position.before, current.id) = (before, id);
+        position.later.clear();
         (current.was_aligned, current.released_through) = (false, 0);
         let received = frames.len() as u64;
         current.next_index = received + 1;
@@ -168,15 +169,15 @@ impl<P> Retention<P> {
     /// Returns the part of an ack that applies now. While the subscription has its own position, resolutions are deferred
     /// until the owner has aligned it and committed everything that it held then. From then on acks replace the position.
     pub(super) fn effective_ack(&mut self, ack: Ack) -> Ack {
-        let Some(place) = &mut self.position else { return ack };
+        let Some(position) = &mut self.position else { return ack };
         let speaks_of_current = self.current.as_ref().is_some_and(|current| current.id == ack.subscription);
         let mut resolved = ack.resolved;
         if speaks_of_current && ack.whole {
-            resolved.splice(0..0, std::mem::take(&mut place.later));
+            resolved.splice(0..0, std::mem::take(&mut position.later));
             self.position = None;
         } else {
             let of_frames = resolved.extract_if(.., |resolved| resolved.index > 0);
-            place.later.extend(of_frames);
+            position.later.extend(of_frames);
         }
         Ack { resolved, ..ack }
     }
@@ -190,19 +191,19 @@ impl<P> Retention<P> {
 
     /// For a takeover, replaces the acknowledged state with the frames and records after the position; false if there is none.
     pub(super) fn apply_position(&mut self) -> bool {
-        let (Some(place), Some(current)) = (self.position.take(), &self.current) else { return false };
+        let (Some(position), Some(current)) = (self.position.take(), &self.current) else { return false };
         self.held.retain(|held| held.id == current.id);
         for held in &mut self.held {
-            held.frames = held.frames.split_off(&place.before);
+            held.frames = held.frames.split_off(&position.before);
             held.was_aligned = true;
         }
-        self.surplus = place.surplus;
+        self.surplus = position.surplus;
         true
     }
 
     /// Handles a dropped frame; returns whether it precedes the position. Dropping a later frame invalidates the position.
     pub(super) fn note_dropped(&mut self, id: SubscriptionId, index: u64) -> bool {
-        let is_settled = |place: &TopicPosition| index < place.before;
+        let is_settled = |position: &TopicPosition| index < position.before;
         let is_current = self.current.as_ref().is_some_and(|current| current.id == id);
         let is_harmless = is_current && self.position.as_ref().is_some_and(is_settled);
         if is_current && !is_harmless {
@@ -214,11 +215,11 @@ impl<P> Retention<P> {
 
 /// Returns the record before the first one that the subscription has yet to deliver.
 fn last_before_undelivered(
-    line: &[Fingerprint],
+    sequence: &[Fingerprint],
     surplus: &[(RecordId, Fingerprint)],
     topic: &[(RecordId, Fingerprint)],
 ) -> Option<(RecordId, Fingerprint)> {
-    let mut delivered = occurrence_counts(line);
+    let mut delivered = occurrence_counts(sequence);
     let is_delivered = |(_, fingerprint): &&(RecordId, Fingerprint)| take_one(&mut delivered, *fingerprint);
     let delivered = surplus.iter().take_while(is_delivered).count();
     match surplus.get(delivered) {

@@ -210,7 +210,8 @@ impl SpillReconciler {
             (held.was_aligned, held.evicted) = (true, Ranges::default());
         }
         self.kept.remove(outside..u64::MAX);
-        let owed = if retention.current.as_ref().is_some_and(|line| line.was_aligned) { self.open } else { overlap };
+        let owed =
+            if retention.current.as_ref().is_some_and(|current| current.was_aligned) { self.open } else { overlap };
         retention.surplus = owed.into_records().chain(distinct(retention, &self.tail)).collect();
         retention.bytes = retention.retained().map(|frame| frame.bytes).sum();
         retention.reconciled = self.kept.len();
@@ -227,13 +228,14 @@ impl SpillReconciler {
             return UnmatchedRecords::default();
         }
         let positions: Vec<u64> = self.near.keys().copied().collect();
-        let of_lines: Vec<TailRecord> =
+        let of_subscriptions: Vec<TailRecord> =
             self.tail.iter().filter(|record| record.subscription != SubscriptionId::NONE).copied().collect();
-        let open = match overlap(&of_lines, self.end_ms, &mut self.near, self.options.distinct, |read_ms| *read_ms) {
-            Overlap::Aligned(open) => open,
-            Overlap::Timed(_) => BTreeSet::new(),
-        };
-        let open = of_lines.iter().filter(|record| open.contains(&record.id));
+        let open =
+            match overlap(&of_subscriptions, self.end_ms, &mut self.near, self.options.distinct, |read_ms| *read_ms) {
+                Overlap::Aligned(open) => open,
+                Overlap::Timed(_) => BTreeSet::new(),
+            };
+        let open = of_subscriptions.iter().filter(|record| open.contains(&record.id));
         let mut open = UnmatchedRecords::of(open.map(|record| (record.id, record.fingerprint)));
         for position in positions {
             if self.near.get(&position).is_none_or(|frame| open.take(frame.fingerprint)) {
@@ -246,9 +248,9 @@ impl SpillReconciler {
 
 /// Returns the fingerprints of the subscription's resolved frames, if the feed's messages never repeat.
 fn released<P>(retention: &Retention<P>) -> impl Iterator<Item = Fingerprint> {
-    retention.current.iter().flat_map(move |line| {
-        let once = line.history.iter().filter(|_| retention.options.distinct == Distinct::All);
-        let released = once.filter(move |frame| !retention.needs(line.id, &(frame.index..frame.index + 1)));
+    retention.current.iter().flat_map(move |current| {
+        let once = current.history.iter().filter(|_| retention.options.distinct == Distinct::All);
+        let released = once.filter(move |frame| !retention.needs(current.id, &(frame.index..frame.index + 1)));
         released.map(|frame| frame.fingerprint)
     })
 }

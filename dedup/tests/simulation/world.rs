@@ -84,7 +84,7 @@ enum Event {
     },
     Relayed {
         link: u64,
-        said: ToOwner,
+        relayed: ToOwner,
     },
     ToStandby {
         link: u64,
@@ -222,7 +222,7 @@ impl<'a> World<'a> {
     fn handle(&mut self, event: Event) {
         match event {
             Event::Receive { node, subscription, fingerprint } => self.receive(node, subscription, fingerprint),
-            Event::Relayed { link, said } if link == self.link.generation => self.deliver_to_owner(said),
+            Event::Relayed { link, relayed } if link == self.link.generation => self.deliver_to_owner(relayed),
             Event::ToStandby { link, number, offset, message } if link == self.link.generation => {
                 self.deliver_to_standby(number, offset, message);
             }
@@ -344,13 +344,13 @@ impl<'a> World<'a> {
 
     fn receive(&mut self, node: NodeId, subscription: SubscriptionId, fingerprint: Fingerprint) {
         let now_ms = self.now_ms();
-        let place = &mut self.nodes[node];
-        if !place.alive || place.subscription != Some(subscription) || self.silent == Some(subscription) {
+        let state = &mut self.nodes[node];
+        if !state.alive || state.subscription != Some(subscription) || self.silent == Some(subscription) {
             return;
         }
-        place.index += 1;
-        let frame = Frame { subscription, index: place.index, fingerprint, bytes: 1, payload: () };
-        match &mut place.role {
+        state.index += 1;
+        let frame = Frame { subscription, index: state.index, fingerprint, bytes: 1, payload: () };
+        match &mut state.role {
             Role::Owner(merge) => {
                 let observed = merge.frame(frame, now_ms);
                 assert!(!matches!(observed, Observed::Ignored(_)), "own frame: {observed:?}");
@@ -365,18 +365,18 @@ impl<'a> World<'a> {
 
     // --- between owner and standby ----------------------------------------------------------------------------------------
 
-    fn relay(&mut self, node: NodeId, said: ToOwner) {
+    fn relay(&mut self, node: NodeId, relayed: ToOwner) {
         if self.standby != Some(node) || !self.link.is_up {
             return;
         }
         let at_us = self.now_us + self.prng.between_ms(0.5, CHANNEL_MS_MAX);
         self.link.upward_free_us = self.link.upward_free_us.max(at_us);
-        self.at(self.link.upward_free_us, Event::Relayed { link: self.link.generation, said });
+        self.at(self.link.upward_free_us, Event::Relayed { link: self.link.generation, relayed });
     }
 
-    fn deliver_to_owner(&mut self, said: ToOwner) {
+    fn deliver_to_owner(&mut self, relayed: ToOwner) {
         let now_ms = self.now_ms();
-        match said {
+        match relayed {
             ToOwner::Subscription(subscription) => self.merge().standby_subscription(subscription, now_ms),
             ToOwner::AllSent { asked_ms } => self.merge().caught_up(Side::Standby, asked_ms),
             ToOwner::Frame(frame) => {
@@ -392,9 +392,15 @@ impl<'a> World<'a> {
 
     fn release(&mut self, subscription: SubscriptionId, index: u64) {
         let resolved = vec![Resolved { subscription, index, record: RecordId::UNKNOWN }];
-        let nobody = SubscriptionId(0);
-        let ack =
-            Ack { subscription: nobody, unseen: Vec::new(), resolved, aligned: true, whole: true, redundant: true };
+        let no_subscription = SubscriptionId(0);
+        let ack = Ack {
+            subscription: no_subscription,
+            unseen: Vec::new(),
+            resolved,
+            aligned: true,
+            whole: true,
+            redundant: true,
+        };
         if let Some(standby) = self.standby {
             self.retention(standby).receive(ToStandby::Ack(ack)).expect("an ack cannot fail to decode");
         }
@@ -482,18 +488,18 @@ impl<'a> World<'a> {
         let connected = self.nodes[standby].subscription;
         let retention = self.retention(standby);
         let (held, current): (Vec<SubscriptionId>, _) = (retention.subscriptions().collect(), retention.subscription());
-        let mut says = Vec::new();
+        let mut replay = Vec::new();
         for subscription in held {
-            says.push(ToOwner::Subscription(Some(subscription)));
+            replay.push(ToOwner::Subscription(Some(subscription)));
             let next = known.get(&subscription).copied().unwrap_or(1);
-            says.extend(retention.retained_from(subscription, next).cloned().map(ToOwner::Frame));
+            replay.extend(retention.retained_from(subscription, next).cloned().map(ToOwner::Frame));
         }
-        says.push(ToOwner::Subscription(current));
+        replay.push(ToOwner::Subscription(current));
         if connected.is_none() {
-            says.push(ToOwner::Subscription(None));
+            replay.push(ToOwner::Subscription(None));
         }
-        for said in says {
-            self.relay(standby, said);
+        for relayed in replay {
+            self.relay(standby, relayed);
         }
         for (number, offset, message) in self.link.unconfirmed.clone() {
             self.send(number, offset, message);
