@@ -123,7 +123,7 @@ pub fn compare(
         Some(first) => {
             let is_json = few[first.few].leaves.is_some() && many[first.many].leaves.is_some();
             let pointers = if is_json { common(&pairs) } else { Vec::new() };
-            (advice(&pairs, &pointers, (is_json, *identity == MessageIdentity::Content, chosen)), pointers)
+            (advice(&pairs, &pointers, is_json, *identity == MessageIdentity::Content, chosen), pointers)
         }
         None => (no_counterpart_advice(chosen).to_owned(), Vec::new()),
     };
@@ -181,9 +181,11 @@ fn no_counterpart_advice(chosen: SampleSelection) -> &'static str {
 fn advice(
     pairs: &[MessagePair],
     pointers: &[String],
-    (is_json, is_by_bytes, chosen): (bool, bool, SampleSelection),
+    is_json: bool,
+    is_by_bytes: bool,
+    chosen: SampleSelection,
 ) -> String {
-    let places = format_pointers(pointers);
+    let fields = format_pointers(pointers);
     match chosen {
         _ if !is_json => {
             "the subscriptions carry messages of one kind that differ as the samples show, and are not JSON, so no field \
@@ -202,14 +204,14 @@ fn advice(
                 .to_owned()
         }
         SampleSelection::Newest if pairs[0].is_same_message => {
-            format!("the subscriptions carry the same messages except for {places}: {EXCLUDE_FIELDS_ADVICE}")
+            format!("the subscriptions carry the same messages except for {fields}: {EXCLUDE_FIELDS_ADVICE}")
         }
         SampleSelection::Newest => format!(
-            "the subscriptions carry messages of one kind that differ at {places}, and no pair is certainly the same message: \
-             check that both URLs carry the same feed; if each connection gets its own {places}, {EXCLUDE_FIELDS_ADVICE}"
+            "the subscriptions carry messages of one kind that differ at {fields}, and no pair is certainly the same message: \
+             check that both URLs carry the same feed; if each connection gets its own {fields}, {EXCLUDE_FIELDS_ADVICE}"
         ),
         SampleSelection::Alone => format!(
-            "each subscription has unmatched messages, which differ at {places}: per-connection heartbeats and replies do no \
+            "each subscription has unmatched messages, which differ at {fields}: per-connection heartbeats and replies do no \
              harm, though those of both are in the topic; anything else means that the subscriptions carry different data \
              (perhaps conflated); if nothing else differs, {EXCLUDE_FIELDS_ADVICE}"
         ),
@@ -247,7 +249,7 @@ fn samples<'a>(payloads: &'a [Bytes], identity: &MessageIdentity, messages_max: 
 fn pairs(few: &[MessageSample<'_>], many: &[MessageSample<'_>], identity: &MessageIdentity) -> Vec<MessagePair> {
     let mut is_taken = vec![false; many.len()];
     let mut pairs = Vec::new();
-    let lines = [few, many].map(|line| line.iter().filter_map(|sample| sample.leaves.as_ref()).collect::<Vec<_>>());
+    let sides = [few, many].map(|side| side.iter().filter_map(|sample| sample.leaves.as_ref()).collect::<Vec<_>>());
     for (i, sample) in few.iter().enumerate() {
         let free = many.iter().enumerate().filter(|(j, _)| !is_taken[*j]);
         let alike = free.filter_map(|(j, other)| Some((alike_percent(sample, other)?, j)));
@@ -258,10 +260,10 @@ fn pairs(few: &[MessageSample<'_>], many: &[MessageSample<'_>], identity: &Messa
         is_taken[j] = true;
         let (differing, is_same_message) = match (&sample.leaves, &many[j].leaves) {
             (Some(a), Some(b)) => {
-                let lines = [lines[0].as_slice(), lines[1].as_slice()];
+                let sides = [sides[0].as_slice(), sides[1].as_slice()];
                 let mut differing = a.differing(b);
                 differing.retain(|pointer| identity.compares_field(pointer));
-                (differing, a.shares_what_is_unique(b, lines))
+                (differing, a.shares_what_is_unique(b, sides))
             }
             _ => (Vec::new(), false),
         };
@@ -333,12 +335,12 @@ mod tests {
         compare((own, standby), &MessageIdentity::Content, chosen)
     }
 
-    fn line(messages: impl IntoIterator<Item = String>) -> Vec<Bytes> {
+    fn payloads_of(messages: impl IntoIterator<Item = String>) -> Vec<Bytes> {
         messages.into_iter().map(Bytes::from).collect()
     }
 
     fn trades(connection: u64, numbers: std::ops::Range<u64>) -> Vec<Bytes> {
-        line(numbers.map(|n| {
+        payloads_of(numbers.map(|n| {
             format!(
                 r#"{{"connection":{connection},"data":{{"price":"{}.5","seq":{n},"pair":"BTC-USD"}}}}"#,
                 100 + n % 7
@@ -386,8 +388,8 @@ mod tests {
     #[test]
     fn a_subscription_that_lacks_a_channel_is_reported_as_partly_the_same() {
         let message = |n: u64| format!(r#"{{"channel":"c{}","n":{n}}}"#, n % 3);
-        let lacking = line((0..24).filter(|n| n % 3 > 0).map(message));
-        let found = compare_bytes(&line((16..24).map(message)), &lacking, SampleSelection::Newest);
+        let lacking = payloads_of((0..24).filter(|n| n % 3 > 0).map(message));
+        let found = compare_bytes(&payloads_of((16..24).map(message)), &lacking, SampleSelection::Newest);
         assert!(found.differs && found.pointers.is_empty(), "{found:?}");
         assert!(found.advice.contains("the same on the other subscription: one subscription skips some"), "{found:?}");
     }
@@ -396,7 +398,7 @@ mod tests {
     fn a_per_connection_counter_is_named_too() {
         let of = |from: u64| {
             let message = |n: u64| format!(r#"{{"n":{},"id":{n},"text":"the same"}}"#, from + n);
-            line((0..16).map(message))
+            payloads_of((0..16).map(message))
         };
         assert_eq!(compare_bytes(&of(1_000), &of(50), SampleSelection::Newest).pointers, ["/n"]);
     }
@@ -405,21 +407,21 @@ mod tests {
     fn pointers_are_escaped_and_reach_into_lists() {
         let of = |connection: u64| {
             let message = |n: u64| format!(r#"[{{"a/b~c":{{"who":"{connection}"}},"n":{n}}},[{n}]]"#);
-            line((0..8).map(message))
+            payloads_of((0..8).map(message))
         };
         assert_eq!(compare_bytes(&of(1), &of(2), SampleSelection::Newest).pointers, ["/0/a~1b~0c/who"]);
     }
 
     #[test]
     fn digits_beyond_what_a_float_holds_make_a_difference() {
-        let of = |last: char| line((0..4).map(|n| format!(r#"{{"n":{n},"id":12345678901234567890123{last}}}"#)));
+        let of = |last: char| payloads_of((0..4).map(|n| format!(r#"{{"n":{n},"id":12345678901234567890123{last}}}"#)));
         assert_eq!(compare_bytes(&of('1'), &of('2'), SampleSelection::Newest).pointers, ["/id"]);
     }
 
     #[test]
     fn equal_values_with_different_formatting_are_reported_as_such() {
-        let own = line((0..4).map(|n| format!(r#"{{"a":{n},"b":2}}"#)));
-        let standby = line((0..4).map(|n| format!(r#"{{"b": 2, "a": {n}}}"#)));
+        let own = payloads_of((0..4).map(|n| format!(r#"{{"a":{n},"b":2}}"#)));
+        let standby = payloads_of((0..4).map(|n| format!(r#"{{"b": 2, "a": {n}}}"#)));
         let found = compare_bytes(&own, &standby, SampleSelection::Newest);
         assert!(found.differs && found.pointers.is_empty(), "{found:?}");
         assert!(found.advice.contains("formatted differently"), "{found:?}");
@@ -427,7 +429,7 @@ mod tests {
 
     #[test]
     fn messages_of_another_structure_are_reported_as_another_feed() {
-        let book = line((0..4).map(|n| format!(r#"{{"bids":[[{n},1]],"asks":[]}}"#)));
+        let book = payloads_of((0..4).map(|n| format!(r#"{{"bids":[[{n},1]],"asks":[]}}"#)));
         let found = compare_bytes(&trades(7, 0..4), &book, SampleSelection::Newest);
         assert!(found.differs && found.pointers.is_empty() && found.pairs.len() == 2, "{found:?}");
         assert!(found.advice.starts_with("the two URLs seem to carry different feeds"), "{found:?}");
@@ -453,7 +455,8 @@ mod tests {
 
     #[test]
     fn heartbeats_of_each_connection_do_no_harm() {
-        let beats = |who: &str| line((0..4).map(|n| format!(r#"{{"type":"heartbeat","who":"{who}","at":{}}}"#, n * 7)));
+        let beats =
+            |who: &str| payloads_of((0..4).map(|n| format!(r#"{{"type":"heartbeat","who":"{who}","at":{}}}"#, n * 7)));
         let found = compare_bytes(&beats("a"), &beats("b"), SampleSelection::Alone);
         assert_eq!(found.pointers, ["/who"]);
         assert!(found.advice.contains("do no harm"), "{found:?}");
@@ -461,7 +464,7 @@ mod tests {
 
     #[test]
     fn non_json_messages_are_paired_by_prefix_and_suffix() {
-        let of = |who: &str| line((0..4).map(|n| format!("T|{who}|BTC-USD|{n}|100.5|buy")));
+        let of = |who: &str| payloads_of((0..4).map(|n| format!("T|{who}|BTC-USD|{n}|100.5|buy")));
         let found = compare_bytes(&of("17"), &of("18"), SampleSelection::Newest);
         assert!(found.differs && found.pointers.is_empty(), "{found:?}");
         assert!(found.advice.contains("not JSON"), "{found:?}");
@@ -483,8 +486,8 @@ mod tests {
         let mut own: Vec<Bytes> = vec![vec![0xff; 1_000_000].into(), Bytes::new()];
         let mut standby: Vec<Bytes> = vec![vec![0xfe; 2_000_000].into(), Bytes::from_static(b"\xff\xfe")];
         for make in [&deep as &dyn Fn(u64) -> String, &wide, &narrow, &binary] {
-            own.extend(line((0..600).map(|_| make(1))));
-            standby.extend(line((0..600).map(|_| make(2))));
+            own.extend(payloads_of((0..600).map(|_| make(1))));
+            standby.extend(payloads_of((0..600).map(|_| make(2))));
             for (own, standby) in [(&own, &standby), (&standby, &own)] {
                 let found = compare_bytes(own, standby, SampleSelection::Newest);
                 let texts = found.pairs.iter().flat_map(|(a, b)| [a, b]);

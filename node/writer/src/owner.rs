@@ -128,7 +128,8 @@ impl std::fmt::Display for StandbyProtocolError {
 impl StreamOwner {
     /// Creates an owner whose merge already holds this node's retained frames and the topic's tail.
     pub(crate) fn new(
-        (epoch, settings): (Epoch, &StreamSettings),
+        epoch: Epoch,
+        settings: &StreamSettings,
         merge: Merge<Payload>,
         offsets: Offsets,
         payload_bytes_max: usize,
@@ -256,8 +257,8 @@ impl StreamOwner {
         if self.held_back.is_empty() || self.local_secondary_is_only_source(now_ms) {
             return;
         }
-        while let Some(said) = self.held_back.pop(&mut self.merge) {
-            self.merge_item(said, now_ms);
+        while let Some(item) = self.held_back.pop(&mut self.merge) {
+            self.merge_item(item, now_ms);
         }
         let is_here = |fingerprint| self.order.as_ref().is_some_and(|order| order.holds(fingerprint));
         let wanted = self.held_back.wants(self.merge.expects_own(), is_here, now_ms);
@@ -265,17 +266,17 @@ impl StreamOwner {
     }
 
     /// Merges an item from the standby, or queues it. Items take effect in the order in which they were sent.
-    fn merge_or_hold(&mut self, said: RelayItem, now_ms: u64) {
+    fn merge_or_hold(&mut self, item: RelayItem, now_ms: u64) {
         let is_its_turn = self.held_back.is_empty() && !self.local_secondary_is_only_source(now_ms);
-        if is_its_turn && HoldBackQueue::is_complete(&said, &mut self.merge) {
-            self.merge_item(said, now_ms);
+        if is_its_turn && HoldBackQueue::is_complete(&item, &mut self.merge) {
+            self.merge_item(item, now_ms);
         } else {
-            self.held_back.push(said, &self.merge, now_ms);
+            self.held_back.push(item, &self.merge, now_ms);
         }
     }
 
-    fn merge_item(&mut self, said: RelayItem, now_ms: u64) {
-        match said {
+    fn merge_item(&mut self, item: RelayItem, now_ms: u64) {
+        match item {
             RelayItem::Frame(frame) => self.frame(Side::Standby, frame, now_ms),
             RelayItem::AllSent { .. } if self.has_local_secondary => {}
             RelayItem::AllSent { asked_at_ms } => self.merge.caught_up(Side::Standby, asked_at_ms),
@@ -364,7 +365,7 @@ impl StreamOwner {
                 let subscription = SubscriptionId(subscription);
                 self.misses_none_before(subscription, first_index)?;
                 for (frame, index) in frames.into_iter().zip(first_index..) {
-                    let frame = payload::numbered(&self.identity, (subscription, index), frame);
+                    let frame = payload::numbered(&self.identity, subscription, index, frame);
                     self.merge_or_hold(RelayItem::Frame(frame), now_ms);
                 }
             }
@@ -377,14 +378,13 @@ impl StreamOwner {
                 }
             }
             StandbyMessage::Contents { subscription, first_index, frames } if frames.is_empty() => {
-                if !self.held_back.can_do_without((SubscriptionId(subscription), first_index), &mut self.merge) {
+                if !self.held_back.can_do_without(SubscriptionId(subscription), first_index, &mut self.merge) {
                     return Err(StandbyProtocolError::Content { index: first_index });
                 }
             }
             StandbyMessage::Contents { subscription, first_index, frames } => {
                 for (frame, index) in frames.into_iter().zip(first_index..) {
-                    let place = (SubscriptionId(subscription), index);
-                    self.held_back.fill(payload::numbered(&self.identity, place, frame));
+                    self.held_back.fill(payload::numbered(&self.identity, SubscriptionId(subscription), index, frame));
                 }
             }
         }
@@ -402,11 +402,7 @@ impl StreamOwner {
 
     /// Takes the next batch, within the record and byte limits, and marks it as in flight. Returns the records that
     /// were skipped as too large for Kafka, or `None` if nothing is ready.
-    pub(crate) fn take_batch(
-        &mut self,
-        (records_max, bytes_max): (usize, usize),
-        now_ms: u64,
-    ) -> Option<Vec<OutRecord>> {
+    pub(crate) fn take_batch(&mut self, records_max: usize, bytes_max: usize, now_ms: u64) -> Option<Vec<OutRecord>> {
         let records = self.merge.next_batch(now_ms, records_max, bytes_max)?;
         let mut oversize = Vec::new();
         let mut in_flight = Vec::with_capacity(records.len());
@@ -453,8 +449,8 @@ impl StreamOwner {
             // The new offsets are smaller than the known ones if the topic was deleted and recreated.
             Arc::make_mut(&mut self.offsets).extend(next_offsets);
         }
-        if let Some(trail) = &mut self.recent_commits {
-            trail.committed(&self.in_flight);
+        if let Some(commits) = &mut self.recent_commits {
+            commits.committed(&self.in_flight);
         }
         self.merge.committed();
         std::mem::take(&mut self.in_flight)

@@ -87,6 +87,15 @@ enum Quarantine {
     FromOthers,
 }
 
+/// A failed attempt to connect to the feed.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ConnectFailure<'a> {
+    pub(crate) kind: EndKind,
+    pub(crate) reason: &'a str,
+    pub(crate) attempt: u32,
+    pub(crate) retry_in_ms: u64,
+}
+
 impl StreamReporter {
     pub(crate) fn new(settings: &StreamSettings) -> Self {
         let tally = StreamCounters {
@@ -164,7 +173,7 @@ impl StreamReporter {
     // --- roles -----------------------------------------------------------------------------------------------------
 
     /// Sets the role and epoch. A change resets counters, rate and latency: a standby's frames are not an owner's.
-    pub(crate) fn role(&mut self, (role, epoch): (Role, Epoch)) {
+    pub(crate) fn role(&mut self, role: Role, epoch: Epoch) {
         if (self.report.role, self.report.epoch) != (role, epoch) {
             self.report = WriterReport {
                 role,
@@ -242,7 +251,7 @@ impl StreamReporter {
         self.report.tally.last_gap_at_ms = now.wall_ms();
     }
 
-    pub(crate) fn live(&mut self, epoch: Epoch, (tail_records, replayed): (usize, usize), now: Now) {
+    pub(crate) fn live(&mut self, epoch: Epoch, tail_records: usize, replayed: usize, now: Now) {
         if self.is_quarantined() {
             // The topic is readable; only the next commit shows whether it is writable.
             return;
@@ -275,13 +284,13 @@ impl StreamReporter {
 
     /// Ends any trouble or quarantine, once the stream's records have been committed or could be.
     pub(crate) fn delivers_again(&mut self, now: Now) {
-        let was_apart = std::mem::replace(&mut self.quarantine, Quarantine::No);
-        if was_apart == Quarantine::No && self.report.trouble.is_none() {
+        let former = std::mem::replace(&mut self.quarantine, Quarantine::No);
+        if former == Quarantine::No && self.report.trouble.is_none() {
             return;
         }
         self.delivers(now);
         self.was_live = true;
-        let (kind, text) = match was_apart {
+        let (kind, text) = match former {
             Quarantine::FromOthers => ("stream.back", "Kafka accepts the stream again; its quarantine has ended"),
             Quarantine::Alone | Quarantine::No => ("writer.recovered", "Kafka accepts the stream again"),
         };
@@ -299,8 +308,8 @@ impl StreamReporter {
     /// Quarantines the stream: Kafka refuses its records, or its topic cannot be read.
     pub(crate) fn quarantine(&mut self, failure: &WriterFailure, has_others: bool, now: Now) {
         self.report.delivering = false;
-        let apart = if has_others { Quarantine::FromOthers } else { Quarantine::Alone };
-        if std::mem::replace(&mut self.quarantine, apart) != apart && has_others {
+        let quarantine = if has_others { Quarantine::FromOthers } else { Quarantine::Alone };
+        if std::mem::replace(&mut self.quarantine, quarantine) != quarantine && has_others {
             let text = format!(
                 "{}; the stream is quarantined and retried separately, so that the writer's other streams continue; incoming \
                  messages are kept up to the buffer limit",
@@ -393,7 +402,8 @@ impl StreamReporter {
         self.event("subscription.lost", format!("the feed connection ended: {reason}"), &[], now);
     }
 
-    pub(crate) fn connect_failed(&mut self, kind: EndKind, (reason, attempt): (&str, u32), retry_in_ms: u64, now: Now) {
+    pub(crate) fn connect_failed(&mut self, failure: ConnectFailure<'_>, now: Now) {
+        let ConnectFailure { kind, reason, attempt, retry_in_ms } = failure;
         self.report.tally.reconnects[kind as usize] += 1;
         // Only the first and every tenth attempt: a feed that is down for an hour must not flood the log.
         if attempt == 1 || attempt.is_multiple_of(10) {
@@ -464,7 +474,7 @@ impl StreamReporter {
     pub(crate) fn owning(&mut self, owner: &StreamOwner, producing: bool, now: Now) {
         let status = owner.merge.status();
         self.report.standby = owner.connected_standby().filter(|_| !owner.has_local_secondary());
-        self.report.lines = lines(&status, self.last_frame_at_ms, now);
+        self.report.lines = subscription_stats(&status, self.last_frame_at_ms, now);
         let redundant = status.redundant && self.report.standby.is_some();
         let covered = redundant && !status.at_risk;
         if covered != self.report.covered {
@@ -532,7 +542,7 @@ impl StreamReporter {
         self.retained(&standby.retention);
     }
 
-    pub(crate) fn opening(&mut self, retention: &Retention<Payload>, now: Now) {
+    pub(crate) fn initialising(&mut self, retention: &Retention<Payload>, now: Now) {
         self.report.delivering = false;
         self.retained(retention);
         self.stalled(self.report.retained_frames > 0, now);
@@ -559,7 +569,7 @@ impl StreamReporter {
     }
 }
 
-fn lines(status: &MergeStatus, received_at_ms: Option<u64>, now: Now) -> SubscriptionStats {
+fn subscription_stats(status: &MergeStatus, received_at_ms: Option<u64>, now: Now) -> SubscriptionStats {
     let since = |since_ms: Option<u64>| since_ms.map_or(0, |since_ms| now.ms().saturating_sub(since_ms).max(1));
     let delivers = |since_ms: Option<u64>, frames: u64| since_ms.filter(|_| frames > 0);
     let joining = [

@@ -1,5 +1,5 @@
 //! A stream's state at a standby: retains every frame until the owner resolves it, and relays it. A second standby
-//! relays nothing; see `reserve`.
+//! relays nothing; see `second_standby`.
 
 pub(crate) mod kafka_probe;
 mod second_standby;
@@ -62,7 +62,7 @@ pub(crate) struct StreamStandby {
     away_until_ms: Option<u64>,
     /// This node's subscriptions whose frames the owner may still need, oldest first. Only the last can be live.
     queue: VecDeque<QueuedSubscription>,
-    reserve: SecondStandby,
+    second_standby: SecondStandby,
     /// For how long a second standby's subscription has been behind the topic.
     late_ms: u64,
 }
@@ -122,7 +122,7 @@ impl StreamStandby {
             behind: None,
             away_until_ms: None,
             queue: live.map(QueuedSubscription::new).into_iter().collect(),
-            reserve: SecondStandby::default(),
+            second_standby: SecondStandby::default(),
             late_ms: 0,
         }
     }
@@ -141,13 +141,13 @@ impl StreamStandby {
     pub(crate) fn renamed(&mut self, id: SubscriptionId) -> u64 {
         self.queue.clear();
         self.queue.push_back(QueuedSubscription::new(id));
-        self.reserve.end();
+        self.second_standby.end();
         self.retention.renamed(id)
     }
 
     /// Returns the offsets from which a takeover reads, if known: the topic's end when the retention was last updated.
     pub(crate) fn tail_offsets(&self) -> Option<&Offsets> {
-        if self.retention.has_position() { Some(&self.reserve.offsets) } else { self.acked.as_ref() }
+        if self.retention.has_position() { Some(&self.second_standby.offsets) } else { self.acked.as_ref() }
     }
 
     /// Returns whether losing the owner now would lose nothing.
@@ -179,8 +179,8 @@ impl StreamStandby {
             OwnerMessage::Greet => self.session = StandbySessionState::Greeting,
             OwnerMessage::Trail { committed, records } => {
                 self.reach.progressed(now_ms);
-                self.reserve.receive(committed.into_iter().collect(), records, now_ms);
-                self.reserve.follow(&mut self.retention, now_ms);
+                self.second_standby.receive(committed.into_iter().collect(), records, now_ms);
+                self.second_standby.follow(&mut self.retention, now_ms);
             }
             // Meant for an earlier stream with this id. Unconfirmed messages are resent after the `Welcome`.
             OwnerMessage::Question { .. } | OwnerMessage::Merge { .. } | OwnerMessage::Want { .. }
@@ -424,8 +424,8 @@ impl StreamStandby {
         self.confirmation_due =
             self.session == StandbySessionState::Established && self.confirmed != self.received_through;
         self.in_full_until_ms.take_if(|until_ms| *until_ms <= now_ms);
-        self.reserve.follow(&mut self.retention, now_ms);
-        self.late_ms = self.reserve.behind_ms(now_ms);
+        self.second_standby.follow(&mut self.retention, now_ms);
+        self.late_ms = self.second_standby.behind_ms(now_ms);
         // A second standby gets no acks, so none can be overdue.
         self.reach.tick(self.session != StandbySessionState::Greeted && self.retention.retained_frames() > 0, now_ms)
     }
@@ -588,7 +588,8 @@ mod tests {
             let frame = crate::frame::Frame { kind: crate::frame::FrameKind::Text, payload, received_at_ns: 1 };
             standby.retention.frame(crate::stream::payload::numbered(
                 &MessageIdentity::Content,
-                (SubscriptionId(1), index),
+                SubscriptionId(1),
+                index,
                 frame,
             ));
         };
@@ -625,7 +626,8 @@ mod tests {
             let frame = crate::frame::Frame { kind: crate::frame::FrameKind::Text, payload, received_at_ns: 1 };
             standby.retention.frame(crate::stream::payload::numbered(
                 &MessageIdentity::Content,
-                (SubscriptionId(1), index),
+                SubscriptionId(1),
+                index,
                 frame,
             ));
         };
@@ -650,7 +652,8 @@ mod tests {
         };
         standby.retention.frame(crate::stream::payload::numbered(
             &MessageIdentity::Content,
-            (SubscriptionId(1), 1),
+            SubscriptionId(1),
+            1,
             frame,
         ));
         standby.owner_connected();

@@ -2,8 +2,8 @@
 //! relay for all its streams, and decides when each stream may use them.
 //!
 //! This file handles feed and relay input and the tick. `roles` changes phases, `takeover` turns an initialised
-//! producer into a live owner, `stand_in` runs the local secondary, `backfill` writes backfill and notices, `limit`
-//! enforces the buffer limit, `spilling` keeps a backlog on disk, and `sifting` reconciles that backlog with the topic
+//! producer into a live owner, `local_secondary` runs the local secondary, `backfill` writes backfill and notices, `limit`
+//! enforces the buffer limit, `spilling` keeps a backlog on disk, and `reconciliation` reconciles that backlog with the topic
 //! in a takeover.
 
 mod backfill;
@@ -32,7 +32,7 @@ use crate::{
     owner::{Resubscription, StreamOwner},
     record::OutRecord,
     relay::{OwnerMessage, StandbyMessage},
-    reporting::StreamReporter,
+    reporting::{ConnectFailure, StreamReporter},
     settings::StreamSettings,
     spill::SpillIndex,
     standby::OwnerMessageEffect,
@@ -52,11 +52,11 @@ pub(crate) struct WriterStream {
     phase: StreamPhase,
     inbox: InboxProgress,
     renewal: ReconnectPolicy,
-    stand_in: LocalSecondary,
+    local_secondary: LocalSecondary,
     limit: BufferLimitState,
     spill: SpillIndex,
     copying: CopySchedule,
-    sifting: Option<Box<SpillReconciliation>>,
+    reconciliation: Option<Box<SpillReconciliation>>,
     exclusive: ExclusiveSessionDetector,
     away: Suspension,
     /// The sequence numbers of this node's subscription while it is not the owner, so that a takeover can report open holes.
@@ -71,13 +71,13 @@ pub(crate) struct WriterStream {
 #[derive(Debug, Default)]
 pub(crate) struct TickActions {
     /// Probe whether Kafka can be reached.
-    pub(crate) ask_kafka: bool,
+    pub(crate) probe_kafka: bool,
     /// Reconnect this node's subscription, for this reason.
     pub(crate) reconnect: Option<String>,
     /// Suspend reconnects for this time; 0 lifts the suspension.
     pub(crate) away_ms: Option<u64>,
     /// A message for the second standby is due.
-    pub(crate) tell_reserve: bool,
+    pub(crate) notify_second_standby: bool,
 }
 
 impl WriterStream {
@@ -89,11 +89,11 @@ impl WriterStream {
             phase: StreamPhase::Fenced,
             inbox: InboxProgress::default(),
             renewal: ReconnectPolicy::default(),
-            stand_in: LocalSecondary::default(),
+            local_secondary: LocalSecondary::default(),
             limit: BufferLimitState::default(),
             spill: SpillIndex::default(),
             copying: CopySchedule::default(),
-            sifting: None,
+            reconciliation: None,
             exclusive: ExclusiveSessionDetector::default(),
             away: Suspension::default(),
             numbers: None,
@@ -114,12 +114,12 @@ impl WriterStream {
         (self.inbox, self.away) = (InboxProgress::default(), Suspension::default());
         match &mut self.phase {
             StreamPhase::Standby(standby) => standby.retention.configure(settings.merge.clone()),
-            StreamPhase::Initialising(opening) => opening.retention.configure(settings.merge.clone()),
+            StreamPhase::Initialising(init) => init.retention.configure(settings.merge.clone()),
             StreamPhase::Owner(owner) => owner.configure(&settings),
             StreamPhase::Fenced => {}
         }
         self.account.configure(&settings);
-        self.stand_in.configure();
+        self.local_secondary.configure();
         let StreamSettings { since, node, identity, .. } = &mut self.settings;
         let (since, node, identity) = (settings.since.max(*since), std::mem::take(node), std::mem::take(identity));
         self.settings = StreamSettings { since, node, identity, ..settings };
@@ -225,9 +225,9 @@ impl WriterStream {
 
     /// Takes a batch within the record and byte limits, but of at least one record. Returns whether any record is now
     /// in flight.
-    pub(crate) fn take_batch(&mut self, limits: (usize, usize), now: Now) -> bool {
+    pub(crate) fn take_batch(&mut self, records_max: usize, bytes_max: usize, now: Now) -> bool {
         let StreamPhase::Owner(owner) = &mut self.phase else { return false };
-        let Some(oversize) = owner.take_batch(limits, now.ms()) else { return false };
+        let Some(oversize) = owner.take_batch(records_max, bytes_max, now.ms()) else { return false };
         oversize.iter().for_each(|record| self.account.record_skipped(record));
         if owner.in_flight.is_empty() {
             // Every record was skipped, so the batch is complete.
@@ -249,7 +249,8 @@ impl WriterStream {
     pub(crate) fn committed(
         &mut self,
         offsets: &[(i32, i64)],
-        (committed, unwritten): (&CommittedBatch, Option<&SkippedMessages>),
+        committed: &CommittedBatch,
+        unwritten: Option<&SkippedMessages>,
         now: Now,
     ) {
         let Some(owner) = self.owner() else { return };
@@ -303,7 +304,7 @@ impl WriterStream {
                         // The owner's subscription covers the numbers between two connections.
                         self.numbers = SequenceOrder::of(&self.settings.identity, self.settings.order);
                     }
-                    StreamPhase::Initialising(opening) => opening.retention.subscribed(id),
+                    StreamPhase::Initialising(init) => init.retention.subscribed(id),
                     StreamPhase::Owner(owner) => owner.own_subscription(Some(id), now.ms()),
                     StreamPhase::Fenced => {}
                 }
@@ -315,7 +316,7 @@ impl WriterStream {
             }
             FeedEvent::ConnectFailed { kind, reason, attempt, retry_in_ms } => {
                 self.exclusive.own_ended(kind, now.ms());
-                self.account.connect_failed(kind, (&reason, attempt), retry_in_ms, now);
+                self.account.connect_failed(ConnectFailure { kind, reason: &reason, attempt, retry_in_ms }, now);
             }
             FeedEvent::GaveUp { reason } => self.account.gave_up(&reason, now),
             FeedEvent::Frames { subscription, frames } => {
@@ -347,7 +348,7 @@ impl WriterStream {
         self.numbering.closed();
         match &mut self.phase {
             StreamPhase::Standby(standby) => standby.disconnected(),
-            StreamPhase::Initialising(opening) => opening.disconnected(now.wall_ms()),
+            StreamPhase::Initialising(init) => init.disconnected(now.wall_ms()),
             StreamPhase::Owner(owner) => owner.own_subscription(None, now.ms()),
             StreamPhase::Fenced => {}
         }
@@ -382,9 +383,9 @@ impl WriterStream {
     }
 
     /// Notes that a relay session with the owner has begun.
-    pub(crate) fn owner_connected(&mut self, in_reserve: bool) {
+    pub(crate) fn owner_connected(&mut self, is_second_standby: bool) {
         if let StreamPhase::Standby(standby) = &mut self.phase {
-            if in_reserve {
+            if is_second_standby {
                 standby.retention.become_second_standby();
             }
             standby.owner_connected();
@@ -454,8 +455,8 @@ impl WriterStream {
     /// Returns the next message for the second standby.
     pub(crate) fn next_for_second_standby(&mut self, now: Now) -> Option<RelayMessage> {
         let (id, owner) = (self.id(), self.owner()?);
-        let said = owner.recent_commits.as_mut()?.take_message(&owner.offsets, now.ms())?;
-        Some(RelayMessage::ToStandby(id, said))
+        let message = owner.recent_commits.as_mut()?.take_message(&owner.offsets, now.ms())?;
+        Some(RelayMessage::ToStandby(id, message))
     }
 
     /// Records the result of a Kafka probe, which this stream may have requested.
@@ -468,7 +469,8 @@ impl WriterStream {
     /// Reports the merge's notices in the same step: a gap must be reported before the records after it are written.
     pub(crate) fn take_notices(&mut self, now: Now) {
         if let StreamPhase::Owner(owner) = &mut self.phase {
-            self.account.merged(owner.take_counts());
+            let (before, after) = owner.take_counts();
+            self.account.merged(before, after);
             let (notices, gap) = owner.take_notices(now);
             gap.into_iter().for_each(|gap| self.account.gap(gap, now));
             for notice in notices {
@@ -486,10 +488,11 @@ impl WriterStream {
     pub(crate) fn tick(
         &mut self,
         snapshot: &ConnectionSnapshot,
-        (kafka_connected, producing): (bool, bool),
+        kafka_connected: bool,
+        producing: bool,
         now: Now,
     ) -> TickActions {
-        let (mut wishes, mut away_until_ms) = (TickActions::default(), None);
+        let (mut actions, mut away_until_ms) = (TickActions::default(), None);
         let read_through_ms = self.inbox.tick(snapshot.waiting, now.ms());
         match &mut self.phase {
             StreamPhase::Owner(owner) => {
@@ -499,10 +502,11 @@ impl WriterStream {
                 owner.merge.caught_up(Side::Own, read_through_ms);
                 self.account.owning(owner, producing, now);
                 owner.tick(now.ms());
-                wishes.tell_reserve = owner.recent_commits.as_mut().is_some_and(|trail| trail.tick(now.ms()));
+                actions.notify_second_standby =
+                    owner.recent_commits.as_mut().is_some_and(|commits| commits.tick(now.ms()));
                 owner.release(now.ms());
                 self.account.differing(&mut owner.differences, now);
-                let other_side = owner.standby_subscription().or(self.stand_in.subscription());
+                let other_side = owner.standby_subscription().or(self.local_secondary.subscription());
                 let report = self.account.report();
                 let both_deliver = report.covered || report.local_secondary_covers();
                 let verdict = self.exclusive.tick(other_side, both_deliver, now.ms());
@@ -510,22 +514,22 @@ impl WriterStream {
                 owner.suspend_ms = self.exclusive.suspend_ms(now.ms());
             }
             StreamPhase::Standby(standby) => {
-                wishes.ask_kafka = standby.tick(read_through_ms, now.ms());
+                actions.probe_kafka = standby.tick(read_through_ms, now.ms());
                 away_until_ms = standby.suspended_until_ms(now.ms());
                 self.account.standing(standby, now);
                 self.numbers
                     .iter_mut()
                     .for_each(|numbers| numbers.review(|| standby.retention.surplus().collect(), now.ms()));
             }
-            StreamPhase::Initialising(opening) => self.account.opening(&opening.retention, now),
+            StreamPhase::Initialising(init) => self.account.initialising(&init.retention, now),
             StreamPhase::Fenced => {}
         }
         self.tick_local_secondary(snapshot.stand_in.as_deref(), now);
         self.limit(now);
-        wishes.away_ms = self.away.update(away_until_ms, now.ms());
-        wishes.reconnect = self.reconnect_reason(now);
+        actions.away_ms = self.away.update(away_until_ms, now.ms());
+        actions.reconnect = self.reconnect_reason(now);
         self.account.tick(&snapshot.subscription, kafka_connected, now);
-        wishes
+        actions
     }
 
     /// Returns a reason to reconnect this node's subscription: it has been behind the other for too long, or is too old.
@@ -536,19 +540,19 @@ impl WriterStream {
             StreamPhase::Standby(standby) => (report.redundant, standby.behind_ms()),
             StreamPhase::Initialising(_) | StreamPhase::Fenced => (false, 0),
         };
-        let line = match for_ms {
+        let lag = match for_ms {
             0 if keeps_up => SubscriptionLag::KeepsUp,
             0 => SubscriptionLag::Unknown,
             for_ms => SubscriptionLag::Behind { for_ms },
         };
-        if self.renewal.is_due(line, self.settings.behind_ms_max, now.ms()) {
+        if self.renewal.is_due(lag, self.settings.behind_ms_max, now.ms()) {
             let why = format!(
                 "it has been behind the other subscription for {for_ms} ms (twinfeed.websocket.behind.timeout.ms)"
             );
             return Some(why);
         }
         let (age_ms_max, is_owner) = (self.settings.age_ms_max, matches!(self.phase, StreamPhase::Owner(_)));
-        self.renewal.is_old(line, age_ms_max, is_owner, now).then(|| {
+        self.renewal.is_old(lag, age_ms_max, is_owner, now).then(|| {
             format!("it is older than {age_ms_max} ms, and the other subscription carries the stream (twinfeed.websocket.age.max.ms)")
         })
     }

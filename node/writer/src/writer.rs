@@ -312,19 +312,21 @@ impl Writer {
             self.reopen();
         }
         self.request_lookups(now);
-        let state = (snapshot.kafka_connected, self.producer != WriterProducerState::None);
-        let mut ask_kafka = false;
-        for (id, line) in &snapshot.lines {
-            let mut wishes = TickActions::default();
-            self.with(*id, now, |stream, _| wishes = stream.tick(line, state, now));
-            if wishes.tell_reserve {
+        let producing = self.producer != WriterProducerState::None;
+        let mut probe_kafka = false;
+        for (id, connection) in &snapshot.lines {
+            let mut actions = TickActions::default();
+            self.with(*id, now, |stream, _| {
+                actions = stream.tick(connection, snapshot.kafka_connected, producing, now)
+            });
+            if actions.notify_second_standby {
                 self.second_standby_queue.add(*id);
             }
-            ask_kafka |= wishes.ask_kafka;
-            self.reconnect(*id, wishes.reconnect);
-            self.outputs.extend(wishes.away_ms.map(|for_ms| Output::StayAway { stream: *id, for_ms }));
+            probe_kafka |= actions.probe_kafka;
+            self.reconnect(*id, actions.reconnect);
+            self.outputs.extend(actions.away_ms.map(|for_ms| Output::StayAway { stream: *id, for_ms }));
         }
-        if ask_kafka {
+        if probe_kafka {
             self.outputs.push(Output::AskKafka);
         }
     }

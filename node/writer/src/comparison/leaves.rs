@@ -75,8 +75,8 @@ impl<'a> Leaves<'a> {
 
     /// Returns whether both have a value that no other message of either subscription has, which is unlikely by chance.
     pub(super) fn shares_what_is_unique(&self, other: &Self, [own, others]: [&[&Self]; 2]) -> bool {
-        let times = |line: &[&Self], pointer: &str, value: &str| {
-            line.iter().filter(|leaves| leaves.values.get(pointer).is_some_and(|known| *known == value)).take(2).count()
+        let times = |side: &[&Self], pointer: &str, value: &str| {
+            side.iter().filter(|leaves| leaves.values.get(pointer).is_some_and(|known| *known == value)).take(2).count()
         };
         others.len() > 1
             && self.values.iter().any(|(pointer, value)| {

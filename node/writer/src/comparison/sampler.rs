@@ -42,7 +42,7 @@ pub(crate) struct DifferenceSampler {
     state: SamplerState,
     compared_at_ms: Option<u64>,
     comparison: Option<Arc<Comparison>>,
-    much_alone_since_ms: Option<u64>,
+    many_unmatched_since_ms: Option<u64>,
     reported_at_ms: Option<u64>,
 }
 
@@ -72,8 +72,8 @@ struct ReferenceSample {
 struct UnmatchedSamples {
     candidates: Vec<UnmatchedCandidate>,
     candidate_bytes: usize,
-    alone: VecDeque<Bytes>,
-    alone_bytes: usize,
+    unmatched: VecDeque<Bytes>,
+    unmatched_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -94,9 +94,9 @@ impl DifferenceSampler {
                     recent.sample(&frame.payload, now_ms);
                 }
             }
-            SamplerState::Differing(lonely) => {
-                if !lonely[side.other() as usize].remove_if_matched(frame.fingerprint) {
-                    lonely[side as usize].sample(frame, now_ms);
+            SamplerState::Differing(samples) => {
+                if !samples[side.other() as usize].remove_if_matched(frame.fingerprint) {
+                    samples[side as usize].sample(frame, now_ms);
                 }
             }
         }
@@ -114,25 +114,25 @@ impl DifferenceSampler {
                     return;
                 }
                 let others = nearest(merge, reference.other(), recent.read_ns);
-                let mut lines = [recent.payloads.as_slice(), others.as_slice()];
+                let mut sides = [recent.payloads.as_slice(), others.as_slice()];
                 if *reference == Side::Standby {
-                    lines.swap(0, 1);
+                    sides.swap(0, 1);
                 }
                 let compared =
-                    (!others.is_empty()).then(|| compare((lines[0], lines[1]), identity, SampleSelection::Newest));
+                    (!others.is_empty()).then(|| compare((sides[0], sides[1]), identity, SampleSelection::Newest));
                 *recent = ReferenceSample::default();
                 compared
             }
-            SamplerState::Differing(lonely) => {
+            SamplerState::Differing(samples) => {
                 for side in Side::BOTH {
                     let found = merge.unmatched(side);
-                    found.for_each(|alone| lonely[side as usize].mark_unmatched(alone.fingerprint));
-                    lonely[side as usize].age(now_ms);
+                    found.for_each(|unmatched| samples[side as usize].mark_unmatched(unmatched.fingerprint));
+                    samples[side as usize].age(now_ms);
                 }
                 if !is_over(self.compared_at_ms, COMPARED_EVERY_MS, now_ms) {
                     return;
                 }
-                let [own, standby] = lonely.each_mut().map(|lonely| &*lonely.alone.make_contiguous());
+                let [own, standby] = samples.each_mut().map(|samples| &*samples.unmatched.make_contiguous());
                 (!own.is_empty() || !standby.is_empty())
                     .then(|| compare((own, standby), identity, SampleSelection::Alone))
             }
@@ -155,7 +155,7 @@ impl DifferenceSampler {
         let comparison = self.comparison.as_ref().filter(|comparison| comparison.differs)?;
         let lasts = unmatched_ms >= UNALIGNED_MS_MIN
             || self
-                .much_alone_since_ms
+                .many_unmatched_since_ms
                 .is_some_and(|since_ms| now_ms.saturating_sub(since_ms) >= MANY_UNMATCHED_MS_MIN);
         if !lasts || !is_over(self.reported_at_ms, REPORT_EVERY_MS, now_ms) {
             return None;
@@ -168,14 +168,14 @@ impl DifferenceSampler {
         let is_joining = |since_ms: Option<u64>, frames: u64| since_ms.is_some() && frames > 0;
         let own_joins = is_joining(status.own_joining_since_ms, status.own_frames);
         let standby_joins = is_joining(status.standby_joining_since_ms, status.standby_frames);
-        let alone = [status.own_alone, status.standby_alone];
+        let unmatched = [status.own_alone, status.standby_alone];
         let much = |share: MessageShare| share.messages > 0 && share.messages * 100 >= share.of * UNMATCHED_PERCENT_MIN;
-        if alone.into_iter().any(much) {
-            self.much_alone_since_ms.get_or_insert(now_ms);
+        if unmatched.into_iter().any(much) {
+            self.many_unmatched_since_ms.get_or_insert(now_ms);
         } else {
-            self.much_alone_since_ms = None;
+            self.many_unmatched_since_ms = None;
         }
-        if !own_joins && !standby_joins && alone.iter().all(|share| share.messages == 0) {
+        if !own_joins && !standby_joins && unmatched.iter().all(|share| share.messages == 0) {
             // Keep the time of the last event: a difference that recurs every other minute is one problem.
             let reported_at_ms = self.reported_at_ms;
             *self = Self { reported_at_ms, ..Self::default() };
@@ -248,8 +248,8 @@ impl UnmatchedSamples {
     }
 
     fn take(&mut self, fingerprint: Fingerprint) -> Option<Bytes> {
-        let place = self.candidates.iter().position(|candidate| candidate.fingerprint == fingerprint)?;
-        let payload = self.candidates.swap_remove(place).payload;
+        let position = self.candidates.iter().position(|candidate| candidate.fingerprint == fingerprint)?;
+        let payload = self.candidates.swap_remove(position).payload;
         self.candidate_bytes -= payload.len();
         Some(payload)
     }
@@ -257,10 +257,10 @@ impl UnmatchedSamples {
     /// Marks a candidate as unmatched, as decided by the merge.
     fn mark_unmatched(&mut self, fingerprint: Fingerprint) {
         let Some(payload) = self.take(fingerprint) else { return };
-        self.alone_bytes += payload.len();
-        self.alone.push_back(payload);
-        while self.alone.len() > UNMATCHED_MAX || self.alone_bytes > KEPT_BYTES_MAX {
-            self.alone_bytes -= self.alone.pop_front().map_or(0, |payload| payload.len());
+        self.unmatched_bytes += payload.len();
+        self.unmatched.push_back(payload);
+        while self.unmatched.len() > UNMATCHED_MAX || self.unmatched_bytes > KEPT_BYTES_MAX {
+            self.unmatched_bytes -= self.unmatched.pop_front().map_or(0, |payload| payload.len());
         }
     }
 
@@ -325,18 +325,18 @@ mod tests {
             let subscription = if side == Side::Own { OWN } else { STANDBY };
             let (payload, received_at_ns) = (Bytes::from(text.to_owned()), self.now_ms * 1_000_000);
             let frame = frame::Frame { kind: FrameKind::Text, payload, received_at_ns };
-            let frame = numbered(&MessageIdentity::Content, (subscription, self.indices[side as usize]), frame);
+            let frame = numbered(&MessageIdentity::Content, subscription, self.indices[side as usize], frame);
             self.differences.sample(side, &frame, self.now_ms);
             self.merge.frame(frame, self.now_ms);
         }
 
-        /// Delivers a message every 50 ms, as `says` renders it for each side; the standby's side is 200 ms late.
-        fn run(&mut self, seconds: u64, says: impl Fn(Side, u64) -> Vec<String>) {
+        /// Delivers a message every 50 ms, as `render` renders it for each side; the standby's side is 200 ms late.
+        fn run(&mut self, seconds: u64, render: impl Fn(Side, u64) -> Vec<String>) {
             for _ in 0..seconds * 20 {
                 self.now_ms += 50;
                 let n = self.now_ms / 50;
-                says(Side::Own, n).iter().for_each(|text| self.deliver(Side::Own, text));
-                says(Side::Standby, n.saturating_sub(4)).iter().for_each(|text| self.deliver(Side::Standby, text));
+                render(Side::Own, n).iter().for_each(|text| self.deliver(Side::Own, text));
+                render(Side::Standby, n.saturating_sub(4)).iter().for_each(|text| self.deliver(Side::Standby, text));
                 if self.merge.next_batch(self.now_ms, 1_000, 1_000_000).is_some() {
                     self.merge.committed();
                 }
@@ -360,84 +360,85 @@ mod tests {
 
     #[test]
     fn subscriptions_that_never_align_are_compared_and_reported_every_ten_minutes() {
-        let mut scene = SamplerFixture::new();
+        let mut fixture = SamplerFixture::new();
         let numbered = |side: Side, n: u64| vec![format!(r#"{{"connection":{},"seq":{n}}}"#, side as u64)];
-        scene.run(29, numbered);
-        let comparison = scene.differences.comparison().expect("compared before the first event").clone();
+        fixture.run(29, numbered);
+        let comparison = fixture.differences.comparison().expect("compared before the first event").clone();
         assert_eq!((comparison.differs, comparison.pointers.as_slice()), (true, &["/connection".to_owned()][..]));
-        assert!(scene.reported.is_empty(), "slow alignment is not reported");
-        scene.run(600, numbered);
-        assert_eq!(scene.reported.len(), 1);
-        scene.run(60, numbered);
-        let at_s: Vec<u64> = scene.reported.iter().map(|(at_ms, _)| at_ms / 1_000).collect();
+        assert!(fixture.reported.is_empty(), "slow alignment is not reported");
+        fixture.run(600, numbered);
+        assert_eq!(fixture.reported.len(), 1);
+        fixture.run(60, numbered);
+        let at_s: Vec<u64> = fixture.reported.iter().map(|(at_ms, _)| at_ms / 1_000).collect();
         assert_eq!(at_s, [30, 630]);
-        assert_eq!(scene.reported[0].1.pointers, ["/connection"]);
+        assert_eq!(fixture.reported[0].1.pointers, ["/connection"]);
     }
 
     #[test]
     fn unmatched_messages_of_each_side_are_found_among_the_shared_ones() {
-        let mut scene = SamplerFixture::new();
+        let mut fixture = SamplerFixture::new();
         let beats = |side: Side, n: u64| {
             let mut texts = vec![trade(n)];
             let beats = n > 400 && n.is_multiple_of(10);
             texts.extend(beats.then(|| format!(r#"{{"type":"beat","who":{},"n":{n}}}"#, side as u64)));
             texts
         };
-        scene.run(70, beats);
-        assert!(scene.merge.status().standby_aligned);
-        let comparison = scene.differences.comparison().expect("a tenth of the messages are unmatched");
+        fixture.run(70, beats);
+        assert!(fixture.merge.status().standby_aligned);
+        let comparison = fixture.differences.comparison().expect("a tenth of the messages are unmatched");
         assert!(comparison.pairs.iter().all(|(own, standby)| own.contains("beat") && standby.contains("beat")));
         assert_eq!(comparison.pointers, ["/who"], "{comparison:?}");
-        scene.run(60, beats);
-        assert!(scene.reported.is_empty(), "not yet for two minutes: {:?}", scene.reported);
-        scene.run(60, beats);
-        assert_eq!(scene.reported.len(), 1);
+        fixture.run(60, beats);
+        assert!(fixture.reported.is_empty(), "not yet for two minutes: {:?}", fixture.reported);
+        fixture.run(60, beats);
+        assert_eq!(fixture.reported.len(), 1);
     }
 
     #[test]
     fn a_subscription_that_skips_messages_is_shown_one_sided_and_a_small_share_is_not_reported() {
-        let mut scene = SamplerFixture::new();
-        scene.run(150, |side, n| (side == Side::Own || !n.is_multiple_of(50)).then(|| trade(n)).into_iter().collect());
-        let comparison = scene.differences.comparison().expect("2 % are unmatched");
+        let mut fixture = SamplerFixture::new();
+        fixture
+            .run(150, |side, n| (side == Side::Own || !n.is_multiple_of(50)).then(|| trade(n)).into_iter().collect());
+        let comparison = fixture.differences.comparison().expect("2 % are unmatched");
         assert!(!comparison.pairs.is_empty());
         assert!(comparison.pairs.iter().all(|(own, standby)| !own.is_empty() && standby.is_empty()), "{comparison:?}");
-        assert!(scene.reported.is_empty());
+        assert!(fixture.reported.is_empty());
     }
 
     #[test]
     fn a_subscription_that_was_silent_once_is_not_reported() {
-        let mut scene = SamplerFixture::new();
-        scene.run(20, |_, n| vec![trade(n)]);
-        scene.run(45, |side, n| if side == Side::Own { vec![trade(n)] } else { Vec::new() });
-        scene.run(180, |_, n| vec![trade(n)]);
-        assert!(scene.reported.is_empty() && scene.is_empty(), "{:?}", scene.reported);
+        let mut fixture = SamplerFixture::new();
+        fixture.run(20, |_, n| vec![trade(n)]);
+        fixture.run(45, |side, n| if side == Side::Own { vec![trade(n)] } else { Vec::new() });
+        fixture.run(180, |_, n| vec![trade(n)]);
+        assert!(fixture.reported.is_empty() && fixture.is_empty(), "{:?}", fixture.reported);
     }
 
     #[test]
     fn nothing_is_kept_while_the_subscriptions_agree() {
-        let mut scene = SamplerFixture::new();
-        scene.run(30, |_, n| vec![trade(n)]);
-        assert!(scene.merge.status().standby_aligned && scene.is_empty());
-        scene.run(30, |side, n| if side == Side::Own { vec![trade(n), format!("own {n}")] } else { vec![trade(n)] });
-        assert!(!scene.is_empty());
-        scene.run(90, |_, n| vec![trade(n)]);
-        assert!(scene.is_empty(), "{:?}", scene.differences);
+        let mut fixture = SamplerFixture::new();
+        fixture.run(30, |_, n| vec![trade(n)]);
+        assert!(fixture.merge.status().standby_aligned && fixture.is_empty());
+        fixture.run(30, |side, n| if side == Side::Own { vec![trade(n), format!("own {n}")] } else { vec![trade(n)] });
+        assert!(!fixture.is_empty());
+        fixture.run(90, |_, n| vec![trade(n)]);
+        assert!(fixture.is_empty(), "{:?}", fixture.differences);
     }
 
     #[test]
     fn the_samples_are_bounded() {
-        let mut scene = SamplerFixture::new();
+        let mut fixture = SamplerFixture::new();
         let long = "x".repeat(40_000);
-        scene.run(40, |side, n| {
+        fixture.run(40, |side, n| {
             let own = (0..20).map(|i| format!("{} {n} {i} {long}", side as u64));
             if n < 200 { vec![trade(n)] } else { own.chain([trade(n)]).collect() }
         });
-        match &scene.differences.state {
-            SamplerState::Differing(lonely) => {
-                for side in lonely.iter() {
-                    assert!(side.candidate_bytes <= KEPT_BYTES_MAX && side.alone_bytes <= KEPT_BYTES_MAX);
-                    assert!(side.candidates.len() <= CANDIDATES_MAX && side.alone.len() <= UNMATCHED_MAX);
-                    assert_eq!(side.alone_bytes, side.alone.iter().map(Bytes::len).sum::<usize>());
+        match &fixture.differences.state {
+            SamplerState::Differing(samples) => {
+                for side in samples.iter() {
+                    assert!(side.candidate_bytes <= KEPT_BYTES_MAX && side.unmatched_bytes <= KEPT_BYTES_MAX);
+                    assert!(side.candidates.len() <= CANDIDATES_MAX && side.unmatched.len() <= UNMATCHED_MAX);
+                    assert_eq!(side.unmatched_bytes, side.unmatched.iter().map(Bytes::len).sum::<usize>());
                 }
             }
             other => panic!("{other:?}"),

@@ -79,11 +79,11 @@ impl SequenceOrder {
 
     /// Adds the next frame of this node's subscription. [`SequenceOrder::next`] returns it when it is due.
     pub(crate) fn push(&mut self, frame: Frame<Payload>, now_ms: u64) {
-        let Some(place) = self.numbered.range(&frame.payload.bytes) else { return self.pass(frame) };
-        let is_early = |channel: &SequenceChannel| channel.is_early(place);
-        if self.settings.holdback_ms == 0 || !self.channels.get(&place.channel).is_some_and(is_early) {
-            self.release(place, frame, now_ms);
-            return self.release_successors(place.channel, now_ms);
+        let Some(range) = self.numbered.range(&frame.payload.bytes) else { return self.pass(frame) };
+        let is_early = |channel: &SequenceChannel| channel.is_early(range);
+        if self.settings.holdback_ms == 0 || !self.channels.get(&range.channel).is_some_and(is_early) {
+            self.release(range, frame, now_ms);
+            return self.release_successors(range.channel, now_ms);
         }
         while !self.waits.is_empty()
             && (self.waits.len() >= WAITING_MAX || self.waiting_bytes + frame.bytes > WAITING_BYTES_MAX)
@@ -91,12 +91,12 @@ impl SequenceOrder {
             self.release_oldest(now_ms);
         }
         // Frames with the same number keep their order.
-        let key = (place.from, frame.index);
-        self.waits.push_back(HeldBackFrame { since_ms: now_ms, channel: place.channel, key });
+        let key = (range.from, frame.index);
+        self.waits.push_back(HeldBackFrame { since_ms: now_ms, channel: range.channel, key });
         self.waiting.insert(frame.fingerprint.as_u128());
         self.waiting_bytes += frame.bytes;
-        if let Some(channel) = self.channels.get_mut(&place.channel) {
-            channel.waiting.insert(key, (place, frame));
+        if let Some(channel) = self.channels.get_mut(&range.channel) {
+            channel.waiting.insert(key, (range, frame));
         }
     }
 
@@ -107,9 +107,9 @@ impl SequenceOrder {
 
     /// Notes a written record that this node's connection did not deliver.
     pub(crate) fn written(&mut self, payload: &Payload, now_ms: u64) {
-        if let Some(place) = self.numbered.range(&payload.bytes) {
-            self.note(place, payload, (now_ms, false));
-            self.release_successors(place.channel, now_ms);
+        if let Some(range) = self.numbered.range(&payload.bytes) {
+            self.note(range, payload, now_ms, false);
+            self.release_successors(range.channel, now_ms);
         }
     }
 
@@ -154,51 +154,51 @@ impl SequenceOrder {
         while let Some(channel) = self.channels.get_mut(&id)
             && let Some(first) = channel.waiting.first_entry().filter(|first| *first.key() <= key)
         {
-            let (place, frame) = first.remove();
+            let (range, frame) = first.remove();
             self.waiting_bytes -= frame.bytes;
-            self.release(place, frame, now_ms);
+            self.release(range, frame, now_ms);
             self.release_successors(id, now_ms);
         }
     }
 
-    fn release(&mut self, place: SequenceRange, frame: Frame<Payload>, now_ms: u64) {
+    fn release(&mut self, range: SequenceRange, frame: Frame<Payload>, now_ms: u64) {
         self.waiting.remove(&frame.fingerprint.as_u128());
-        self.note(place, &frame.payload, (now_ms, true));
+        self.note(range, &frame.payload, now_ms, true);
         self.ready.push_back(frame);
     }
 
     /// Releases the frames of a channel that no longer have a missing predecessor.
     fn release_successors(&mut self, id: u128, now_ms: u64) {
         while let Some(channel) = self.channels.get_mut(&id)
-            && let Some((place, frame)) = channel.next_in_turn()
+            && let Some((range, frame)) = channel.next_in_turn()
         {
             self.waiting_bytes -= frame.bytes;
-            self.release(place, frame, now_ms);
+            self.release(range, frame, now_ms);
         }
     }
 
     /// Records a message's numbers. Only with `is_own` can a sequence restart be detected, as that needs every frame.
-    fn note(&mut self, place: SequenceRange, payload: &Payload, (now_ms, is_own): (u64, bool)) {
+    fn note(&mut self, range: SequenceRange, payload: &Payload, now_ms: u64, is_own: bool) {
         let read_ms = payload.received_at_ns / 1_000_000;
         let is_full = self.channels.len() >= CHANNELS_MAX;
-        let channel = match self.channels.entry(place.channel) {
+        let channel = match self.channels.entry(range.channel) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
                 if !is_full {
-                    new.insert(SequenceChannel::new(name(&self.numbered, &payload.bytes), place, (read_ms, now_ms)));
+                    new.insert(SequenceChannel::new(name(&self.numbered, &payload.bytes), range, read_ms, now_ms));
                 }
                 return;
             }
         };
-        let anew_ms = if is_own { self.settings.lost_wait_ms } else { u64::MAX };
-        match channel.note(place, (read_ms, now_ms), anew_ms) {
+        let restart_after_ms = if is_own { self.settings.lost_wait_ms } else { u64::MAX };
+        match channel.note(range, read_ms, now_ms, restart_after_ms) {
             SequenceStep::InOrder => {}
             SequenceStep::Skips { from, to, after_ms } => {
                 let hole = Hole { name: channel.name.clone(), to, read_ms: (after_ms, read_ms), since_ms: now_ms };
-                self.missing.push((place.channel, from), hole);
+                self.missing.push((range.channel, from), hole);
             }
-            SequenceStep::Late => self.missing.fill(place),
-            SequenceStep::Restarted => self.missing.end(place.channel),
+            SequenceStep::Late => self.missing.fill(range),
+            SequenceStep::Restarted => self.missing.end(range.channel),
         }
     }
 }

@@ -27,7 +27,7 @@ impl StreamOwner {
         let mut written = 0;
         for frame in found {
             let twinfeed_dedup::Frame { fingerprint, bytes, payload, .. } =
-                payload::numbered(&self.identity, (SubscriptionId::NONE, 0), frame);
+                payload::numbered(&self.identity, SubscriptionId::NONE, 0, frame);
             if order.fills(&payload.bytes) && self.merge.add(fingerprint, bytes, payload, now_ms) {
                 written += 1;
             }

@@ -57,8 +57,8 @@ pub(crate) struct HoldBackQueue {
 
 impl HoldBackQueue {
     /// Returns whether the merge can accept the item now.
-    pub(crate) fn is_complete(said: &RelayItem, merge: &mut Merge<Payload>) -> bool {
-        match said {
+    pub(crate) fn is_complete(item: &RelayItem, merge: &mut Merge<Payload>) -> bool {
+        match item {
             RelayItem::Frame(frame) => {
                 frame.payload.has_content() || merge.is_copy(frame.subscription, frame.fingerprint)
             }
@@ -78,28 +78,28 @@ impl HoldBackQueue {
     /// Returns the age of the oldest item in milliseconds, the number of items, and their bytes.
     pub(crate) fn waiting(&self, now_ms: u64) -> (u64, usize, usize) {
         let ms = self.waiting.front().map_or(0, |(since_ms, _)| now_ms.saturating_sub(*since_ms));
-        let bytes = |(_, said): &(u64, RelayItem)| if let RelayItem::Frame(frame) = said { frame.bytes } else { 0 };
+        let bytes = |(_, item): &(u64, RelayItem)| if let RelayItem::Frame(frame) = item { frame.bytes } else { 0 };
         (ms, self.waiting.len(), self.waiting.iter().map(bytes).sum())
     }
 
-    pub(crate) fn push(&mut self, said: RelayItem, merge: &Merge<Payload>, now_ms: u64) {
-        self.next = match &said {
+    pub(crate) fn push(&mut self, item: RelayItem, merge: &Merge<Payload>, now_ms: u64) {
+        self.next = match &item {
             RelayItem::Frame(frame) => Some((frame.subscription, frame.index + 1)),
             RelayItem::Subscription(Some(id)) => Some((*id, merge.next_index(*id).unwrap_or(1))),
             RelayItem::Subscription(None) | RelayItem::AllSent { .. } => self.next,
         };
-        self.content_bytes += said.content_bytes();
-        self.waiting.push_back((now_ms, said));
+        self.content_bytes += item.content_bytes();
+        self.waiting.push_back((now_ms, item));
     }
 
     /// Removes the first item if the merge can accept it.
     pub(crate) fn pop(&mut self, merge: &mut Merge<Payload>) -> Option<RelayItem> {
-        let (_, said) = self.waiting.pop_front_if(|(_, said)| Self::is_complete(said, merge))?;
-        self.content_bytes -= said.content_bytes();
+        let (_, item) = self.waiting.pop_front_if(|(_, item)| Self::is_complete(item, merge))?;
+        self.content_bytes -= item.content_bytes();
         if self.waiting.is_empty() {
             *self = Self::default();
         }
-        Some(said)
+        Some(item)
     }
 
     /// Returns the next index of a subscription that has queued items.
@@ -109,26 +109,30 @@ impl HoldBackQueue {
 
     /// Adds the requested payload to its queued frame.
     pub(crate) fn fill(&mut self, frame: Frame<Payload>) {
-        let place = self.waiting.iter_mut().find_map(|(_, said)| match said {
+        let slot = self.waiting.iter_mut().find_map(|(_, item)| match item {
             RelayItem::Frame(waits) if (waits.subscription, waits.index) == (frame.subscription, frame.index) => {
                 Some(waits)
             }
             _ => None,
         });
         // The frame is no longer waiting if the owner's subscription has delivered it meanwhile.
-        let Some(place) = place.filter(|place| !place.payload.has_content()) else { return };
+        let Some(slot) = slot.filter(|slot| !slot.payload.has_content()) else { return };
         self.content_bytes += frame.bytes;
-        *place = frame;
+        *slot = frame;
     }
 
     /// Handles a requested frame that the standby has already released, usually because the owner's subscription
     /// delivered it and it is in the topic. Returns false if it is still needed. Later frames are requested again.
-    pub(crate) fn can_do_without(&mut self, place: (SubscriptionId, u64), merge: &mut Merge<Payload>) -> bool {
-        let is_it =
-            |said: &RelayItem| matches!(said, RelayItem::Frame(frame) if (frame.subscription, frame.index) == place);
-        let waits = self.waiting.iter().find(|(_, said)| is_it(said));
-        self.asked.take_if(|(id, _)| *id == place.0);
-        waits.is_none_or(|(_, said)| Self::is_complete(said, merge))
+    pub(crate) fn can_do_without(
+        &mut self,
+        subscription: SubscriptionId,
+        index: u64,
+        merge: &mut Merge<Payload>,
+    ) -> bool {
+        let is_it = |item: &RelayItem| matches!(item, RelayItem::Frame(frame) if (frame.subscription, frame.index) == (subscription, index));
+        let waits = self.waiting.iter().find(|(_, item)| is_it(item));
+        self.asked.take_if(|(id, _)| *id == subscription);
+        waits.is_none_or(|(_, item)| Self::is_complete(item, merge))
     }
 
     /// Returns the payloads to request now, each only once. `is_expected`: the owner's subscription may still deliver
@@ -146,13 +150,13 @@ impl HoldBackQueue {
         if is_asked || is_early || is_here(first.fingerprint) {
             return None;
         }
-        let is_missing = |said: &RelayItem| match said {
+        let is_missing = |item: &RelayItem| match item {
             RelayItem::Frame(frame) => {
                 frame.subscription == subscription && !frame.payload.has_content() && !is_here(frame.fingerprint)
             }
             RelayItem::Subscription(_) | RelayItem::AllSent { .. } => false,
         };
-        let frames = self.waiting.iter().take(WANTED_MAX).take_while(|(_, said)| is_missing(said)).count() as u64;
+        let frames = self.waiting.iter().take(WANTED_MAX).take_while(|(_, item)| is_missing(item)).count() as u64;
         self.asked = Some((subscription, first_index + frames));
         Some(PayloadRequest { subscription, first_index, frames })
     }
@@ -175,7 +179,7 @@ mod tests {
     fn whole(subscription: SubscriptionId, index: u64, text: &'static str) -> Frame<Payload> {
         let payload = Bytes::from_static(text.as_bytes());
         let frame = frame::Frame { kind: FrameKind::Text, payload, received_at_ns: 1 };
-        numbered(&MessageIdentity::Content, (subscription, index), frame)
+        numbered(&MessageIdentity::Content, subscription, index, frame)
     }
 
     fn digest(index: u64, text: &'static str) -> RelayItem {
@@ -250,9 +254,9 @@ mod tests {
         held.push(digest(201, "x"), &merge, 10_000);
         held.push(digest(202, "y"), &merge, 10_000);
         assert!(held.wants(false, |_| false, 10_000).is_some_and(|wanted| wanted.frames == 2));
-        assert!(!held.can_do_without((STANDBY, 201), &mut merge));
+        assert!(!held.can_do_without(STANDBY, 201, &mut merge));
         merge.frame(whole(OWN, 201, "x"), 10_030);
-        assert!(held.can_do_without((STANDBY, 201), &mut merge));
+        assert!(held.can_do_without(STANDBY, 201, &mut merge));
         assert_eq!(indices(&mut held, &mut merge), [201]);
         let wanted = PayloadRequest { subscription: STANDBY, first_index: 202, frames: 1 };
         assert_eq!(
@@ -260,6 +264,6 @@ mod tests {
             Some(wanted),
             "requested again, as the response did not include it"
         );
-        assert!(held.can_do_without((STANDBY, 201), &mut merge), "no longer awaited");
+        assert!(held.can_do_without(STANDBY, 201, &mut merge), "no longer awaited");
     }
 }

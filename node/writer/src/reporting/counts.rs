@@ -25,7 +25,7 @@ impl StreamReporter {
     }
 
     /// Adds the merge's counts between two readings. This node's own frames were already counted on receipt.
-    pub(crate) fn merged(&mut self, (before, now): (FrameCounts, FrameCounts)) {
+    pub(crate) fn merged(&mut self, before: FrameCounts, now: FrameCounts) {
         if before == now {
             return;
         }

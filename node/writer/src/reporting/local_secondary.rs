@@ -69,8 +69,8 @@ impl StreamReporter {
     }
 
     /// Updates the local secondary's status. Called after the owner's merge has been checked.
-    pub(super) fn update_local_secondary(&mut self, has_stand_in: bool, status: &MergeStatus, now: Now) {
-        let Some(stand_in) = self.report.stand_in.as_mut().filter(|_| has_stand_in) else { return };
+    pub(super) fn update_local_secondary(&mut self, has_local_secondary: bool, status: &MergeStatus, now: Now) {
+        let Some(stand_in) = self.report.stand_in.as_mut().filter(|_| has_local_secondary) else { return };
         stand_in.aligned = status.standby_aligned;
         let covered = std::mem::replace(&mut stand_in.covers, status.redundant && !status.at_risk);
         let covers = stand_in.covers;

@@ -64,7 +64,7 @@ impl SpilledFrame {
         let is_notice = flags & NOTICE != 0;
         let identity = if is_notice { &MessageIdentity::Content } else { identity };
         let mut frame =
-            payload::numbered(identity, (subscription, index), frame::Frame { kind, payload, received_at_ns });
+            payload::numbered(identity, subscription, index, frame::Frame { kind, payload, received_at_ns });
         frame.payload.is_notice = is_notice;
         frame
     }

@@ -44,8 +44,8 @@ impl SecondStandby {
     pub(super) fn receive(&mut self, committed: Offsets, records: Vec<(RecordId, Fingerprint)>, now_ms: u64) {
         let Some((last, _)) = records.last().copied() else { return };
         self.owes.get_or_insert((last, now_ms));
-        let trail = ReceivedCommits { received_at_ms: now_ms, committed, records };
-        let before = self.newest.replace(trail);
+        let commits = ReceivedCommits { received_at_ms: now_ms, committed, records };
+        let before = self.newest.replace(commits);
         let is_old = |kept: &ReceivedCommits| now_ms.saturating_sub(kept.received_at_ms) > KEPT_MS_MAX;
         if self.kept.as_ref().is_none_or(is_old) {
             self.kept = before;
@@ -58,11 +58,11 @@ impl SecondStandby {
             return;
         }
         self.rests_until_ms = now_ms + retention.retained_frames() as u64 / FRAMES_PER_MS;
-        let mut place =
-            |trail: &ReceivedCommits| Some((retention.follow(&trail.records, lasts)?, trail.received_at_ms));
-        if let Some((through, received_at_ms)) = self.newest.as_ref().and_then(&mut place) {
+        let mut locate =
+            |commits: &ReceivedCommits| Some((retention.follow(&commits.records, lasts)?, commits.received_at_ms));
+        if let Some((through, received_at_ms)) = self.newest.as_ref().and_then(&mut locate) {
             self.found(through, received_at_ms);
-        } else if let Some((through, received_at_ms)) = self.kept.as_ref().and_then(&mut place) {
+        } else if let Some((through, received_at_ms)) = self.kept.as_ref().and_then(&mut locate) {
             std::mem::swap(&mut self.newest, &mut self.kept);
             self.found(through, received_at_ms);
         } else if self.owed_ms(now_ms) >= BEHIND_AFTER_MS {
@@ -73,9 +73,9 @@ impl SecondStandby {
 
     /// Notes that the newest list matched the subscription up to record `through`.
     fn found(&mut self, through: RecordId, received_at_ms: u64) {
-        let Some(trail) = &self.newest else { return };
-        self.offsets.clone_from(&trail.committed);
-        let last = trail.records.last().map(|(last, _)| *last).filter(|last| *last > through);
+        let Some(commits) = &self.newest else { return };
+        self.offsets.clone_from(&commits.committed);
+        let last = commits.records.last().map(|(last, _)| *last).filter(|last| *last > through);
         if self.owes.is_some_and(|(owed, _)| owed <= through) {
             self.owes = last.map(|last| (last, received_at_ms));
         }

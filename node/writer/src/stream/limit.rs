@@ -30,7 +30,7 @@ impl WriterStream {
     pub(super) fn held_bytes(&self) -> usize {
         match &self.phase {
             StreamPhase::Standby(standby) => standby.retention.bytes(),
-            StreamPhase::Initialising(opening) => opening.retention.bytes(),
+            StreamPhase::Initialising(init) => init.retention.bytes(),
             StreamPhase::Owner(owner) => owner.merge.bytes().ready,
             StreamPhase::Fenced => 0,
         }
@@ -42,8 +42,8 @@ impl WriterStream {
         let dropped = match &mut self.phase {
             StreamPhase::Standby(standby) if is_newest => standby.drop_newest(),
             StreamPhase::Standby(standby) => standby.retention.drop_oldest(),
-            StreamPhase::Initialising(opening) if is_newest => opening.retention.drop_newest(None),
-            StreamPhase::Initialising(opening) => opening.retention.drop_oldest(),
+            StreamPhase::Initialising(init) if is_newest => init.retention.drop_newest(None),
+            StreamPhase::Initialising(init) => init.retention.drop_oldest(),
             StreamPhase::Owner(owner) => {
                 let record = if is_newest { owner.merge.drop_newest() } else { owner.merge.drop_oldest() };
                 record.iter().for_each(|record| self.account.overflow(record.payload.received_at_ns));

@@ -46,7 +46,8 @@ pub(crate) fn fingerprint_only(
 /// Creates a merge frame with its subscription, index, fingerprint and size.
 pub(crate) fn numbered(
     identity: &MessageIdentity,
-    (subscription, index): (SubscriptionId, u64),
+    subscription: SubscriptionId,
+    index: u64,
     frame: Frame,
 ) -> twinfeed_dedup::Frame<Payload> {
     let kind = match frame.kind {

@@ -24,7 +24,7 @@ impl StreamPhase {
     pub(crate) fn retention(&mut self) -> Option<&mut Retention<Payload>> {
         match self {
             Self::Standby(standby) => Some(&mut standby.retention),
-            Self::Initialising(opening) => Some(&mut opening.retention),
+            Self::Initialising(init) => Some(&mut init.retention),
             Self::Owner(_) | Self::Fenced => None,
         }
     }
@@ -51,7 +51,7 @@ pub(crate) struct InitPhase {
 }
 
 impl InitPhase {
-    pub(crate) fn new(epoch: Epoch, retention: Retention<Payload>, (tail_from, redundant): (TailFrom, bool)) -> Self {
+    pub(crate) fn new(epoch: Epoch, retention: Retention<Payload>, tail_from: TailFrom, redundant: bool) -> Self {
         let retention = Box::new(retention);
         Self {
             epoch,

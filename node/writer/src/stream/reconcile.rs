@@ -7,7 +7,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use twinfeed_dedup::{ReconciledSpill, SpillReconciler, SubscriptionId};
 
-use super::WriterStream;
+use super::{WriterStream, takeover::TopicReading};
 use crate::{
     gaps::coverage::Gap,
     io::{Now, StreamTopicState},
@@ -17,7 +17,7 @@ use crate::{
 
 #[derive(Debug)]
 pub(super) struct SpillReconciliation {
-    sieve: SpillReconciler,
+    reconciler: SpillReconciler,
     /// The lookup result, whose tail has moved into the sieve.
     found: StreamTopicState,
     tail_records: usize,
@@ -38,13 +38,13 @@ impl SpillReconciliation {
 }
 
 impl WriterStream {
-    pub(super) fn begin_reconciliation(&mut self, opening: &InitPhase, mut found: StreamTopicState) {
+    pub(super) fn begin_reconciliation(&mut self, init: &InitPhase, mut found: StreamTopicState) {
         self.cancel_reconciliation();
         let (tail_records, tail) = (found.tail.len(), std::mem::take(&mut found.tail));
-        let sieve = SpillReconciler::new(&opening.retention, tail, found.last_received_at_ms.unwrap_or(0));
+        let reconciler = SpillReconciler::new(&init.retention, tail, found.last_received_at_ms.unwrap_or(0));
         let (seen, damaged) = (Vec::new(), Vec::new());
-        self.sifting = Some(Box::new(SpillReconciliation {
-            sieve,
+        self.reconciliation = Some(Box::new(SpillReconciliation {
+            reconciler,
             found,
             tail_records,
             seen,
@@ -56,7 +56,7 @@ impl WriterStream {
 
     /// Cancels the reconciliation, as its view of the topic is obsolete.
     pub(super) fn cancel_reconciliation(&mut self) {
-        if self.sifting.take().is_some() {
+        if self.reconciliation.take().is_some() {
             self.spill.give_up_reading();
         }
     }
@@ -64,8 +64,10 @@ impl WriterStream {
     /// Returns by how much the buffer limit may be exceeded now. No new segment is started while the last one is being
     /// read, or the reconciliation might never catch up with a fast feed.
     pub(super) fn grace_bytes(&self) -> usize {
-        let is_at_end =
-            self.sifting.as_ref().is_some_and(|sifting| sifting.segments() + 1 >= self.spill.segments.len());
+        let is_at_end = self
+            .reconciliation
+            .as_ref()
+            .is_some_and(|reconciliation| reconciliation.segments() + 1 >= self.spill.segments.len());
         let has_space = self.held_bytes() <= self.settings.buffer_bytes_max.saturating_add(UNWRITTEN_BYTES_MAX);
         if is_at_end && has_space { UNWRITTEN_BYTES_MAX } else { 0 }
     }
@@ -74,58 +76,59 @@ impl WriterStream {
     pub(super) fn reconcile_segment(&mut self, bytes: Bytes, now: Now) {
         // Frames on disk must be written from there, or the owner would spill them again and a restart would find them twice.
         while self.evict() {}
-        let (Some(segment), Some(sifting), StreamPhase::Initialising(opening)) =
-            (self.spill.was_read(), &mut self.sifting, &self.phase)
+        let (Some(segment), Some(reconciliation), StreamPhase::Initialising(init)) =
+            (self.spill.was_read(), &mut self.reconciliation, &self.phase)
         else {
             return;
         };
-        let ((frames, is_whole), from, mut found) = (spill::decode(bytes), sifting.sieve.position(), 0);
+        let ((frames, is_whole), from, mut found) = (spill::decode(bytes), reconciliation.reconciler.position(), 0);
         if segment.holds == SegmentContents::Leftover {
             let times = || frames.iter().map(SpilledFrame::read_ms);
             segment.read_ms = times().min().zip(times().max()).unwrap_or_default();
-            sifting.left_from_ms = sifting.left_from_ms.or(times().min());
+            reconciliation.left_from_ms = reconciliation.left_from_ms.or(times().min());
         }
         for spilled in frames {
             let (record, read_ms) = (spilled.record, spilled.read_ms());
             let frame = spilled.into_frame(&self.settings.identity);
             if segment.holds == SegmentContents::Leftover {
-                sifting.sieve.observe_leftover(&frame, record, read_ms);
-            } else if sifting.sieve.observe_copy(&opening.retention, &frame, read_ms) {
+                reconciliation.reconciler.observe_leftover(&frame, record, read_ms);
+            } else if reconciliation.reconciler.observe_copy(&init.retention, &frame, read_ms) {
                 found += 1;
-                sifting.began.take_if(|(subscription, _)| *subscription != frame.subscription);
-                sifting.began.get_or_insert((frame.subscription, read_ms));
+                reconciliation.began.take_if(|(subscription, _)| *subscription != frame.subscription);
+                reconciliation.began.get_or_insert((frame.subscription, read_ms));
             }
         }
-        sifting.seen.push(from..sifting.sieve.position());
+        reconciliation.seen.push(from..reconciliation.reconciler.position());
         if let SegmentContents::Frames(subscription, indices) = &segment.holds {
-            let missing = opening.retention.evicted(*subscription, indices).saturating_sub(found);
-            sifting.damaged.extend((missing > 0).then_some((missing, segment.read_ms)));
+            let missing = init.retention.evicted(*subscription, indices).saturating_sub(found);
+            reconciliation.damaged.extend((missing > 0).then_some((missing, segment.read_ms)));
         } else if !is_whole {
             self.account.spill_torn(segment.number, now);
         }
-        if sifting.segments() == self.spill.segments.len() {
+        if reconciliation.segments() == self.spill.segments.len() {
             self.adopt(now);
         }
     }
 
     /// Goes live, with the spilled frames that the topic lacks as the first records of the epoch.
     fn adopt(&mut self, now: Now) {
-        let (Some(sifting), StreamPhase::Initialising(mut opening)) =
-            (self.sifting.take(), std::mem::replace(&mut self.phase, StreamPhase::Fenced))
+        let (Some(reconciliation), StreamPhase::Initialising(mut init)) =
+            (self.reconciliation.take(), std::mem::replace(&mut self.phase, StreamPhase::Fenced))
         else {
             unreachable!("a spill is only reconciled in the Opening phase");
         };
-        let SpillReconciliation { sieve, found, tail_records, seen, began, left_from_ms, damaged } = *sifting;
+        let SpillReconciliation { reconciler, found, tail_records, seen, began, left_from_ms, damaged } =
+            *reconciliation;
         let (live, last_ms) =
             (self.numbering.live(), found.last_received_at_ms.or(left_from_ms).or(self.read_since_ms));
-        let gap = opening.gap(last_ms, now.wall_ms());
-        let sifted = sieve.finish(&mut opening.retention, |payload| payload.received_at_ns / 1_000_000);
-        let began = began.filter(|(subscription, _)| live == Some(*subscription) && opening.lacking != live);
-        let gap = gap.map(|gap| on_disk(gap, &sifted, began));
+        let gap = init.gap(last_ms, now.wall_ms());
+        let reconciled = reconciler.finish(&mut init.retention, |payload| payload.received_at_ns / 1_000_000);
+        let began = began.filter(|(subscription, _)| live == Some(*subscription) && init.lacking != live);
+        let gap = gap.map(|gap| on_disk(gap, &reconciled, began));
         let mut next = 1;
         for (segment, seen) in self.spill.segments.iter_mut().zip(seen) {
             let within = |kept: Range<u64>| kept.start - seen.start..kept.end - seen.start;
-            let positions: Vec<Range<u64>> = sifted.kept.within(seen.clone()).map(within).collect();
+            let positions: Vec<Range<u64>> = reconciled.kept.within(seen.clone()).map(within).collect();
             let sequences = next..next + positions.iter().map(|kept| kept.end - kept.start).sum::<u64>();
             next = sequences.end;
             segment.holds = if sequences.is_empty() {
@@ -136,18 +139,18 @@ impl WriterStream {
         }
         self.spill.keep(|holds| *holds != SegmentContents::Leftover);
         damaged.into_iter().for_each(|(missing, read_ms)| self.account.spill_damaged(missing, read_ms, now));
-        self.account.spill_reconciled(sifted.kept.len(), now);
-        opening.is_reconciled = true;
-        self.go_live(opening, (found, tail_records), gap, now);
+        self.account.spill_reconciled(reconciled.kept.len(), now);
+        init.is_reconciled = true;
+        self.go_live(init, TopicReading { found, tail_records }, gap, now);
         // A standby may have sent `Hello` meanwhile.
         self.request_hello();
     }
 }
 
 /// Adjusts a gap for the frames on disk. `began`: the live subscription and its start time, if its start is on disk.
-fn on_disk(gap: Gap, sifted: &ReconciledSpill, began: Option<(SubscriptionId, u64)>) -> Gap {
-    let doubt_from_ms = sifted.doubt_from_ms.map_or(gap.from_ms, |from_ms| from_ms.min(gap.from_ms));
-    let from_ms = sifted.whole_until_ms.unwrap_or(doubt_from_ms);
+fn on_disk(gap: Gap, reconciled: &ReconciledSpill, began: Option<(SubscriptionId, u64)>) -> Gap {
+    let doubt_from_ms = reconciled.doubt_from_ms.map_or(gap.from_ms, |from_ms| from_ms.min(gap.from_ms));
+    let from_ms = reconciled.whole_until_ms.unwrap_or(doubt_from_ms);
     let to_ms = began.map_or(gap.to_ms, |(_, read_ms)| read_ms.max(gap.to_ms));
     Gap { from_ms, to_ms: to_ms.max(from_ms), subscription: began.map(|(id, _)| id), ..gap }
 }

@@ -39,11 +39,11 @@ impl WriterStream {
                 }
                 StreamPhase::Standby(standby)
             }
-            (StreamPhase::Initialising(opening), AssignedRole::Owner { epoch }) => {
-                StreamPhase::Initialising(InitPhase { epoch, ..opening })
+            (StreamPhase::Initialising(init), AssignedRole::Owner { epoch }) => {
+                StreamPhase::Initialising(InitPhase { epoch, ..init })
             }
-            (StreamPhase::Initialising(opening), AssignedRole::Standby { epoch }) => {
-                let mut retention = *opening.retention;
+            (StreamPhase::Initialising(init), AssignedRole::Standby { epoch }) => {
+                let mut retention = *init.retention;
                 retention.new_owner();
                 if !retention.has_live_position()
                     && let Some(id) = self.numbering.renew(entropy)
@@ -63,17 +63,18 @@ impl WriterStream {
                 // node that was frozen finds seconds of them in its socket.
                 let is_older = retention.subscription().is_some();
                 let tail_from = if is_older { TailFrom::Recent(Offsets::new()) } else { TailFrom::End };
-                StreamPhase::Initialising(InitPhase::new(epoch, retention, (tail_from, false)))
+                StreamPhase::Initialising(InitPhase::new(epoch, retention, tail_from, false))
             }
             (StreamPhase::Owner(_) | StreamPhase::Fenced, AssignedRole::Standby { epoch }) => {
                 let retention = self.fresh_retention(entropy);
                 self.stand_by(epoch, retention, entropy)
             }
         };
-        self.account.role(match assigned {
+        let (role, epoch) = match assigned {
             AssignedRole::Owner { epoch } => (Role::Owner, epoch),
             AssignedRole::Standby { epoch } => (Role::Standby, epoch),
-        });
+        };
+        self.account.role(role, epoch);
         self.account.lost_with_owner(missing, now);
         reconnect
     }
@@ -92,7 +93,7 @@ impl WriterStream {
             Some(acked) if retention.has_position() || !retention.has_unaligned() => TailFrom::Offsets(acked),
             acked => TailFrom::Recent(acked.unwrap_or_default()),
         };
-        let init = InitPhase::new(epoch, retention, (tail_from, redundant));
+        let init = InitPhase::new(epoch, retention, tail_from, redundant);
         InitPhase { last_owner_message_ms: received_at_ms, lacking, was_aligned, ..init }
     }
 
@@ -131,11 +132,11 @@ impl WriterStream {
     pub(crate) fn plan(&self) -> Option<LookupPlan> {
         let (unwritten_from, tail_from, redundant) = match &self.phase {
             // No ack covers the segments left by an earlier role or process.
-            StreamPhase::Initialising(opening) if self.spill.has_leftovers() => {
-                let acked = opening.tail_from.offsets().cloned().unwrap_or_default();
-                (opening.epoch, TailFrom::Recent(acked), opening.redundant)
+            StreamPhase::Initialising(init) if self.spill.has_leftovers() => {
+                let acked = init.tail_from.offsets().cloned().unwrap_or_default();
+                (init.epoch, TailFrom::Recent(acked), init.redundant)
             }
-            StreamPhase::Initialising(opening) => (opening.epoch, opening.tail_from.clone(), opening.redundant),
+            StreamPhase::Initialising(init) => (init.epoch, init.tail_from.clone(), init.redundant),
             // A live owner holds everything itself, so nothing can be missing.
             StreamPhase::Owner(owner) => {
                 (Epoch(owner.epoch.0 + 1), TailFrom::Offsets(owner.offsets.as_ref().clone()), true)
@@ -153,8 +154,8 @@ impl WriterStream {
 
     fn held_from_ms(&self) -> Option<u64> {
         let in_memory_ns = match &self.phase {
-            StreamPhase::Initialising(opening) => {
-                opening.retention.oldest_retained().map(|frame| frame.payload.received_at_ns)
+            StreamPhase::Initialising(init) => {
+                init.retention.oldest_retained().map(|frame| frame.payload.received_at_ns)
             }
             StreamPhase::Owner(owner) => owner.in_flight.iter().map(|record| record.received_at_ns).min(),
             StreamPhase::Standby(_) | StreamPhase::Fenced => None,

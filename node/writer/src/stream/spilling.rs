@@ -33,7 +33,7 @@ impl WriterStream {
             SpillResult::Found(segments) => self.spill.found(segments),
             SpillResult::Written(bytes) => self.spill.written(bytes),
             SpillResult::Refused(why) => self.account.spill_failed(&why, now),
-            SpillResult::Read(Ok(bytes)) if self.sifting.is_some() => self.reconcile_segment(bytes, now),
+            SpillResult::Read(Ok(bytes)) if self.reconciliation.is_some() => self.reconcile_segment(bytes, now),
             SpillResult::Read(Ok(bytes)) => self.restore(bytes, now),
             SpillResult::Read(Err(why)) => {
                 self.spill.was_not_read(now.ms());
@@ -45,8 +45,8 @@ impl WriterStream {
     /// Takes the pending file operations, including the next read.
     pub(crate) fn take_spill_requests(&mut self, now: Now) -> impl Iterator<Item = SpillRequest> {
         let holder = |sequence| self.spill.segments.partition_point(|of| of.holds.last_sequence() < Some(sequence));
-        let next = match (&self.sifting, &self.phase) {
-            (Some(sifting), _) => Some(sifting.segments()),
+        let next = match (&self.reconciliation, &self.phase) {
+            (Some(reconciliation), _) => Some(reconciliation.segments()),
             (None, StreamPhase::Owner(owner)) if !self.is_leaving => owner.merge.awaited().map(holder),
             (None, _) => None,
         };
@@ -62,7 +62,7 @@ impl WriterStream {
             self.copy();
         }
         while self.held_bytes() > self.settings.buffer_bytes_max && self.evict() {}
-        self.account.spilling((self.spill.bytes(), bytes_max), now);
+        self.account.spilling(self.spill.bytes(), bytes_max, now);
     }
 
     /// Copies the rest of the backlog to a spill in use, as no more frames will arrive.
@@ -80,7 +80,7 @@ impl WriterStream {
     fn is_copy_due(&mut self, now_ms: u64) -> bool {
         // Start at half the limit, so that the disk has time to write before the buffer overflows.
         let is_pressed = self.held_bytes() > self.settings.buffer_bytes_max / 2;
-        if self.sifting.is_some() {
+        if self.reconciliation.is_some() {
             return is_pressed && self.grace_bytes() == 0;
         }
         let is_in_use = self.spill.is_in_use();
@@ -151,7 +151,7 @@ impl WriterStream {
 fn uncopied(phase: &StreamPhase, last_sequence: u64) -> Box<dyn Iterator<Item = SpilledFrame> + '_> {
     let retention = match phase {
         StreamPhase::Standby(standby) => &standby.retention,
-        StreamPhase::Initialising(opening) => &opening.retention,
+        StreamPhase::Initialising(init) => &init.retention,
         StreamPhase::Owner(owner) => {
             let in_flight = owner.in_flight.iter().filter(move |record| record.sequence > last_sequence);
             let record = |sequence| Some(RecordId { epoch: owner.epoch.0, sequence });

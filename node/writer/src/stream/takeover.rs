@@ -16,27 +16,34 @@ use crate::{
 /// the owner is soon replaced.
 const UNWRITTEN_MS_MAX: u64 = 1_000;
 
+/// The result of reading a stream's topic at a takeover.
+pub(super) struct TopicReading {
+    pub(super) found: StreamTopicState,
+    /// Number of tail records read, for the report. Reconciling the spill may have removed some from `found`.
+    pub(super) tail_records: usize,
+}
+
 impl WriterStream {
     /// Resumes the stream from the state of its topic, once the producer is initialised.
     pub(crate) fn opened(&mut self, mut found: StreamTopicState, now: Now) {
-        let opening = if let StreamPhase::Initialising(opening) = &self.phase { Some(opening) } else { None };
-        let follows_preamble = opening.is_some_and(|opening| opening.follows_preamble(&found.tail));
-        if opening.is_some_and(|opening| opening.tail_from == TailFrom::End) && !self.spill.has_leftovers() {
+        let init = if let StreamPhase::Initialising(init) = &self.phase { Some(init) } else { None };
+        let follows_preamble = init.is_some_and(|init| init.follows_preamble(&found.tail));
+        if init.is_some_and(|init| init.tail_from == TailFrom::End) && !self.spill.has_leftovers() {
             // The last record was read only to bound the gap.
             found.tail.clear();
         }
         let tail_records = found.tail.len();
         match std::mem::replace(&mut self.phase, StreamPhase::Fenced) {
-            StreamPhase::Initialising(opening) if opening.retention.has_evicted() || self.spill.has_leftovers() => {
-                self.begin_reconciliation(&opening, found);
-                self.phase = StreamPhase::Initialising(opening);
+            StreamPhase::Initialising(init) if init.retention.has_evicted() || self.spill.has_leftovers() => {
+                self.begin_reconciliation(&init, found);
+                self.phase = StreamPhase::Initialising(init);
             }
-            StreamPhase::Initialising(opening) => {
+            StreamPhase::Initialising(init) => {
                 // Everything is in memory. It is spilled again, as records, if it has to keep waiting.
                 self.spill.keep(|_| false);
-                let gap = opening.gap(found.last_received_at_ms.or(self.read_since_ms), now.wall_ms());
+                let gap = init.gap(found.last_received_at_ms.or(self.read_since_ms), now.wall_ms());
                 let gap = gap.map(|gap| if follows_preamble { gap.with_preamble() } else { gap });
-                self.go_live(opening, (found, tail_records), gap, now);
+                self.go_live(init, TopicReading { found, tail_records }, gap, now);
             }
             StreamPhase::Owner(mut owner) => {
                 let StreamTopicState { tail, offsets, payload_bytes_max, .. } = found;
@@ -50,7 +57,7 @@ impl WriterStream {
                 }
                 // No event if the producer was lost through another stream or a slow commit: this stream had no problem.
                 if self.account.is_troubled() {
-                    self.account.live(owner.epoch, (tail_records, owner.merge.status().ready_records), now);
+                    self.account.live(owner.epoch, tail_records, owner.merge.status().ready_records, now);
                 }
                 self.phase = StreamPhase::Owner(owner);
             }
@@ -60,28 +67,23 @@ impl WriterStream {
 
     /// Makes the stream a live owner. `gap` is the period known to be uncovered; the retained frames may extend it, or
     /// prove that there is none.
-    pub(super) fn go_live(
-        &mut self,
-        opening: InitPhase,
-        (found, tail_records): (StreamTopicState, usize),
-        gap: Option<Gap>,
-        now: Now,
-    ) {
+    pub(super) fn go_live(&mut self, init: InitPhase, reading: TopicReading, gap: Option<Gap>, now: Now) {
+        let TopicReading { found, tail_records } = reading;
         let StreamTopicState { tail, offsets, last_received_at_ms, payload_bytes_max } = found;
-        let (epoch, lacking, live) = (opening.epoch, opening.lacking, self.numbering.live());
-        let is_unbroken = opening.lost_at_ms.is_none() && lacking.is_none();
+        let (epoch, lacking, live) = (init.epoch, init.lacking, self.numbering.live());
+        let is_unbroken = init.lost_at_ms.is_none() && lacking.is_none();
         let mut coverage = Coverage::default();
         // A subscription whose first frames are on disk has ended the gap there.
         let on_disk = gap.and_then(|gap| gap.subscription);
         let retained =
-            live.filter(|_| on_disk.is_none()).into_iter().flat_map(|id| opening.retention.retained_from(id, 0));
+            live.filter(|_| on_disk.is_none()).into_iter().flat_map(|id| init.retention.retained_from(id, 0));
         let is_reporting = retained.map(|frame| coverage.received(Side::Own, frame)).count() > 0 || on_disk.is_some();
-        let received_ms = opening.last_owner_message_ms;
+        let received_ms = init.last_owner_message_ms;
         let other_ms = last_received_at_ms.map(|at_ms| now.ms_at(at_ms));
         // The topic's times come from another node's clock, and that node cannot have received much after its last message.
         let written_ms = last_received_at_ms
             .map(|at_ms| received_ms.map_or(at_ms, |ms| at_ms.min(now.wall_ms_at(ms + UNWRITTEN_MS_MAX))));
-        let (mut merge, handover) = self.merge(opening, tail, written_ms.unwrap_or(0), now);
+        let (mut merge, handover) = self.merge(init, tail, written_ms.unwrap_or(0), now);
         let other_ms = other_ms.or(received_ms.map(|received_ms| received_ms.saturating_sub(UNWRITTEN_MS_MAX)));
         merge.delivered_until(self.account.last_received_at_ms().map(|at_ms| now.ms_at(at_ms)), other_ms);
         if let Some(gap) = gap.filter(|_| !(handover.is_continuous && is_unbroken)) {
@@ -91,7 +93,7 @@ impl WriterStream {
             let to_ms = if subscription.is_some() { to_ms } else { to_ms.max(now.wall_ms()) };
             coverage.open(Gap { from_ms, to_ms, duplicates_max: handover.duplicates_max, subscription }, lacking);
         }
-        let mut owner = StreamOwner::new((epoch, &self.settings), merge, offsets, payload_bytes_max);
+        let mut owner = StreamOwner::new(epoch, &self.settings, merge, offsets, payload_bytes_max);
         (owner.coverage, owner.order) = (coverage, self.numbers.take());
         if let Some(order) = &mut owner.order {
             order.configure(self.settings.order);
@@ -99,7 +101,7 @@ impl WriterStream {
         }
         owner.own_subscription(live, now.ms());
         owner.coverage.take_gap(now.wall_ms()).into_iter().for_each(|gap| self.account.gap(gap, now));
-        self.account.live(epoch, (tail_records, owner.merge.status().ready_records), now);
+        self.account.live(epoch, tail_records, owner.merge.status().ready_records, now);
         self.phase = StreamPhase::Owner(Box::new(owner));
     }
 

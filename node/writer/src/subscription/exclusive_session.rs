@@ -47,16 +47,16 @@ struct ConnectionUptime {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum DetectorState {
     /// Normal operation. Counts consecutive coinciding disconnects, and the longest lifetime among those connections.
-    Normal { ends: u32, life_ms: u64, not_before_ms: u64 },
+    Normal { ends: u32, lifetime_ms: u64, not_before_ms: u64 },
     /// The other subscription is suspended, to test whether the owner's survives on its own.
-    Trial { until_ms: u64, life_ms: u64 },
+    Trial { until_ms: u64, lifetime_ms: u64 },
     /// Confirmed. The other subscription is suspended until `until_ms`, and for twice as long after its next attempt.
     Exclusive { until_ms: u64, away_ms: u64 },
 }
 
 impl Default for DetectorState {
     fn default() -> Self {
-        Self::Normal { ends: 0, life_ms: 0, not_before_ms: 0 }
+        Self::Normal { ends: 0, lifetime_ms: 0, not_before_ms: 0 }
     }
 }
 
@@ -82,7 +82,7 @@ impl ExclusiveSessionDetector {
 
     /// Notes that the owner's connection has ended, or an attempt has failed.
     pub(crate) fn own_ended(&mut self, kind: EndKind, now_ms: u64) {
-        let life_ms = if self.own.is_up { now_ms.saturating_sub(self.own.since_ms) } else { 0 };
+        let lifetime_ms = if self.own.is_up { now_ms.saturating_sub(self.own.since_ms) } else { 0 };
         if self.own.is_up {
             self.own = ConnectionUptime { is_up: false, since_ms: now_ms };
         }
@@ -90,13 +90,13 @@ impl ExclusiveSessionDetector {
             // Not caused by the server.
             return;
         }
-        if self.ended.replace((now_ms, life_ms)).is_some() {
+        if self.ended.replace((now_ms, lifetime_ms)).is_some() {
             self.reset_coincidences();
         }
-        if let DetectorState::Trial { life_ms, .. } = self.stage {
+        if let DetectorState::Trial { lifetime_ms, .. } = self.stage {
             // The other subscription may have been connecting already; a coinciding connect would show that.
             self.stage =
-                DetectorState::Normal { ends: DISCONNECTS_MIN - 1, life_ms, not_before_ms: now_ms + TRIAL_MS_MIN };
+                DetectorState::Normal { ends: DISCONNECTS_MIN - 1, lifetime_ms, not_before_ms: now_ms + TRIAL_MS_MIN };
         }
         if self.subscription.is_some() && now_ms.saturating_sub(self.other.since_ms) <= COINCIDENCE_MS {
             self.count_coincidence(now_ms);
@@ -128,14 +128,14 @@ impl ExclusiveSessionDetector {
             _ => 0,
         };
         match self.stage {
-            DetectorState::Normal { ends, life_ms, not_before_ms }
+            DetectorState::Normal { ends, lifetime_ms, not_before_ms }
                 if ends >= DISCONNECTS_MIN && self.own.is_up && now_ms >= not_before_ms =>
             {
-                let until_ms = now_ms + SETTLED_MS + TRIAL_MS_MIN.max(life_ms * 2);
-                self.stage = DetectorState::Trial { until_ms, life_ms };
+                let until_ms = now_ms + SETTLED_MS + TRIAL_MS_MIN.max(lifetime_ms * 2);
+                self.stage = DetectorState::Trial { until_ms, lifetime_ms };
             }
             DetectorState::Trial { .. } if together_ms >= SETTLED_MS => {
-                self.stage = DetectorState::Normal { ends: 0, life_ms: 0, not_before_ms: now_ms + CLEARED_MS };
+                self.stage = DetectorState::Normal { ends: 0, lifetime_ms: 0, not_before_ms: now_ms + CLEARED_MS };
             }
             DetectorState::Trial { until_ms, .. } if now_ms >= until_ms => {
                 self.stage = DetectorState::Exclusive { until_ms: now_ms + SUSPEND_MS_MIN, away_ms: SUSPEND_MS_MIN };
@@ -163,11 +163,11 @@ impl ExclusiveSessionDetector {
     }
 
     fn count_coincidence(&mut self, now_ms: u64) {
-        let Some((_, life_ms)) = self.ended.take() else { return };
+        let Some((_, lifetime_ms)) = self.ended.take() else { return };
         match &mut self.stage {
-            DetectorState::Normal { .. } if life_ms > LIFETIME_MS_MAX => self.reset_coincidences(),
-            DetectorState::Normal { ends, life_ms: longest_ms, .. } => {
-                (*ends, *longest_ms) = (*ends + 1, life_ms.max(*longest_ms));
+            DetectorState::Normal { .. } if lifetime_ms > LIFETIME_MS_MAX => self.reset_coincidences(),
+            DetectorState::Normal { ends, lifetime_ms: longest_ms, .. } => {
+                (*ends, *longest_ms) = (*ends + 1, lifetime_ms.max(*longest_ms));
             }
             DetectorState::Exclusive { until_ms, away_ms } if now_ms >= *until_ms => {
                 *away_ms = (*away_ms * 2).min(SUSPEND_MS_MAX);
@@ -178,8 +178,8 @@ impl ExclusiveSessionDetector {
     }
 
     fn reset_coincidences(&mut self) {
-        if let DetectorState::Normal { ends, life_ms, .. } = &mut self.stage {
-            (*ends, *life_ms) = (0, 0);
+        if let DetectorState::Normal { ends, lifetime_ms, .. } = &mut self.stage {
+            (*ends, *lifetime_ms) = (0, 0);
         }
     }
 }
@@ -245,21 +245,21 @@ mod tests {
             }
         }
 
-        fn ends(&mut self, line: usize) {
-            self.since_ms[line] = None;
+        fn ends(&mut self, side: usize) {
+            self.since_ms[side] = None;
             // Reconnect delays vary over time and between the two.
-            self.dials_at_ms[line] = self.now_ms + 300 + (self.now_ms * 7 + line as u64 * 900) % 4_000;
-            if line == 0 {
+            self.dials_at_ms[side] = self.now_ms + 300 + (self.now_ms * 7 + side as u64 * 900) % 4_000;
+            if side == 0 {
                 self.exclusive.own_ended(EndKind::Closed, self.now_ms);
             }
         }
 
-        fn connects(&mut self, line: usize) {
-            if self.sessions == 1 && self.since_ms[1 - line].is_some() {
-                self.ends(1 - line);
+        fn connects(&mut self, side: usize) {
+            if self.sessions == 1 && self.since_ms[1 - side].is_some() {
+                self.ends(1 - side);
             }
-            self.since_ms[line] = Some(self.now_ms);
-            if line == 0 {
+            self.since_ms[side] = Some(self.now_ms);
+            if side == 0 {
                 self.exclusive.own_began(self.now_ms);
             } else {
                 self.connects += 1;
@@ -269,13 +269,13 @@ mod tests {
         fn runs(&mut self, ms: u64) -> &mut Self {
             for _ in 0..ms / 50 {
                 self.now_ms += 50;
-                for line in 0..2 {
-                    let is_away = line == 1 && self.exclusive.suspend_ms(self.now_ms) > 0;
-                    match self.since_ms[line] {
-                        Some(since) if self.age_ms_max > 0 && self.now_ms - since >= self.age_ms_max => self.ends(line),
-                        None if self.now_ms < self.dials_at_ms[line] => {}
+                for side in 0..2 {
+                    let is_away = side == 1 && self.exclusive.suspend_ms(self.now_ms) > 0;
+                    match self.since_ms[side] {
+                        Some(since) if self.age_ms_max > 0 && self.now_ms - since >= self.age_ms_max => self.ends(side),
+                        None if self.now_ms < self.dials_at_ms[side] => {}
                         None if is_away => self.kept_away_ms += 50,
-                        None => self.connects(line),
+                        None => self.connects(side),
                         _ => {}
                     }
                 }
@@ -297,63 +297,63 @@ mod tests {
 
     #[test]
     fn an_exclusive_session_is_detected_within_a_minute_and_retries_back_off() {
-        let mut venue = SimulatedFeedServer::new(1, 0);
-        venue.runs(60_000);
-        assert!(matches!(venue.verdicts[..], [(_, SessionVerdict::OneAtATime)]), "{:?}", venue.verdicts);
-        let before = venue.connects;
-        venue.runs(24 * HOUR);
+        let mut server = SimulatedFeedServer::new(1, 0);
+        server.runs(60_000);
+        assert!(matches!(server.verdicts[..], [(_, SessionVerdict::OneAtATime)]), "{:?}", server.verdicts);
+        let before = server.connects;
+        server.runs(24 * HOUR);
         // 1, 2, 4 minutes and so on, up to six hours.
-        assert!((8..=14).contains(&(venue.connects - before)), "{}", venue.connects - before);
-        assert_eq!(venue.verdicts.len(), 1);
+        assert!((8..=14).contains(&(server.connects - before)), "{}", server.connects - before);
+        assert_eq!(server.verdicts.len(), 1);
     }
 
     #[test]
     fn a_server_that_allows_two_sessions_again_gets_them() {
-        let mut venue = SimulatedFeedServer::new(1, 0);
-        venue.runs(60_000).sessions = 2;
-        venue.runs(HOUR);
-        assert!(matches!(venue.verdicts[..], [_, (_, SessionVerdict::Both)]), "{:?}", venue.verdicts);
-        assert_eq!((venue.exclusive.stage, venue.since_ms[1].is_some()), (DetectorState::default(), true));
+        let mut server = SimulatedFeedServer::new(1, 0);
+        server.runs(60_000).sessions = 2;
+        server.runs(HOUR);
+        assert!(matches!(server.verdicts[..], [_, (_, SessionVerdict::Both)]), "{:?}", server.verdicts);
+        assert_eq!((server.exclusive.stage, server.since_ms[1].is_some()), (DetectorState::default(), true));
     }
 
     #[test]
     fn a_server_that_closes_every_connection_keeps_both_subscriptions() {
         for age_ms_max in [500, 2_000, 10_000, 30_000, 59_000, 120_000] {
-            let mut venue = SimulatedFeedServer::new(2, age_ms_max);
-            venue.runs(2 * HOUR);
-            assert_eq!(venue.verdicts, [], "each after {age_ms_max} ms");
-            assert!(venue.kept_away_ms < HOUR / 6, "{} ms, each after {age_ms_max} ms", venue.kept_away_ms);
+            let mut server = SimulatedFeedServer::new(2, age_ms_max);
+            server.runs(2 * HOUR);
+            assert_eq!(server.verdicts, [], "each after {age_ms_max} ms");
+            assert!(server.kept_away_ms < HOUR / 6, "{} ms, each after {age_ms_max} ms", server.kept_away_ms);
         }
     }
 
     #[test]
     fn subscriptions_that_have_delivered_together_are_never_suspended_however_often_they_end() {
         for age_ms_max in [500, 2_000, 10_000] {
-            let mut venue = SimulatedFeedServer::new(2, age_ms_max);
-            venue.matched_after_ms = Some(200);
-            assert_eq!(venue.runs(HOUR).kept_away_ms, 0, "each after {age_ms_max} ms");
+            let mut server = SimulatedFeedServer::new(2, age_ms_max);
+            server.matched_after_ms = Some(200);
+            assert_eq!(server.runs(HOUR).kept_away_ms, 0, "each after {age_ms_max} ms");
         }
     }
 
     #[test]
     fn a_server_that_has_become_stable_keeps_both_subscriptions() {
         for restless_ms in (20_000..40_000).step_by(1_000) {
-            let mut venue = SimulatedFeedServer::new(2, 2_000);
-            venue.runs(restless_ms).age_ms_max = 0;
-            venue.runs(HOUR);
-            assert_eq!((&venue.verdicts[..], venue.since_ms[1].is_some()), (&[][..], true), "after {restless_ms} ms");
+            let mut server = SimulatedFeedServer::new(2, 2_000);
+            server.runs(restless_ms).age_ms_max = 0;
+            server.runs(HOUR);
+            assert_eq!((&server.verdicts[..], server.since_ms[1].is_some()), (&[][..], true), "after {restless_ms} ms");
         }
     }
 
     #[test]
     fn the_suspension_is_lifted_as_soon_as_the_owners_subscription_is_down() {
-        let mut venue = SimulatedFeedServer::new(1, 0);
-        venue.runs(60_000);
-        assert_eq!(venue.since_ms[1], None);
-        venue.ends(0);
-        venue.dials_at_ms[0] = u64::MAX;
-        venue.runs(DOWN_MS_MAX + 100);
-        assert!(venue.since_ms[1].is_some());
+        let mut server = SimulatedFeedServer::new(1, 0);
+        server.runs(60_000);
+        assert_eq!(server.since_ms[1], None);
+        server.ends(0);
+        server.dials_at_ms[0] = u64::MAX;
+        server.runs(DOWN_MS_MAX + 100);
+        assert!(server.since_ms[1].is_some());
     }
 
     #[test]

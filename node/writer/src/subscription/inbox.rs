@@ -11,7 +11,7 @@ pub(crate) struct InboxProgress {
     /// Number of events that the writer has consumed.
     given: u64,
     /// The time of each tick and the number of events received by then, oldest first.
-    looks: VecDeque<(u64, u64)>,
+    ticks: VecDeque<(u64, u64)>,
     through_ms: u64,
 }
 
@@ -22,10 +22,10 @@ impl InboxProgress {
 
     /// Notes that `waiting` events are queued now. Returns the time up to which the writer has consumed all events.
     pub(crate) fn tick(&mut self, waiting: u64, now_ms: u64) -> u64 {
-        if self.looks.len() < TICKS_MAX {
-            self.looks.push_back((now_ms, self.given + waiting));
+        if self.ticks.len() < TICKS_MAX {
+            self.ticks.push_back((now_ms, self.given + waiting));
         }
-        while let Some((at_ms, _)) = self.looks.pop_front_if(|(_, brought)| *brought <= self.given) {
+        while let Some((at_ms, _)) = self.ticks.pop_front_if(|(_, brought)| *brought <= self.given) {
             self.through_ms = at_ms;
         }
         self.through_ms

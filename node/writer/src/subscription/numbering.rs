@@ -61,6 +61,6 @@ impl FrameNumbering {
             return None;
         }
         self.last_index += 1;
-        Some(payload::numbered(identity, (SubscriptionId(self.id), self.last_index), frame))
+        Some(payload::numbered(identity, SubscriptionId(self.id), self.last_index, frame))
     }
 }

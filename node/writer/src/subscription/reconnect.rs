@@ -36,8 +36,8 @@ pub(crate) enum SubscriptionLag {
 
 impl ReconnectPolicy {
     /// Returns whether to reconnect now because the subscription has been behind for `behind_ms_max` (0: never).
-    pub(crate) fn is_due(&mut self, line: SubscriptionLag, behind_ms_max: u64, now_ms: u64) -> bool {
-        let behind_ms = match line {
+    pub(crate) fn is_due(&mut self, lag: SubscriptionLag, behind_ms_max: u64, now_ms: u64) -> bool {
+        let behind_ms = match lag {
             SubscriptionLag::KeepsUp => {
                 if now_ms.saturating_sub(*self.kept_up_since_ms.get_or_insert(now_ms)) >= KEPT_UP_MS {
                     (self.last_at_ms, self.pause_ms) = (None, 0);
@@ -66,11 +66,11 @@ impl ReconnectPolicy {
     }
 
     /// Returns whether to reconnect now because the connection is older than `age_ms_max` (0: never). True once per connection.
-    pub(crate) fn is_old(&mut self, line: SubscriptionLag, age_ms_max: u64, is_owner: bool, now: Now) -> bool {
+    pub(crate) fn is_old(&mut self, lag: SubscriptionLag, age_ms_max: u64, is_owner: bool, now: Now) -> bool {
         let age_ms = self.opened_at_ms.map_or(0, |at_ms| now.ms().saturating_sub(at_ms));
         let (turn, since_ms) = (now.wall_ms() / SLOT_MS, now.wall_ms() % SLOT_MS);
         let is_its_turn = turn.is_multiple_of(2) == is_owner && since_ms < SLOT_START_MS;
-        let is_old = age_ms_max > 0 && age_ms >= age_ms_max && is_its_turn && line == SubscriptionLag::KeepsUp;
+        let is_old = age_ms_max > 0 && age_ms >= age_ms_max && is_its_turn && lag == SubscriptionLag::KeepsUp;
         if is_old {
             self.opened_at_ms = None;
         }
@@ -101,19 +101,19 @@ mod tests {
     #[test]
     fn an_old_connection_is_renewed_once_in_its_slot_and_only_while_the_other_carries_the_stream() {
         const MINUTE: u64 = 60_000;
-        let renewed = |is_owner, line, age_ms_max| {
+        let renewed = |is_owner, lag, age_ms_max| {
             let mut renewal = ReconnectPolicy::default();
             renewal.opened(0);
             let at = |ms: u64| Now { us: ms * 1_000, wall_ns: ms * 1_000_000 };
-            let looks = (0..10 * MINUTE).step_by(50);
-            looks.filter(|ms| renewal.is_old(line, age_ms_max, is_owner, at(*ms))).collect::<Vec<_>>()
+            let ticks = (0..10 * MINUTE).step_by(50);
+            ticks.filter(|ms| renewal.is_old(lag, age_ms_max, is_owner, at(*ms))).collect::<Vec<_>>()
         };
         let age = 3 * MINUTE + 1;
         assert_eq!(renewed(true, SubscriptionLag::KeepsUp, age), [3 * MINUTE + 50]);
         assert_eq!(renewed(false, SubscriptionLag::KeepsUp, age), [3 * MINUTE + 30_000]);
         assert_eq!(renewed(true, SubscriptionLag::KeepsUp, age + SLOT_START_MS), [4 * MINUTE]);
-        for (line, age) in [(SubscriptionLag::KeepsUp, 0), (BEHIND, age), (SubscriptionLag::Unknown, age)] {
-            assert_eq!(renewed(true, line, age), [0; 0]);
+        for (lag, age) in [(SubscriptionLag::KeepsUp, 0), (BEHIND, age), (SubscriptionLag::Unknown, age)] {
+            assert_eq!(renewed(true, lag, age), [0; 0]);
         }
     }
 
@@ -123,13 +123,13 @@ mod tests {
             let mut renewal = ReconnectPolicy::default();
             assert_eq!(renewed(&mut renewal, 0..90), [0, 10, 30, 70]);
             // Not aligned at first, then keeping up for a while.
-            for (line, at_ms) in [
+            for (lag, at_ms) in [
                 (SubscriptionLag::Unknown, 90_000),
                 (SubscriptionLag::KeepsUp, 95_000),
                 (SubscriptionLag::KeepsUp, 95_000 + kept_up_ms),
                 (SubscriptionLag::Unknown, 99_000),
             ] {
-                assert!(!renewal.is_due(line, 5_000, at_ms));
+                assert!(!renewal.is_due(lag, 5_000, at_ms));
             }
             assert_eq!(renewed(&mut renewal, 101..160).first(), Some(&next), "{kept_up_ms} ms");
         }

@@ -15,12 +15,22 @@ const SLOW_MS_MAX: u64 = 2_000;
 const UNREACHABLE_MS_MAX: u64 = 1_000;
 /// The longest pause while Kafka returns errors that only an operator can fix.
 const REFUSED_MS_MAX: u64 = 5_000;
-/// The shortest and longest pause for a quarantined stream. Long, as every attempt delays the writer's other streams.
-const QUARANTINE_MS: (u64, u64) = (500, 20_000);
 /// Time without a loss, from when the last initialisation was due, after which the backoff is reset.
 const RESET_AFTER_MS: u64 = 10_000;
-/// That time for a quarantined stream. An attempt may take half of it to fail.
-const QUARANTINE_RESET_AFTER_MS: u64 = 60_000;
+/// The backoff of a quarantined stream. Its pauses are long, as every attempt delays the writer's other streams. An
+/// attempt may take half of `reset_after_ms` to fail.
+const QUARANTINE: BackoffPolicy =
+    BackoffPolicy { free: 0, reset_after_ms: 60_000, shortest_ms: 500, longest_ms: 20_000 };
+
+/// The parameters of an exponential backoff.
+#[derive(Debug, Clone, Copy)]
+struct BackoffPolicy {
+    /// Number of losses after a reset that cause no pause.
+    free: u32,
+    reset_after_ms: u64,
+    shortest_ms: u64,
+    longest_ms: u64,
+}
 
 /// The backoff state of a writer, or of one quarantined stream.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -41,22 +51,19 @@ impl ProducerBackoff {
             Remedy::Wait => (0, UNREACHABLE_MS_MAX),
             Remedy::Operator => (0, REFUSED_MS_MAX),
         };
-        self.next((free, RESET_AFTER_MS), (PAUSE_MS_MIN, longest_ms), (now_ms, chance))
+        let policy = BackoffPolicy { free, reset_after_ms: RESET_AFTER_MS, shortest_ms: PAUSE_MS_MIN, longest_ms };
+        self.next(policy, now_ms, chance)
     }
 
     /// Notes that Kafka refuses one of several streams. Returns when it may be retried.
     pub(crate) fn refused(&mut self, now_ms: u64, chance: f64) -> u64 {
-        self.next((0, QUARANTINE_RESET_AFTER_MS), QUARANTINE_MS, (now_ms, chance))
+        self.next(QUARANTINE, now_ms, chance)
     }
 
-    /// Returns when the next attempt is due. The first `free` losses after a reset cause no pause.
-    fn next(
-        &mut self,
-        (free, calm_ms): (u32, u64),
-        (shortest_ms, longest_ms): (u64, u64),
-        (now_ms, chance): (u64, f64),
-    ) -> u64 {
-        if now_ms.saturating_sub(self.due_at_ms) >= calm_ms {
+    /// Returns when the next attempt is due.
+    fn next(&mut self, policy: BackoffPolicy, now_ms: u64, chance: f64) -> u64 {
+        let BackoffPolicy { free, reset_after_ms, shortest_ms, longest_ms } = policy;
+        if now_ms.saturating_sub(self.due_at_ms) >= reset_after_ms {
             self.losses = 0;
         }
         let doublings = self.losses.checked_sub(free);
@@ -81,9 +88,9 @@ mod tests {
 
     /// Returns the pauses after losses that each follow an initialisation immediately.
     fn pauses(remedy: Remedy, count: usize, chance: f64) -> Vec<u64> {
-        let (mut pace, mut now_ms) = (ProducerBackoff::default(), 1_000_000);
+        let (mut backoff, mut now_ms) = (ProducerBackoff::default(), 1_000_000);
         let mut pause = || {
-            let due = pace.lost(remedy, now_ms, chance);
+            let due = backoff.lost(remedy, now_ms, chance);
             let pause = due - now_ms;
             // The next commit is slow again.
             now_ms = due + 400;
@@ -101,9 +108,9 @@ mod tests {
     #[test]
     fn following_a_move_in_kafka_never_waits_and_is_not_counted() {
         assert_eq!(pauses(Remedy::Follow, 9, 0.5), [0; 9]);
-        let mut pace = ProducerBackoff::default();
-        pace.lost(Remedy::Follow, 1_000_000, 0.5);
-        assert_eq!(pace.lost(Remedy::Reopen, 1_000_100, 0.5), 1_000_100, "the first that counts");
+        let mut backoff = ProducerBackoff::default();
+        backoff.lost(Remedy::Follow, 1_000_000, 0.5);
+        assert_eq!(backoff.lost(Remedy::Reopen, 1_000_100, 0.5), 1_000_100, "the first that counts");
     }
 
     #[test]
@@ -122,19 +129,19 @@ mod tests {
 
     #[test]
     fn a_fast_commit_in_between_keeps_the_backoff_and_a_quiet_period_resets_it() {
-        let mut pace = ProducerBackoff::default();
-        let first = pace.lost(Remedy::Reopen, 1_000_000, 0.5);
-        let second = pace.lost(Remedy::Reopen, first + 3_000, 0.5);
+        let mut backoff = ProducerBackoff::default();
+        let first = backoff.lost(Remedy::Reopen, 1_000_000, 0.5);
+        let second = backoff.lost(Remedy::Reopen, first + 3_000, 0.5);
         assert_eq!(second, first + 3_000 + 100, "every third commit is slow, so Kafka counts as slow");
-        assert_eq!(pace.lost(Remedy::Reopen, second + RESET_AFTER_MS, 0.5), second + RESET_AFTER_MS);
+        assert_eq!(backoff.lost(Remedy::Reopen, second + RESET_AFTER_MS, 0.5), second + RESET_AFTER_MS);
     }
 
     #[test]
     fn a_new_role_resets_the_backoff() {
-        let mut pace = ProducerBackoff::default();
-        assert_eq!([0; 5].map(|_| pace.lost(Remedy::Wait, 1_000_000, 0.5))[4], 1_001_000);
-        pace.reset();
-        assert_eq!(pace, ProducerBackoff::default());
-        assert_eq!(pace.lost(Remedy::Reopen, 1_000_000, 0.5), 1_000_000);
+        let mut backoff = ProducerBackoff::default();
+        assert_eq!([0; 5].map(|_| backoff.lost(Remedy::Wait, 1_000_000, 0.5))[4], 1_001_000);
+        backoff.reset();
+        assert_eq!(backoff, ProducerBackoff::default());
+        assert_eq!(backoff.lost(Remedy::Reopen, 1_000_000, 0.5), 1_000_000);
     }
 }

@@ -18,7 +18,7 @@ pub(super) struct ExcludedStreams {
     streams: BTreeMap<StreamId, ExcludedStream>,
     /// Ids of the streams whose lookup is in progress. If the stream has left and another with its id has joined, the
     /// result is discarded and the new stream is looked up afterwards.
-    looks: BTreeSet<StreamId>,
+    lookups: BTreeSet<StreamId>,
     /// Streams waiting to write a trial batch.
     candidates: VecDeque<StreamId>,
     /// The last batch was a trial, so the other streams are next.
@@ -31,7 +31,7 @@ pub(super) struct ExcludedStreams {
 
 #[derive(Debug, Default)]
 struct ExcludedStream {
-    place: ExclusionState,
+    state: ExclusionState,
     /// Since when its topic has been hidden, and how many reinitialisations that has caused.
     hidden_since_ms: Option<u64>,
     openings: u32,
@@ -57,7 +57,7 @@ impl Default for ExclusionState {
 
 impl ExcludedStream {
     /// Returns when to reinitialise the producer for this stream, unless its topic becomes readable first.
-    fn opening_at_ms(&self) -> Option<u64> {
+    fn init_at_ms(&self) -> Option<u64> {
         self.hidden_since_ms.map(|since_ms| since_ms + (HIDDEN_MS_MAX << self.openings.min(16)))
     }
 }
@@ -70,14 +70,14 @@ impl ExcludedStreams {
     /// Excludes a stream whose topic state is unknown. It is looked up as soon as there is a producer.
     pub(super) fn expect(&mut self, id: StreamId) {
         self.hidden.remove(&id);
-        self.streams.entry(id).or_default().place = ExclusionState::default();
+        self.streams.entry(id).or_default().state = ExclusionState::default();
     }
 
     /// Excludes a refused stream until `until_ms`, or until a reinitialisation may help.
     pub(super) fn back_off(&mut self, id: StreamId, until_ms: u64) {
-        let outsider = self.streams.entry(id).or_default();
-        let until_ms = outsider.opening_at_ms().map_or(until_ms, |at_ms| until_ms.min(at_ms));
-        outsider.place = ExclusionState::Waits { until_ms };
+        let excluded = self.streams.entry(id).or_default();
+        let until_ms = excluded.init_at_ms().map_or(until_ms, |at_ms| until_ms.min(at_ms));
+        excluded.state = ExclusionState::Waits { until_ms };
     }
 
     /// Returns the stream's backoff state.
@@ -87,13 +87,13 @@ impl ExcludedStreams {
 
     /// Notes that an open transaction hides the stream's topic. If that persists, requests a reinitialisation, with backoff.
     pub(super) fn note_hidden(&mut self, id: StreamId, now_ms: u64) {
-        let Some(outsider) = self.streams.get_mut(&id) else { return };
-        let looked_since_ms =
-            if let ExclusionState::LookingUp { since_ms } = outsider.place { since_ms } else { now_ms };
-        outsider.hidden_since_ms.get_or_insert(looked_since_ms);
-        if outsider.opening_at_ms().is_some_and(|at_ms| at_ms <= now_ms) {
-            outsider.openings += 1;
-            outsider.hidden_since_ms = None;
+        let Some(excluded) = self.streams.get_mut(&id) else { return };
+        let lookup_since_ms =
+            if let ExclusionState::LookingUp { since_ms } = excluded.state { since_ms } else { now_ms };
+        excluded.hidden_since_ms.get_or_insert(lookup_since_ms);
+        if excluded.init_at_ms().is_some_and(|at_ms| at_ms <= now_ms) {
+            excluded.openings += 1;
+            excluded.hidden_since_ms = None;
             self.hidden.insert(id);
         }
     }
@@ -111,10 +111,10 @@ impl ExcludedStreams {
     /// Returns the streams whose lookup is due, and marks those lookups as in progress.
     pub(super) fn due(&mut self, now_ms: u64) -> Vec<StreamId> {
         let mut due = Vec::new();
-        for (id, outsider) in &mut self.streams {
-            let is_due = matches!(outsider.place, ExclusionState::Waits { until_ms } if until_ms <= now_ms);
-            if is_due && self.looks.insert(*id) {
-                outsider.place = ExclusionState::LookingUp { since_ms: now_ms };
+        for (id, excluded) in &mut self.streams {
+            let is_due = matches!(excluded.state, ExclusionState::Waits { until_ms } if until_ms <= now_ms);
+            if is_due && self.lookups.insert(*id) {
+                excluded.state = ExclusionState::LookingUp { since_ms: now_ms };
                 due.push(*id);
             }
         }
@@ -124,16 +124,16 @@ impl ExcludedStreams {
     /// Ends a lookup. Returns whether it was for the current stream with this id, and not for an earlier one.
     pub(super) fn finish_lookup(&mut self, id: StreamId) -> bool {
         let is_own =
-            matches!(self.streams.get(&id), Some(ExcludedStream { place: ExclusionState::LookingUp { .. }, .. }));
-        self.looks.remove(&id) && is_own
+            matches!(self.streams.get(&id), Some(ExcludedStream { state: ExclusionState::LookingUp { .. }, .. }));
+        self.lookups.remove(&id) && is_own
     }
 
     /// Queues a stream whose topic is readable for a trial batch.
     pub(super) fn admit(&mut self, id: StreamId) {
-        if let Some(outsider) = self.streams.get_mut(&id)
-            && outsider.place != ExclusionState::Candidate
+        if let Some(excluded) = self.streams.get_mut(&id)
+            && excluded.state != ExclusionState::Candidate
         {
-            outsider.place = ExclusionState::Candidate;
+            excluded.state = ExclusionState::Candidate;
             self.candidates.push_back(id);
         }
     }
@@ -149,15 +149,15 @@ impl ExcludedStreams {
         }
         let id = self.candidates.pop_front()?;
         self.has_tried = true;
-        if let Some(outsider) = self.streams.get_mut(&id) {
-            outsider.place = ExclusionState::Trying;
+        if let Some(excluded) = self.streams.get_mut(&id) {
+            excluded.state = ExclusionState::Trying;
         }
         Some(id)
     }
 
     /// Returns whether the stream's trial batch is in flight.
     pub(super) fn is_on_trial(&self, id: StreamId) -> bool {
-        self.streams.get(&id).is_some_and(|outsider| outsider.place == ExclusionState::Trying)
+        self.streams.get(&id).is_some_and(|excluded| excluded.state == ExclusionState::Trying)
     }
 
     /// Returns the stream to the shared batches.
@@ -176,12 +176,12 @@ impl ExcludedStreams {
 
     /// Discards all lookups and their results, as the producer is closed. Streams in backoff stay in backoff.
     pub(super) fn start_over(&mut self) {
-        self.looks.clear();
+        self.lookups.clear();
         self.candidates.clear();
-        for outsider in
-            self.streams.values_mut().filter(|outsider| !matches!(outsider.place, ExclusionState::Waits { .. }))
+        for excluded in
+            self.streams.values_mut().filter(|excluded| !matches!(excluded.state, ExclusionState::Waits { .. }))
         {
-            outsider.place = ExclusionState::default();
+            excluded.state = ExclusionState::default();
         }
     }
 }

@@ -71,11 +71,11 @@ impl Writer {
     /// Quarantines a stream that Kafka refuses. A writer's only stream uses the writer's shorter backoff.
     pub(super) fn quarantine(&mut self, id: StreamId, failure: &WriterFailure, now: Now) {
         let (chance, has_others) = (self.entropy.unit(), self.has_others());
-        let pace = self.excluded.backoff(id);
+        let backoff = self.excluded.backoff(id);
         let until_ms = match failure.remedy {
-            _ if has_others => pace.refused(now.ms(), chance),
-            Remedy::Operator => pace.lost(Remedy::Operator, now.ms(), chance),
-            _ => pace.lost(Remedy::Wait, now.ms(), chance),
+            _ if has_others => backoff.refused(now.ms(), chance),
+            Remedy::Operator => backoff.lost(Remedy::Operator, now.ms(), chance),
+            _ => backoff.lost(Remedy::Wait, now.ms(), chance),
         };
         self.excluded.back_off(id, until_ms);
         self.with(id, now, |stream, _| stream.account.quarantine(failure, has_others, now));

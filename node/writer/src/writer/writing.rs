@@ -13,7 +13,8 @@ use crate::{
 const BATCH_RECORDS_MAX: usize = 10_000;
 const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Record and byte limits of a quarantined stream's trial batch. Small, because the other streams wait for it.
-const TRIAL_MAX: (usize, usize) = (100, 256 * 1024);
+const TRIAL_RECORDS_MAX: usize = 100;
+const TRIAL_BYTES_MAX: usize = 256 * 1024;
 
 impl Writer {
     pub(super) fn flush(&mut self, now: Now) {
@@ -37,8 +38,8 @@ impl Writer {
 
     fn take_shared_batch(&mut self, now: Now) -> Vec<StreamId> {
         // Uncommitted batches are retried first and unchanged: they already filled a transaction.
-        let was_cut = |id: &StreamId| self.streams.get(id).is_some_and(|stream| stream.has_uncommitted_batch());
-        let again: Vec<StreamId> = self.ready.iter().copied().filter(was_cut).collect();
+        let is_uncommitted = |id: &StreamId| self.streams.get(id).is_some_and(|stream| stream.has_uncommitted_batch());
+        let again: Vec<StreamId> = self.ready.iter().copied().filter(is_uncommitted).collect();
         if !again.is_empty() {
             return again;
         }
@@ -49,7 +50,7 @@ impl Writer {
         let mut batch = Vec::new();
         for ((id, _), records_max) in ready.into_iter().zip(shares) {
             self.with(id, now, |stream, _| {
-                if stream.take_batch((records_max, bytes_max), now) {
+                if stream.take_batch(records_max, bytes_max, now) {
                     batch.push(id);
                 }
             });
@@ -59,13 +60,15 @@ impl Writer {
 
     /// Takes a quarantined stream's trial batch. A batch that it already has in flight cannot be split.
     fn take_trial_batch(&mut self, id: StreamId, now: Now) -> Vec<StreamId> {
-        let mut has_cut = false;
-        self.with(id, now, |stream, _| has_cut = stream.has_uncommitted_batch() || stream.take_batch(TRIAL_MAX, now));
-        if !has_cut {
+        let mut has_batch = false;
+        self.with(id, now, |stream, _| {
+            has_batch = stream.has_uncommitted_batch() || stream.take_batch(TRIAL_RECORDS_MAX, TRIAL_BYTES_MAX, now)
+        });
+        if !has_batch {
             // All its records were dropped meanwhile, so there is nothing to try.
             self.rejoin_shared_batches(id, now);
         }
-        has_cut.then_some(id).into_iter().collect()
+        has_batch.then_some(id).into_iter().collect()
     }
 
     /// Hands these streams' in-flight records to the producer, for the first time or as a retry.
@@ -106,7 +109,7 @@ impl Writer {
             let offsets = next_offsets.get(&id).copied().unwrap_or_default();
             let unwritten =
                 committed.unwritten.iter().find(|(stream, _)| *stream == id).map(|(_, unwritten)| unwritten);
-            self.with(id, now, |stream, _| stream.committed(offsets, (committed, unwritten), now));
+            self.with(id, now, |stream, _| stream.committed(offsets, committed, unwritten, now));
         }
         if committed.recycle {
             self.close_producer();
@@ -116,11 +119,11 @@ impl Writer {
 
     /// Returns the load of a transaction. A partition shared by several streams counts once.
     fn load(&self, committed: &CommittedBatch) -> TransactionLoad {
-        let places = committed.next_offsets.iter().flat_map(|(id, offsets)| {
+        let written_to = committed.next_offsets.iter().flat_map(|(id, offsets)| {
             let topic = self.streams.get(id).map(|stream| stream.topic());
             offsets.iter().map(move |(partition, _)| (topic, partition))
         });
-        let partitions = places.collect::<BTreeSet<_>>().len();
+        let partitions = written_to.collect::<BTreeSet<_>>().len();
         let streams = self.streams.values().filter(|stream| stream.account.report().records_per_second >= 1.0).count();
         TransactionLoad { streams, partitions, records: self.records_in_flight }
     }

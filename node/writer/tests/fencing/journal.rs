@@ -44,9 +44,9 @@ pub(crate) struct Journal {
 
 impl Journal {
     /// Records the frames or fingerprints that a standby relays.
-    pub(crate) fn sent(&mut self, said: &StandbyMessage) {
+    pub(crate) fn sent(&mut self, message: &StandbyMessage) {
         let of = |frame: &Frame| self.identity.of(FrameKind::Text, &frame.payload);
-        let (subscription, first_index, fingerprints) = match said {
+        let (subscription, first_index, fingerprints) = match message {
             StandbyMessage::Frames { subscription, first_index, frames } => {
                 (*subscription, *first_index, frames.iter().map(of).collect())
             }

@@ -18,7 +18,7 @@ pub(crate) struct Member {
     running: Option<Running>,
     /// The predecessor that is still draining. The next writer starts only after it has ended.
     draining: Option<Writer>,
-    means: WriterSetup,
+    setup: WriterSetup,
 }
 
 /// Role, the node at the other end of the relay, and the second standby.
@@ -34,9 +34,9 @@ struct Running {
 }
 
 impl Member {
-    pub(crate) fn new((node, number): (NodeId, WriterNo), means: WriterSetup) -> Self {
+    pub(crate) fn new(node: NodeId, number: WriterNo, setup: WriterSetup) -> Self {
         let streams = Streams::from([]);
-        Self { node, number, streams, seen: None, memory_starts_at: 0, running: None, draining: None, means }
+        Self { node, number, streams, seen: None, memory_starts_at: 0, running: None, draining: None, setup }
     }
 
     pub(crate) fn needs_epoch(&self) -> bool {
@@ -113,7 +113,7 @@ impl Member {
             return;
         }
         let actor = Actor { node: self.node, writer: self.number, number: net.number() };
-        let writer = (!self.is_forgotten(role)).then(|| Writer::start(actor, &self.streams, role, (&self.means, net)));
+        let writer = (!self.is_forgotten(role)).then(|| Writer::start(actor, &self.streams, role, &self.setup, net));
         self.running = Some(Running { role, peer, reserve, writer });
         self.connect(net);
     }

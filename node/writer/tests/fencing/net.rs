@@ -45,7 +45,7 @@ pub(crate) enum Event {
     /// The linearization point of a read of the assignment.
     ReadAssignment {
         by: Actor,
-        opening: u64,
+        init_number: u64,
         epoch: u64,
     },
     Apply(NodeId, WriterNo, Assignment, Streams),
@@ -99,28 +99,28 @@ pub(crate) enum Input {
         object: u64,
     },
     Confirmed {
-        opening: u64,
+        init_number: u64,
         holds: Option<bool>,
     },
     MeasureTail {
-        opening: u64,
+        init_number: u64,
         partition: PartitionNo,
         /// The log end at the first check, and the time of that check. The tail must become readable up to there.
         until: Option<(usize, u64)>,
     },
     /// An open transaction in the partition does not end, or the partition refuses requests.
     TailHidden {
-        opening: u64,
+        init_number: u64,
         partition: PartitionNo,
         trouble: Option<PartitionFault>,
     },
     ReadTail {
-        opening: u64,
+        init_number: u64,
         partition: PartitionNo,
         from: usize,
     },
     Tail {
-        opening: u64,
+        init_number: u64,
         partition: PartitionNo,
         /// With their offsets.
         records: Vec<(i64, Stamped)>,
@@ -154,15 +154,15 @@ pub(crate) enum Input {
     Up {
         session: u64,
         stream: StreamNo,
-        said: StandbyMessage,
+        message: StandbyMessage,
     },
     Down {
         session: u64,
         stream: StreamNo,
-        said: OwnerMessage,
+        message: OwnerMessage,
     },
     /// A session that was full has capacity again.
-    Room {
+    Capacity {
         session: u64,
     },
     SessionEnded {
@@ -202,19 +202,29 @@ pub(crate) struct Net {
     pub(crate) sessions: BTreeMap<u64, Session>,
     pub(crate) ambush: Option<PendingFailure>,
     pub(crate) kafka_answers_from_us: u64,
-    manners: NetworkBehaviour,
+    behaviour: NetworkBehaviour,
     /// Time after which connections no longer break, so that remaining work can finish.
     calm_from_us: u64,
     numbers: u64,
     is_traced: bool,
 }
 
+/// The origin of a Kafka request, to which the response is addressed.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RequestSender {
+    pub(crate) actor: Actor,
+    /// The producer instance.
+    pub(crate) object: u64,
+    pub(crate) attempt: u64,
+}
+
 impl Net {
     pub(crate) fn new(
         prng: Prng,
-        manners: NetworkBehaviour,
+        behaviour: NetworkBehaviour,
         streams: usize,
-        (calm_from_us, is_traced): (u64, bool),
+        calm_from_us: u64,
+        is_traced: bool,
     ) -> Self {
         Self {
             now_us: 0,
@@ -224,7 +234,7 @@ impl Net {
             sessions: BTreeMap::new(),
             ambush: None,
             kafka_answers_from_us: 0,
-            manners,
+            behaviour,
             calm_from_us,
             numbers: 0,
             is_traced,
@@ -281,8 +291,9 @@ impl Net {
     // --- Kafka -----------------------------------------------------------------------------------------------------
 
     /// Sends a request. Either it arrives and is answered, or the connection breaks and its outcome is unknown.
-    pub(crate) fn route(&mut self, by: Actor, id: TransactionalId, (object, attempt): (u64, u64), request: Request) {
-        let is_broken = self.prng.chance(self.manners.break_rate) && self.now_us < self.calm_from_us;
+    pub(crate) fn route(&mut self, sender: RequestSender, id: TransactionalId, request: Request) {
+        let RequestSender { actor: by, object, attempt } = sender;
+        let is_broken = self.prng.chance(self.behaviour.break_rate) && self.now_us < self.calm_from_us;
         let usual_us = self.prng.between_ms(0.2, 1.5);
         let arrives_us = (self.now_us + usual_us).max(self.kafka_answers_from_us);
         if !is_broken {
@@ -322,7 +333,7 @@ impl Net {
     pub(crate) fn has_space(&self, session: u64, by: Actor) -> bool {
         self.sessions.get(&session).is_some_and(|session| {
             let way = if session.owner == by { &session.down } else { &session.up };
-            way.under_way < self.manners.relay_messages_max
+            way.under_way < self.behaviour.relay_messages_max
         })
     }
 
@@ -330,27 +341,27 @@ impl Net {
     pub(crate) fn taken(&mut self, number: u64, is_up: bool) {
         let Some(session) = self.sessions.get_mut(&number) else { return };
         let (way, sender) = if is_up { (&mut session.up, session.standby) } else { (&mut session.down, session.owner) };
-        let was_full = way.under_way >= self.manners.relay_messages_max;
+        let was_full = way.under_way >= self.behaviour.relay_messages_max;
         way.under_way -= 1;
         if was_full {
-            self.at(self.now_us, Event::To(sender, Input::Room { session: number }));
+            self.at(self.now_us, Event::To(sender, Input::Capacity { session: number }));
         }
     }
 
-    pub(crate) fn send_up(&mut self, session: u64, stream: StreamNo, said: StandbyMessage) {
-        let (from_ms, to_ms) = self.manners.up_ms;
+    pub(crate) fn send_up(&mut self, session: u64, stream: StreamNo, message: StandbyMessage) {
+        let (from_ms, to_ms) = self.behaviour.up_ms;
         let at_us = self.now_us + self.prng.between_ms(from_ms, to_ms);
         let Some(Session { owner, up, .. }) = self.sessions.get_mut(&session) else { return };
         let (at_us, owner) = (up.next_us(at_us), *owner);
-        self.at(at_us, Event::To(owner, Input::Up { session, stream, said }));
+        self.at(at_us, Event::To(owner, Input::Up { session, stream, message }));
     }
 
-    pub(crate) fn send_down(&mut self, session: u64, stream: StreamNo, said: OwnerMessage) {
-        let (from_ms, to_ms) = self.manners.down_ms;
+    pub(crate) fn send_down(&mut self, session: u64, stream: StreamNo, message: OwnerMessage) {
+        let (from_ms, to_ms) = self.behaviour.down_ms;
         let at_us = self.now_us + self.prng.between_ms(from_ms, to_ms);
         let Some(Session { standby, down, .. }) = self.sessions.get_mut(&session) else { return };
         let (at_us, standby) = (down.next_us(at_us), *standby);
-        self.at(at_us, Event::To(standby, Input::Down { session, stream, said }));
+        self.at(at_us, Event::To(standby, Input::Down { session, stream, message }));
     }
 }
 

@@ -17,8 +17,8 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(id: NodeId, writers: usize, means: &WriterSetup) -> Self {
-        let members = (0..writers).map(|number| Member::new((id, number), means.clone())).collect();
+    pub(crate) fn new(id: NodeId, writers: usize, setup: &WriterSetup) -> Self {
+        let members = (0..writers).map(|number| Member::new(id, number, setup.clone())).collect();
         Self { up: true, frozen_until_us: 0, suspected: false, members }
     }
 
@@ -34,7 +34,7 @@ impl Node {
         self.members[actor.writer].writer_of(actor)
     }
 
-    pub(crate) fn apply(&mut self, writer: WriterNo, (assignment, streams): (Assignment, Streams), net: &mut Net) {
+    pub(crate) fn apply(&mut self, writer: WriterNo, assignment: Assignment, streams: Streams, net: &mut Net) {
         if self.up {
             self.members[writer].apply(assignment, streams, net);
         }

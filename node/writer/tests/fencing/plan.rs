@@ -42,7 +42,7 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    const OPENING: [Self; 5] = [Self::Applied, Self::Initialised, Self::Confirmed, Self::TailRead, Self::Live];
+    const INIT_STEPS: [Self; 5] = [Self::Applied, Self::Initialised, Self::Confirmed, Self::TailRead, Self::Live];
     const WRITING: [Self; 4] = [Self::Begun, Self::Produced, Self::EndTxnSent, Self::Committed];
 }
 
@@ -160,7 +160,7 @@ pub(crate) struct Plan {
     pub(crate) rough: bool,
     /// Subscriptions may end permanently.
     pub(crate) gives_up: bool,
-    pub(crate) manners: NetworkBehaviour,
+    pub(crate) behaviour: NetworkBehaviour,
     pub(crate) paces: [Option<Pace>; NODES],
     pub(crate) epoch_max: u32,
     pub(crate) expires_us: u64,
@@ -178,11 +178,11 @@ impl Plan {
         // With many repeats, connections that interleave differently leave a residue (docs/adr/0004).
         let reorder_ms = if repeats <= 0.3 && prng.chance(0.4) { 3.0 } else { 0.0 };
         let rough = prng.chance(0.3);
-        let mut manners = NetworkBehaviour::draw(prng);
+        let mut behaviour = NetworkBehaviour::draw(prng);
         // A run with a seeded bug gets the conditions that expose it; a run without one gets all conditions.
         let forgets = bug.is_about_markers();
         if bug.is_about_storms() {
-            manners.break_rate = 0.1;
+            behaviour.break_rate = 0.1;
         }
         let streams = match [1, 1, 1, 2, 2, 3][prng.below(6)] {
             _ if forgets => 1,
@@ -194,7 +194,7 @@ impl Plan {
         let partitions: Vec<PartitionNo> = (0..streams).map(|stream| if is_divided { stream } else { 0 }).collect();
         let calm = is_divided && streams > 1 && !forgets && (bug.is_about_refusals() || prng.chance(0.4));
         if calm {
-            manners.break_rate = 0.0;
+            behaviour.break_rate = 0.0;
         }
         let rough = rough && !calm;
         let writers = divide(streams, bug, prng);
@@ -228,7 +228,7 @@ impl Plan {
             faults: 1 + prng.below(if rough { 6 } else { 3 }) as u32,
             rough,
             gives_up: prng.chance(0.3) && !calm || bug == Bug::GiveUpEndsStream,
-            manners,
+            behaviour,
             epoch_max: if forgets { EPOCHS } else { [EPOCHS_FEW, EPOCHS][prng.below(2)] },
             expires_us: [700_000, 2_000_000, 10_000_000][prng.below(3)],
             bug,
@@ -261,7 +261,7 @@ impl Plan {
             3 | 4 => Fault::StrikeStandby(blow(prng)),
             5 => Fault::StrikeReserve(blow(prng)),
             // No producer is initialised before the first fault.
-            6 if is_second => Fault::AmbushAny(Step::OPENING[prng.below(5)], blow(prng)),
+            6 if is_second => Fault::AmbushAny(Step::INIT_STEPS[prng.below(5)], blow(prng)),
             _ => Fault::AmbushAny(Step::WRITING[prng.below(4)], blow(prng)),
         }
     }
@@ -272,7 +272,7 @@ impl Plan {
     }
 
     /// Returns true if the stream is present from the start.
-    pub(crate) fn is_there_first(&self, stream: StreamNo) -> bool {
+    pub(crate) fn is_present_at_start(&self, stream: StreamNo) -> bool {
         self.comings.iter().all(|(known, turns)| *known != stream || turns.len() % 2 == 0)
     }
 
@@ -335,7 +335,7 @@ impl Plan {
                     }
                     NodeFailure::Crash => NodeFailure::Crash,
                 };
-                Fault::AmbushOpening(Step::OPENING[prng.below(5)], blow)
+                Fault::AmbushOpening(Step::INIT_STEPS[prng.below(5)], blow)
             }
         }
     }

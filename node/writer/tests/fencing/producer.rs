@@ -50,7 +50,7 @@ pub(crate) struct Producer {
     /// Partitions that this stage has yet to query or is waiting for.
     ahead: VecDeque<PartitionNo>,
     /// Offsets of this transaction's records: the first, and the one after the last.
-    places: BTreeMap<PartitionNo, (usize, usize)>,
+    offsets: BTreeMap<PartitionNo, (usize, usize)>,
     /// A request of this transaction may still be in flight, and could arrive during the next one.
     was_cut: bool,
     /// Time since which a partition has been without a leader.
@@ -60,7 +60,7 @@ pub(crate) struct Producer {
     /// The partitions for which the producer is initialised.
     opens: Vec<PartitionNo>,
     /// Remaining checks for an open transaction before this producer's records. At 0 it commits without a check.
-    looks: u32,
+    checks_left: u32,
     /// Offsets up to which an abort must close a predecessor's open transaction before the tail is read.
     closes: BTreeMap<PartitionNo, usize>,
     has_closed: bool,
@@ -147,12 +147,12 @@ impl Producer {
             batches: VecDeque::new(),
             unsent: VecDeque::new(),
             ahead: VecDeque::new(),
-            places: BTreeMap::new(),
+            offsets: BTreeMap::new(),
             was_cut: false,
             leaderless_since_us: None,
             is_hasty: false,
             opens,
-            looks: if bug == Bug::NoLookBefore { 0 } else { CHECKS_MAX },
+            checks_left: if bug == Bug::NoLookBefore { 0 } else { CHECKS_MAX },
             closes: BTreeMap::new(),
             has_closed: false,
             bug,
@@ -165,12 +165,12 @@ impl Producer {
 
     /// Returns the offset after the last committed transaction's records, per partition.
     pub(crate) fn next_offsets(&self) -> impl Iterator<Item = (PartitionNo, usize)> {
-        self.places.iter().map(|(partition, (_, next))| (*partition, *next))
+        self.offsets.iter().map(|(partition, (_, next))| (*partition, *next))
     }
 
     /// Returns true if the partition has accepted records of the current or last transaction.
     pub(crate) fn has_written_to(&self, partition: PartitionNo) -> bool {
-        self.places.contains_key(&partition)
+        self.offsets.contains_key(&partition)
     }
 
     /// Begins a transaction with these batches. The caller then sends the first request.
@@ -180,7 +180,7 @@ impl Producer {
     }
 
     fn begin(&mut self) {
-        self.places.clear();
+        self.offsets.clear();
         (self.was_cut, self.leaderless_since_us) = (false, None);
         (self.unsent, self.stage) = (self.batches.clone(), Stage::Adding);
         let mut partitions: Vec<PartitionNo> = self.batches.iter().map(|(partition, _)| *partition).collect();
@@ -242,8 +242,8 @@ impl Producer {
             }
             (Stage::Producing, Reply::Appended(next_offset)) => {
                 let Some((partition, records)) = self.unsent.pop_front() else { return Next::Send };
-                let place = self.places.entry(partition).or_insert((next_offset - records.len(), next_offset));
-                place.1 = next_offset;
+                let offset_range = self.offsets.entry(partition).or_insert((next_offset - records.len(), next_offset));
+                offset_range.1 = next_offset;
                 *self.next_sequence.entry(partition).or_default() += records.len() as u32;
                 self.leaderless_since_us = None;
                 if self.unsent.is_empty() {
@@ -251,7 +251,7 @@ impl Producer {
                 }
                 Next::Send
             }
-            (Stage::Looking { since_us }, Reply::Stable(stable)) => self.looked(stable, since_us, now_us),
+            (Stage::Looking { since_us }, Reply::Stable(stable)) => self.checked(stable, since_us, now_us),
             (Stage::Clearing { since_us }, Reply::Done) => {
                 if now_us - since_us >= HIDDEN_RETRY_US {
                     return Next::Over(Outcome::Aborted);
@@ -265,12 +265,12 @@ impl Producer {
                 self.measure()
             }
             (Stage::Undoing { partition, since_us }, Reply::Done) => {
-                self.ahead = self.places.keys().copied().filter(|written| *written != partition).collect();
+                self.ahead = self.offsets.keys().copied().filter(|written| *written != partition).collect();
                 self.stage = Stage::Undone { partition, since_us };
                 self.undone(partition, now_us - since_us)
             }
             (Stage::Undone { partition, since_us }, Reply::Stable(stable)) => {
-                let (first, next) = self.place();
+                let (first, next) = self.offset_range();
                 let is_open = (first..next).contains(&stable);
                 if is_open && now_us - since_us < MARKER_MAX_US {
                     return Next::SendAfter { delay_us: MARKER_POLL_US };
@@ -286,12 +286,12 @@ impl Producer {
                 if self.bug == Bug::AckBeforeMarker {
                     return self.committed(slow);
                 }
-                self.ahead = self.places.keys().copied().collect();
+                self.ahead = self.offsets.keys().copied().collect();
                 self.stage = Stage::Settling { since_us: now_us, slow };
                 Next::Send
             }
             (Stage::Settling { since_us, slow }, Reply::Stable(stable)) => {
-                let (first, next) = self.place();
+                let (first, next) = self.offset_range();
                 if now_us - since_us >= MARKER_MAX_US {
                     return Next::Over(Outcome::Unknown);
                 }
@@ -314,35 +314,35 @@ impl Producer {
     }
 
     /// Returns this transaction's offsets in the partition being queried.
-    fn place(&self) -> (usize, usize) {
-        self.ahead.front().and_then(|partition| self.places.get(partition)).copied().unwrap_or_default()
+    fn offset_range(&self) -> (usize, usize) {
+        self.ahead.front().and_then(|partition| self.offsets.get(partition)).copied().unwrap_or_default()
     }
 
     /// Moves to the stage that follows the delivery of all records.
     fn delivered(&mut self, now_us: u64) {
-        self.ahead = self.places.keys().copied().collect();
+        self.ahead = self.offsets.keys().copied().collect();
         self.stage = if !self.closes.is_empty() {
             Stage::Clearing { since_us: now_us }
-        } else if self.looks > 0 {
+        } else if self.checks_left > 0 {
             Stage::Looking { since_us: now_us }
         } else {
             Stage::Committing { since_us: now_us }
         };
     }
 
-    fn looked(&mut self, stable: usize, since_us: u64, now_us: u64) -> Next {
-        let is_open = stable < self.place().0;
+    fn checked(&mut self, stable: usize, since_us: u64, now_us: u64) -> Next {
+        let is_open = stable < self.offset_range().0;
         if is_open && now_us - since_us < OTHERS_MAX_US {
             return Next::SendAfter { delay_us: OTHERS_POLL_US };
         }
         if is_open {
-            self.looks -= 1;
+            self.checks_left -= 1;
             self.stage = Stage::Clearing { since_us: now_us };
             return Next::Send;
         }
         self.ahead.pop_front();
         if self.ahead.is_empty() {
-            self.looks = 0;
+            self.checks_left = 0;
             self.stage = Stage::Committing { since_us: now_us };
         }
         Next::Send
@@ -356,7 +356,7 @@ impl Producer {
         }
         if self.closes.is_empty() || self.has_closed {
             if self.closes.is_empty() {
-                self.looks = 0;
+                self.checks_left = 0;
             }
             self.closes.clear();
             return self.opened();

@@ -34,7 +34,7 @@ impl Stream {
                 Some(first) => (first.feed.clone(), first.payloads.clone()),
                 None => {
                     let tag = if plan.content == Content::Own { number as u8 } else { 0 };
-                    with_payloads(make_feed(plan.feed, prng), (tag, plan))
+                    with_payloads(make_feed(plan.feed, prng), tag, plan)
                 }
             };
             let skews_us = [0; NODES].map(|_| prng.between_ms(1.0, SKEW_MS_MAX));
@@ -98,7 +98,7 @@ fn marked(payload: &Bytes, socket: u64) -> Bytes {
 }
 
 /// Gives each message a payload and the matching fingerprint, because the writer recognises frames by payload.
-fn with_payloads(feed: Vec<SimulatedMessage>, (tag, plan): (u8, &Plan)) -> (Vec<SimulatedMessage>, Vec<Bytes>) {
+fn with_payloads(feed: Vec<SimulatedMessage>, tag: u8, plan: &Plan) -> (Vec<SimulatedMessage>, Vec<Bytes>) {
     let payload = |message: &SimulatedMessage| {
         let mut bytes = message.fingerprint.as_u128().to_be_bytes().to_vec();
         bytes.push(tag);
@@ -107,8 +107,8 @@ fn with_payloads(feed: Vec<SimulatedMessage>, (tag, plan): (u8, &Plan)) -> (Vec<
     let payloads: Vec<Bytes> = feed.iter().map(payload).collect();
     let identity = plan.identity();
     let fingerprint = |payload: &Bytes| {
-        let said = if plan.is_marked { marked(payload, 0) } else { payload.clone() };
-        identity.of(FrameKind::Text, &said)
+        let bytes = if plan.is_marked { marked(payload, 0) } else { payload.clone() };
+        identity.of(FrameKind::Text, &bytes)
     };
     let named = |(message, payload): (SimulatedMessage, &Bytes)| SimulatedMessage {
         fingerprint: fingerprint(payload),

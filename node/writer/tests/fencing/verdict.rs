@@ -45,12 +45,31 @@ pub(crate) struct Verdict {
     pub(crate) silence_us_max: u64,
 }
 
+/// The faults of a run.
+#[derive(Clone, Copy)]
+pub(crate) struct InjectedFaults<'a> {
+    pub(crate) count: u32,
+    /// The partitions that refused for a while, and whether their topic was deleted.
+    pub(crate) refused: &'a BTreeMap<PartitionNo, bool>,
+}
+
+/// The conditions that relax the checks of a stream.
+#[derive(Clone, Copy)]
+struct Tolerance {
+    /// A possible loss was reported, so missing messages and duplicates are allowed.
+    is_reported: bool,
+    /// Even after a report, only `DUPLICATES_FEW` duplicates are allowed.
+    is_plain: bool,
+}
+
 pub(crate) fn judge(
     plan: &Plan,
     broker: &Broker,
-    (journals, streams): (&[Journal], &[Stream]),
-    (faults, refused): (u32, &BTreeMap<PartitionNo, bool>),
+    journals: &[Journal],
+    streams: &[Stream],
+    injected: InjectedFaults<'_>,
 ) -> Verdict {
+    let InjectedFaults { count: faults, refused } = injected;
     let topic: Vec<Stamped> = broker.committed();
     let mut verdict = Verdict { is_rough: plan.rough, faults, ..Verdict::default() };
     for (number, (journal, stream)) in journals.iter().zip(streams).enumerate() {
@@ -59,10 +78,10 @@ pub(crate) fn judge(
         };
         let was_deleted = refused.get(&plan.partitions[number]) == Some(&true);
         // An owner without state learns from the last record when its stream was last complete.
-        let is_untellable = !stream.is_read_to_end && (journal.has_given_up || plan.rough) || was_deleted && plan.rough;
+        let is_unknowable = !stream.is_read_to_end && (journal.has_given_up || plan.rough) || was_deleted && plan.rough;
         // If the feed ends before both subscriptions of a late stream have delivered, unmatched messages keep waiting.
-        let is_restless = plan.is_restless(number) || !plan.is_there_first(number) && journal.aligned.is_empty();
-        let is_reported = !plan.is_triple && (!journal.reports.is_empty() || is_untellable || is_restless);
+        let is_restless = plan.is_restless(number) || !plan.is_present_at_start(number) && journal.aligned.is_empty();
+        let is_reported = !plan.is_triple && (!journal.reports.is_empty() || is_unknowable || is_restless);
         // A stream that joins during faults may move before its first write, when no subscription has a position yet.
         let is_plain =
             plan.reorder_ms == 0.0 && plan.feed.repeats <= REPEATS_FEW && !(plan.rough && plan.is_restless(number));
@@ -75,7 +94,7 @@ pub(crate) fn judge(
             true => broker.topics().map(|topic| own(&topic)).collect(),
             false => vec![own(&topic)],
         };
-        let reported = judge_stream((&own(&topic), &readings), (journal, stream), (is_reported, is_plain));
+        let reported = judge_stream(&own(&topic), &readings, journal, stream, Tolerance { is_reported, is_plain });
         verdict.is_reported |= is_reported && !is_restless;
         verdict.restless += u64::from(is_restless);
         verdict.violations.extend(reported.into_iter().map(|reported| format!("stream {number}: {reported}")));
@@ -110,10 +129,13 @@ pub(crate) fn judge(
 }
 
 fn judge_stream(
-    (topic, readings): (&[TailRecord], &[Vec<TailRecord>]),
-    (journal, stream): (&Journal, &Stream),
-    (is_reported, is_plain): (bool, bool),
+    topic: &[TailRecord],
+    readings: &[Vec<TailRecord>],
+    journal: &Journal,
+    stream: &Stream,
+    tolerance: Tolerance,
 ) -> Vec<String> {
+    let Tolerance { is_reported, is_plain } = tolerance;
     let mut violations = journal.violations.clone();
     let is_start = |from_us: &u64| balance(topic, &stream.feed, *from_us).0.is_none();
     let start_us = stream.starts_us.iter().copied().find(is_start).or(stream.starts_us.last().copied());

@@ -13,7 +13,7 @@ use twinfeed_writer::relay::OwnerMessage;
 
 use super::broker::{Broker, DeferredAction, PartitionFault, PartitionNo, Request};
 use super::bug::Bug;
-use super::net::{Actor, Ends, Event, Input, Net, NodeId, StreamNo};
+use super::net::{Actor, Ends, Event, Input, Net, NodeId, RequestSender, StreamNo};
 use super::node::Node;
 use super::plan::{NODES, Plan, Step, WriterSetup};
 use super::prng::Prng;
@@ -66,12 +66,13 @@ fn run_plan(plan: Plan, mut prng: Prng, is_traced: bool) -> Verdict {
     while let Some(event) = world.net.next(world.end_us()) {
         world.handle(event);
     }
-    verdict::judge(&world.plan, &world.broker, (world.net.journals(), &world.streams), (world.faults, &world.refused))
+    let injected = verdict::InjectedFaults { count: world.faults, refused: &world.refused };
+    verdict::judge(&world.plan, &world.broker, world.net.journals(), &world.streams, injected)
 }
 
 impl World {
     fn new(plan: Plan, streams: Vec<Stream>, mut prng: Prng, is_traced: bool) -> Self {
-        let means = |pace| WriterSetup {
+        let setup = |pace| WriterSetup {
             bug: plan.bug,
             feeds: if plan.is_triple { 3 } else { 2 },
             identity: plan.identity(),
@@ -82,17 +83,17 @@ impl World {
             hasty_rate: 0.3,
             unnamed_rate: if plan.calm { 0.0 } else { 0.2 },
         };
-        let nodes = (0..NODES).map(|id| Node::new(id, plan.writers.len(), &means(plan.paces[id]))).collect();
+        let nodes = (0..NODES).map(|id| Node::new(id, plan.writers.len(), &setup(plan.paces[id]))).collect();
         let first = |writer: usize| {
             let owner = if plan.is_spread { writer % NODES } else { 0 };
             (owner, (owner + 1 + prng.below(NODES - 1)) % NODES)
         };
         let first: Vec<_> = (0..plan.writers.len()).map(first).collect();
         let present =
-            |streams: &Vec<_>| streams.iter().copied().filter(|stream| plan.is_there_first(*stream)).collect();
+            |streams: &Vec<_>| streams.iter().copied().filter(|stream| plan.is_present_at_start(*stream)).collect();
         let register = Register::new(first.into_iter(), plan.writers.iter().map(present).collect());
         let feeds_end_us = streams.iter().map(Stream::ends_us).max().unwrap_or(0);
-        let mut net = Net::new(prng, plan.manners, streams.len(), (feeds_end_us, is_traced));
+        let mut net = Net::new(prng, plan.behaviour, streams.len(), feeds_end_us, is_traced);
         net.trace(|| format!("{plan:?}"));
         (0..streams.len()).for_each(|stream| net.journal(stream).identity = plan.identity());
         Self {
@@ -151,11 +152,11 @@ impl World {
                     self.act_later(later);
                 }
             }
-            Event::ReadAssignment { by, opening, epoch } => {
+            Event::ReadAssignment { by, init_number, epoch } => {
                 let now = self.register.read(by.writer);
                 let holds = self.plan.calm || !self.net.prng.chance(0.02);
                 let holds = holds.then_some((now.owner, now.epoch) == (by.node, epoch));
-                self.net.after_ms((0.3, 4.0), Event::To(by, Input::Confirmed { opening, holds }));
+                self.net.after_ms((0.3, 4.0), Event::To(by, Input::Confirmed { init_number, holds }));
             }
             Event::Turn(stream) => self.turn(stream),
             Event::Apply(node, writer, assignment, streams) => {
@@ -164,7 +165,7 @@ impl World {
                     let late_us = self.net.prng.between_ms(0.0, 80.0);
                     return self.net.at(thaws_us + late_us, Event::Apply(node, writer, assignment, streams));
                 }
-                self.nodes[node].apply(writer, (assignment, streams), &mut self.net);
+                self.nodes[node].apply(writer, assignment, streams, &mut self.net);
             }
             Event::EndSession(session) => self.net.end_session(session),
             Event::Restart(node) => self.restart(node),
@@ -208,8 +209,8 @@ impl World {
             return;
         }
         match &input {
-            Input::Down { session, stream, said } => {
-                self.check_release(actor, *stream, said);
+            Input::Down { session, stream, message } => {
+                self.check_release(actor, *stream, message);
                 self.net.taken(*session, false);
             }
             Input::Up { session, .. } => self.net.taken(*session, true),
@@ -220,25 +221,27 @@ impl World {
         match input {
             Input::Depart { id, object, attempt, request } => {
                 let is_commit = matches!(request, Request::EndTxn { commit: true, .. });
-                net.route(actor, id, (object, attempt), request);
+                net.route(RequestSender { actor, object, attempt }, id, request);
                 if is_commit {
                     net.reach(actor, Step::EndTxnSent);
                 }
             }
-            Input::MeasureTail { opening, partition, until } => self.measure_tail(actor, (opening, partition), until),
-            Input::ReadTail { opening, partition, from } => {
+            Input::MeasureTail { init_number, partition, until } => {
+                self.measure_tail(actor, init_number, partition, until)
+            }
+            Input::ReadTail { init_number, partition, from } => {
                 if let trouble @ Some(PartitionFault::Deleted | PartitionFault::Leaderless) =
                     self.broker.troubled(partition)
                 {
-                    return self.deliver_tail(actor, Input::TailHidden { opening, partition, trouble });
+                    return self.deliver_tail(actor, Input::TailHidden { init_number, partition, trouble });
                 }
                 let read = self.broker.read_from(partition, from);
                 let records = read.map(|(offset, stamped)| (offset, *stamped)).collect();
                 let ends = self.ends(actor, partition);
-                self.deliver_tail(actor, Input::Tail { opening, partition, records, ends });
+                self.deliver_tail(actor, Input::Tail { init_number, partition, records, ends });
             }
             Input::Connect { stream } => self.connect(actor, stream),
-            Input::Frame { stream, socket, position } => self.frame((actor, stream), socket, position),
+            Input::Frame { stream, socket, position } => self.frame(actor, stream, socket, position),
             Input::LateFrame { stream, socket, position } if writer.socket(stream) == Some(socket) => {
                 if self.streams[stream].take_late(socket, position) {
                     writer.frame(stream, self.streams[stream].payload_for(position, socket), net);
@@ -252,28 +255,28 @@ impl World {
     }
 
     /// Finds the end of the tail. Nothing can be read past other streams' open transactions, so it waits for them.
-    fn measure_tail(&mut self, actor: Actor, (opening, partition): (u64, PartitionNo), until: Option<(usize, u64)>) {
+    fn measure_tail(&mut self, actor: Actor, init_number: u64, partition: PartitionNo, until: Option<(usize, u64)>) {
         let now_us = self.net.now_us;
         if let trouble @ Some(PartitionFault::Deleted | PartitionFault::Leaderless) = self.broker.troubled(partition) {
-            return self.deliver_tail(actor, Input::TailHidden { opening, partition, trouble });
+            return self.deliver_tail(actor, Input::TailHidden { init_number, partition, trouble });
         }
         let (end, since_us) = until.unwrap_or((self.broker.end_offset(partition), now_us));
         let stable = self.broker.stable_offset(partition);
         let Some(writer) = self.nodes[actor.node].writer_of(actor) else { return };
         if stable < end && writer.waits_for_others() {
             if now_us - since_us >= writer.hidden_max_us() {
-                return self.deliver_tail(actor, Input::TailHidden { opening, partition, trouble: None });
+                return self.deliver_tail(actor, Input::TailHidden { init_number, partition, trouble: None });
             }
-            let again = Input::MeasureTail { opening, partition, until: Some((end, since_us)) };
+            let again = Input::MeasureTail { init_number, partition, until: Some((end, since_us)) };
             return self.net.after_ms((1.0, 20.0), Event::To(actor, again));
         }
-        match writer.tail_start(opening, partition, stable) {
+        match writer.tail_start(init_number, partition, stable) {
             Some(from) => {
-                self.net.after_ms((0.5, 20.0), Event::To(actor, Input::ReadTail { opening, partition, from }));
+                self.net.after_ms((0.5, 20.0), Event::To(actor, Input::ReadTail { init_number, partition, from }));
             }
             None => {
                 let ends = self.ends(actor, partition);
-                self.deliver_tail(actor, Input::Tail { opening, partition, records: Vec::new(), ends });
+                self.deliver_tail(actor, Input::Tail { init_number, partition, records: Vec::new(), ends });
             }
         }
     }
@@ -294,8 +297,8 @@ impl World {
 
     /// Checks I8: a frame may be released only once its content is committed. A subscription that never aligned is exempt:
     /// the stream is at risk until the next one aligns, and a takeover in the meantime is reported.
-    fn check_release(&mut self, actor: Actor, stream: StreamNo, said: &OwnerMessage) {
-        let OwnerMessage::Merge { message: ToStandby::Ack(ack), .. } = said else { return };
+    fn check_release(&mut self, actor: Actor, stream: StreamNo, message: &OwnerMessage) {
+        let OwnerMessage::Merge { message: ToStandby::Ack(ack), .. } = message else { return };
         let journal = self.net.journal(stream);
         let mut early = Vec::new();
         for resolved in ack.resolved.iter().filter(|resolved| resolved.index > 0) {

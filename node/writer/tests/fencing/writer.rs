@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use twinfeed_dedup::{Fingerprint, MessageIdentity, RecordId, SubscriptionId, TailRecord};
-use twinfeed_writer::event::Event as Told;
+use twinfeed_writer::event::Event as ReportedEvent;
 use twinfeed_writer::record::OutRecord;
 use twinfeed_writer::relay::{OwnerMessage, StandbyMessage};
 use twinfeed_writer::{
@@ -37,7 +37,7 @@ pub(crate) struct Writer {
     core: twinfeed_writer::Writer,
     /// Epoch of the last assigned role.
     epoch: Epoch,
-    means: WriterSetup,
+    setup: WriterSetup,
     bug: Bug,
     /// The writer's streams, each with the log index at which it joined.
     wanted: Streams,
@@ -69,14 +69,15 @@ impl Writer {
         actor: Actor,
         streams: &Streams,
         assigned: AssignedRole,
-        (means, net): (&WriterSetup, &mut Net),
+        setup: &WriterSetup,
+        net: &mut Net,
     ) -> Self {
         let mut writer = Self {
             actor,
             core: twinfeed_writer::Writer::new([], net.prng.next()),
             epoch: Epoch(0),
-            means: means.clone(),
-            bug: means.bug,
+            setup: setup.clone(),
+            bug: setup.bug,
             wanted: Streams::clone(streams),
             joined: BTreeMap::new(),
             lines: BTreeMap::new(),
@@ -119,32 +120,32 @@ impl Writer {
         let new: Vec<_> = self.wanted.iter().filter(is_new).copied().collect();
         for (stream, since) in new {
             self.joined.insert(stream, since);
-            self.lines.insert(stream, SimulatedSubscription::new(self.means.pace));
+            self.lines.insert(stream, SimulatedSubscription::new(self.setup.pace));
             self.lies.insert(stream, RelayBugs::new(self.bug));
             net.after_ms((5.0, 30.0), Event::To(self.actor, Input::Connect { stream }));
-            let settings = settings(self.actor, (stream, since), &self.means);
+            let settings = settings(self.actor, stream, since, &self.setup);
             self.step(twinfeed_writer::Input::Join(Box::new(settings)), net);
         }
     }
 
     /// Returns true if this is an owner that can write and is redundant. Part of the world's health check.
     pub(crate) fn owns(&self, epoch: u64) -> bool {
-        let is_well = |(stream, line): (&StreamNo, &SimulatedSubscription)| {
+        let is_healthy = |(stream, line): (&StreamNo, &SimulatedSubscription)| {
             let status = self.core.merge_status(StreamId(identity(*stream)));
             status.is_some_and(|status| status.own_aligned && status.redundant) && line.is_known()
         };
         self.core.accepts_standby(Epoch(epoch))
-            && self.lines.iter().all(is_well)
+            && self.lines.iter().all(is_healthy)
             && self.session.is_some()
             && self.producer.is_some()
     }
 
     pub(crate) fn stands_redundant(&self, epoch: u64) -> bool {
-        let is_well = |(stream, line): (&StreamNo, &SimulatedSubscription)| {
+        let is_healthy = |(stream, line): (&StreamNo, &SimulatedSubscription)| {
             let report = self.core.report(StreamId(identity(*stream)));
             report.is_some_and(|report| report.redundant) && line.is_reported()
         };
-        self.core.accepts_owner(Epoch(epoch)) && self.lines.iter().all(is_well) && self.session.is_some()
+        self.core.accepts_owner(Epoch(epoch)) && self.lines.iter().all(is_healthy) && self.session.is_some()
     }
 
     /// Returns true if this is a standby that reports it could take over without loss.
@@ -264,7 +265,7 @@ impl Writer {
     }
 
     /// Records an event in the journal. The verdict relies on the same events as an operator.
-    fn record_event(&self, reported: &Told, net: &mut Net) {
+    fn record_event(&self, reported: &ReportedEvent, net: &mut Net) {
         net.trace(|| format!("{}: {} {}", self.actor, reported.kind, reported.message));
         let stream: StreamNo = reported.connector[1..].parse().expect("a stream's connector");
         let journal = net.journal(stream);
@@ -293,20 +294,20 @@ impl Writer {
     fn send_pending(&mut self, net: &mut Net) {
         while let Some(session) = self.reserve.filter(|session| net.has_space(*session, self.actor)) {
             let now = Now { us: net.now_us, wall_ns: net.now_us * 1_000 };
-            let Some(RelayMessage::ToStandby(stream, said)) = self.core.next_for_second_standby(now) else { break };
-            net.send_down(session, number(stream), said);
+            let Some(RelayMessage::ToStandby(stream, message)) = self.core.next_for_second_standby(now) else { break };
+            net.send_down(session, number(stream), message);
         }
         while let Some(session) = self.session.filter(|session| net.has_space(*session, self.actor)) {
             match self.core.next_message() {
-                Some(RelayMessage::ToOwner(stream, said)) => {
+                Some(RelayMessage::ToOwner(stream, message)) => {
                     let stream = number(stream);
-                    net.journal(stream).sent(&said);
-                    net.send_up(session, stream, said);
+                    net.journal(stream).sent(&message);
+                    net.send_up(session, stream, message);
                 }
-                Some(RelayMessage::ToStandby(stream, said)) => {
+                Some(RelayMessage::ToStandby(stream, message)) => {
                     let stream = number(stream);
-                    if let Some(said) = self.lies.get_mut(&stream).and_then(|lies| lies.owner_sends(said)) {
-                        net.send_down(session, stream, said);
+                    if let Some(message) = self.lies.get_mut(&stream).and_then(|lies| lies.owner_sends(message)) {
+                        net.send_down(session, stream, message);
                     }
                 }
                 None => return,
@@ -321,14 +322,14 @@ impl Writer {
         self.written = self.lines.keys().copied().filter(|stream| holds(&batch, *stream)).collect();
         let mut partitions: BTreeMap<PartitionNo, Vec<Stamped>> = BTreeMap::new();
         for stamped in batch {
-            partitions.entry(self.means.partitions[stamped.stream as usize - 1]).or_default().push(stamped);
+            partitions.entry(self.setup.partitions[stamped.stream as usize - 1]).or_default().push(stamped);
         }
         let mut batches: Vec<Batch> = Vec::new();
         for (partition, records) in partitions {
             let length = records.len().div_ceil(1 + net.prng.below(3)).max(1);
             batches.extend(records.chunks(length).map(|records| (partition, Rc::from(records))));
         }
-        let is_hasty = net.prng.chance(self.means.hasty_rate);
+        let is_hasty = net.prng.chance(self.setup.hasty_rate);
         let Some(producer) = &mut self.producer else { return };
         producer.write(batches.into(), is_hasty);
         depart(self.actor, producer, net);
@@ -370,11 +371,11 @@ impl Writer {
             self.producer.iter().flat_map(Producer::next_offsets).map(|(of, next)| (of, next as i64)).collect();
         let mut next_offsets = Vec::new();
         for stream in &self.written {
-            let partition = self.means.partitions[*stream];
+            let partition = self.setup.partitions[*stream];
             let next = (partition as i32, offsets.get(&partition).copied().unwrap_or(0));
-            let said = self.lies.get_mut(stream).map(|lies| lies.committed(next)).unwrap_or_default();
+            let messages = self.lies.get_mut(stream).map(|lies| lies.committed(next)).unwrap_or_default();
             if let Some(session) = self.session {
-                said.into_iter().for_each(|said| net.send_down(session, *stream, said));
+                messages.into_iter().for_each(|message| net.send_down(session, *stream, message));
             }
             next_offsets.push((StreamId(identity(*stream)), vec![next]));
         }
@@ -390,7 +391,7 @@ impl Writer {
 
     /// Handles a refusal by one partition. The node usually knows which streams are at fault.
     fn refused(&mut self, partition: PartitionNo, undone: bool, net: &mut Net) -> WriterFailure {
-        let is_named = !net.prng.chance(self.means.unnamed_rate) && self.bug != Bug::NobodyAtFault;
+        let is_named = !net.prng.chance(self.setup.unnamed_rate) && self.bug != Bug::NobodyAtFault;
         // Streams that are not named retry without reading their topic. So no records may remain in the refusing partition:
         // the abort could not be verified there, and without a leader its marker is lost.
         let is_left = self.producer.as_ref().is_some_and(|producer| producer.has_written_to(partition));
@@ -398,7 +399,7 @@ impl Writer {
         if !undone {
             self.abandon(net);
         }
-        let at_fault = self.written.iter().filter(|stream| is_named && self.means.partitions[**stream] == partition);
+        let at_fault = self.written.iter().filter(|stream| is_named && self.setup.partitions[**stream] == partition);
         let failure = || takeover::failure("a partition refuses", Remedy::Wait);
         let at_fault = at_fault.map(|stream| (StreamId(identity(*stream)), failure())).collect();
         WriterFailure { at_fault, undone, ..failure() }
@@ -418,9 +419,9 @@ impl Writer {
     // --- Kafka's responses -----------------------------------------------------------------------------------------
 
     fn with_producer(&mut self, object: u64, attempt: Option<u64>) -> Option<&mut Producer> {
-        let opening = self.sequence.as_mut().and_then(|sequence| sequence.producer.as_mut());
+        let init_number = self.sequence.as_mut().and_then(|sequence| sequence.producer.as_mut());
         let known = |p: &&mut Producer| p.object == object && attempt.is_none_or(|attempt| p.attempt == attempt);
-        opening.into_iter().chain(self.producer.as_mut()).find(known)
+        init_number.into_iter().chain(self.producer.as_mut()).find(known)
     }
 
     fn proceed(&mut self, object: u64, next: Next, net: &mut Net) {
@@ -467,9 +468,13 @@ impl Writer {
                 self.proceed(object, Next::Send, net);
             }
             Input::OutOfPatience { object } => self.init_timed_out(object, net),
-            Input::Confirmed { opening, holds } => self.confirmed(opening, holds, net),
-            Input::Tail { opening, partition, records, ends } => self.tail((opening, partition), (records, ends), net),
-            Input::TailHidden { opening, partition, trouble } => self.tail_hidden((opening, partition), trouble, net),
+            Input::Confirmed { init_number, holds } => self.confirmed(init_number, holds, net),
+            Input::Tail { init_number, partition, records, ends } => {
+                self.tail(init_number, takeover::PartitionTail { partition, records, ends }, net)
+            }
+            Input::TailHidden { init_number, partition, trouble } => {
+                self.tail_hidden(init_number, partition, trouble, net)
+            }
             Input::TakeFeed { stream } => self.take_feed(stream, net),
             Input::GiveUp { stream } => self.give_up(stream, net),
             Input::KafkaAnswers => self.step(twinfeed_writer::Input::KafkaAnswered(true), net),
@@ -484,11 +489,11 @@ impl Writer {
                 self.step(twinfeed_writer::Input::Look(snapshot), net);
                 self.lines.values_mut().for_each(SimulatedSubscription::looked);
             }
-            Input::Up { session, stream, said } => self.receive_from_standby(session, stream, said, net),
-            Input::Down { session, stream, said } if self.session == Some(session) => {
-                self.receive_from_owner(stream, said, net);
+            Input::Up { session, stream, message } => self.receive_from_standby(session, stream, message, net),
+            Input::Down { session, stream, message } if self.session == Some(session) => {
+                self.receive_from_owner(stream, message, net);
             }
-            Input::Room { session } if self.session == Some(session) => self.send_pending(net),
+            Input::Capacity { session } if self.session == Some(session) => self.send_pending(net),
             Input::SessionEnded { session } if self.session == Some(session) => self.session_ended(net),
             Input::SessionEnded { session } if self.reserve == Some(session) => self.reserve = None,
             // Handled by the world, or stale.
@@ -515,11 +520,11 @@ impl Writer {
         self.step(twinfeed_writer::Input::ReserveConnected, net);
     }
 
-    fn receive_from_standby(&mut self, session: u64, stream: StreamNo, said: StandbyMessage, net: &mut Net) {
+    fn receive_from_standby(&mut self, session: u64, stream: StreamNo, message: StandbyMessage, net: &mut Net) {
         if self.reserve == Some(session) {
             return;
         }
-        if matches!(said, StandbyMessage::Hello { .. }) && self.session != Some(session) {
+        if matches!(message, StandbyMessage::Hello { .. }) && self.session != Some(session) {
             if !self.core.accepts_standby(self.epoch) {
                 return net.end_session(session);
             }
@@ -535,16 +540,16 @@ impl Writer {
         if self.bug == Bug::GiveUpEndsStream && self.lines.get(&stream).is_some_and(SimulatedSubscription::has_ended) {
             return;
         }
-        if let StandbyMessage::Frames { subscription, .. } | StandbyMessage::Digests { subscription, .. } = &said {
+        if let StandbyMessage::Frames { subscription, .. } | StandbyMessage::Digests { subscription, .. } = &message {
             self.frames_of.insert(stream, *subscription);
         }
-        let said = self.lies.entry(stream).or_insert_with(|| RelayBugs::new(self.bug)).owner_receives(said);
-        self.step(twinfeed_writer::Input::FromStandby { stream: StreamId(identity(stream)), message: said }, net);
+        let message = self.lies.entry(stream).or_insert_with(|| RelayBugs::new(self.bug)).owner_receives(message);
+        self.step(twinfeed_writer::Input::FromStandby { stream: StreamId(identity(stream)), message }, net);
     }
 
-    fn receive_from_owner(&mut self, stream: StreamNo, said: OwnerMessage, net: &mut Net) {
+    fn receive_from_owner(&mut self, stream: StreamNo, message: OwnerMessage, net: &mut Net) {
         self.stood = true;
-        let message = self.lies.entry(stream).or_insert_with(|| RelayBugs::new(self.bug)).standby_receives(said);
+        let message = self.lies.entry(stream).or_insert_with(|| RelayBugs::new(self.bug)).standby_receives(message);
         self.step(twinfeed_writer::Input::FromOwner { stream: StreamId(identity(stream)), message }, net);
     }
 
@@ -570,26 +575,26 @@ impl Writer {
     }
 }
 
-fn settings(actor: Actor, (stream, since): (StreamNo, u64), means: &WriterSetup) -> StreamSettings {
+fn settings(actor: Actor, stream: StreamNo, since: u64, setup: &WriterSetup) -> StreamSettings {
     StreamSettings {
         connector: format!("c{stream}"),
         topic: "t".to_owned(),
         stream: StreamId(identity(stream)),
-        since: Epoch(if means.bug == Bug::OldEpochAgain { 0 } else { since }),
-        feeds: means.feeds,
+        since: Epoch(if setup.bug == Bug::OldEpochAgain { 0 } else { since }),
+        feeds: setup.feeds,
         node: format!("n{}", actor.node),
         revision: 1,
-        identity: if means.bug == Bug::MarksMatter && actor.node == 0 {
+        identity: if setup.bug == Bug::MarksMatter && actor.node == 0 {
             MessageIdentity::Content
         } else {
-            means.identity.clone()
+            setup.identity.clone()
         },
-        merge: means.options.clone(),
+        merge: setup.options.clone(),
         commit_interval_us: None,
         order: OrderSettings::default(),
         behind_ms_max: 5_000,
         age_ms_max: 0,
-        buffer_bytes_max: means.buffer_bytes_max,
+        buffer_bytes_max: setup.buffer_bytes_max,
         when_full: twinfeed_writer::WhenFull::DropOldest,
         tells_gaps: false,
     }

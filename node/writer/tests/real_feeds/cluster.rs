@@ -54,7 +54,7 @@ enum NodeStep {
 #[derive(Debug, Default)]
 struct Node {
     writer: Option<Writer>,
-    life: u64,
+    incarnation: u64,
     socket: Option<u64>,
     /// The producer that the node initialised last.
     producer: u64,
@@ -164,7 +164,7 @@ impl Cluster {
         if let Some(socket) = self.nodes[node].socket {
             self.server.connections.remove(&socket);
         }
-        self.nodes[node] = Node { life: self.nodes[node].life + 1, ..Node::default() };
+        self.nodes[node] = Node { incarnation: self.nodes[node].incarnation + 1, ..Node::default() };
         self.break_relay();
     }
 
@@ -320,7 +320,7 @@ impl Cluster {
     }
 
     fn plan(&mut self, node: usize, after_us: u64, step: NodeStep) {
-        self.agenda.enter(self.now_us + after_us, Step::Node(node, self.nodes[node].life, step));
+        self.agenda.enter(self.now_us + after_us, Step::Node(node, self.nodes[node].incarnation, step));
     }
 
     fn handle(&mut self, step: Step) {
@@ -349,7 +349,9 @@ impl Cluster {
                 let frames = vec![Frame { kind: FrameKind::Text, payload, received_at_ns: self.now().wall_ns }];
                 self.feed(node, FeedEvent::Frames { subscription, frames });
             }
-            Step::Node(node, life, step) if self.nodes[node].life == life => self.handle_node(node, step),
+            Step::Node(node, incarnation, step) if self.nodes[node].incarnation == incarnation => {
+                self.handle_node(node, step)
+            }
             Step::Dial => self.dial(),
             Step::Relayed(session, to, message) if self.session == (session, true) => match message {
                 RelayMessage::ToStandby(stream, message) => self.give(to, Input::FromOwner { stream, message }),

@@ -18,7 +18,7 @@ use crate::{defaults, owner_fixture::nothing};
 const OWN: u64 = 1;
 const STANDBY: u64 = 2;
 
-struct Scene {
+struct Fixture {
     writer: Writer,
     now_ms: u64,
     events: Vec<Event>,
@@ -37,7 +37,7 @@ fn settings() -> StreamSettings {
     }
 }
 
-impl Scene {
+impl Fixture {
     fn now(&self) -> Now {
         Now { us: self.now_ms * 1_000, wall_ns: (1_700_000_000_000 + self.now_ms) * 1_000_000 }
     }
@@ -45,12 +45,12 @@ impl Scene {
     /// Creates an owner with a standby that relays its subscription. Kafka commits everything at once.
     fn new(settings: StreamSettings) -> Self {
         let (events, modes) = (Vec::new(), Vec::new());
-        let mut scene = Self { writer: Writer::new([settings], 7), now_ms: 1_000, events, own: OWN, modes };
-        scene.put(Input::Assume(AssignedRole::Owner { epoch: Epoch(1) }));
-        scene.put(defaults::fed(FeedEvent::Opened { subscription: OWN, connect_ms: 1 }));
-        defaults::standby_connected(2, 9).into_iter().for_each(|input| scene.put(input));
-        scene.put(defaults::from_standby(StandbyMessage::Subscription(Some(STANDBY))));
-        scene
+        let mut fixture = Self { writer: Writer::new([settings], 7), now_ms: 1_000, events, own: OWN, modes };
+        fixture.put(Input::Assume(AssignedRole::Owner { epoch: Epoch(1) }));
+        fixture.put(defaults::fed(FeedEvent::Opened { subscription: OWN, connect_ms: 1 }));
+        defaults::standby_connected(2, 9).into_iter().for_each(|input| fixture.put(input));
+        fixture.put(defaults::from_standby(StandbyMessage::Subscription(Some(STANDBY))));
+        fixture
     }
 
     fn put(&mut self, input: Input) {
@@ -79,13 +79,13 @@ impl Scene {
     }
 
     /// Delivers twenty messages a second on each subscription.
-    fn run(&mut self, seconds: u64, says: impl Fn(u64, u64) -> String) {
+    fn run(&mut self, seconds: u64, render: impl Fn(u64, u64) -> String) {
         for _ in 0..seconds * 20 {
             self.now_ms += 50;
             let n = (self.now_ms - 1_000) / 50;
-            let frames = self.frames(says(OWN, n));
+            let frames = self.frames(render(OWN, n));
             self.put(defaults::fed(FeedEvent::Frames { subscription: self.own, frames }));
-            let frames = self.frames(says(STANDBY, n));
+            let frames = self.frames(render(STANDBY, n));
             self.put(defaults::from_standby(StandbyMessage::Frames { subscription: STANDBY, first_index: n, frames }));
             self.put(Input::Cut);
             self.put(defaults::tick());
@@ -99,52 +99,52 @@ impl Scene {
 
 #[test]
 fn subscriptions_that_never_match_are_explained_without_payloads_in_the_event() {
-    let mut scene = Scene::new(settings());
+    let mut fixture = Fixture::new(settings());
     let numbered = |connection: u64, n: u64| format!(r#"{{"connection":{connection},"seq":"sequence-{n}"}}"#);
-    scene.run(29, numbered);
-    assert!(scene.reported().is_empty(), "not before the bound");
-    scene.run(10, numbered);
-    let [event] = scene.reported()[..] else { panic!("{:?}", scene.events) };
+    fixture.run(29, numbered);
+    assert!(fixture.reported().is_empty(), "not before the bound");
+    fixture.run(10, numbered);
+    let [event] = fixture.reported()[..] else { panic!("{:?}", fixture.events) };
     assert_eq!(event.attributes, BTreeMap::from([("pointers".to_owned(), "/connection".to_owned())]));
     assert!(
         event.message.contains("/connection") && event.message.contains("wsctl connector compare btc"),
         "{event:?}"
     );
     assert!(!event.message.contains("sequence-"), "payloads must not be logged: {event:?}");
-    let comparison = scene.report().comparison.clone();
+    let comparison = fixture.report().comparison.clone();
     let comparison = comparison.as_deref().filter(|found| found.differs);
     assert!(comparison.is_some_and(|found| !found.pairs.is_empty() && found.pointers == ["/connection"]));
 
-    scene.put(Input::Assume(AssignedRole::Standby { epoch: Epoch(2) }));
-    assert_eq!(scene.report().comparison, None, "a standby does not compare");
+    fixture.put(Input::Assume(AssignedRole::Standby { epoch: Epoch(2) }));
+    assert_eq!(fixture.report().comparison, None, "a standby does not compare");
 }
 
 #[test]
 fn subscriptions_that_agree_have_nothing_to_explain() {
-    let mut scene = Scene::new(settings());
-    scene.run(40, |_, n| format!(r#"{{"seq":{n}}}"#));
-    assert!(scene.report().aligned, "{:?}", scene.report());
-    assert_eq!((scene.reported(), &scene.report().comparison), (Vec::new(), &None));
+    let mut fixture = Fixture::new(settings());
+    fixture.run(40, |_, n| format!(r#"{{"seq":{n}}}"#));
+    assert!(fixture.report().aligned, "{:?}", fixture.report());
+    assert_eq!((fixture.reported(), &fixture.report().comparison), (Vec::new(), &None));
 }
 
 #[test]
 fn subscriptions_that_differ_only_in_excluded_fields_are_one_stream() {
     let identity = MessageIdentity::Fields(Fields::all_but(&["/connection"]).expect("a pointer").into());
-    let mut scene = Scene::new(StreamSettings { identity, ..settings() });
+    let mut fixture = Fixture::new(StreamSettings { identity, ..settings() });
     let numbered = |connection: u64, n: u64| match connection {
         OWN => format!(r#"{{"connection":{connection},"seq":{n}}}"#),
         _ => format!(r#"{{"seq": {n}.0, "connection": {connection}}}"#),
     };
-    scene.run(40, numbered);
-    assert!(scene.report().redundant, "{:?}", scene.report());
-    assert_eq!((scene.reported(), &scene.report().comparison), (Vec::new(), &None));
-    assert_eq!(scene.modes, [1; 800], "each message once, with its fingerprint mode in the record");
+    fixture.run(40, numbered);
+    assert!(fixture.report().redundant, "{:?}", fixture.report());
+    assert_eq!((fixture.reported(), &fixture.report().comparison), (Vec::new(), &None));
+    assert_eq!(fixture.modes, [1; 800], "each message once, with its fingerprint mode in the record");
 
     // A configuration applied in place cannot change the identity, because the standby has read with the old one.
-    scene.put(Input::Configure(Box::new(settings())));
-    scene.own = 3;
-    scene.put(defaults::fed(FeedEvent::Opened { subscription: 3, connect_ms: 1 }));
-    scene.run(40, numbered);
-    assert!(scene.report().redundant, "{:?}", scene.report());
-    assert_eq!(scene.modes, [1; 1_600]);
+    fixture.put(Input::Configure(Box::new(settings())));
+    fixture.own = 3;
+    fixture.put(defaults::fed(FeedEvent::Opened { subscription: 3, connect_ms: 1 }));
+    fixture.run(40, numbered);
+    assert!(fixture.report().redundant, "{:?}", fixture.report());
+    assert_eq!(fixture.modes, [1; 1_600]);
 }

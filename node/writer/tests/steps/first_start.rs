@@ -54,14 +54,14 @@ impl Rig {
     }
 
     /// Returns the `redundant` flag of the last ack to the standby.
-    fn says_redundant(&mut self) -> Option<bool> {
-        let mut says = None;
+    fn reports_redundant(&mut self) -> Option<bool> {
+        let mut reported = None;
         while let Some(message) = self.writer.next_message() {
             if let RelayMessage::ToStandby(_, OwnerMessage::Merge { message: ToStandby::Ack(ack), .. }) = message {
-                says = Some(ack.redundant);
+                reported = Some(ack.redundant);
             }
         }
-        says
+        reported
     }
 }
 
@@ -87,7 +87,7 @@ fn messages_that_the_owner_received_before_the_first_record_are_discarded_and_co
     assert_eq!(rig.commits(), 0);
     assert_eq!(rig.writer.report(defaults::STREAM).map(|report| report.discarded.preamble), Some(EARLIER));
     rig.give(defaults::tick());
-    assert_eq!(rig.says_redundant(), Some(true));
+    assert_eq!(rig.reports_redundant(), Some(true));
 }
 
 /// Kafka hangs from the beginning, and the buffer is small.

@@ -103,9 +103,9 @@ fn a_backlog_behind_a_missing_payload_ends_the_session_and_is_requested_again() 
     });
     assert_eq!(megabytes, Some(31));
     defaults::standby_connected(2, 9).into_iter().for_each(|input| fixture.give(input));
-    let said = fixture.writer.next_message();
+    let message = fixture.writer.next_message();
     assert!(
-        matches!(&said, Some(RelayMessage::ToStandby(_, OwnerMessage::Welcome { next })) if *next == [(7, 2)]),
-        "{said:?}"
+        matches!(&message, Some(RelayMessage::ToStandby(_, OwnerMessage::Welcome { next })) if *next == [(7, 2)]),
+        "{message:?}"
     );
 }

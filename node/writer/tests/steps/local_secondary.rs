@@ -104,9 +104,9 @@ impl Rig {
                     }
                     Output::ConnectStandIn(_) => {
                         self.connects += 1;
-                        let mut line = FeedConnection { late: 1, ..FeedConnection::default() };
-                        inputs.push_back(second(opened(&mut line, &mut self.names)));
-                        self.stand_in = Some(line);
+                        let mut connection = FeedConnection { late: 1, ..FeedConnection::default() };
+                        inputs.push_back(second(opened(&mut connection, &mut self.names)));
+                        self.stand_in = Some(connection);
                     }
                     Output::DisconnectStandIn(_) => self.stand_in = None,
                     _ => {}
@@ -162,8 +162,8 @@ impl Rig {
 
     fn open_second(&mut self) {
         let now = self.now();
-        if let Some(line) = self.stand_in.as_mut() {
-            let event = opened(line, &mut self.names);
+        if let Some(connection) = self.stand_in.as_mut() {
+            let event = opened(connection, &mut self.names);
             self.give(second(event));
         } else if let Some(standby) = &mut self.standby {
             standby.step(defaults::fed(opened(&mut self.standbys, &mut self.names)), now);
@@ -192,7 +192,7 @@ impl Rig {
         if let Some(event) = due(&mut self.own, sent, now) {
             self.give(defaults::fed(event));
         }
-        if let Some(event) = self.stand_in.as_mut().and_then(|line| due(line, sent, now)) {
+        if let Some(event) = self.stand_in.as_mut().and_then(|connection| due(connection, sent, now)) {
             self.give(second(event));
         }
         if let Some(event) = due(&mut self.standbys, sent, now)
@@ -242,21 +242,21 @@ fn second(event: FeedEvent) -> Input {
     Input::StandInFed { stream: STREAM, event }
 }
 
-fn opened(line: &mut FeedConnection, names: &mut u64) -> FeedEvent {
+fn opened(connection: &mut FeedConnection, names: &mut u64) -> FeedEvent {
     *names += 1;
-    (line.name, line.under_way) = (Some(*names), VecDeque::new());
+    (connection.name, connection.under_way) = (Some(*names), VecDeque::new());
     FeedEvent::Opened { subscription: *names, connect_ms: 1 }
 }
 
-fn closed(line: &mut FeedConnection) -> Option<FeedEvent> {
+fn closed(connection: &mut FeedConnection) -> Option<FeedEvent> {
     let reason = "the server closed the connection".to_owned();
-    line.name.take().map(|subscription| FeedEvent::Closed { subscription, kind: EndKind::Closed, reason })
+    connection.name.take().map(|subscription| FeedEvent::Closed { subscription, kind: EndKind::Closed, reason })
 }
 
-fn due(line: &mut FeedConnection, n: u64, now: Now) -> Option<FeedEvent> {
-    let subscription = line.name?;
-    line.under_way.push_back(n);
-    let n = (line.under_way.len() > line.late).then(|| line.under_way.pop_front()).flatten()?;
+fn due(connection: &mut FeedConnection, n: u64, now: Now) -> Option<FeedEvent> {
+    let subscription = connection.name?;
+    connection.under_way.push_back(n);
+    let n = (connection.under_way.len() > connection.late).then(|| connection.under_way.pop_front()).flatten()?;
     let frame = Frame { kind: FrameKind::Text, payload: Bytes::from(text(n)), received_at_ns: now.wall_ns };
     Some(FeedEvent::Frames { subscription, frames: vec![frame] })
 }
@@ -410,7 +410,8 @@ fn an_exclusive_session_keeps_the_first_connection() {
     let mut rig = Rig::new(settings());
     let mut own_since_ms = rig.now_ms;
     for _ in 0..12_000 {
-        let (connects, stands_in) = (rig.connects, rig.stand_in.as_ref().is_some_and(|line| line.name.is_some()));
+        let (connects, stands_in) =
+            (rig.connects, rig.stand_in.as_ref().is_some_and(|connection| connection.name.is_some()));
         rig.tick();
         if rig.connects > connects {
             rig.close_own();

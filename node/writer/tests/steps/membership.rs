@@ -107,10 +107,10 @@ fn a_standby_message_for_a_departed_stream_triggers_a_greeting_and_disturbs_no_o
     while fixture.writer.next_message().is_some() {}
     let message = StandbyMessage::Frames { subscription: 7, first_index: 90, frames: Vec::new() };
     fixture.give(Input::FromStandby { stream: SECOND_STREAM, message });
-    let said: Vec<RelayMessage> = std::iter::from_fn(|| fixture.writer.next_message()).collect();
+    let messages: Vec<RelayMessage> = std::iter::from_fn(|| fixture.writer.next_message()).collect();
     assert!(
-        said.iter().any(|said| matches!(said, RelayMessage::ToStandby(SECOND_STREAM, OwnerMessage::Greet))),
-        "{said:?}"
+        messages.iter().any(|message| matches!(message, RelayMessage::ToStandby(SECOND_STREAM, OwnerMessage::Greet))),
+        "{messages:?}"
     );
     assert_eq!(
         fixture.count_outputs(|output| matches!(output, Output::EndRelay | Output::Close)),

@@ -41,7 +41,7 @@ fn numbered() -> SequenceFields {
     SequenceFields::new("/data/u", Predecessor::Number("/data/pu"), &["/stream"]).expect("pointers")
 }
 
-struct Scene {
+struct Fixture {
     writer: Writer,
     identity: MessageIdentity,
     now_ms: u64,
@@ -55,7 +55,7 @@ struct Scene {
     asked: Vec<BackfillRange>,
 }
 
-impl Scene {
+impl Fixture {
     fn new() -> Self {
         Self::with(|settings| settings)
     }
@@ -69,12 +69,12 @@ impl Scene {
             StreamSettings { identity: identity.clone(), merge, order, buffer_bytes_max, ..defaults::settings() };
         let writer = Writer::new([change(settings)], 7);
         let (sent, written, events, asked) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        let mut scene = Self { writer, identity, now_ms: 1_000, sent, aligned: false, written, events, asked };
-        scene.put(Input::Assume(AssignedRole::Owner { epoch: Epoch(1) }));
-        scene.put(defaults::fed(FeedEvent::Opened { subscription: OWN, connect_ms: 1 }));
-        defaults::standby_connected(2, 9).into_iter().for_each(|input| scene.put(input));
-        scene.put(defaults::from_standby(StandbyMessage::Subscription(Some(STANDBY))));
-        scene
+        let mut fixture = Self { writer, identity, now_ms: 1_000, sent, aligned: false, written, events, asked };
+        fixture.put(Input::Assume(AssignedRole::Owner { epoch: Epoch(1) }));
+        fixture.put(defaults::fed(FeedEvent::Opened { subscription: OWN, connect_ms: 1 }));
+        defaults::standby_connected(2, 9).into_iter().for_each(|input| fixture.put(input));
+        fixture.put(defaults::from_standby(StandbyMessage::Subscription(Some(STANDBY))));
+        fixture
     }
 
     fn put(&mut self, input: Input) {
@@ -122,12 +122,12 @@ impl Scene {
         Frame { kind: FrameKind::Text, payload: payload.clone(), received_at_ns: self.now_ms * 1_000_000 }
     }
 
-    fn own_line(&mut self, payload: &Bytes) {
+    fn deliver_own(&mut self, payload: &Bytes) {
         let frames = vec![self.frame(payload)];
         self.put(defaults::fed(FeedEvent::Frames { subscription: OWN, frames }));
     }
 
-    fn standbys_line(&mut self, payload: &Bytes) {
+    fn deliver_standby(&mut self, payload: &Bytes) {
         let frame = self.frame(payload);
         self.sent.push(frame.clone());
         let (first_index, received_at_ns) = (self.sent.len() as u64, frame.received_at_ns);
@@ -152,13 +152,13 @@ impl Scene {
     }
 
     /// Runs the feed. `has` returns whether the owner's and the standby's subscriptions deliver a message.
-    fn play(&mut self, feed: &[Bytes], has: impl Fn(usize) -> [bool; 2]) {
+    fn run_feed(&mut self, feed: &[Bytes], has: impl Fn(usize) -> [bool; 2]) {
         for n in 0..feed.len() + SKEW {
             if let Some(payload) = feed.get(n).filter(|_| has(n)[0]) {
-                self.own_line(payload);
+                self.deliver_own(payload);
             }
             if let Some(late) = n.checked_sub(SKEW).filter(|late| has(*late)[1]) {
-                self.standbys_line(&feed[late]);
+                self.deliver_standby(&feed[late]);
             }
             self.passes(EVERY_MS);
         }
@@ -173,13 +173,13 @@ impl Scene {
 }
 
 fn name(payload: &Bytes) -> String {
-    let place = numbered().range(payload).expect("a number");
+    let range = numbered().range(payload).expect("a number");
     let document: serde_json::Value = serde_json::from_slice(payload).expect("JSON");
     let stream = document["stream"].as_str().expect("a stream");
-    if place.from == place.to {
-        format!("{stream} {}", place.to)
+    if range.from == range.to {
+        format!("{stream} {}", range.to)
     } else {
-        format!("{stream} {} to {}", place.from, place.to)
+        format!("{stream} {} to {}", range.from, range.to)
     }
 }
 
@@ -192,25 +192,25 @@ fn is_lost(n: usize) -> [bool; 2] {
 #[test]
 fn messages_of_either_subscription_are_written_in_order_and_the_missing_are_reported() {
     let feed = feed();
-    let mut scene = Scene::new();
-    scene.play(&feed, |n| is_lost(n).map(|lost| !lost));
-    assert!(scene.aligned);
+    let mut fixture = Fixture::new();
+    fixture.run_feed(&feed, |n| is_lost(n).map(|lost| !lost));
+    assert!(fixture.aligned);
     let is_there = |n: &usize| is_lost(*n) != [true; 2];
     let expected: Vec<&Bytes> = (0..feed.len()).filter(is_there).map(|n| &feed[n]).collect();
     let by_stream = |messages: &mut dyn Iterator<Item = &Bytes>| {
         let mut streams: BTreeMap<u128, Vec<u64>> = BTreeMap::new();
         for message in messages {
-            let place = numbered().range(message).expect("a number");
-            streams.entry(place.channel).or_default().push(place.to);
+            let range = numbered().range(message).expect("a number");
+            streams.entry(range.channel).or_default().push(range.to);
         }
         streams
     };
-    assert_eq!(scene.written.len(), expected.len());
-    assert_eq!(by_stream(&mut scene.written.iter()), by_stream(&mut expected.into_iter()));
+    assert_eq!(fixture.written.len(), expected.len());
+    assert_eq!(by_stream(&mut fixture.written.iter()), by_stream(&mut expected.into_iter()));
     let missing: BTreeSet<String> = (0..feed.len()).filter(|n| !is_there(n)).map(|n| name(&feed[n])).collect();
     assert!(missing.len() > 10);
-    assert_eq!(scene.reported("gap"), missing);
-    assert_eq!(scene.reported("gap.filled"), BTreeSet::new());
+    assert_eq!(fixture.reported("gap"), missing);
+    assert_eq!(fixture.reported("gap.filled"), BTreeSet::new());
 }
 
 #[test]
@@ -219,21 +219,21 @@ fn a_late_message_is_reordered_or_reported_once_the_holdback_has_expired() {
     let is_of = |message: &&Bytes| name(message).starts_with("s3@");
     let feed: Vec<Bytes> = feed.iter().filter(is_of).take(8).cloned().collect();
     assert_eq!(feed.len(), 8);
-    let mut scene = Scene::new();
+    let mut fixture = Fixture::new();
     let order = [0, 2, 3, 1, 4, 6, 7];
     for n in order {
-        scene.own_line(&feed[n]);
-        scene.passes(EVERY_MS);
+        fixture.deliver_own(&feed[n]);
+        fixture.passes(EVERY_MS);
     }
-    scene.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
-    let place = |message: &Bytes| feed.iter().position(|other| other == message).expect("a message of the feed");
-    assert_eq!(scene.written.iter().map(place).collect::<Vec<_>>(), [0, 1, 2, 3, 4, 6, 7]);
-    assert_eq!(scene.reported("gap"), BTreeSet::from([name(&feed[5])]));
-    scene.own_line(&feed[5]);
-    scene.own_line(&feed[5]);
-    scene.passes(100);
-    assert_eq!(scene.written.last(), Some(&feed[5]));
-    assert_eq!(scene.reported("gap.filled"), BTreeSet::from([name(&feed[5])]));
+    fixture.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
+    let position = |message: &Bytes| feed.iter().position(|other| other == message).expect("a message of the feed");
+    assert_eq!(fixture.written.iter().map(position).collect::<Vec<_>>(), [0, 1, 2, 3, 4, 6, 7]);
+    assert_eq!(fixture.reported("gap"), BTreeSet::from([name(&feed[5])]));
+    fixture.deliver_own(&feed[5]);
+    fixture.deliver_own(&feed[5]);
+    fixture.passes(100);
+    assert_eq!(fixture.written.last(), Some(&feed[5]));
+    assert_eq!(fixture.reported("gap.filled"), BTreeSet::from([name(&feed[5])]));
 }
 
 /// Returns `count` updates of one symbol.
@@ -245,55 +245,55 @@ fn of_one(count: usize) -> Vec<Bytes> {
 #[test]
 fn messages_that_neither_subscription_has_are_backfilled_and_written_once() {
     let feed = of_one(8);
-    let mut scene = Scene::new();
-    let found = |frames: &[&Bytes], scene: &Scene| Input::Backfilled {
+    let mut fixture = Fixture::new();
+    let found = |frames: &[&Bytes], fixture: &Fixture| Input::Backfilled {
         stream: defaults::STREAM,
-        found: Ok(frames.iter().map(|payload| scene.frame(payload)).collect()),
+        found: Ok(frames.iter().map(|payload| fixture.frame(payload)).collect()),
     };
     for n in [0, 1, 4, 5, 7] {
-        scene.own_line(&feed[n]);
-        scene.passes(EVERY_MS);
+        fixture.deliver_own(&feed[n]);
+        fixture.passes(EVERY_MS);
     }
-    assert!(scene.asked.is_empty(), "the messages may still arrive");
-    scene.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
+    assert!(fixture.asked.is_empty(), "the messages may still arrive");
+    fixture.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
     let numbers = |n: usize, m: usize| {
-        let place = |n: usize| numbered().range(&feed[n]).expect("a number");
-        BackfillRange { channel: "s3@depth@100ms".into(), from: place(n).from, to: place(m).to }
+        let range = |n: usize| numbered().range(&feed[n]).expect("a number");
+        BackfillRange { channel: "s3@depth@100ms".into(), from: range(n).from, to: range(m).to }
     };
-    let asked = |scene: &mut Scene| {
-        scene.passes(300);
-        std::mem::take(&mut scene.asked)
+    let asked = |fixture: &mut Fixture| {
+        fixture.passes(300);
+        std::mem::take(&mut fixture.asked)
     };
-    assert_eq!(asked(&mut scene), [numbers(2, 3)], "one after the other");
+    assert_eq!(asked(&mut fixture), [numbers(2, 3)], "one after the other");
     // A partial response that also has messages which were not requested.
-    scene.put(found(&[&feed[1], &feed[2], &feed[5], &Bytes::from_static(b"{}")], &scene));
-    assert_eq!(asked(&mut scene), [numbers(3, 3)], "the rest");
-    scene.put(found(&[&feed[2], &feed[3]], &scene));
-    assert_eq!(asked(&mut scene), [numbers(6, 6)]);
-    scene.put(found(&[], &scene));
-    assert_eq!(asked(&mut scene), [], "the archive lacks the last one");
-    let place = |message: &Bytes| feed.iter().position(|other| other == message).expect("a message of the feed");
-    assert_eq!(scene.written.iter().map(place).collect::<Vec<_>>(), [0, 1, 4, 5, 7, 2, 3]);
-    assert_eq!(scene.events.iter().filter(|event| event.kind == "backfill.failed").count(), 1);
-    scene.own_line(&feed[3]);
-    scene.own_line(&feed[6]);
-    scene.passes(100);
-    assert_eq!(scene.written.last(), Some(&feed[6]));
-    assert_eq!(scene.written.len(), 8, "a duplicate, although no subscription had delivered it before");
+    fixture.put(found(&[&feed[1], &feed[2], &feed[5], &Bytes::from_static(b"{}")], &fixture));
+    assert_eq!(asked(&mut fixture), [numbers(3, 3)], "the rest");
+    fixture.put(found(&[&feed[2], &feed[3]], &fixture));
+    assert_eq!(asked(&mut fixture), [numbers(6, 6)]);
+    fixture.put(found(&[], &fixture));
+    assert_eq!(asked(&mut fixture), [], "the archive lacks the last one");
+    let position = |message: &Bytes| feed.iter().position(|other| other == message).expect("a message of the feed");
+    assert_eq!(fixture.written.iter().map(position).collect::<Vec<_>>(), [0, 1, 4, 5, 7, 2, 3]);
+    assert_eq!(fixture.events.iter().filter(|event| event.kind == "backfill.failed").count(), 1);
+    fixture.deliver_own(&feed[3]);
+    fixture.deliver_own(&feed[6]);
+    fixture.passes(100);
+    assert_eq!(fixture.written.last(), Some(&feed[6]));
+    assert_eq!(fixture.written.len(), 8, "a duplicate, although no subscription had delivered it before");
 }
 
 #[test]
 fn gaps_are_written_as_records_if_configured() {
     let feed = of_one(4);
     for tells_gaps in [true, false] {
-        let mut scene = Scene::with(|settings| StreamSettings { tells_gaps, ..settings });
+        let mut fixture = Fixture::with(|settings| StreamSettings { tells_gaps, ..settings });
         for n in [0, 1, 3] {
-            scene.own_line(&feed[n]);
+            fixture.deliver_own(&feed[n]);
         }
-        scene.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
+        fixture.passes(HOLDBACK_MS + LOST_WAIT_MS + 100);
         let reported: Vec<Event> =
-            scene.written.iter().filter_map(|payload| serde_json::from_slice(payload).ok()).collect();
-        let gaps: Vec<Event> = scene.events.iter().filter(|event| event.kind == "gap").cloned().collect();
+            fixture.written.iter().filter_map(|payload| serde_json::from_slice(payload).ok()).collect();
+        let gaps: Vec<Event> = fixture.events.iter().filter(|event| event.kind == "gap").cloned().collect();
         assert_eq!(gaps.len(), 1);
         assert_eq!(reported, if tells_gaps { gaps } else { Vec::new() });
     }
@@ -301,26 +301,26 @@ fn gaps_are_written_as_records_if_configured() {
 
 #[test]
 fn a_message_without_a_number_is_written_each_time_it_arrives() {
-    let mut scene = Scene::new();
+    let mut fixture = Fixture::new();
     let (notice, first) = (Bytes::from_static(br#"{"event":"auction"}"#), &feed()[0]);
     for message in [&notice, first, &notice, first, &notice] {
-        scene.own_line(message);
-        scene.passes(EVERY_MS);
+        fixture.deliver_own(message);
+        fixture.passes(EVERY_MS);
     }
-    scene.passes(100);
-    assert_eq!(scene.written, [&notice, first, &notice, &notice].map(Clone::clone));
+    fixture.passes(100);
+    assert_eq!(fixture.written, [&notice, first, &notice, &notice].map(Clone::clone));
 }
 
 #[test]
 fn held_back_messages_are_written_when_the_node_stops() {
-    let mut scene = Scene::new();
+    let mut fixture = Fixture::new();
     let feed = feed();
     let of_one: Vec<&Bytes> = feed.iter().filter(|message| name(message).starts_with("s3@")).take(3).collect();
-    scene.own_line(of_one[0]);
-    scene.own_line(of_one[2]);
-    scene.passes(HOLDBACK_MS / 2);
-    assert_eq!(scene.written, [of_one[0].clone()]);
-    scene.put(Input::Drain);
-    scene.passes(HOLDBACK_MS / 2 - 1);
-    assert_eq!(scene.written, [of_one[0].clone(), of_one[2].clone()]);
+    fixture.deliver_own(of_one[0]);
+    fixture.deliver_own(of_one[2]);
+    fixture.passes(HOLDBACK_MS / 2);
+    assert_eq!(fixture.written, [of_one[0].clone()]);
+    fixture.put(Input::Drain);
+    fixture.passes(HOLDBACK_MS / 2 - 1);
+    assert_eq!(fixture.written, [of_one[0].clone(), of_one[2].clone()]);
 }

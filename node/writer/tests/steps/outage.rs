@@ -190,8 +190,8 @@ impl Outage {
             && let Some(message) = from.writer.next_message()
         {
             to.inbox.push_back(match message {
-                RelayMessage::ToOwner(_, said) => defaults::from_standby(said),
-                RelayMessage::ToStandby(_, said) => defaults::from_owner(said),
+                RelayMessage::ToOwner(_, message) => defaults::from_standby(message),
+                RelayMessage::ToStandby(_, message) => defaults::from_owner(message),
             });
         }
     }

@@ -37,15 +37,15 @@ impl SequenceOrder {
         if self.backfill.asked.is_some() || now_ms < self.backfill.rests_until_ms {
             return None;
         }
-        let (place, channel) = self.missing.next_to_ask()?;
-        self.backfill.asked = Some(place);
-        Some(BackfillRange { channel, from: place.from, to: place.to })
+        let (range, channel) = self.missing.next_to_ask()?;
+        self.backfill.asked = Some(range);
+        Some(BackfillRange { channel, from: range.from, to: range.to })
     }
 
     /// Returns whether a message fills numbers that were reported missing, and if so marks them as filled.
     pub(crate) fn fills(&mut self, payload: &[u8]) -> bool {
-        let Some(place) = self.numbered.range(payload).filter(|place| self.missing.lacks(*place)) else { return false };
-        self.missing.fill(place);
+        let Some(range) = self.numbered.range(payload).filter(|range| self.missing.lacks(*range)) else { return false };
+        self.missing.fill(range);
         true
     }
 

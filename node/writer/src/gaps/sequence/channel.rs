@@ -46,13 +46,13 @@ pub(super) enum SequenceStep {
 
 impl SequenceChannel {
     /// Starts a channel at this message. Nothing is known about earlier ones.
-    pub(super) fn new(name: Arc<str>, place: SequenceRange, (read_ms, now_ms): (u64, u64)) -> Self {
-        let next = place.to.saturating_add(1);
+    pub(super) fn new(name: Arc<str>, range: SequenceRange, read_ms: u64, now_ms: u64) -> Self {
+        let next = range.to.saturating_add(1);
         Self { name, waiting: BTreeMap::new(), next, advanced_ms: now_ms, read_ms, below: None }
     }
 
-    pub(super) fn is_early(&self, place: SequenceRange) -> bool {
-        place.from > self.next
+    pub(super) fn is_early(&self, range: SequenceRange) -> bool {
+        range.from > self.next
     }
 
     /// Removes the first held-back frame if it no longer has a missing predecessor.
@@ -61,19 +61,25 @@ impl SequenceChannel {
         Some(first.remove())
     }
 
-    /// Records a message. The sequence counts as restarted once lower numbers have risen for `anew_ms` while the
+    /// Records a message. The sequence counts as restarted once lower numbers have risen for `restart_after_ms` while the
     /// highest has not.
-    pub(super) fn note(&mut self, place: SequenceRange, (read_ms, now_ms): (u64, u64), anew_ms: u64) -> SequenceStep {
-        let next = place.to.saturating_add(1);
-        let mut step = match place.from.checked_sub(self.next) {
-            Some(1..) => SequenceStep::Skips { from: self.next, to: place.from - 1, after_ms: self.read_ms },
+    pub(super) fn note(
+        &mut self,
+        range: SequenceRange,
+        read_ms: u64,
+        now_ms: u64,
+        restart_after_ms: u64,
+    ) -> SequenceStep {
+        let next = range.to.saturating_add(1);
+        let mut step = match range.from.checked_sub(self.next) {
+            Some(1..) => SequenceStep::Skips { from: self.next, to: range.from - 1, after_ms: self.read_ms },
             Some(0) => SequenceStep::InOrder,
             None => SequenceStep::Late,
         };
-        if place.to < self.next {
-            let since_ms = self.below.filter(|run| run.next == place.from).map_or(now_ms, |run| run.since_ms);
+        if range.to < self.next {
+            let since_ms = self.below.filter(|run| run.next == range.from).map_or(now_ms, |run| run.since_ms);
             self.below = Some(LowerRun { next, since_ms });
-            if now_ms.saturating_sub(since_ms.max(self.advanced_ms)) < anew_ms {
+            if now_ms.saturating_sub(since_ms.max(self.advanced_ms)) < restart_after_ms {
                 return step;
             }
             step = SequenceStep::Restarted;
@@ -87,33 +93,37 @@ impl SequenceChannel {
 mod tests {
     use super::*;
 
-    const ANEW_MS: u64 = 1_000;
+    const RESTART_AFTER_MS: u64 = 1_000;
 
-    fn place(from: u64, to: u64) -> SequenceRange {
+    fn range(from: u64, to: u64) -> SequenceRange {
         SequenceRange { channel: 1, from, to }
     }
 
     fn channel() -> SequenceChannel {
-        SequenceChannel::new("btc".into(), place(9, 10), (70, 0))
+        SequenceChannel::new("btc".into(), range(9, 10), 70, 0)
     }
 
     #[test]
     fn skipped_numbers_are_named() {
         let mut channel = channel();
-        assert_eq!(channel.note(place(11, 11), (71, 1), ANEW_MS), SequenceStep::InOrder);
-        assert!(channel.is_early(place(13, 15)) && !channel.is_early(place(12, 15)));
+        assert_eq!(channel.note(range(11, 11), 71, 1, RESTART_AFTER_MS), SequenceStep::InOrder);
+        assert!(channel.is_early(range(13, 15)) && !channel.is_early(range(12, 15)));
         assert_eq!(
-            channel.note(place(14, 15), (72, 2), ANEW_MS),
+            channel.note(range(14, 15), 72, 2, RESTART_AFTER_MS),
             SequenceStep::Skips { from: 12, to: 13, after_ms: 71 }
         );
-        assert_eq!(channel.note(place(12, 12), (73, 3), ANEW_MS), SequenceStep::Late);
-        assert_eq!(channel.note(place(15, 17), (74, 4), ANEW_MS), SequenceStep::Late, "it overlaps, and goes further");
-        assert_eq!(channel.note(place(18, 18), (75, 5), ANEW_MS), SequenceStep::InOrder);
+        assert_eq!(channel.note(range(12, 12), 73, 3, RESTART_AFTER_MS), SequenceStep::Late);
         assert_eq!(
-            channel.note(place(u64::MAX, u64::MAX), (76, 6), ANEW_MS),
+            channel.note(range(15, 17), 74, 4, RESTART_AFTER_MS),
+            SequenceStep::Late,
+            "it overlaps, and goes further"
+        );
+        assert_eq!(channel.note(range(18, 18), 75, 5, RESTART_AFTER_MS), SequenceStep::InOrder);
+        assert_eq!(
+            channel.note(range(u64::MAX, u64::MAX), 76, 6, RESTART_AFTER_MS),
             SequenceStep::Skips { from: 19, to: u64::MAX - 1, after_ms: 75 }
         );
-        assert_eq!(channel.note(place(u64::MAX, u64::MAX), (77, 7), ANEW_MS), SequenceStep::InOrder);
+        assert_eq!(channel.note(range(u64::MAX, u64::MAX), 77, 7, RESTART_AFTER_MS), SequenceStep::InOrder);
     }
 
     #[test]
@@ -121,15 +131,18 @@ mod tests {
         let mut channel = channel();
         for (number, at_ms) in (1..=8).zip(10..) {
             assert_eq!(
-                channel.note(place(number, number), (0, at_ms), ANEW_MS),
+                channel.note(range(number, number), 0, at_ms, RESTART_AFTER_MS),
                 SequenceStep::Late,
                 "a burst of old ones"
             );
         }
-        assert_eq!(channel.note(place(11, 11), (0, 5_000), ANEW_MS), SequenceStep::InOrder);
-        assert_eq!(channel.note(place(1, 1), (0, 6_500), ANEW_MS), SequenceStep::Late);
-        assert_eq!(channel.note(place(2, 2), (0, 7_000), ANEW_MS), SequenceStep::Late);
-        assert_eq!(channel.note(place(3, 3), (0, 7_500), ANEW_MS), SequenceStep::Restarted);
-        assert_eq!(channel.note(place(5, 5), (0, 7_501), ANEW_MS), SequenceStep::Skips { from: 4, to: 4, after_ms: 0 });
+        assert_eq!(channel.note(range(11, 11), 0, 5_000, RESTART_AFTER_MS), SequenceStep::InOrder);
+        assert_eq!(channel.note(range(1, 1), 0, 6_500, RESTART_AFTER_MS), SequenceStep::Late);
+        assert_eq!(channel.note(range(2, 2), 0, 7_000, RESTART_AFTER_MS), SequenceStep::Late);
+        assert_eq!(channel.note(range(3, 3), 0, 7_500, RESTART_AFTER_MS), SequenceStep::Restarted);
+        assert_eq!(
+            channel.note(range(5, 5), 0, 7_501, RESTART_AFTER_MS),
+            SequenceStep::Skips { from: 4, to: 4, after_ms: 0 }
+        );
     }
 }

@@ -73,9 +73,9 @@ impl SequenceHoles {
             let Some(key) = self.reported.pop_front() else { break };
             self.holes.remove(&key);
         }
-        let place = (hole.since_ms, (channel, from));
-        let at = self.unreported.partition_point(|other| *other <= place);
-        self.unreported.insert(at, place);
+        let range = (hole.since_ms, (channel, from));
+        let at = self.unreported.partition_point(|other| *other <= range);
+        self.unreported.insert(at, range);
         self.holes.insert((channel, from), hole);
     }
 
@@ -153,10 +153,10 @@ impl SequenceHoles {
                     found =
                         Some((SequenceRange { channel: *channel, from: *from, to: hole.to }, Arc::clone(&hole.name)))
                 }
-                Some((place, _))
-                    if place.channel == *channel && *from > place.to && hole.to - place.from < NUMBERS_ASKED =>
+                Some((range, _))
+                    if range.channel == *channel && *from > range.to && hole.to - range.from < NUMBERS_ASKED =>
                 {
-                    place.to = hole.to;
+                    range.to = hole.to;
                 }
                 Some(_) => break,
             }
@@ -256,7 +256,7 @@ mod tests {
         Hole { name: "btc".into(), to, read_ms: (since_ms, since_ms + 5), since_ms }
     }
 
-    fn place(from: u64, to: u64) -> SequenceRange {
+    fn range(from: u64, to: u64) -> SequenceRange {
         SequenceRange { channel: 1, from, to }
     }
 
@@ -274,9 +274,9 @@ mod tests {
         missing.push((1, 5), hole(9, 0));
         missing.push((1, 12), hole(12, 10));
         missing.push((2, 5), hole(5, 10));
-        missing.fill(place(7, 7));
-        missing.fill(place(1, 5));
-        missing.fill(place(12, 14));
+        missing.fill(range(7, 7));
+        missing.fill(range(1, 5));
+        missing.fill(range(12, 14));
         assert_eq!(reported(&mut missing, WAIT_MS - 1), []);
         assert_eq!(reported(&mut missing, WAIT_MS), [(true, 3, "btc 6, btc 8 to 9".to_owned())]);
     }
@@ -286,12 +286,12 @@ mod tests {
         let mut missing = SequenceHoles::default();
         missing.push((1, 5), hole(9, 0));
         assert_eq!(reported(&mut missing, WAIT_MS), [(true, 5, "btc 5 to 9".to_owned())]);
-        missing.fill(place(6, 7));
-        missing.fill(place(7, 8));
+        missing.fill(range(6, 7));
+        missing.fill(range(7, 8));
         assert_eq!(reported(&mut missing, WAIT_MS + 1), [(false, 3, "btc 6 to 7, btc 8".to_owned())]);
-        missing.fill(place(1, 20));
+        missing.fill(range(1, 20));
         assert_eq!(reported(&mut missing, 60_000), [(false, 2, "btc 9, btc 5".to_owned())]);
-        missing.fill(place(1, 20));
+        missing.fill(range(1, 20));
         assert_eq!(reported(&mut missing, 120_000), []);
     }
 
@@ -318,14 +318,14 @@ mod tests {
         }
         missing.due_reports(WAIT_MS, WAIT_MS);
         let mut asked = Vec::new();
-        while let Some((place, _)) = missing.next_to_ask() {
-            asked.push((place.channel, place.from, place.to));
+        while let Some((range, _)) = missing.next_to_ask() {
+            asked.push((range.channel, range.from, range.to));
         }
         assert_eq!(asked, [(1, 5, 702), (1, 2_000, 2_500), (2, 5, 5)], "in the order in which they were reported");
-        missing.fill(place(5, 8));
-        missing.ask_again(place(5, 702));
-        assert_eq!(missing.next_to_ask().map(|(place, _)| (place.from, place.to)), Some((9, 702)));
-        assert!(missing.lacks(place(1, 9)) && !missing.lacks(place(5, 8)) && !missing.lacks(place(703, 1_999)));
+        missing.fill(range(5, 8));
+        missing.ask_again(range(5, 702));
+        assert_eq!(missing.next_to_ask().map(|(range, _)| (range.from, range.to)), Some((9, 702)));
+        assert!(missing.lacks(range(1, 9)) && !missing.lacks(range(5, 8)) && !missing.lacks(range(703, 1_999)));
     }
 
     #[test]

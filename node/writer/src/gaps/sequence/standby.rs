@@ -16,8 +16,8 @@ const LOOKUPS_MAX: u64 = 1_024;
 impl SequenceOrder {
     /// Notes the number of a frame that is retained and not merged.
     pub(crate) fn observe(&mut self, payload: &Payload, now_ms: u64) {
-        if let Some(place) = self.numbered.range(&payload.bytes) {
-            self.note(place, payload, (now_ms, true));
+        if let Some(range) = self.numbered.range(&payload.bytes) {
+            self.note(range, payload, now_ms, true);
         }
     }
 

@@ -13,9 +13,10 @@ impl World {
     pub(super) fn connect(&mut self, actor: Actor, number: StreamNo) {
         let socket = self.net.prng.next() | 1;
         let first_us = self.net.now_us;
-        let is_refused = self.plan.gives_up && self.net.prng.chance(REFUSED_RATE) && self.has_other_line(actor, number);
+        let is_refused =
+            self.plan.gives_up && self.net.prng.chance(REFUSED_RATE) && self.has_other_subscription(actor, number);
         let Some(writer) = self.nodes[actor.node].writer_of(actor) else { return };
-        if !writer.has_line(number) || writer.socket(number).is_some() || writer.has_given_up(number) {
+        if !writer.has_subscription(number) || writer.socket(number).is_some() || writer.has_given_up(number) {
             return;
         }
         if is_refused {
@@ -28,11 +29,11 @@ impl World {
             stream.starts_us.push(first_us);
         }
         let position = stream.feed.partition_point(|message| message.sent_us < first_us);
-        self.plan_frame((actor, number), socket, position);
+        self.plan_frame(actor, number, socket, position);
     }
 
     /// Returns true if another node reads the same feed. Unread messages can be neither delivered nor reported missing.
-    fn has_other_line(&mut self, actor: Actor, stream: StreamNo) -> bool {
+    fn has_other_subscription(&mut self, actor: Actor, stream: StreamNo) -> bool {
         let now_us = self.net.now_us;
         let others = self.nodes.iter_mut().enumerate().filter(|(node, _)| *node != actor.node);
         others
@@ -41,7 +42,7 @@ impl World {
     }
 
     /// Schedules a connection's next frame. Frames arrive in order unless the run reorders them.
-    fn plan_frame(&mut self, (actor, number): (Actor, StreamNo), socket: u64, position: usize) {
+    fn plan_frame(&mut self, actor: Actor, number: StreamNo, socket: u64, position: usize) {
         let stream = &self.streams[number];
         let Some(message) = stream.feed.get(position) else { return };
         let jitter_us = self.net.prng.exponential_ms(1.0);
@@ -49,7 +50,7 @@ impl World {
         self.net.at(at_us, Event::To(actor, Input::Frame { stream: number, socket, position }));
     }
 
-    pub(super) fn frame(&mut self, (actor, number): (Actor, StreamNo), socket: u64, position: usize) {
+    pub(super) fn frame(&mut self, actor: Actor, number: StreamNo, socket: u64, position: usize) {
         let is_late = self.plan.reorder_ms > 0.0 && self.net.prng.chance(0.2);
         let Some(writer) = self.nodes[actor.node].writer_of(actor) else { return };
         if writer.socket(number) != Some(socket) {
@@ -80,7 +81,7 @@ impl World {
             }
             writer.frame(number, self.streams[number].payload_for(position, socket), &mut self.net);
         }
-        self.plan_frame((actor, number), socket, position + 1);
+        self.plan_frame(actor, number, socket, position + 1);
     }
 
     /// Connects a standby to the owner that it knows, and retries if refused.

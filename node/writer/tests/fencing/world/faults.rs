@@ -104,13 +104,13 @@ impl World {
             Fault::ReplaceStandby => self.replace_standby(writer),
             Fault::FlapOwner => self.flap(stream, owner),
             Fault::FlapStandby => standby.into_iter().for_each(|standby| self.flap(stream, standby)),
-            Fault::GiveUpOwner => self.end_line(stream, owner),
-            Fault::GiveUpStandby => standby.into_iter().for_each(|standby| self.end_line(stream, standby)),
+            Fault::GiveUpOwner => self.end_subscription(stream, owner),
+            Fault::GiveUpStandby => standby.into_iter().for_each(|standby| self.end_subscription(stream, standby)),
             Fault::BreakRelay => {
                 let sessions: Vec<u64> = self.net.sessions.keys().copied().collect();
                 sessions.into_iter().for_each(|session| self.net.end_session(session));
             }
-            Fault::ForgetStandby => self.forget_standby((writer, stream), owner),
+            Fault::ForgetStandby => self.forget_standby(writer, stream, owner),
             Fault::StallKafka { lasts_us } => self.net.kafka_answers_from_us = self.net.now_us + lasts_us,
             Fault::ForgetMarker { lasts_us, blow } => {
                 self.forgets_for_us = Some(lasts_us);
@@ -166,7 +166,7 @@ impl World {
         self.assign(writer, owner, other);
     }
 
-    fn forget_standby(&mut self, (writer, stream): (WriterNo, StreamNo), owner: NodeId) {
+    fn forget_standby(&mut self, writer: WriterNo, stream: StreamNo, owner: NodeId) {
         if self.frozen_until(owner).is_none()
             && let Some(writer) = self.nodes[owner].writer(writer)
         {
@@ -184,13 +184,13 @@ impl World {
         }
     }
 
-    fn end_line(&mut self, stream: StreamNo, node: NodeId) {
+    fn end_subscription(&mut self, stream: StreamNo, node: NodeId) {
         let number = self.plan.writer_of(stream);
         let Self { nodes, net, .. } = self;
         if nodes[node].frozen_until_us <= net.now_us
             && let Some(writer) = nodes[node].writer(number).filter(|writer| writer.socket(stream).is_some())
         {
-            writer.end_line(stream, net);
+            writer.end_subscription(stream, net);
             net.after_ms(RELIEF_MS, Event::Relieve(stream));
         }
     }

@@ -37,7 +37,7 @@ impl World {
 
     pub(super) fn leader_tick(&mut self) {
         self.net.after_ms(TICK_MS, Event::LeaderLooks);
-        (0..self.plan.writers.len()).for_each(|writer| self.place(writer));
+        (0..self.plan.writers.len()).for_each(|writer| self.solve_writer(writer));
     }
 
     /// Picks the successor of a failed owner: the standby, unless only the second standby holds everything.
@@ -65,7 +65,7 @@ impl World {
     }
 
     /// Models `control::solve` and `restarted_owners` for one writer.
-    fn place(&mut self, writer: WriterNo) {
+    fn solve_writer(&mut self, writer: WriterNo) {
         let Assignment { owner, standby, reserve, .. } = self.register.read(writer);
         let able = self.able(writer, [standby, reserve]);
         let needs_epoch = self.nodes[owner].needs_epoch(writer);

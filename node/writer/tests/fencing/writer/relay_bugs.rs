@@ -17,42 +17,42 @@ pub(crate) struct RelayBugs {
     /// [`Bug::PrefixAcks`]: the index up to which a subscription's frames count as resolved.
     prefixes: HashMap<SubscriptionId, u64>,
     /// [`Bug::TrailsAhead`]: the records of the previous message.
-    trail: Vec<(RecordId, Fingerprint)>,
+    recent_commits: Vec<(RecordId, Fingerprint)>,
 }
 
 impl RelayBugs {
     pub(crate) fn new(bug: Bug) -> Self {
-        Self { bug, merged: Vec::new(), held_back: Vec::new(), prefixes: HashMap::new(), trail: Vec::new() }
+        Self { bug, merged: Vec::new(), held_back: Vec::new(), prefixes: HashMap::new(), recent_commits: Vec::new() }
     }
 
     /// Falsifies a message that the owner receives from its standby.
-    pub(crate) fn owner_receives(&mut self, said: StandbyMessage) -> StandbyMessage {
-        let (subscription, first_index, frames) = match &said {
+    pub(crate) fn owner_receives(&mut self, message: StandbyMessage) -> StandbyMessage {
+        let (subscription, first_index, frames) = match &message {
             StandbyMessage::Frames { subscription, first_index, frames } => (*subscription, *first_index, frames.len()),
             StandbyMessage::Digests { subscription, first_index, fingerprints, .. } => {
                 (*subscription, *first_index, fingerprints.len())
             }
-            _ => return said,
+            _ => return message,
         };
         if self.bug == Bug::ReleaseBeforeCommit {
             let resolved =
                 |index| Resolved { subscription: SubscriptionId(subscription), index, record: RecordId::UNKNOWN };
             self.merged.extend((first_index..).take(frames).map(resolved));
         }
-        match said {
+        match message {
             StandbyMessage::Digests { received_at_ns, .. } if self.bug == Bug::DigestsForContent => {
                 let frame = Frame { kind: FrameKind::Text, payload: "?".into(), received_at_ns };
                 StandbyMessage::Frames { subscription, first_index, frames: vec![frame; frames] }
             }
-            said => said,
+            message => message,
         }
     }
 
     /// Falsifies a message that the owner sends. Returns `None` if it is held back.
-    pub(crate) fn owner_sends(&mut self, said: OwnerMessage) -> Option<OwnerMessage> {
-        match said {
+    pub(crate) fn owner_sends(&mut self, message: OwnerMessage) -> Option<OwnerMessage> {
+        match message {
             OwnerMessage::Merge { .. } if self.bug == Bug::LateStamps => {
-                self.held_back.push(said);
+                self.held_back.push(message);
                 None
             }
             OwnerMessage::Merge { number, committed, message: ToStandby::Ack(mut ack) } => {
@@ -65,7 +65,7 @@ impl RelayBugs {
 
     /// Returns the held-back messages with the offset of a completed commit.
     pub(crate) fn committed(&mut self, next_offset: (i32, i64)) -> Vec<OwnerMessage> {
-        let stamped = |said| match said {
+        let stamped = |message| match message {
             OwnerMessage::Merge { number, message, .. } => {
                 OwnerMessage::Merge { number, committed: vec![next_offset], message }
             }
@@ -75,14 +75,14 @@ impl RelayBugs {
     }
 
     /// Falsifies a message that the standby receives from its owner.
-    pub(crate) fn standby_receives(&mut self, said: OwnerMessage) -> OwnerMessage {
-        match said {
+    pub(crate) fn standby_receives(&mut self, message: OwnerMessage) -> OwnerMessage {
+        match message {
             // Pretend that the owner remembers the standby, so that the numbering continues.
             OwnerMessage::Welcome { next } if self.bug == Bug::OldNumbers && next.is_empty() => {
                 OwnerMessage::Welcome { next: vec![(0, 1)] }
             }
             OwnerMessage::Trail { committed, records } if self.bug == Bug::TrailsAhead => {
-                OwnerMessage::Trail { committed, records: std::mem::replace(&mut self.trail, records) }
+                OwnerMessage::Trail { committed, records: std::mem::replace(&mut self.recent_commits, records) }
             }
             OwnerMessage::Merge { number, committed, message: ToStandby::Ack(mut ack) }
                 if self.bug == Bug::PlaceEndsEarly =>

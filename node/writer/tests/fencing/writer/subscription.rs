@@ -70,7 +70,7 @@ impl SimulatedSubscription {
 
 impl Writer {
     /// Returns true if the stream has joined and is not leaving.
-    pub(crate) fn has_line(&self, stream: StreamNo) -> bool {
+    pub(crate) fn has_subscription(&self, stream: StreamNo) -> bool {
         let since = self.joined.get(&stream);
         since.is_some_and(|since| self.wanted.contains(&(stream, *since)))
     }
@@ -102,7 +102,7 @@ impl Writer {
     }
 
     /// Drops the connection permanently.
-    pub(crate) fn end_line(&mut self, stream: StreamNo, net: &mut Net) {
+    pub(crate) fn end_subscription(&mut self, stream: StreamNo, net: &mut Net) {
         if self.lose_connection(stream, net) {
             self.refused_for_good(stream, net);
         }

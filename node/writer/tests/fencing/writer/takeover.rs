@@ -40,7 +40,7 @@ pub(super) struct Sequence {
     pub(super) stage: Stages,
     pub(super) producer: Option<Producer>,
     pub(super) tries: usize,
-    look: Option<TailLookup>,
+    lookup: Option<TailLookup>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +51,13 @@ pub(super) enum Stages {
     ReadingTail,
 }
 
+/// The records read from the end of a partition, with their offsets.
+pub(super) struct PartitionTail {
+    pub(super) partition: PartitionNo,
+    pub(super) records: Vec<(i64, Stamped)>,
+    pub(super) ends: Ends,
+}
+
 impl Writer {
     pub(super) fn begin_sequence(&mut self, plan: InitPlan, net: &mut Net) {
         if !plan.ask_first {
@@ -58,7 +65,7 @@ impl Writer {
         }
         let (number, ask_first) = (net.number(), plan.ask_first);
         self.sequence =
-            Some(Sequence { number, plan, stage: Stages::AskingFirst, producer: None, tries: 0, look: None });
+            Some(Sequence { number, plan, stage: Stages::AskingFirst, producer: None, tries: 0, lookup: None });
         if ask_first || self.bug == Bug::CheckBeforeInit {
             self.ask(Stages::AskingFirst, net);
         } else {
@@ -69,8 +76,8 @@ impl Writer {
     fn ask(&mut self, stage: Stages, net: &mut Net) {
         let Some(sequence) = &mut self.sequence else { return };
         sequence.stage = stage;
-        let (opening, epoch) = (sequence.number, sequence.plan.epoch.0);
-        net.after_ms((0.3, 4.0), Event::ReadAssignment { by: self.actor, opening, epoch });
+        let (init_number, epoch) = (sequence.number, sequence.plan.epoch.0);
+        net.after_ms((0.3, 4.0), Event::ReadAssignment { by: self.actor, init_number, epoch });
     }
 
     fn init(&mut self, net: &mut Net) {
@@ -82,7 +89,7 @@ impl Writer {
             _ => writer,
         };
         let opens: BTreeSet<PartitionNo> =
-            sequence.plan.streams.iter().map(|plan| self.means.partitions[number(plan.stream)]).collect();
+            sequence.plan.streams.iter().map(|plan| self.setup.partitions[number(plan.stream)]).collect();
         let mut producer = Producer::new(id, net.number(), opens.into_iter().collect(), self.bug);
         depart(self.actor, &mut producer, net);
         if let Some(timeout_ms) = INIT_TIMEOUTS_MS.get(sequence.tries) {
@@ -122,8 +129,8 @@ impl Writer {
         self.fail(ProducerInitError::Kafka(failure("not opened", remedy)), net);
     }
 
-    pub(super) fn confirmed(&mut self, opening: u64, holds: Option<bool>, net: &mut Net) {
-        let Some(sequence) = self.sequence.as_ref().filter(|sequence| sequence.number == opening) else { return };
+    pub(super) fn confirmed(&mut self, init_number: u64, holds: Option<bool>, net: &mut Net) {
+        let Some(sequence) = self.sequence.as_ref().filter(|sequence| sequence.number == init_number) else { return };
         match (holds, sequence.stage) {
             (None, _) => self.fail(ProducerInitError::Unconfirmed("no leader".to_owned()), net),
             (Some(false), _) => self.fail(ProducerInitError::NotOwner, net),
@@ -150,35 +157,35 @@ impl Writer {
             let streams = plans.iter().map(blind).collect();
             return self.step(twinfeed_writer::Input::Found(TopicLookups { streams }), net);
         }
-        let look = self.look(plans, net);
-        self.findings.push(look);
+        let lookup = self.lookup(plans, net);
+        self.findings.push(lookup);
     }
 
     fn measure_tail(&mut self, net: &mut Net) {
         let Some(sequence) = &mut self.sequence else { return };
         sequence.stage = Stages::ReadingTail;
         let plans = sequence.plan.streams.clone();
-        let look = self.look(plans, net);
+        let lookup = self.lookup(plans, net);
         if let Some(sequence) = &mut self.sequence {
-            sequence.look = Some(look);
+            sequence.lookup = Some(lookup);
         }
         self.go_live(net);
     }
 
-    fn look(&self, plans: Vec<LookupPlan>, net: &mut Net) -> TailLookup {
-        let opening = net.number();
+    fn lookup(&self, plans: Vec<LookupPlan>, net: &mut Net) -> TailLookup {
+        let init_number = net.number();
         let ahead: BTreeSet<PartitionNo> =
-            plans.iter().map(|plan| self.means.partitions[number(plan.stream)]).collect();
+            plans.iter().map(|plan| self.setup.partitions[number(plan.stream)]).collect();
         for partition in ahead.iter().copied() {
-            let measure = Input::MeasureTail { opening, partition, until: None };
+            let measure = Input::MeasureTail { init_number, partition, until: None };
             net.after_ms((0.3, 3.0), Event::To(self.actor, measure));
         }
-        TailLookup { number: opening, plans, ahead, found: Vec::new() }
+        TailLookup { number: init_number, plans, ahead, found: Vec::new() }
     }
 
-    fn look_of(&self, opening: u64) -> Option<&TailLookup> {
-        let opens = self.sequence.as_ref().and_then(|sequence| sequence.look.as_ref());
-        opens.into_iter().chain(&self.findings).find(|look| look.number == opening)
+    fn lookup_of(&self, init_number: u64) -> Option<&TailLookup> {
+        let opens = self.sequence.as_ref().and_then(|sequence| sequence.lookup.as_ref());
+        opens.into_iter().chain(&self.findings).find(|lookup| lookup.number == init_number)
     }
 
     /// Returns how long open transactions may hide a partition's tail.
@@ -193,7 +200,8 @@ impl Writer {
 
     pub(super) fn tail_hidden(
         &mut self,
-        (opening, partition): (u64, PartitionNo),
+        init_number: u64,
+        partition: PartitionNo,
         trouble: Option<PartitionFault>,
         net: &mut Net,
     ) {
@@ -206,22 +214,22 @@ impl Writer {
         if self.bug == Bug::AllWaitForOne && self.sequence.is_some() {
             return self.fail(ProducerInitError::Kafka(failure), net);
         }
-        let Some(look) = self.look_of(opening) else { return };
-        let is_hidden = |plan: &&LookupPlan| self.means.partitions[number(plan.stream)] == partition;
-        let found = look.plans.iter().filter(is_hidden).map(|plan| (plan.stream, Err(failure.clone()))).collect();
-        self.looked((opening, partition), found, net);
+        let Some(lookup) = self.lookup_of(init_number) else { return };
+        let is_hidden = |plan: &&LookupPlan| self.setup.partitions[number(plan.stream)] == partition;
+        let found = lookup.plans.iter().filter(is_hidden).map(|plan| (plan.stream, Err(failure.clone()))).collect();
+        self.lookup_finished(init_number, partition, found, net);
     }
 
     /// Returns the offset from which to read a tail that ends at `end`, or `None` if there is nothing to read.
-    pub(crate) fn tail_start(&self, opening: u64, partition: PartitionNo, end: usize) -> Option<usize> {
-        let plans = self.look_of(opening)?.plans.iter();
-        let plans = plans.filter(|plan| self.means.partitions[number(plan.stream)] == partition);
+    pub(crate) fn tail_start(&self, init_number: u64, partition: PartitionNo, end: usize) -> Option<usize> {
+        let plans = self.lookup_of(init_number)?.plans.iter();
+        let plans = plans.filter(|plan| self.setup.partitions[number(plan.stream)] == partition);
         let from = plans.map(|plan| self.reads_from(plan, end)).min()?;
         (from < end).then_some(from)
     }
 
     fn reads_from(&self, plan: &LookupPlan, end: usize) -> usize {
-        let partition = self.means.partitions[number(plan.stream)] as i32;
+        let partition = self.setup.partitions[number(plan.stream)] as i32;
         match &plan.tail_from {
             TailFrom::End => end,
             TailFrom::Recent(_) if self.bug != Bug::TailFromLastAck => 0,
@@ -232,47 +240,44 @@ impl Writer {
         }
     }
 
-    pub(super) fn tail(
-        &mut self,
-        (opening, partition): (u64, PartitionNo),
-        (read, ends): (Vec<(i64, Stamped)>, Ends),
-        net: &mut Net,
-    ) {
-        let Some(look) = self.look_of(opening) else { return };
+    pub(super) fn tail(&mut self, init_number: u64, tail: PartitionTail, net: &mut Net) {
+        let PartitionTail { partition, records: read, ends } = tail;
+        let Some(lookup) = self.lookup_of(init_number) else { return };
         let unreported = if self.owns_merges() { Bug::RetryWithoutTail } else { Bug::NoTailAtTakeover };
         let is_unreported = self.bug == unreported && self.sequence.is_some();
-        let is_there = |plan: &&LookupPlan| self.means.partitions[number(plan.stream)] == partition;
+        let is_there = |plan: &&LookupPlan| self.setup.partitions[number(plan.stream)] == partition;
         let found = |plan: &LookupPlan| self.in_topic(plan, &read, &ends, is_unreported);
-        let found = look.plans.iter().filter(is_there).map(found).collect();
-        self.looked((opening, partition), found, net);
+        let found = lookup.plans.iter().filter(is_there).map(found).collect();
+        self.lookup_finished(init_number, partition, found, net);
     }
 
     /// Records that a partition has been read for these streams, or cannot be read.
-    fn looked(
+    fn lookup_finished(
         &mut self,
-        (opening, partition): (u64, PartitionNo),
+        init_number: u64,
+        partition: PartitionNo,
         mut streams: Vec<(StreamId, Result<StreamTopicState, WriterFailure>)>,
         net: &mut Net,
     ) {
-        if let Some(position) = self.findings.iter().position(|look| look.number == opening) {
-            let look = &mut self.findings[position];
-            look.ahead.remove(&partition);
-            if look.ahead.is_empty() {
+        if let Some(position) = self.findings.iter().position(|lookup| lookup.number == init_number) {
+            let lookup = &mut self.findings[position];
+            lookup.ahead.remove(&partition);
+            if lookup.ahead.is_empty() {
                 self.findings.remove(position);
             }
             return self.step(twinfeed_writer::Input::Found(TopicLookups { streams }), net);
         }
-        if let Some(look) = self.sequence.as_mut().and_then(|sequence| sequence.look.as_mut()) {
-            look.ahead.remove(&partition);
-            look.found.append(&mut streams);
+        if let Some(lookup) = self.sequence.as_mut().and_then(|sequence| sequence.lookup.as_mut()) {
+            lookup.ahead.remove(&partition);
+            lookup.found.append(&mut streams);
             self.go_live(net);
         }
     }
 
     /// Lets the producer write once all partitions have been read.
     fn go_live(&mut self, net: &mut Net) {
-        let is_done = |look: &TailLookup| look.ahead.is_empty();
-        let Some(sequence) = self.sequence.take_if(|sequence| sequence.look.as_ref().is_some_and(is_done)) else {
+        let is_done = |lookup: &TailLookup| lookup.ahead.is_empty();
+        let Some(sequence) = self.sequence.take_if(|sequence| sequence.lookup.as_ref().is_some_and(is_done)) else {
             return;
         };
         net.reach(self.actor, Step::TailRead);
@@ -285,7 +290,7 @@ impl Writer {
                 net.journal(*stream).live(self.actor.node, sequence.plan.epoch.0);
             }
         }
-        let streams = sequence.look.map(|look| look.found).unwrap_or_default();
+        let streams = sequence.lookup.map(|lookup| lookup.found).unwrap_or_default();
         self.step(twinfeed_writer::Input::Opened(Ok(TopicLookups { streams })), net);
         net.reach(self.actor, Step::Live);
     }
@@ -299,7 +304,7 @@ impl Writer {
         is_unreported: bool,
     ) -> (StreamId, Result<StreamTopicState, WriterFailure>) {
         let from = self.reads_from(plan, ends.next_offset) as i64;
-        let partition = self.means.partitions[number(plan.stream)] as i32;
+        let partition = self.setup.partitions[number(plan.stream)] as i32;
         let is_own = |stamped: &Stamped| stamped.stream == plan.stream.0 || self.bug == Bug::MixedStreams;
         let own = read.iter().filter(|(offset, stamped)| *offset >= from && is_own(stamped));
         // A writer refuses to start an epoch that the topic already holds (`node/src/pipeline/tails.rs`). That check must
