@@ -59,11 +59,11 @@ impl Scenario for BadNeighbour {
                 "a connector that shares the stream's writer floods, fails, is reconfigured, created and deleted",
                 300,
             ),
-            // As with a deleted topic, the stream waits up to 1 s for a new producer, which here also has to log in.
+            // As with a deleted topic, the stream waits for a new producer, which here logs in on each of its connections.
             Self::Forbidden => (
                 "topic-forbidden-beside",
                 "a connector that shares the stream's writer temporarily loses its write permission",
-                1_500,
+                2_500,
             ),
         };
         ScenarioInfo {

@@ -26,14 +26,16 @@ pub(super) enum NetworkPartition {
     OwnerFromPeers,
     OwnerFromKafka,
     OwnerFromFeed,
+    /// The same while the standby's subscription may still be in its preamble, so that the merge holds its frames back.
+    OwnerFromFeedEarly,
     /// Both remain reachable for all others.
     OwnerFromStandby,
     /// A node can send to its peers but not receive.
-    Deaf,
+    CannotReceive,
     /// A node can receive from its peers but not send.
-    Mute,
+    CannotSend,
     /// The leader owns the stream and is isolated.
-    LeaderAlone,
+    LeaderInMinority,
     /// All links between nodes go up and down.
     FlappingMesh,
 }
@@ -45,6 +47,8 @@ const PING_MS: u64 = 1_500;
 /// appears slow, and an owner is rightly given more time.
 const STARTED_MAX: Duration = Duration::from_secs(20);
 const USUAL_MS_MAX: f64 = 100.0;
+/// The default `twinfeed.dedup.span.ms`: the time for which a new subscription may be in its preamble.
+const PREAMBLE_MAX: Duration = Duration::from_secs(10);
 const FLAPS_FOR: Duration = Duration::from_secs(20);
 const FLAP_MS: std::ops::RangeInclusive<u64> = 500..=5_000;
 
@@ -62,12 +66,21 @@ impl Scenario for NetworkPartition {
             Self::OwnerFromFeed => {
                 ("isolate-owner-from-feed", &[12, 18], "the owner's connection to the feed is half-open")
             }
+            Self::OwnerFromFeedEarly => (
+                "isolate-owner-from-feed-early",
+                &[12, 18],
+                "the owner's connection to the feed is half-open just after the standby has subscribed",
+            ),
             Self::OwnerFromStandby => {
                 ("isolate-owner-from-standby", &[18], "the connections between owner and standby are half-open")
             }
-            Self::Deaf => ("one-way-deaf", &[13], "one-way partition: a node can send to its peers but not receive"),
-            Self::Mute => ("one-way-mute", &[13], "one-way partition: a node can receive from its peers but not send"),
-            Self::LeaderAlone => {
+            Self::CannotReceive => {
+                ("one-way-deaf", &[13], "one-way partition: a node can send to its peers but not receive")
+            }
+            Self::CannotSend => {
+                ("one-way-mute", &[13], "one-way partition: a node can receive from its peers but not send")
+            }
+            Self::LeaderInMinority => {
                 ("leader-in-minority", &[14], "the leader owns the stream and is partitioned from all peers")
             }
             Self::FlappingMesh => ("flapping-mesh", &[15], "links between nodes go up and down for 20 s"),
@@ -79,8 +92,8 @@ impl Scenario for NetworkPartition {
         };
         // Several faults at once may lose messages that only an isolated node had, and that must be reported.
         let invariants = if *self == Self::FlappingMesh { Invariant::REPORTED } else { Invariant::ALL };
-        // Damping delays a second replacement of a live owner, to prevent flapping.
-        let faults_per_stage = if *self == Self::OwnerFromKafka { 1 } else { 5 };
+        // Damping delays a second replacement of a live owner, to prevent flapping. Only a first fault is early.
+        let faults_per_stage = if matches!(self, Self::OwnerFromKafka | Self::OwnerFromFeedEarly) { 1 } else { 5 };
         ScenarioInfo {
             silence_ms_max,
             invariants,
@@ -94,8 +107,7 @@ impl Scenario for NetworkPartition {
     fn stage(&self, _seed: u64) -> Result<FixtureOptions> {
         // Short timeouts only where needed: on a busy machine, late pongs would be an additional fault.
         let keys = ["twinfeed.websocket.ping.interval.ms", "twinfeed.websocket.pong.timeout.ms"];
-        let is_about_feed = *self == Self::OwnerFromFeed;
-        let connector = keys.into_iter().filter(|_| is_about_feed).map(|key| (key, PING_MS.to_string())).collect();
+        let connector = keys.into_iter().filter(|_| self.cuts_feed()).map(|key| (key, PING_MS.to_string())).collect();
         Ok(FixtureOptions { network: true, connector, ..FixtureOptions::default() })
     }
 
@@ -103,7 +115,7 @@ impl Scenario for NetworkPartition {
         if *self == Self::FlappingMesh {
             return flap(fixture, random);
         }
-        if *self == Self::LeaderAlone {
+        if *self == Self::LeaderInMinority {
             let leader = fixture.cluster.leader()?;
             if fixture.roles()?.owner != leader {
                 fixture.move_to(&leader)?;
@@ -117,6 +129,9 @@ impl Scenario for NetworkPartition {
         let admin = fixture.cluster.node(&victim)?.admin.clone();
         fixture.cluster.admin.try_last(&admin);
         fixture.wait_traffic()?;
+        if *self == Self::OwnerFromFeed && fixture.faults() == 0 {
+            sleep_for(PREAMBLE_MAX);
+        }
         if *self == Self::OwnerFromKafka {
             wait_for("the latency to normalise after the start", STARTED_MAX, || has_started(fixture).then_some(()))?;
         }
@@ -136,13 +151,17 @@ fn has_started(fixture: &Fixture) -> bool {
 }
 
 impl NetworkPartition {
+    fn cuts_feed(self) -> bool {
+        matches!(self, Self::OwnerFromFeed | Self::OwnerFromFeedEarly)
+    }
+
     /// Returns the minimum duration of the partition that lets the expected reaction happen.
     fn lasts_min(self) -> Duration {
-        Duration::from_millis(if self == Self::OwnerFromFeed { 4 * PING_MS } else { 0 })
+        Duration::from_millis(if self.cuts_feed() { 4 * PING_MS } else { 0 })
     }
 
     fn victim(self, fixture: &Fixture, roles: &Roles, random: &mut StdRng) -> Result<String> {
-        if !matches!(self, Self::Deaf | Self::Mute) {
+        if !matches!(self, Self::CannotReceive | Self::CannotSend) {
             return Ok(roles.owner.clone());
         }
         let names: Vec<&String> = fixture.cluster.nodes.iter().map(|node| &node.name).collect();
@@ -153,11 +172,13 @@ impl NetworkPartition {
         let peers = || network.hosts().iter().filter(|host| host.name() != victim).map(Peer::from);
         let towards = |direction| peers().map(|peer| DropRule { direction, ..DropRule::both(peer) }).collect();
         Ok(match self {
-            Self::OwnerFromPeers | Self::LeaderAlone => towards(Direction::Both),
-            Self::Deaf => towards(Direction::In),
-            Self::Mute => towards(Direction::Out),
+            Self::OwnerFromPeers | Self::LeaderInMinority => towards(Direction::Both),
+            Self::CannotReceive => towards(Direction::In),
+            Self::CannotSend => towards(Direction::Out),
             Self::OwnerFromKafka => fixture.kafka.addresses()?.into_iter().map(DropRule::both).collect(),
-            Self::OwnerFromFeed => vec![DropRule::both(fixture.feed.address.parse::<std::net::SocketAddr>()?)],
+            Self::OwnerFromFeed | Self::OwnerFromFeedEarly => {
+                vec![DropRule::both(fixture.feed.address.parse::<std::net::SocketAddr>()?)]
+            }
             Self::OwnerFromStandby => vec![DropRule::both(network.host(&roles.standby)?)],
             Self::FlappingMesh => Vec::new(),
         })
@@ -166,12 +187,12 @@ impl NetworkPartition {
     /// Checks the reactions that must happen during the partition.
     fn watch(self, fixture: &mut Fixture, roles: &Roles, victim: &str) {
         match self {
-            Self::OwnerFromPeers | Self::OwnerFromKafka | Self::LeaderAlone => {
+            Self::OwnerFromPeers | Self::OwnerFromKafka | Self::LeaderInMinority => {
                 if let Err(error) = fixture.wait_new_owner(roles.epoch) {
                     fixture.add_finding(format!("{victim} was isolated but not replaced: {}", error.root_cause()));
                 }
             }
-            Self::OwnerFromFeed => {
+            Self::OwnerFromFeed | Self::OwnerFromFeedEarly => {
                 let since = fixture.seen.faults.last().map_or(0, |fault| fault.at_ms);
                 let lost = wait_for("the loss of the subscription", Duration::from_millis(4 * PING_MS), || {
                     let events = fixture.cluster.admin.events().ok()?;
@@ -184,7 +205,7 @@ impl NetworkPartition {
             }
             _ => {}
         }
-        if self == Self::LeaderAlone {
+        if self == Self::LeaderInMinority {
             self.check_minority_refuses(fixture, victim);
         }
     }

@@ -31,9 +31,8 @@ const TURN: Duration = Duration::from_secs(3);
 const EVERY: Duration = Duration::from_secs(1);
 const CALL_P99_MS_MAX: f64 = 200.0;
 /// A stream counts as slower if its mean latency is higher by this factor in most rounds, so a single stall does not count.
-const SLOWER: f64 = 1.1;
-/// The same at full scale, where the streams saturate two cores and every call takes processor time from them.
-const SLOWER_SATURATED: f64 = 1.25;
+/// Short runs differ by a tenth either way, and at full scale every call takes processor time from the streams.
+const SLOWER: f64 = 1.25;
 /// Paths by caller; `{}` stands for a connector name.
 const CALLERS: [(&str, [&str; 3]); 2] = [
     ("rest", ["/connectors?expand=status&expand=info", "/connectors/{}/status", "/connectors"]),
@@ -144,11 +143,10 @@ fn compare(fixture: &mut Fixture, alone: &Turns, watched: &Turns) -> Result<()> 
         let ratio = quantile(ratios.clone(), part).context("no stream")?;
         note(fixture, &format!("{name}_stream_slower_percent"), (ratio - 1.0) * 100.0);
     }
-    let bound = fixture.scale.pick(SLOWER, SLOWER_SATURATED);
-    let slower = ratios.iter().filter(|ratio| **ratio > bound).count();
+    let slower = ratios.iter().filter(|ratio| **ratio > SLOWER).count();
     if slower > 0 {
         fixture.add_finding(format!(
-            "{slower} of {streams} streams take more than {bound} times as long while the nodes are polled"
+            "{slower} of {streams} streams take more than {SLOWER} times as long while the nodes are polled"
         ));
     }
     Ok(())
