@@ -103,7 +103,7 @@ fn classify(owner: &WriterReport, subscriptions: &[Subscription]) -> (State, Str
             ),
         ),
         SubscriptionStats { unmatched_ms, .. } if unmatched_ms > 0 || !is_aligned => {
-            let since = if unmatched_ms > 0 { format!(" for {} s", seconds(unmatched_ms)) } else { String::new() };
+            let since = if unmatched_ms > 0 { format!(" ({} s so far)", seconds(unmatched_ms)) } else { String::new() };
             (State::Matching, format!("the two subscriptions are being aligned{since}"))
         }
         SubscriptionStats { own_behind_ms, .. } if own_behind_ms > 0 => behind("primary", "secondary", own_behind_ms),

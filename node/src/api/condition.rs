@@ -228,22 +228,15 @@ impl<'a> Condition<'a> {
             return (ConnectorState::Starting, format!("starting on {owner_name}"));
         };
         if let Some(why) = &owner.failed {
-            let command = format!("wsctl connector restart {}", connector.name);
-            let text = match owner.unacked_records {
-                0 => format!("{why}; fix the cause, then run: {command}"),
-                waiting => format!(
-                    "{why}; fix the cause and the {waiting} pending messages will be written, or discard them with: \
-                     {command}"
-                ),
-            };
-            return (ConnectorState::Failed, text);
+            return (ConnectorState::Failed, failure_message(why, owner, &connector.name));
         }
         if !owner.delivering {
-            let why =
-                owner.trouble.clone().unwrap_or_else(|| "waiting for Kafka to initialise the producer".to_owned());
+            let why = owner.trouble.as_ref().map_or_else(
+                || "cannot deliver yet: waiting for Kafka to initialise the producer".to_owned(),
+                |trouble| format!("cannot write: {trouble}"),
+            );
             let held_back = self.held_back(connector, owner);
-            let text = format!("{owner_name} cannot deliver yet: {why}; retrying{held_back}");
-            return (ConnectorState::Starting, text);
+            return (ConnectorState::Starting, format!("{owner_name} {why}; retrying{held_back}"));
         }
         let connected = |report: Option<&WriterReport>| report.is_some_and(|report| report.subscription.connected);
         let has_stand_in = owner.stand_in.as_ref().is_some_and(|stand_in| stand_in.subscription.connected);
@@ -364,6 +357,23 @@ impl<'a> Condition<'a> {
                  its buffer is full: raise twinfeed.buffer.bytes.max"
             ),
             Some(_) => subscriptions_problem(owner, &primary, &secondary),
+        }
+    }
+}
+
+/// Adds the way out to the reason for a failure. A refused write is also reported as trouble, and is retried for ever.
+/// A stream that could not start, or whose subscription gave up, is not.
+fn failure_message(why: &str, owner: &WriterReport, connector: &str) -> String {
+    let is_retried = owner.trouble.is_some() && owner.subscription.gave_up.is_none();
+    let restart = format!("wsctl connector restart {connector}");
+    match (is_retried, owner.unacked_records) {
+        (true, 0) => format!("{why}. Writing resumes once the cause is fixed"),
+        (true, waiting) => format!(
+            "{why}. Writing resumes once the cause is fixed; `{restart}` would discard the pending messages ({waiting})"
+        ),
+        (false, 0) => format!("{why}; fix the cause, then run: {restart}"),
+        (false, waiting) => {
+            format!("{why}; fix the cause, then run `{restart}`, which discards the pending messages ({waiting})")
         }
     }
 }

@@ -226,9 +226,11 @@ fn subscriptions_with_nothing_in_common_warn_of_loss_and_name_the_keys() {
         unaligned(8_000, Some(differing())),
         "messages may be lost: the two subscriptions could not be aligned for 8 s (they differ at /id), and only one of them is \
          written. If the server gives each message to one connection only, they are being lost: set twinfeed.redundancy=single. If \
-         both get the same messages with different fields, set twinfeed.dedup.mode=fields. See: wsctl connector compare trades"
+         both get the same messages with different fields, set twinfeed.dedup.mode=fields and add /id to \
+         twinfeed.dedup.fields.exclude. See: wsctl connector compare trades"
     );
     assert!(unaligned(30_000, None).starts_with("messages may be lost"));
+    assert!(unaligned(30_000, None).contains("more than 8,192 messages"), "no differing field is known");
     for unmatched_ms in [0, 1, 29_999] {
         assert!(!unaligned(unmatched_ms, None).contains("nothing lost"), "after {unmatched_ms} ms it is unknown");
     }
@@ -252,13 +254,21 @@ fn a_slow_feed_that_is_equal_on_both_connections_raises_no_alarm() {
 
 #[test]
 fn a_failed_stream_with_a_backlog_warns_that_a_restart_drops_it() {
-    let (_, message, _) = judged(|case| {
-        let owner = case.report(OWNER);
-        (owner.delivering, owner.failed, owner.unacked_records) = (false, Some("no JSON".to_owned()), 20);
-    });
-    let text = "no JSON; fix the cause and the 20 pending messages will be written, or discard them with: wsctl \
-                connector restart trades";
-    assert_eq!(message, text);
+    let message = |waiting, has_given_up: bool| {
+        let (_, message, _) = judged(|case| {
+            let owner = case.report(OWNER);
+            (owner.delivering, owner.failed, owner.unacked_records) = (false, Some("no JSON".to_owned()), waiting);
+            owner.trouble.clone_from(&owner.failed);
+            owner.subscription.gave_up = has_given_up.then(|| "refused".to_owned());
+        });
+        message
+    };
+    let resumes = "no JSON. Writing resumes once the cause is fixed";
+    assert_eq!(message(0, false), resumes);
+    let restart = "`wsctl connector restart trades`";
+    assert_eq!(message(20, false), format!("{resumes}; {restart} would discard the pending messages (20)"));
+    let text = format!("no JSON; fix the cause, then run {restart}, which discards the pending messages (20)");
+    assert_eq!(message(20, true), text);
 }
 
 #[test]
@@ -526,7 +536,7 @@ fn a_stream_that_does_not_deliver_names_the_cause_and_what_happens_next() {
                 (owner.delivering, owner.failed) = (false, Some("the topic is gone".to_owned()));
             },
         ),
-        (ConnectorState::Starting, "n1 cannot deliver yet: no broker answers; retrying", |case| {
+        (ConnectorState::Starting, "n1 cannot write: no broker answers; retrying", |case| {
             let owner = case.report(OWNER);
             (owner.delivering, owner.trouble) = (false, Some("no broker answers".to_owned()));
         }),

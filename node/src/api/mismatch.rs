@@ -1,6 +1,7 @@
 //! The warning for a stream whose two subscriptions both deliver but have almost no message in common. Either they carry
 //! the same messages in different bytes, or the server sends each message to one connection only and messages are being
-//! lost. The payloads do not always show which, so the text names both remedies. Called by `condition`. Pure.
+//! lost, or they are too far apart to be aligned. The payloads do not always show which, so the text names each remedy.
+//! Called by `condition`. Pure.
 
 use crate::model::report::{SubscriptionStats, WriterReport};
 
@@ -12,24 +13,32 @@ const UNMATCHED_PERCENT_MIN: u64 = 90;
 const SHARE_PERCENT_MIN: u64 = 10;
 /// Minimum sample size: fewer messages may all be heartbeats, which differ per connection.
 const MESSAGES_MIN: u64 = 200;
+/// The limits of alignment (docs/guarantee.md).
+const TOO_FAR_APART: &str = "If one lags the other by more than 8,192 messages, 8 MiB or twinfeed.dedup.span.ms, they \
+     cannot be aligned: use feed URLs with a similar delay";
 
 /// Returns the warning, or `None` if there is no sign of a mismatch.
 pub(super) fn warning(owner: &WriterReport, connector: &str) -> Option<String> {
     let (lines, comparison) = (&owner.lines, owner.comparison.as_deref());
     let differs = comparison.map_or(lines.unmatched_ms >= UNMATCHED_MS_MIN, |comparison| comparison.differs);
-    let found = if lines.unmatched_ms > 0 && differs {
+    let (found, more) = if lines.unmatched_ms > 0 && differs {
         let pointers = comparison.map(|comparison| comparison.pointers.join(", ")).unwrap_or_default();
-        let at = if pointers.is_empty() { pointers } else { format!(" (they differ at {pointers})") };
-        format!("could not be aligned for {} s{at}, and only one of them is written", lines.unmatched_ms / 1_000)
+        let (at, more) = if pointers.is_empty() {
+            (String::new(), format!(". {TOO_FAR_APART}"))
+        } else {
+            (format!(" (they differ at {pointers})"), format!(" and add {pointers} to twinfeed.dedup.fields.exclude"))
+        };
+        let seconds = lines.unmatched_ms / 1_000;
+        (format!("could not be aligned for {seconds} s{at}, and only one of them is written"), more)
     } else if are_disjoint(lines) {
-        "have had almost no message in common for the last minute".to_owned()
+        ("have had almost no message in common for the last minute".to_owned(), String::new())
     } else {
         return None;
     };
     Some(format!(
         "messages may be lost: the two subscriptions {found}. If the server gives each message to one connection only, they are \
          being lost: set twinfeed.redundancy=single. If both get the same messages with different fields, set \
-         twinfeed.dedup.mode=fields. See: wsctl connector compare {connector}"
+         twinfeed.dedup.mode=fields{more}. See: wsctl connector compare {connector}"
     ))
 }
 

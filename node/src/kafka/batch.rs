@@ -52,7 +52,7 @@ pub(super) fn check_sizes(batches: &[Batch], options: &Options) -> Result<(), Wr
 pub(super) fn refused_record(record: &OutRecord, topic: &str, why: String) -> Error {
     let (sequence, bytes) = (record.sequence, record.bytes());
     Error::Rejected {
-        what: format!("kafka refuses record {sequence} of epoch {} ({bytes} bytes) for topic {topic}", record.epoch),
+        what: format!("Kafka refuses record {sequence} of epoch {} ({bytes} bytes) for topic {topic}", record.epoch),
         why,
         record: Some((record.stream, sequence)),
     }

@@ -28,7 +28,7 @@ use super::{
     batch::Batch,
     callbacks::{DeliveryReports, KafkaCallbacks},
     conversion::ConversionConfig,
-    error::{self, Error, RequestTimer, WriteError, rejected},
+    error::{self, Error, RequestTimer, WriteError, reason, rejected},
     leadership::{KnownLeaders, LeaderCheck},
     markers::{MARKER_TIMEOUT_MIN, MarkerState, widen},
     metadata::{is_no_response, time_left},
@@ -179,7 +179,7 @@ impl ProducerClient {
                 return Ok(());
             }
             self.drain_events();
-            Err(waited.timeout_error(error.to_string(), self.producer.context().take_last_error()))
+            Err(waited.timeout_error(reason(&error), self.producer.context().take_last_error()))
         };
         let (client, mut to) = (self.producer.client(), to.into_iter().peekable());
         // A leader query sent before any broker is connected is retried only after half a second
@@ -201,7 +201,7 @@ impl ProducerClient {
         for _ in 0..ROUND_TRIPS {
             let asked = Instant::now();
             let answer = self.staleness.metadata(self.producer.client(), Some(topic), asked + within);
-            answer.map_err(|e| waited.timeout_error(e.to_string(), self.producer.context().take_last_error()))?;
+            answer.map_err(|e| waited.timeout_error(reason(&e), self.producer.context().take_last_error()))?;
             shortest = shortest.min(asked.elapsed());
         }
         Ok(shortest)

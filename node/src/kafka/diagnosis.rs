@@ -18,7 +18,10 @@ use super::{
     batch::{Batch, record_at, refused_record},
     callbacks::{DeliveryReports, UNCONFIRMED, Undelivered},
     client::{ProducerClient, QUERY_MS_MAX},
-    error::{Error, ErrorClass, WriteError, class, is_invalid_record, is_too_large, refusal, rejected},
+    error::{
+        Error, ErrorClass, WriteError, class, describe, is_invalid_record, is_too_large, refusal, rejected,
+        unknown_partition,
+    },
     leadership::LEADER_LOOKUP_MS_MAX,
     options::{KafkaPartition, partitions_of},
     record::OutRecord,
@@ -76,7 +79,7 @@ impl ProducerClient {
             } else {
                 match class(failed.code) {
                     ErrorClass::TopicMissing => {
-                        faults.insert(number, Error::TopicMissing { topic: topic.clone(), why: describe(failed.code) });
+                        faults.insert(number, unknown_partition(topic));
                     }
                     ErrorClass::Rejected => {
                         faults.insert(
@@ -202,10 +205,6 @@ impl ProducerClient {
     }
 }
 
-fn describe(code: Code) -> String {
-    KafkaError::MessageProduction(code).to_string()
-}
-
 /// Returns false for a record that librdkafka purged only because another record failed.
 fn is_cause(failed: &&Undelivered) -> bool {
     !matches!(failed.code, Code::PurgeQueue | Code::PurgeInflight)
@@ -213,11 +212,14 @@ fn is_cause(failed: &&Undelivered) -> bool {
 
 /// Describes a failure that no particular stream caused.
 fn summary(reports: &DeliveryReports) -> String {
+    let records = |count: usize| if count == 1 { "1 record".to_owned() } else { format!("{count} records") };
+    let failed = records(reports.failed.len());
     match reports.failed.iter().find(is_cause).or(reports.failed.first()) {
         Some(Undelivered { code: UNCONFIRMED, .. }) => {
-            format!("kafka acknowledged later records, but not {} earlier ones", reports.failed.len())
+            format!("no acknowledgement for {failed}, although later ones have one")
         }
-        Some(failed) => format!("{} records failed: {}", reports.failed.len(), describe(failed.code)),
-        None => format!("{} records had no delivery report", reports.missing),
+        Some(Undelivered { code: Code::MessageTimedOut, .. }) => format!("no broker acknowledged {failed} in time"),
+        Some(Undelivered { code, .. }) => format!("{failed} failed: {}", describe(*code)),
+        None => format!("{} had no delivery report", records(reports.missing)),
     }
 }

@@ -25,15 +25,16 @@ pub enum Error {
     #[error("{why}")]
     Moved { why: String },
     /// The records are not in the topic, and this attempt will never put them there.
-    #[error("transaction not written ({why}); the write will be retried")]
+    #[error("transaction not written to Kafka ({why})")]
     Aborted { why: String },
     /// Kafka rejected the records because a timestamp is too far from its own clock. (Records that are invalid for any
     /// other reason are `Rejected`.) They are not in the topic.
-    #[error("kafka refuses records as invalid ({why}); check the clocks of nodes and brokers")]
+    #[error("Kafka refuses records as invalid ({why}); check the clocks of nodes and brokers")]
     InvalidRecords { why: String },
-    #[error("kafka at {bootstrap} did not answer within {waited_ms} ms ({why}); check address, network and brokers")]
+    #[error("Kafka at {bootstrap} did not answer within {waited_ms} ms ({why}); check kafka.bootstrap and the brokers")]
     Unreachable { bootstrap: String, waited_ms: u64, why: String },
-    #[error("topic {topic} {why}; create it")]
+    /// `why` continues the sentence, and includes the remedy.
+    #[error("topic {topic} {why}")]
     TopicMissing { topic: String, why: String },
     /// A retry cannot help: bad configuration, a missing ACL, or a record that Kafka rejects or that fails to convert.
     #[error("{what}: {why}")]
@@ -175,11 +176,44 @@ pub(super) fn code_of(error: &KafkaError) -> Option<Code> {
     error.rdkafka_error_code()
 }
 
+/// Describes a code in words, without its identifier.
+pub(super) fn describe(code: Code) -> String {
+    // rdkafka prints `MessageTimedOut (Local: Message timed out)`.
+    let text = code.to_string();
+    let words = text.split_once(" (").and_then(|(_, rest)| rest.strip_suffix(')'));
+    without_origin(words.unwrap_or(&text))
+}
+
+/// Describes an error in words, without the name of the rdkafka call that failed.
+pub(super) fn reason(error: &KafkaError) -> String {
+    match error {
+        // Its text is more specific than its code.
+        KafkaError::Transaction(inner) => without_origin(inner.string().trim_end_matches(", retry call to resume")),
+        KafkaError::AdminOp(code) => describe(*code),
+        _ => code_of(error).map_or_else(|| error.to_string(), describe),
+    }
+}
+
+fn without_origin(text: &str) -> String {
+    text.replace("Local: ", "").replace("Broker: ", "")
+}
+
+/// Reduces librdkafka's report of a failed connection to the broker and the cause.
+fn connection_reason(report: &str) -> String {
+    let state = report.rsplit_once(" (after ").filter(|(_, state)| state.contains("ms in state "));
+    let report = without_origin(state.map_or(report, |(report, _)| report)).replacen("/bootstrap: ", ": ", 1);
+    let connect = report.split_once(": Connect to ").and_then(|(broker, rest)| {
+        let (_, cause) = rest.split_once(" failed: ")?;
+        Some(format!("cannot connect to {broker}: {cause}"))
+    });
+    connect.unwrap_or(report)
+}
+
 /// Maps the failure of a commit. Only `KafkaError::Flush` is definite: EndTxn follows the flush, so it was not sent.
 /// Any other failure leaves the outcome unknown, even one that requires an abort. As librdkafka's own comment says,
 /// "the transaction will have failed locally but the EndTxn(commit) may have succeeded" (rd_kafka_txn_handle_EndTxn).
 pub(super) fn at_commit(error: &KafkaError) -> Error {
-    let why = error.to_string();
+    let why = reason(error);
     match error {
         KafkaError::Flush(_) => Error::Aborted { why },
         _ if code_of(error).map(class) == Some(ErrorClass::Fenced) => Error::Fenced { why },
@@ -191,7 +225,7 @@ pub(super) fn at_commit(error: &KafkaError) -> Error {
 /// librdkafka's event queue, which is where authentication and TLS failures appear; the call itself only times out.
 pub(super) fn at_init(error: &KafkaError, waited: RequestTimer<'_>, trouble: Option<(Code, String)>) -> Error {
     let fatal = matches!(error, KafkaError::Transaction(inner) if inner.is_fatal());
-    let why = error.to_string();
+    let why = reason(error);
     match code_of(error).map(class) {
         Some(ErrorClass::Fenced) => Error::Fenced { why },
         Some(ErrorClass::Rejected) => {
@@ -224,9 +258,9 @@ impl<'a> RequestTimer<'a> {
     pub(super) fn timeout_error(self, why: String, trouble: Option<(Code, String)>) -> Error {
         match trouble {
             Some((code, broker_message)) if class(code) == ErrorClass::Rejected => {
-                refusal("the connection", code, broker_message, "DESCRIBE")
+                refusal("the connection", code, connection_reason(&broker_message), "DESCRIBE")
             }
-            Some((_, broker_message)) => self.unreachable(format!("{why}; {broker_message}")),
+            Some((_, broker_message)) => self.unreachable(format!("{why}; {}", connection_reason(&broker_message))),
             None => self.unreachable(why),
         }
     }
@@ -250,14 +284,35 @@ pub(super) fn refusal(what: impl Into<String>, code: Code, why: String, of_topic
     rejected(what, why + &right)
 }
 
+/// Builds the rejection for a topic that Kafka does not create. rdkafka passes on only the code of the broker's answer.
+pub(super) fn creation_refusal(topic: &str, code: Code) -> Error {
+    let remedy = match code {
+        Code::InvalidReplicationFactor => {
+            "; set topic.creation.default.replication.factor (or that of the topic's group) to at most the number of \
+             running brokers, or create the topic"
+        }
+        Code::InvalidPartitions | Code::InvalidConfig | Code::PolicyViolation => {
+            "; correct the connector's topic.creation.* settings, or create the topic"
+        }
+        _ => "",
+    };
+    refusal(format!("to create topic {topic}"), code, describe(code) + remedy, "CREATE")
+}
+
+/// Builds the error for a code of the class `TopicMissing`.
+pub(super) fn unknown_partition(topic: &str) -> Error {
+    let why = "or one of its partitions does not exist; create it".to_owned();
+    Error::TopicMissing { topic: topic.to_owned(), why }
+}
+
 /// Builds a rejection that no particular record caused.
 pub(super) fn rejected(what: impl Into<String>, why: impl Into<String>) -> Error {
-    Error::Rejected { what: format!("kafka refuses {}", what.into()), why: why.into(), record: None }
+    Error::Rejected { what: format!("Kafka refuses {}", what.into()), why: why.into(), record: None }
 }
 
 /// Maps a failure before EndTxn(commit) was sent: nothing can have been committed.
 pub(super) fn before_commit(error: &KafkaError) -> Error {
-    let why = error.to_string();
+    let why = reason(error);
     match code_of(error).map(class) {
         Some(ErrorClass::Fenced) => Error::Fenced { why },
         _ => Error::Aborted { why },
@@ -274,6 +329,29 @@ mod tests {
         assert!(matches!(at_commit(&timed_out), Error::OutcomeUnknown { .. }));
         let inconsistent = KafkaError::Global(Code::Inconsistent);
         assert!(matches!(at_commit(&inconsistent), Error::OutcomeUnknown { .. }));
+    }
+
+    #[test]
+    fn a_reason_has_no_identifiers_of_the_library() {
+        assert_eq!(reason(&KafkaError::MessageProduction(Code::MessageTimedOut)), "Message timed out");
+        assert_eq!(reason(&KafkaError::AdminOp(Code::PolicyViolation)), "Policy violation");
+    }
+
+    #[test]
+    fn a_failed_connection_is_reduced_to_the_broker_and_the_cause() {
+        let refused = "k1:9092/bootstrap: Connect to ipv4#10.0.0.1:9092 failed: Connection refused (after 0ms in state \
+                       CONNECT, 1 identical error(s) suppressed)";
+        assert_eq!(connection_reason(refused), "cannot connect to k1:9092: Connection refused");
+        let handshake = "ssl://k1:9093/2: SSL handshake failed: certificate verify failed";
+        assert_eq!(connection_reason(&format!("{handshake} (after 5ms in state SSL_HANDSHAKE)")), handshake);
+        assert_eq!(connection_reason("1/1 brokers are down"), "1/1 brokers are down");
+    }
+
+    #[test]
+    fn a_refused_creation_names_the_reason_and_the_key() {
+        let text = creation_refusal("t", Code::InvalidReplicationFactor).to_string();
+        let start = "Kafka refuses to create topic t: Invalid replication factor; set topic.creation.default.";
+        assert!(text.starts_with(start), "{text}");
     }
 
     #[test]

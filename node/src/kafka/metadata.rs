@@ -25,7 +25,7 @@ use rdkafka::{
 use super::{
     callbacks::KafkaCallbacks,
     client::spawn,
-    error::{Error, ErrorClass, RequestTimer, class, code_of, refusal, rejected},
+    error::{Error, ErrorClass, RequestTimer, class, code_of, describe, reason, refusal, rejected},
     options::{KafkaPartition, Options},
     staleness::StalenessDetector,
 };
@@ -238,12 +238,12 @@ impl MetadataClient {
 
     fn leader(&self, partition: &KafkaPartition, topic: Option<&MetadataTopic>) -> Result<i32, Error> {
         let KafkaPartition { topic: name, number } = partition;
-        let missing = |why: String| Err(Error::TopicMissing { topic: name.clone(), why });
+        let missing = |why: String| Err(Error::TopicMissing { topic: name.clone(), why: why + "; create it" });
         let leaderless = || RequestTimer::now(&self.bootstrap).unreachable(format!("{partition} has no leader"));
         let Some(topic) = topic else { return missing("does not exist, or is not visible to this user".to_owned()) };
         match topic.error().map(Code::from) {
             Some(code) if class(code) == ErrorClass::Rejected => {
-                return Err(refusal(format!("to describe topic {name}"), code, code.to_string(), "READ and WRITE"));
+                return Err(refusal(format!("to describe topic {name}"), code, describe(code), "READ and WRITE"));
             }
             Some(Code::LeaderNotAvailable) => return Err(leaderless()),
             Some(_) => return missing("does not exist".to_owned()),
@@ -299,7 +299,7 @@ impl MetadataClient {
         }
         self.serve_events(answers.iter().any(Result::is_err));
         let unanswered =
-            |error: KafkaError| waited.timeout_error(error.to_string(), self.consumer().context().last_error());
+            |error: KafkaError| waited.timeout_error(reason(&error), self.consumer().context().last_error());
         let answer = |(at, answer): (usize, Result<i64, KafkaError>)| {
             answer.map_err(|error| reasons.remove(&at).unwrap_or_else(|| unanswered(error)))
         };
@@ -369,7 +369,7 @@ impl MetadataClient {
             let asked = self.current();
             let answer = asked.staleness.metadata(asked.consumer.client(), topic, deadline);
             self.serve_events(answer.is_err());
-            let answer = answer.map_err(|e| waited.timeout_error(e.to_string(), asked.consumer.context().last_error()));
+            let answer = answer.map_err(|e| waited.timeout_error(reason(&e), asked.consumer.context().last_error()));
             if !asked.staleness.is_stale() {
                 return answer;
             }

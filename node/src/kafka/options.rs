@@ -217,7 +217,10 @@ impl Target {
         let mut seen = std::collections::BTreeMap::new();
         for topic in self.others.iter() {
             if let Some(other) = seen.insert(tag(topic), topic) {
-                return Err(format!("topics {other} and {topic} cannot be used by one connector: rename one of them"));
+                return Err(format!(
+                    "the names of topics {other} and {topic} have the same hash, so one connector cannot write to both; \
+                     use another name for one of them"
+                ));
             }
         }
         Ok(())

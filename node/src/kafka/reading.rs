@@ -20,7 +20,7 @@ use rdkafka::{
 
 use super::{
     callbacks::KafkaCallbacks,
-    error::{Error, ErrorClass, RequestTimer, class, refusal, rejected},
+    error::{Error, ErrorClass, RequestTimer, class, reason, refusal, rejected, unknown_partition},
     metadata::{METADATA_TTL, MetadataClient, time_left},
     options::{KafkaPartition, Options, Target},
     record::{HEADER_KEY, NO_STREAM, Stamp, cluster_tag, has_version_1_records},
@@ -313,9 +313,9 @@ impl PartitionReader {
             while queue.poll(Duration::ZERO).is_some() {}
             queues.push(queue);
             let added = assignment.add_partition_offset(&partition.topic, partition.number, Offset::Offset(*next));
-            added.map_err(|e| rejected(format!("offset {next} of {partition}"), e.to_string()))?;
+            added.map_err(|e| rejected(format!("offset {next} of {partition}"), reason(&e)))?;
         }
-        consumer.assign(&assignment).map_err(|e| rejected("to read the tail", e.to_string()))?;
+        consumer.assign(&assignment).map_err(|e| rejected("to read the tail", reason(&e)))?;
         let mut open = sections.len();
         while open > 0 {
             let timeout =
@@ -369,12 +369,11 @@ impl PartitionReader {
                 Err(KafkaError::PartitionEOF(_)) => section.next = section.next.max(section.end),
                 Err(error) => match error.rdkafka_error_code().map(|code| (code, class(code))) {
                     Some((_, ErrorClass::TopicMissing)) => {
-                        let (topic, why) = (section.partition.topic.clone(), error.to_string());
-                        section.failed = Some(Error::TopicMissing { topic, why });
+                        section.failed = Some(unknown_partition(&section.partition.topic));
                     }
                     Some((code, ErrorClass::Rejected)) => {
                         let what = format!("to read topic {}", section.partition.topic);
-                        section.failed = Some(refusal(what, code, error.to_string(), "READ"));
+                        section.failed = Some(refusal(what, code, reason(&error), "READ"));
                     }
                     _ => tracing::debug!(%error, "reading the tail"),
                 },

@@ -154,7 +154,7 @@ fn find(
     collect_existing(lookup, &mut absent, &mut found, METADATA_TTL, deadline)?;
     let (mut absent, refused): (MissingTopics<'_>, MissingTopics<'_>) =
         absent.into_iter().partition(|(_, creation)| creation.create);
-    found.extend(missing(refused, "does not exist and this connector may not create it"));
+    found.extend(missing(refused, "does not exist; create it, or set twinfeed.topic.create=true"));
     if absent.is_empty() {
         return Ok(found);
     }
@@ -173,7 +173,10 @@ fn find(
     for own in own.chunks(CREATE_BATCH_MAX) {
         create(options, lookup, with_others(own, &mut lookup.pending_creations()), &mut absent, &mut found)?;
     }
-    found.extend(missing(absent, "was created but is not known to the brokers yet"));
+    found.extend(missing(
+        absent,
+        "was created but is not known to the brokers yet; if this persists, check the brokers",
+    ));
     Ok(found)
 }
 

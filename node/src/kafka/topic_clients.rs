@@ -25,7 +25,7 @@ use rdkafka::{
 use super::{
     callbacks::KafkaCallbacks,
     client::spawn,
-    error::{Error, ErrorClass, RequestTimer, class, refusal, rejected},
+    error::{Error, ErrorClass, RequestTimer, class, creation_refusal, describe, reason, refusal, rejected},
     markers::MarkerLatency,
     metadata::{METADATA_TTL, MetadataClient, time_left},
     options::{KafkaPartition, Options, Target},
@@ -232,7 +232,7 @@ impl TopicClient {
             match found.error().map(Code::from) {
                 None => Ok(Some(found.partitions().len()).filter(|partitions| *partitions > 0)),
                 Some(code) if class(code) == ErrorClass::Rejected => {
-                    Err(refusal(format!("to describe topic {topic}"), code, code.to_string(), "READ and WRITE"))
+                    Err(refusal(format!("to describe topic {topic}"), code, describe(code), "READ and WRITE"))
                 }
                 Some(_) => Ok(None),
             }
@@ -309,13 +309,13 @@ impl TopicClient {
         let results = self.wait_for(async { self.admin.create_topics(&new, &options).await })?;
         let unanswered = |e: String| waited.timeout_error(e, self.admin.inner().context().last_error());
         let mut refused = Vec::new();
-        for result in results.map_err(|e| unanswered(e.to_string()))? {
+        for result in results.map_err(|e| unanswered(reason(&e)))? {
             match result {
                 // Another client may have created it first; the result is looked up afterwards.
                 Ok(_) | Err((_, Code::TopicAlreadyExists)) => {}
-                Err((_, code)) if class(code) == ErrorClass::Unreachable => return Err(unanswered(code.to_string())),
+                Err((_, code)) if class(code) == ErrorClass::Unreachable => return Err(unanswered(describe(code))),
                 Err((topic, code)) => {
-                    let error = refusal(format!("to create topic {topic}"), code, code.to_string(), "CREATE");
+                    let error = creation_refusal(&topic, code);
                     refused.push((topic, error));
                 }
             }

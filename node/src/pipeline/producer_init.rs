@@ -66,7 +66,7 @@ pub(super) enum TakeoverError {
     Unconfirmed(#[source] ConfirmError),
     #[error(transparent)]
     Kafka(#[from] kafka::Error),
-    #[error("producer initialisation timed out after {} s; retrying", TAKEOVER_TIMEOUT.as_secs())]
+    #[error("producer initialisation timed out after {} s", TAKEOVER_TIMEOUT.as_secs())]
     TimedOut,
 }
 
@@ -175,7 +175,7 @@ async fn sequence(
     faults::pass(Point::OpeningBeforeInit).await;
     let began = Instant::now();
     let step = span.step("fence");
-    let producer = producer.open(targets).await?;
+    let producer = producer.open(targets).await.map_err(|error| tails::explain_failed_open(&streams, error))?;
     step.end(None);
     let fenced = Instant::now();
     // Release the permit before reading tails: that may wait for transactions which only another initialisation ends.

@@ -185,11 +185,30 @@ pub(super) async fn create(
     (streams, created)
 }
 
+/// Replaces "the topic is missing" with the reason why [`create`] did not create it. A producer does not open if none of
+/// its topics exists, so that reason would not reach the streams. The way to retry is the same for both errors.
+pub(super) fn explain_failed_open(
+    (streams, created): &(Vec<LookupRequest>, Vec<KafkaResult<()>>),
+    error: kafka::Error,
+) -> kafka::Error {
+    creation_error(streams.iter().map(|asked| asked.target.topic.as_str()).zip(created), error)
+}
+
+fn creation_error<'a>(
+    created: impl Iterator<Item = (&'a str, &'a KafkaResult<()>)>,
+    error: kafka::Error,
+) -> kafka::Error {
+    let kafka::Error::TopicMissing { topic: missing, .. } = &error else { return error };
+    let mut causes = created.filter(|(topic, _)| topic == missing).filter_map(|(_, created)| created.as_ref().err());
+    let cause = causes.find(|cause| cause.retry() == error.retry()).cloned();
+    cause.unwrap_or(error)
+}
+
 fn explain_missing_topic(asked: &LookupRequest, error: kafka::Error) -> kafka::Error {
     match error {
         kafka::Error::TopicMissing { topic, .. } if asked.has_written() => kafka::Error::TopicMissing {
             topic,
-            why: "no longer exists, although this stream has written to it".to_owned(),
+            why: "no longer exists, although this stream has written to it; create it".to_owned(),
         },
         error => error,
     }
@@ -317,6 +336,18 @@ mod tests {
         assert_eq!(TailRange::of(&other, &ends), TailRange::Last, "no ack covers these partitions");
         assert_eq!(TailRange::of(&TailFrom::Recent(Offsets::from([(0, 50_000), (1, 7)])), &ends), TailRange::Last);
         assert_eq!(TailRange::of(&TailFrom::End, &ends), TailRange::Nothing);
+    }
+
+    #[test]
+    fn a_missing_topic_is_explained_by_the_refusal_to_create_it() {
+        let why = || "why".to_owned();
+        let missing = |topic: &str| kafka::Error::TopicMissing { topic: topic.to_owned(), why: why() };
+        let refused = Err(kafka::Error::Rejected { what: "refused".to_owned(), why: why(), record: None });
+        let unanswered = Err(kafka::Error::Unreachable { bootstrap: why(), waited_ms: 1, why: why() });
+        let created = [("a", &Ok(())), ("b", &refused), ("c", &unanswered)];
+        let text = |error| creation_error(created.into_iter(), error).to_string();
+        assert_eq!(["a", "b", "c"].map(missing).map(text), ["topic a why", "refused: why", "topic c why"]);
+        assert_eq!(text(kafka::Error::Closed), kafka::Error::Closed.to_string());
     }
 
     #[test]

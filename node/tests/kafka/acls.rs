@@ -58,7 +58,7 @@ async fn each_login_writes_with_the_minimal_acls_and_a_wrong_password_is_named()
         options.topic_ms_max = 5_000;
         let refusal = take_over(&options, "t-login").await.expect_err("a wrong password").to_string();
         let named = if login == Login::Token { "no such client" } else { "uthentication" };
-        assert!(refusal.contains("kafka refuses the connection") && refusal.contains(named), "{refusal}");
+        assert!(refusal.contains("Kafka refuses the connection") && refusal.contains(named), "{refusal}");
         assert!(!refusal.contains("canary"), "{refusal}");
     }
     let mut strange = options(guard, Login::Scram512, PASSWORD);

@@ -31,7 +31,7 @@ use crate::{
     },
     reporting::meter::{Latency, Rate, Stall},
     reporting::summary::EventSummary,
-    reporting::texts::{between, describe, equal_ignoring_numbers, subscription},
+    reporting::texts::{between, counted, describe, equal_ignoring_numbers, subscription},
     settings::StreamSettings,
     standby::StreamStandby,
     stream::payload::Payload,
@@ -56,6 +56,8 @@ pub(crate) struct StreamReporter {
     rate: Rate,
     stall: Stall,
     was_live: bool,
+    /// Frames retained until the producer is ready. They are reported as unacked, and as retained in the next role.
+    awaiting_producer: u64,
     /// When this node's subscription last delivered a frame, in any role.
     last_frame_at_ms: Option<u64>,
     /// Since when Kafka has continuously returned errors that only an operator can fix.
@@ -120,6 +122,7 @@ impl StreamReporter {
             rate: Rate::default(),
             stall: Stall::default(),
             was_live: false,
+            awaiting_producer: 0,
             last_frame_at_ms: None,
             refused_since_ms: None,
             quarantine: Quarantine::No,
@@ -180,7 +183,7 @@ impl StreamReporter {
                 epoch,
                 revision: self.report.revision,
                 subscription: self.report.subscription.clone(),
-                retained_frames: self.report.retained_frames,
+                retained_frames: self.report.retained_frames + std::mem::take(&mut self.awaiting_producer),
                 spilled_bytes: self.report.spilled_bytes,
                 tally: self.lasting_counters().into(),
                 ..WriterReport::default()
@@ -260,8 +263,8 @@ impl StreamReporter {
         self.delivers(now);
         let kind = if self.was_live { "writer.recovered" } else { "writer.live" };
         self.was_live = true;
-        let text =
-            format!("producer ready at epoch {epoch}; {tail_records} records read back, {replayed} frames to write");
+        let (records, frames) = (counted(tail_records as u64, "record"), counted(replayed as u64, "frame"));
+        let text = format!("producer ready at epoch {epoch}; {records} read back, {frames} to write");
         let mut attributes = vec![("tail_records", tail_records.to_string()), ("replayed", replayed.to_string())];
         if let Some(TakeoverReport { reason, seconds }) = self.report.tally.takeover.filter(|_| is_takeover) {
             attributes.push(("takeover_ms", format!("{:.0}", seconds * 1e3)));
@@ -494,7 +497,7 @@ impl StreamReporter {
         self.update_local_secondary(owner.has_local_secondary(), &status, now);
         (self.report.redundant, self.report.covered) = (redundant, covered);
         self.report.unacked_records = (status.ready_records + status.in_flight_records) as u64;
-        self.report.retained_frames = status.joining_frames as u64;
+        (self.report.retained_frames, self.awaiting_producer) = (status.joining_frames as u64, 0);
         self.stalled(self.report.unacked_records > 0, now);
         let held = owner.merge.bytes();
         self.report.tally.held_bytes = (held.ready + held.in_flight + held.joining) as u64;
@@ -545,7 +548,9 @@ impl StreamReporter {
     pub(crate) fn initialising(&mut self, retention: &Retention<Payload>, now: Now) {
         self.report.delivering = false;
         self.retained(retention);
-        self.stalled(self.report.retained_frames > 0, now);
+        self.awaiting_producer = std::mem::take(&mut self.report.retained_frames);
+        self.report.unacked_records = self.awaiting_producer;
+        self.stalled(self.awaiting_producer > 0, now);
     }
 
     fn retained(&mut self, retention: &Retention<Payload>) {

@@ -77,8 +77,8 @@ impl StreamReporter {
         // Never idle without a standby: the next message could be lost with this node.
         self.report.lines.idle = false;
         if covers && !covered {
-            let text = "both connections of this node deliver, which covers a lost connection but not a node failure; \
-                        start, undrain or add another node";
+            let text = "both connections of this node are open and aligned, which covers a lost connection but not a \
+                        node failure; start, undrain or add another node";
             self.event("stand_in.covers", text.to_owned(), &[], now);
         }
     }

@@ -15,6 +15,11 @@ pub(crate) fn between(from_ms: u64, to_ms: u64) -> String {
     format!("between {} and {}", rfc3339(from_ms), rfc3339(to_ms))
 }
 
+/// Formats a count with its noun, which must have a regular plural.
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 /// Compares two error texts while ignoring numbers: durations and counts differ with every attempt.
 pub(crate) fn equal_ignoring_numbers(a: &str, b: &str) -> bool {
     let without =
@@ -53,9 +58,10 @@ pub(crate) fn subscription(notice: &Notice) -> Option<SubscriptionId> {
 /// Returns the event kind and text for a notice. `wall` converts the merge's times to Unix milliseconds.
 pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static str, String) {
     match notice {
-        Notice::Aligned { subscription, after_frames } => {
-            ("aligned", format!("subscription {:016x} is aligned after {after_frames} frames", subscription.0))
-        }
+        Notice::Aligned { subscription, after_frames } => (
+            "aligned",
+            format!("subscription {:016x} is aligned after {}", subscription.0, counted(*after_frames, "frame")),
+        ),
         Notice::AlignedByFiat { subscription, last_before_ms: None, .. } => {
             ("subscription.accepted", format!("subscription {:016x} is the first of this owner", subscription.0))
         }
@@ -77,10 +83,11 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
         Notice::Behind { subscription, side, since_ms, lacks } => (
             "line.behind",
             format!(
-                "subscription {:016x} {} is connected but lacks {lacks} messages that the other subscription has delivered \
+                "subscription {:016x} {} is connected but lacks {} that the other subscription has delivered \
                  since {}",
                 subscription.0,
                 side_label(*side),
+                counted(*lacks, "message"),
                 rfc3339(wall(*since_ms))
             ),
         ),
@@ -102,7 +109,8 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
                 subscription.0
             ),
         ),
-        other => ("merge.notice", format!("{other:?}")),
+        // `Notice` is non-exhaustive. The owner turns the remaining variants into gaps, so none of them gets here.
+        other => ("merge.notice", format!("unexpected notice from deduplication; report this as a bug: {other:?}")),
     }
 }
 

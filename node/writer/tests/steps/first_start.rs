@@ -125,3 +125,19 @@ fn an_owner_that_dropped_messages_before_its_producer_was_ready_reports_a_gap_an
     rig.give(defaults::fed(FeedEvent::Frames { subscription: 1, frames: frames(0..20) }));
     assert_eq!(rig.commits(), 20);
 }
+
+#[test]
+fn messages_count_as_unacked_while_the_first_producer_is_not_ready() {
+    let mut rig = Rig::new();
+    let counts = |rig: &Rig| {
+        let report = rig.writer.report(defaults::STREAM).expect("a stream");
+        (report.unacked_records, report.retained_frames)
+    };
+    rig.give(Input::Assume(AssignedRole::Owner { epoch: Epoch(1) }));
+    rig.give(defaults::fed(FeedEvent::Opened { subscription: 1, connect_ms: 1 }));
+    rig.give(defaults::fed(FeedEvent::Frames { subscription: 1, frames: frames(0..20) }));
+    rig.give(defaults::tick());
+    assert_eq!(counts(&rig), (20, 0));
+    rig.give(Input::Assume(AssignedRole::Standby { epoch: Epoch(2) }));
+    assert_eq!(counts(&rig), (0, 20), "the coordinator must still see that this node holds messages");
+}
