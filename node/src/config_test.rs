@@ -82,6 +82,12 @@ fn every_problem_is_reported_at_once_with_its_line() {
 }
 
 #[test]
+fn a_dotted_name_below_a_known_key_is_an_unknown_key() {
+    let problems = problems("[kafka]\nbootstrap.servers = \"k:9092\"\n", &[]);
+    assert_eq!(problems, ["line 2: kafka.bootstrap.servers: unknown key, did you mean `kafka.bootstrap`?"]);
+}
+
+#[test]
 fn broken_toml_names_the_line() {
     let problems = problems("name = \"n1\"\nzone = = 1\n", &[]);
     assert!(problems[0].starts_with("line 2: "), "{problems:?}");

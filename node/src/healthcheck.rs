@@ -16,7 +16,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tower::Service as _;
 use twinfeed_wire::{Credentials, Dialer, ExpectedPeer, Protection};
 
-use crate::config::{self, ConfigError, NodeConfig, TlsMode};
+use crate::{
+    config::{self, ConfigError, NodeConfig, TlsMode},
+    telemetry::cause,
+};
 
 /// Maximum response size to read. A probe returns one line per check.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
@@ -47,9 +50,12 @@ enum Error {
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error("no response from {url} within {}", humantime::format_duration(*timeout))]
-    Silent {
+    Silent { url: String, timeout: Duration },
+    #[error("cannot connect to {url}: connection refused; check that the node is running and listens on this address")]
+    Refused { url: String },
+    #[error("the request to {url} failed")]
+    Failed {
         url: String,
-        timeout: Duration,
         #[source]
         source: io::Error,
     },
@@ -85,8 +91,17 @@ fn check(args: &Args) -> Result<String, Error> {
         Some(config) => request_tls(config, &address, path, args.timeout),
         None => request(&address, path, args.timeout),
     };
-    let answer = answer.map_err(|source| Error::Silent { url: url.clone(), timeout: args.timeout, source })?;
+    let answer = answer.map_err(|source| request_error(url.clone(), args.timeout, source))?;
     if is_ok(&answer) { Ok(url) } else { Err(Error::Unhealthy { url, said: reasons(&answer) }) }
+}
+
+fn request_error(url: String, timeout: Duration, source: io::Error) -> Error {
+    match cause::root(&source).downcast_ref::<io::Error>().map(io::Error::kind) {
+        // A socket reports its read timeout as `WouldBlock`.
+        Some(io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock) => Error::Silent { url, timeout },
+        Some(io::ErrorKind::ConnectionRefused) => Error::Refused { url },
+        _ => Error::Failed { url, source },
+    }
 }
 
 /// Replaces a wildcard listen address, which cannot be connected to, with loopback.
@@ -149,7 +164,8 @@ fn is_ok(answer: &str) -> bool {
 /// Returns the probe's failed checks on one line, or else the HTTP status line.
 fn reasons(answer: &str) -> String {
     let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    let failed: Vec<&str> = body.lines().filter_map(|line| line.strip_prefix("[-]")).collect();
+    let failed = body.lines().filter_map(|line| line.strip_prefix("[-]")?.split_once(' '));
+    let failed: Vec<String> = failed.map(|(check, result)| format!("the `{check}` check {result}")).collect();
     match (failed.is_empty(), answer.lines().next()) {
         (false, _) => failed.join("; "),
         (true, Some(status)) => status.to_owned(),
@@ -169,12 +185,20 @@ mod tests {
     }
 
     #[test]
+    fn a_refused_connection_is_not_reported_as_a_timeout() {
+        let error = |kind: io::ErrorKind| request_error(String::new(), Duration::ZERO, kind.into());
+        assert!(matches!(error(io::ErrorKind::ConnectionRefused), Error::Refused { .. }));
+        assert!(matches!(error(io::ErrorKind::WouldBlock), Error::Silent { .. }));
+        assert!(matches!(error(io::ErrorKind::ConnectionReset), Error::Failed { .. }));
+    }
+
+    #[test]
     fn only_200_is_healthy_and_the_failed_checks_are_reported() {
         assert!(is_ok("HTTP/1.1 200 OK\r\n\r\nok\n"));
         let answer =
             "HTTP/1.1 503 Service Unavailable\r\nx: y\r\n\r\n[+]log ok\n[-]leader failed: none\n[-]drain failed: yes\n";
         assert!(!is_ok(answer));
-        assert_eq!(reasons(answer), "leader failed: none; drain failed: yes");
+        assert_eq!(reasons(answer), "the `leader` check failed: none; the `drain` check failed: yes");
         assert_eq!(reasons("HTTP/1.1 404 Not Found\r\n\r\n"), "HTTP/1.1 404 Not Found");
         assert!(!is_ok("") && reasons("") == "nothing");
     }

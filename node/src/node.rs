@@ -181,6 +181,7 @@ async fn run_until_stopped(
     stop: CancellationToken,
     runtimes: Runtimes,
 ) -> Result<(), TaskError> {
+    certificates::warn_if_not_own(&config, credentials.as_ref());
     let listeners = Listeners::bind(&config, credentials.as_ref()).await?;
     let metrics = Metrics::with_compat(&config.name, env!("CARGO_PKG_VERSION"), &config.dialects);
     let counting = metrics.clone();

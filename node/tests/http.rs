@@ -140,7 +140,7 @@ async fn a_healthcheck_reports_the_result_of_the_probes() {
     let (code, printed) = healthcheck(&["--http", &address], &[]);
     assert_eq!(
         (code, printed.as_str()),
-        (Some(1), &*format!("error: http://{address}/readyz returned: raft failed: not ready yet\n"))
+        (Some(1), &*format!("error: http://{address}/readyz returned: the `raft` check failed: not ready yet\n"))
     );
     assert_eq!(healthcheck(&["--http", &address, "--live"], &[]).0, Some(0));
     raft.pass();

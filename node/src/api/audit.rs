@@ -17,7 +17,7 @@ use super::{
     status::Subject,
 };
 use crate::{
-    access::{Principal, RateLimiter},
+    access::{AuthMethod, Principal, RateLimiter},
     clock::wall_ms,
     control::State,
     events::EventLog,
@@ -104,14 +104,21 @@ impl Audit {
         attributes.extend(reported.map(|(key, value)| (key.to_owned(), value)));
         attributes.retain(|_, value| !value.is_empty());
         let outcome = attributes.get("outcome").map_or("", String::as_str);
-        let on = on.map(|on| format!(" of {on}")).unwrap_or_default();
-        let message = format!("{method}{on} by {name} from {from}: {outcome}");
+        let on = on.map(|on| format!(" on {on}")).unwrap_or_default();
+        let message = format!("{} called {method}{on}: {outcome}", client(who, &from));
         let shown = serde_json::to_string(&attributes).expect("strings always encode as JSON");
         tracing::info!(event = %event.kind, audit = %shown, "{message}");
         let connector = subject.filter(|subject| subject.kind == "connector").map(|subject| subject.name.to_owned());
         let connector = connector.unwrap_or_default();
         self.events.record(Event { node: self.node.clone(), connector, message, attributes, ..event });
     }
+}
+
+/// Describes the caller for the message of an entry. `address` is empty if it is unknown.
+fn client(who: Option<&Principal>, address: &str) -> String {
+    let authenticated = who.filter(|who| who.known_by != AuthMethod::Nothing);
+    let name = authenticated.map_or("an unauthenticated client", |who| &who.name);
+    if address.is_empty() { name.to_owned() } else { format!("{name} at {address}") }
 }
 
 fn event(kind: &str) -> Event {
@@ -233,6 +240,14 @@ mod tests {
         assert_eq!(old, "websocket.auth.token=[hidden], websocket.url=ws://a/x");
         assert!(new.starts_with("websocket.auth.token=[hidden] (another), websocket.url=ws://b/x"), "{new}");
         assert!(!format!("{old}{new}").contains("CANARY"), "{old} {new}");
+    }
+
+    #[test]
+    fn a_caller_is_named_only_if_it_is_authenticated() {
+        let ann = Principal { name: "ann".to_owned(), known_by: AuthMethod::Token, ..Principal::anonymous() };
+        assert_eq!(client(Some(&ann), "10.0.0.1:5"), "ann at 10.0.0.1:5");
+        assert_eq!(client(Some(&Principal::anonymous()), "10.0.0.1:5"), "an unauthenticated client at 10.0.0.1:5");
+        assert_eq!(client(None, ""), "an unauthenticated client");
     }
 
     #[test]

@@ -107,6 +107,14 @@ impl File<'_> {
             let path = join(above, name.get_ref());
             let origin = self.origin(&name.span());
             match (keys::find(&path), value.get_ref()) {
+                // TOML parses `bootstrap.servers = …` as a table below the key `bootstrap`.
+                (Some(key), DeValue::Table(inner)) if takes_one_value(key) && !inner.is_empty() => {
+                    problems.extend(inner.iter().map(|(name, _)| Problem {
+                        origin: self.origin(&name.span()),
+                        key: join(&path, name.get_ref()),
+                        what: format!("unknown key, did you mean `{path}`?"),
+                    }));
+                }
                 (Some(key), value) => match raw(key, value) {
                     Ok(raw) => drop(values.insert(key.path, (raw, origin))),
                     Err(what) => problems.push(Problem { origin, key: path, what }),
@@ -116,6 +124,10 @@ impl File<'_> {
             }
         }
     }
+}
+
+fn takes_one_value(key: &Key) -> bool {
+    !matches!(key.shape, Shape::Members | Shape::List | Shape::Rules | Shape::Properties)
 }
 
 fn is_section(path: &str) -> bool {

@@ -145,6 +145,11 @@ impl State {
         self.removed_nodes.contains_key(&id)
     }
 
+    /// Returns whether the cluster has one node, and no node was ever removed from it.
+    pub(crate) fn has_only_ever_had_one_node(&self) -> bool {
+        self.nodes.len() == 1 && self.removed_nodes.is_empty()
+    }
+
     /// Returns the connectors by name.
     pub fn connectors(&self) -> &BTreeMap<String, Arc<Connector>> {
         &self.connectors

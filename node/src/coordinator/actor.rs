@@ -45,6 +45,9 @@ const TICK: Duration = Duration::from_millis(50);
 const PROBE_MS_MAX: u64 = 200;
 /// Maximum concurrent proposals: one node's writers. Each is a write to the leader's disk, which delays heartbeats.
 const PROPOSALS_MAX: usize = 8;
+/// The leader reports to itself through its advertised address, like any other node.
+const LEADER_NOT_REPORTING: &str =
+    "is the leader but receives no reports from itself; check its load, its advertised address and its certificate";
 const INBOX_MAX: usize = 1_024;
 
 /// An input of the coordinator, other than ticks and Raft changes.
@@ -420,8 +423,11 @@ impl Coordinator {
         for (id, record) in state.nodes() {
             let up = self.health.is_up(*id, now_ms);
             if self.was_up.insert(*id, up).is_some_and(|was| was != up) {
-                let (kind, text) =
-                    if up { ("node.up", "is reporting again") } else { ("node.down", "is not responding") };
+                let (kind, text) = match (up, *id == self.raft.node_id()) {
+                    (true, _) => ("node.up", "is reporting again"),
+                    (false, false) => ("node.down", "is not responding"),
+                    (false, true) => ("node.down", LEADER_NOT_REPORTING),
+                };
                 self.event(kind, format!("node {} {text}", record.name));
             }
         }

@@ -30,6 +30,7 @@ use crate::{
     model::{event::EventWatermarks, ids::NodeId, report::NodeReport},
     raft::RaftHandle,
     supervise::{Spawner, TaskKind},
+    telemetry::cause,
 };
 
 /// Interval between the leader's messages to a node, apart from those for events.
@@ -83,12 +84,13 @@ impl PresenceService for PresenceServer {
         let session = PresenceSession { stream, coordinator: self.coordinator.clone(), events: self.events.clone() };
         let through = first.through.clone();
         let known = session.receive_report(first, None).await?;
+        let name = known.name.clone();
         let (out, views) = mpsc::channel(MESSAGES_MAX);
         self.spawner.spawn(TaskKind::PresenceStream, format!("presence of node {node}"), move |_| async move {
             tokio::select! {
                 () = session.announce(&out, through) => {}
                 ended = session.listen(inbound, known) => if let Err(status) = ended {
-                    tracing::warn!(node, error = status.message(), "presence.refused");
+                    tracing::warn!(node, error = %describe_end(&name, &status), "presence.refused");
                     // A node that has disconnected needs no answer.
                     let _ = out.send(Err(status)).await;
                 }
@@ -97,6 +99,15 @@ impl PresenceService for PresenceServer {
             Ok(())
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(views))))
+    }
+}
+
+/// Describes why a node's stream failed. Only a transport failure has a source.
+fn describe_end(node: &str, status: &Status) -> String {
+    let why = cause::describe(status);
+    match std::error::Error::source(status) {
+        Some(_) => format!("lost the connection to {node}: {why}"),
+        None => format!("rejected a report from {node}: {why}"),
     }
 }
 

@@ -1,13 +1,16 @@
 //! Fetches messages that no connection delivered from the feed provider's HTTP archive. Called by `pipeline`; the
 //! writer decides which of the messages to use.
 
+use std::time::Duration;
+
 use form_urlencoded::byte_serialize;
 use serde_json::value::RawValue;
+use tokio::time::timeout;
 use twinfeed_writer::BackfillRange;
 
 use super::{
-    dial::{open_stream, with_timeout},
-    error::{DialStage, Error},
+    dial::open_stream,
+    error::Error,
     fetch::{exchange, json_request},
     redactor::Redactor,
     session::Subscription,
@@ -20,6 +23,7 @@ use crate::{
         frame::{Frame, FrameKind},
         reply::ReplyTemplate,
         spec::{BackfillSpec, CHANNEL},
+        spec_keys::UPGRADE_TIMEOUT_MS,
     },
 };
 
@@ -57,9 +61,10 @@ pub async fn backfill(feed: &Subscription, numbers: &BackfillRange) -> Result<Ve
     let stream = open_stream(&endpoint, false, &feed.spec, &feed.dial, &mut sent).await.map_err(reason)?;
     let request = json_request(&endpoint).map_err(|_| "the backfill URL is not valid in an HTTP request")?;
     let asked = exchange(stream, request, RESPONSE_BYTES_MAX);
-    let (status, _, body) = with_timeout(DialStage::Upgrade, feed.spec.upgrade_timeout_ms, asked)
+    let (shown_url, limit_ms) = (&spec.url.public, feed.spec.upgrade_timeout_ms);
+    let (status, _, body) = timeout(Duration::from_millis(limit_ms), asked)
         .await
-        .map_err(reason)?
+        .map_err(|_| format!("{shown_url} sent no complete response within {limit_ms} ms; see {UPGRADE_TIMEOUT_MS}"))?
         .map_err(|error| error.to_string())?;
     if !status.is_success() {
         let words = excerpt(&body, &sent);

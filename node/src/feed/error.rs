@@ -8,11 +8,13 @@ use tokio_tungstenite::tungstenite::{
     error::{CapacityError, ProtocolError},
 };
 
-use crate::model::frame::EndKind;
+use crate::{model::frame::EndKind, telemetry::cause};
 
 /// Upper bound on `Retry-After`. A wrong value, or a day-long ban, must not keep a subscription down long after the
 /// server's operator has fixed the cause.
 pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+/// Maximum length of a reason, in characters.
+const REASON_CHARS_MAX: usize = 300;
 
 /// The stage of a dial that timed out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,10 +32,10 @@ pub enum DialStage {
 impl DialStage {
     const fn name(self) -> &'static str {
         match self {
-            Self::Connect => "the tcp connect",
+            Self::Connect => "the TCP connect",
             Self::Proxy => "the proxy's response",
             Self::Token => "the token server's response",
-            Self::Tls => "the tls handshake",
+            Self::Tls => "the TLS handshake",
             Self::Upgrade => "the websocket upgrade",
             Self::Subscribe => "sending the subscription",
             Self::Greeting => "the wait for the server's first message",
@@ -85,11 +87,12 @@ impl fmt::Display for UpgradeRefusal {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The configuration, a reference in it, or a local file is unusable.
-    #[error("cannot dial: {0}")]
+    #[error("cannot connect: {0}")]
     Unusable(String),
     /// The host resolves only to addresses that the node must not connect to.
     #[error("refused to connect to {host}: {why}")]
     Refused { host: String, why: String },
+    /// The host name did not resolve, or the TCP connect failed. `host` includes the port.
     #[error("cannot connect to {host}")]
     Unreachable {
         host: String,
@@ -98,8 +101,9 @@ pub enum Error {
     },
     #[error("{} took longer than {limit_ms} ms; see {}", stage.name(), stage.key())]
     TimedOut { stage: DialStage, limit_ms: u64 },
-    /// The TLS handshake failed, usually because of an unknown CA or a certificate for another host.
-    #[error("tls with {host} failed")]
+    /// The TLS handshake failed, usually because of an unknown CA or a certificate for another host. `host` includes the
+    /// port.
+    #[error("TLS handshake with {host} failed")]
     Tls {
         host: String,
         #[source]
@@ -144,14 +148,25 @@ impl Error {
 
     /// Formats the error and its causes as one displayable line: no control characters, at most 300 characters.
     pub fn reason(&self) -> String {
-        let mut reason = self.to_string();
-        let mut source = std::error::Error::source(self);
-        while let Some(cause) = source {
-            reason.push_str(": ");
-            reason.push_str(&cause.to_string());
-            source = cause.source();
-        }
-        printable(&reason, 300)
+        let reason = match self {
+            Self::TimedOut { .. } => self.to_string(),
+            Self::Tls { source, .. } if is_unknown_ca(source) => {
+                format!("{}; see twinfeed.tls.ca.file", self.reason_without_key())
+            }
+            _ => self.reason_without_key(),
+        };
+        printable(&reason, REASON_CHARS_MAX)
+    }
+
+    /// Like `reason`, but a timeout or a TLS failure names no connector key. For requests that the node makes for itself.
+    pub(super) fn reason_without_key(&self) -> String {
+        let reason = match self {
+            Self::TimedOut { stage, limit_ms } => format!("{} took longer than {limit_ms} ms", stage.name()),
+            Self::Unreachable { source, .. } => format!("{self}: {}", cause::describe(source)),
+            Self::Tls { source, .. } => format!("{self}: {}", tls_cause(source)),
+            Self::Unusable(_) | Self::Refused { .. } | Self::NotUpgraded(_) | Self::Ended { .. } => self.to_string(),
+        };
+        printable(&reason, REASON_CHARS_MAX)
     }
 
     /// Converts a tungstenite error on an upgraded connection.
@@ -189,6 +204,28 @@ impl Error {
     }
 }
 
+fn tls_error(error: &io::Error) -> Option<&rustls::Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+fn is_unknown_ca(error: &io::Error) -> bool {
+    matches!(tls_error(error), Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)))
+}
+
+/// Describes why a TLS handshake failed. A server without TLS either closes the connection or answers in plain text.
+fn tls_cause(error: &io::Error) -> String {
+    const CHECK: &str = "check the scheme and port of the URL";
+    if is_unknown_ca(error) {
+        "the server's certificate is signed by an unknown CA".to_owned()
+    } else if matches!(tls_error(error), Some(rustls::Error::InvalidMessage(_))) {
+        format!("the server's response is not valid TLS; {CHECK}")
+    } else if matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) {
+        format!("the server closed the connection and may not use TLS; {CHECK}")
+    } else {
+        cause::describe(error)
+    }
+}
+
 const fn advice(status: u16) -> &'static str {
     match status {
         300..=399 => " (redirect not followed: configure the final URL, or see twinfeed.websocket.redirects.max)",
@@ -199,14 +236,19 @@ const fn advice(status: u16) -> &'static str {
     }
 }
 
-/// Makes remote text safe for one log line: escapes control characters and caps the length.
+/// Makes remote text safe for one log line: escapes control characters and caps the length. `…` marks a cut.
 pub(super) fn printable(text: &str, chars_max: usize) -> String {
-    let escaped = text.chars().flat_map(|c| {
+    let mut escaped = text.chars().flat_map(|c| {
         let escape = if c.is_control() { Some(c.escape_default()) } else { None };
         let plain = if c.is_control() { None } else { Some(c) };
         escape.into_iter().flatten().chain(plain)
     });
-    escaped.take(chars_max).collect()
+    let mut shown: String = escaped.by_ref().take(chars_max).collect();
+    if escaped.next().is_some() {
+        shown.pop();
+        shown.push('…');
+    }
+    shown
 }
 
 #[cfg(test)]
@@ -216,13 +258,28 @@ mod tests {
     #[test]
     fn remote_text_cannot_forge_a_log_line() {
         assert_eq!(printable("a\n{\"level\"\x1b[0m", 300), "a\\n{\"level\"\\u{1b}[0m");
-        assert_eq!(printable(&"x".repeat(500), 300).len(), 300);
+        assert_eq!(printable(&"x".repeat(500), 300).chars().count(), 300);
+    }
+
+    #[test]
+    fn a_cut_is_marked() {
+        assert_eq!(printable("abc", 3), "abc");
+        assert_eq!(printable("abcd", 3), "ab…");
+    }
+
+    #[test]
+    fn a_tls_handshake_that_ends_early_suggests_a_wrong_scheme() {
+        let source = io::Error::new(io::ErrorKind::UnexpectedEof, "tls handshake eof");
+        let reason = Error::Tls { host: "h:1".into(), source }.reason();
+        assert!(reason.starts_with("TLS handshake with h:1 failed: the server closed the connection"), "{reason}");
+        assert!(reason.ends_with("check the scheme and port of the URL"), "{reason}");
     }
 
     #[test]
     fn reasons_name_the_key_to_change() {
         let timed_out = Error::TimedOut { stage: DialStage::Upgrade, limit_ms: 5 };
         assert!(timed_out.reason().contains("twinfeed.websocket.upgrade.timeout.ms"));
+        assert_eq!(timed_out.reason_without_key(), "the websocket upgrade took longer than 5 ms");
         let reserved = Error::from_websocket(tungstenite::Error::Protocol(ProtocolError::NonZeroReservedBits), 1);
         assert!(reserved.reason().contains("permessage-deflate"), "{}", reserved.reason());
     }

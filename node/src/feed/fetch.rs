@@ -1,11 +1,14 @@
 //! One HTTP exchange (hyper) on a dedicated connection: for token servers, and for documents that the node itself
 //! needs.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::{body::Body, client::conn::http1};
 use hyper_util::rt::TokioIo;
+use tokio::time::timeout;
 
 use super::{
     dial::{Bytestream, DialOptions, connect, with_timeout},
@@ -79,20 +82,20 @@ where
 pub async fn fetch(url: &str, authorities: Option<&str>, options: &DialOptions) -> Result<Bytes, String> {
     let rest = url.strip_prefix("https://").ok_or("is not an https URL")?;
     let endpoint = Endpoint::parse(&format!("wss://{rest}")).map_err(|_| "is not a valid URL")?;
-    let reason = |error: Error| format!("cannot be read: {}", error.reason());
+    let reason = |error: Error| format!("cannot be read: {}", error.reason_without_key());
     if let Some(why) = options.policy.refuses_endpoint(&endpoint) {
         return Err(reason(Error::Refused { host: endpoint.host.clone(), why }));
     }
     let reached = async {
         let config = options.tls.trusting(authorities, None).await?;
         let tcp = connect(&endpoint, &options.policy, STEP_MS).await?;
-        with_timeout(DialStage::Tls, STEP_MS, tls::handshake(&endpoint.host, config, tcp)).await?
+        with_timeout(DialStage::Tls, STEP_MS, tls::handshake(&endpoint, config, tcp)).await?
     };
     let stream = reached.await.map_err(reason)?;
     let request = json_request(&endpoint).map_err(|_| "is not valid in an HTTP request")?;
-    let answered = with_timeout(DialStage::Upgrade, STEP_MS, exchange(Box::new(stream), request, RESPONSE_BYTES_MAX))
+    let answered = timeout(Duration::from_millis(STEP_MS), exchange(Box::new(stream), request, RESPONSE_BYTES_MAX))
         .await
-        .map_err(reason)?;
+        .map_err(|_| format!("sent no complete response within {STEP_MS} ms"))?;
     match answered.map_err(|why| format!("cannot be read: {why}"))? {
         (status, _, body) if status.is_success() => Ok(body),
         (status, ..) => Err(format!("answered {}", status.as_u16())),

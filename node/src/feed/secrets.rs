@@ -2,15 +2,22 @@
 //! secret and no secret is ever stored. Anyone who may create a connector can write references, so only variables with
 //! a prefix and regular files below one directory are readable, and resolved values are not resolved again.
 
-use std::path::{Path, PathBuf};
+use std::{
+    env::VarError,
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
 
 use rustix::fs::OFlags;
 use tokio::io::AsyncReadExt;
 
 use super::{error::Error, redactor::Redactor};
-use crate::model::{
-    connector::Config,
-    secret::{Secret, SecretPart, TOKEN_REFERENCE},
+use crate::{
+    model::{
+        connector::Config,
+        secret::{Secret, SecretPart, TOKEN_REFERENCE},
+    },
+    telemetry::cause,
 };
 
 /// Largest file read, in bytes.
@@ -82,7 +89,13 @@ impl SecretSources {
             let prefix = &self.env_prefix;
             return Err(unusable(format!("${{env:{name}}} is not allowed; only variables named {prefix}* are")));
         }
-        std::env::var(name).map_err(|_| unusable(format!("${{env:{name}}} is not set on this node")))
+        std::env::var(name).map_err(|error| {
+            let why = match error {
+                VarError::NotPresent => "is not set on this node; set it in the environment of every node",
+                VarError::NotUnicode(_) => "is not utf-8 text",
+            };
+            unusable(format!("${{env:{name}}} {why}"))
+        })
     }
 
     /// Reads one key of a properties file. The value is trimmed, as in Kafka Connect.
@@ -99,13 +112,21 @@ impl SecretSources {
     /// Reads a file, without its trailing line ends. Errors name `reference`.
     async fn file(&self, reference: &str, path: &str) -> Result<String, Error> {
         let refused = |why: &str| unusable(format!("{reference} {why}"));
-        let root = tokio::fs::canonicalize(&self.file_root)
-            .await
-            .map_err(|_| refused(&format!("needs the directory {} on this node", self.file_root.display())))?;
+        let outside = |remark: &str| {
+            let root = self.file_root.display();
+            refused(&format!("is not below secrets.file_root ({root}){remark}; move the file there or change that key"))
+        };
+        let root = tokio::fs::canonicalize(&self.file_root).await.map_err(|error| {
+            if error.kind() == ErrorKind::NotFound && !Path::new(path).starts_with(&self.file_root) {
+                return outside(", which does not exist on this node");
+            }
+            let (root, why) = (self.file_root.display(), cause::describe(&error));
+            refused(&format!("needs secrets.file_root ({root}), which cannot be opened on this node: {why}"))
+        })?;
         let real =
             tokio::fs::canonicalize(Path::new(path)).await.map_err(|_| refused("does not exist on this node"))?;
         if !real.starts_with(&root) {
-            return Err(refused(&format!("is not below {}", self.file_root.display())));
+            return Err(outside(""));
         }
         // Check the file type before opening, since opening a device can have side effects, and again afterwards, since
         // the file may have been replaced. The flags keep a FIFO from blocking and a new symbolic link from escaping
@@ -209,9 +230,17 @@ mod tests {
         }
         // A relative path must not resolve to a secret that depends on the working directory.
         assert!(resolved(&sources, "${file:token}").await.expect_err("relative").contains("does not exist"));
-        let nowhere = SecretSources { file_root: dir.path().join("nowhere"), ..sources };
-        let refusal = resolved(&nowhere, &format!("${{file:{shown}/token}}")).await.expect_err("no root");
-        assert!(refusal.contains("needs the directory"), "{refusal}");
+    }
+
+    #[tokio::test]
+    async fn a_missing_root_is_reported_with_its_key() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let sources = SecretSources { file_root: dir.path().join("nowhere"), ..SecretSources::default() };
+        for (file, why) in [("token", "is not below secrets.file_root"), ("nowhere/token", "needs secrets.file_root")] {
+            let reference = format!("${{file:{}}}", dir.path().join(file).display());
+            let refusal = resolved(&sources, &reference).await.expect_err(file);
+            assert!(refusal.contains(why), "{refusal}");
+        }
     }
 
     #[tokio::test]

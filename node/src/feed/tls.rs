@@ -18,6 +18,7 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::error::Error;
+use crate::model::feed_url::Endpoint;
 
 /// Largest CA file read, in bytes.
 const CA_FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -81,12 +82,13 @@ impl TlsConfigs {
     }
 }
 
-/// Performs the TLS handshake with `host`, a name or an address.
+/// Performs the TLS handshake with `endpoint`, whose host is a name or an address.
 pub(super) async fn handshake(
-    host: &str,
+    endpoint: &Endpoint,
     config: Arc<ClientConfig>,
     tcp: TcpStream,
 ) -> Result<TlsStream<TcpStream>, Error> {
+    let host = endpoint.host.as_str();
     let name = match host.parse::<IpAddr>() {
         Ok(address) => ServerName::from(address),
         Err(_) => {
@@ -94,7 +96,7 @@ pub(super) async fn handshake(
         }
     };
     let connected = TlsConnector::from(config).connect(name, tcp).await;
-    connected.map_err(|source| Error::Tls { host: host.to_owned(), source })
+    connected.map_err(|source| Error::Tls { host: endpoint.address(), source })
 }
 
 fn roots(further: Vec<CertificateDer<'static>>) -> Result<RootCertStore, String> {

@@ -78,8 +78,7 @@ impl UpgradeRequest {
 
     /// Builds the CONNECT request that asks a proxy for a tunnel to `endpoint`.
     pub(super) fn tunnel(endpoint: &Endpoint, authorization: Option<&HeaderValue>) -> Self {
-        let host = if endpoint.host.contains(':') { format!("[{}]", endpoint.host) } else { endpoint.host.clone() };
-        let to = format!("{host}:{}", endpoint.port);
+        let to = endpoint.address();
         let mut head = format!("CONNECT {to} HTTP/1.1\r\nHost: {to}\r\nUser-Agent: {USER_AGENT}\r\n").into_bytes();
         if let Some(authorization) = authorization {
             head.extend_from_slice(b"Proxy-Authorization: ");
@@ -124,8 +123,8 @@ impl UpgradeRequest {
             [] => Ok(()),
             [chosen] if self.protocols.contains(chosen) => Ok(()),
             chosen => Err(format!(
-                "the server chose the subprotocol {}, which was not requested; request it with the header \
-                 Sec-WebSocket-Protocol in websocket.headers",
+                "the server chose the subprotocol {}, which was not requested; request it with \
+                 twinfeed.websocket.subprotocols",
                 printable(&chosen.join(", "), 60)
             )),
         }

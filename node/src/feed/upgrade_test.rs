@@ -111,7 +111,7 @@ fn an_excerpt_shows_the_text_of_a_body_and_redacts_sent_values() {
     ] {
         assert_eq!(excerpt(body, &sent), shown);
     }
-    assert_eq!(excerpt(&[b'x'; 500], &sent).len(), BODY_SHOWN_CHARS);
+    assert_eq!(excerpt(&[b'x'; 500], &sent).chars().count(), BODY_SHOWN_CHARS);
     assert_eq!(decode_chunked(b"4\r\nslow\r\n5;x=y\r\n down\r\n0\r\n\r\n"), b"slow down");
     assert_eq!(decode_chunked(b"ff\r\ncut"), b"cut");
     assert_eq!(decode_chunked(b"zz\r\nx"), b"");

@@ -51,6 +51,12 @@ impl FeedUrl {
 }
 
 impl Endpoint {
+    /// Returns `host:port`, with an IPv6 address in brackets.
+    pub(crate) fn address(&self) -> String {
+        let Self { host, port, .. } = self;
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+
     /// Splits a URL.
     ///
     /// # Errors

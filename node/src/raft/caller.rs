@@ -32,7 +32,12 @@ impl Member {
             (None, Protection::Off | Protection::Optional(_)) => return Ok(()),
         };
         let from = peer.map_or_else(|| "an unknown peer".to_owned(), |peer| peer.address.to_string());
-        self.refusals.log("internal", &format!("{from} calls as {caller:?}: {why}"));
+        let claim = match caller {
+            Caller::Member(id) => format!(" as node {id}"),
+            Caller::Joining(node) => format!(" to join as `{}`", node.name),
+            Caller::Unnamed => String::new(),
+        };
+        self.refusals.log("internal", &format!("refused a call from {from}{claim}: {why}"));
         Err(Status::permission_denied(format!("node `{}` refuses the call: {why}", self.options.name)))
     }
 

@@ -9,7 +9,7 @@ use std::{
 
 use openraft::BasicNode;
 use tokio::{sync::watch, time::sleep};
-use tonic::{Code, Request};
+use tonic::{Code, Request, Status};
 use twinfeed_proto::internal::{AdoptRequest, JoinRequest};
 use uuid::Uuid;
 
@@ -18,7 +18,7 @@ use super::{
     first_start::{FirstStep, Greeting, first_step},
     handle::RaftHandle,
     identity::Identity,
-    leader::Joiner,
+    leader::{Joiner, describe_refusal},
     member::Member,
     status::RaftStatus,
 };
@@ -30,6 +30,7 @@ use crate::{
         ids::{ClusterId, NodeId},
         version::{SUPPORTED_VERSIONS, SupportedVersions},
     },
+    telemetry::cause,
 };
 
 /// Timeout for one hello request, in milliseconds.
@@ -77,10 +78,12 @@ impl Driver {
         let mut pause_ms = PAUSE_MS.0;
         let mut last_reason = String::new();
         let mut joint_before = None;
+        let mut has_warned = false;
         loop {
             match self.step().await {
                 Progress::Settled => {
                     last_reason.clear();
+                    has_warned = has_warned || self.warn_if_members_are_ignored();
                     let joint = self.member.joint_membership();
                     if joint.is_some() && joint == joint_before {
                         self.member.finish_membership_change().await;
@@ -101,6 +104,30 @@ impl Driver {
             }
             sleep(Duration::from_millis(pause_ms)).await;
         }
+    }
+
+    /// Warns if other initial members are listed, but the stored cluster has only ever had this node. Bootstrapping from
+    /// that list would have made them members. Returns whether it warned.
+    fn warn_if_members_are_ignored(&self) -> bool {
+        let is_alone_and_current = {
+            let metrics = self.member.raft.metrics();
+            let metrics = metrics.borrow();
+            // Until the whole log is applied, the state may lack a removal.
+            metrics.membership_config.nodes().count() == 1
+                && metrics.last_applied.map(|id| id.index) == metrics.last_log_index
+        };
+        let is_ignored = is_alone_and_current
+            && self.member.state().has_only_ever_had_one_node()
+            && !self.other_initial_members().is_empty();
+        if is_ignored {
+            tracing::warn!(
+                node = %self.member.options.name,
+                "`cluster.members` is ignored: {} already holds a cluster of only this node. Listed nodes without data \
+                 will join it; to discard it and its connectors instead, stop this node and move that directory away",
+                self.member.options.data_dir.display()
+            );
+        }
+        is_ignored
     }
 
     async fn step(&self) -> Progress {
@@ -145,10 +172,11 @@ impl Driver {
         }
     }
 
-    async fn greetings(&self) -> BTreeMap<String, Option<Greeting>> {
+    async fn greetings(&self) -> BTreeMap<String, Result<Greeting, String>> {
         let mut greetings = BTreeMap::new();
         for (name, address) in self.other_initial_members() {
-            let hello = self.member.peers.hello(&address, HELLO_TIMEOUT_MS).await.ok();
+            let hello = self.member.peers.hello(&address, HELLO_TIMEOUT_MS).await;
+            let hello = hello.map_err(|status| describe_failure(&address, &status));
             let greeting = hello.map(|hello| Greeting {
                 node_id: hello.node_id,
                 name: hello.name,
@@ -185,7 +213,7 @@ impl Driver {
                 Err(status) => {
                     return Progress::Blocked(format!(
                         "`{name}` has not accepted the cluster id: {}",
-                        status.message()
+                        describe_failure(&address, &status)
                     ));
                 }
             }
@@ -232,7 +260,7 @@ impl Driver {
                 Err(status) if matches!(status.code(), Code::AlreadyExists | Code::FailedPrecondition) => {
                     return Progress::Blocked(status.message().to_owned());
                 }
-                Err(status) => reason = format!("{address}: {}", status.message()),
+                Err(status) => reason = describe_failure(&address, &status),
             }
         }
         Progress::Blocked(reason)
@@ -255,7 +283,9 @@ impl Driver {
         }
         match self.propose(Command::PutNode { node: record }).await {
             Some(Outcome::Done { .. }) => Progress::Moved,
-            Some(refusal) => Progress::Blocked(format!("the cluster refuses this node: {refusal:?}")),
+            Some(refusal) => {
+                Progress::Blocked(format!("the cluster refuses this node: {}", describe_refusal(&refusal)))
+            }
             None => Progress::Settled,
         }
     }
@@ -275,4 +305,11 @@ impl Driver {
             }
         }
     }
+}
+
+/// Describes a failed call as `address: cause`.
+fn describe_failure(address: &str, status: &Status) -> String {
+    let why = cause::describe(status);
+    // The errors of a TLS handshake already begin with the address.
+    if why.starts_with(address) { why } else { format!("{address}: {why}") }
 }

@@ -31,13 +31,13 @@ pub(super) enum FirstStep {
     Wait(String),
 }
 
-/// Decides for node `me`. `others` holds the response of every other listed member by its listed name, or None if it did
-/// not respond. `member_list` is this node's own list, and `speaks` the cluster versions that its binary supports.
+/// Decides for node `me`. `others` holds the response of every other listed member by its listed name, or why there was
+/// none. `member_list` is this node's own list, and `speaks` the cluster versions that its binary supports.
 pub(super) fn first_step(
     me: &str,
     member_list: &str,
     speaks: SupportedVersions,
-    others: &BTreeMap<String, Option<Greeting>>,
+    others: &BTreeMap<String, Result<Greeting, String>>,
 ) -> FirstStep {
     let greetings = || others.values().flatten();
     let mut clusters: Vec<_> = greetings().map(|g| &g.cluster_id).filter(|id| !id.0.is_empty()).collect();
@@ -57,11 +57,12 @@ pub(super) fn first_step(
             "no listed member belongs to a cluster yet, and this node is not one of them".to_owned(),
         );
     }
-    let missing: Vec<_> = others.iter().filter(|(_, g)| g.is_none()).map(|(name, _)| name.as_str()).collect();
+    let missing: Vec<_> =
+        others.iter().filter_map(|(name, g)| Some(format!("{name} ({})", g.as_ref().err()?))).collect();
     if !missing.is_empty() {
         return FirstStep::Wait(format!("waiting for the other initial members: {}", missing.join(", ")));
     }
-    for (name, greeting) in others.iter().filter_map(|(name, g)| Some((name, g.as_ref()?))) {
+    for (name, greeting) in others.iter().filter_map(|(name, g)| Some((name, g.as_ref().ok()?))) {
         if greeting.name != *name {
             return FirstStep::Wait(format!("the address of `{name}` leads to `{}`: correct the list", greeting.name));
         }
@@ -92,12 +93,16 @@ mod tests {
     const LIST: &str = "a=1,b=2,c=3";
     const VERSIONS: SupportedVersions = SupportedVersions { min: 1, max: 2 };
 
-    fn greeting(name: &str, cluster: &str) -> Option<Greeting> {
+    fn greeting(name: &str, cluster: &str) -> Result<Greeting, String> {
         let (name, cluster_id) = (name.to_owned(), ClusterId(cluster.to_owned()));
-        Some(Greeting { node_id: 1, name, cluster_id, member_list: LIST.to_owned(), speaks: VERSIONS })
+        Ok(Greeting { node_id: 1, name, cluster_id, member_list: LIST.to_owned(), speaks: VERSIONS })
     }
 
-    fn step(me: &str, others: [(&str, Option<Greeting>); 2]) -> FirstStep {
+    fn refused() -> Result<Greeting, String> {
+        Err("3: connection refused".to_owned())
+    }
+
+    fn step(me: &str, others: [(&str, Result<Greeting, String>); 2]) -> FirstStep {
         first_step(me, LIST, VERSIONS, &others.into_iter().map(|(name, g)| (name.to_owned(), g)).collect())
     }
 
@@ -109,22 +114,25 @@ mod tests {
     fn only_the_first_name_bootstraps_and_only_when_all_others_have_no_data() {
         assert_eq!(step("a", [("b", greeting("b", "")), ("c", greeting("c", ""))]), FirstStep::Found);
         assert!(waits_for(&step("b", [("a", greeting("a", "")), ("c", greeting("c", ""))]), "`a` to bootstrap"));
-        assert!(waits_for(&step("a", [("b", greeting("b", "")), ("c", None)]), "members: c"));
+        assert!(waits_for(
+            &step("a", [("b", greeting("b", "")), ("c", refused())]),
+            "members: c (3: connection refused)"
+        ));
     }
 
     #[test]
     fn any_member_of_a_cluster_is_joined_even_when_others_are_silent() {
         let joins = FirstStep::Join(ClusterId("x".to_owned()));
-        assert_eq!(step("a", [("b", None), ("c", greeting("c", "x"))]), joins);
-        assert_eq!(step("d", [("b", None), ("c", greeting("c", "x"))]), joins);
+        assert_eq!(step("a", [("b", refused()), ("c", greeting("c", "x"))]), joins);
+        assert_eq!(step("d", [("b", refused()), ("c", greeting("c", "x"))]), joins);
         let torn = step("a", [("b", greeting("b", "x")), ("c", greeting("c", "y"))]);
         assert!(waits_for(&torn, "different clusters"));
     }
 
     #[test]
     fn a_wrong_list_or_address_prevents_bootstrap() {
-        let other_list = Greeting { member_list: "a=1,b=2".to_owned(), ..greeting("c", "").expect("some") };
-        assert!(waits_for(&step("a", [("b", greeting("b", "")), ("c", Some(other_list))]), "lists other"));
+        let other_list = Greeting { member_list: "a=1,b=2".to_owned(), ..greeting("c", "").expect("a greeting") };
+        assert!(waits_for(&step("a", [("b", greeting("b", "")), ("c", Ok(other_list))]), "lists other"));
         assert!(waits_for(&step("a", [("b", greeting("b", "")), ("c", greeting("z", ""))]), "leads to `z`"));
         assert!(waits_for(&step("d", [("b", greeting("b", "")), ("c", greeting("c", ""))]), "not one of them"));
     }
@@ -133,11 +141,11 @@ mod tests {
     fn nodes_of_different_releases_can_join_but_not_bootstrap_together() {
         let newer = |cluster| Greeting {
             speaks: SupportedVersions { min: 1, max: 3 },
-            ..greeting("b", cluster).expect("some")
+            ..greeting("b", cluster).expect("a greeting")
         };
-        let founds = step("a", [("b", Some(newer(""))), ("c", greeting("c", ""))]);
+        let founds = step("a", [("b", Ok(newer(""))), ("c", greeting("c", ""))]);
         assert!(waits_for(&founds, "`b` supports cluster versions 1 to 3, but this node supports versions 1 to 2"));
-        let joins = step("a", [("b", Some(newer("x"))), ("c", None)]);
+        let joins = step("a", [("b", Ok(newer("x"))), ("c", refused())]);
         assert_eq!(joins, FirstStep::Join(ClusterId("x".to_owned())), "the leader checks the version");
     }
 

@@ -175,9 +175,9 @@ impl Member {
         match write(&self.raft, proposal).await {
             LeaderResponse::Outcome(Outcome::Done { .. }) => {}
             LeaderResponse::Outcome(refusal) => {
-                return Err(Status::failed_precondition(format!("refused: {refusal:?}")));
+                return Err(Status::failed_precondition(describe_refusal(&refusal)));
             }
-            other => return Err(Status::unavailable(format!("not written: {other:?}"))),
+            other => return Err(unavailable("cannot register the node", &other)),
         }
         self.make_voter(&joiner.node).await?;
         Ok(JoinResponse { cluster_id: me.cluster_id.0, cluster_name: me.cluster_name })
@@ -243,18 +243,36 @@ impl Member {
         if membership.voter_ids().any(|id| id == joiner.id) && membership.membership().get_joint_config().len() == 1 {
             return Ok(());
         }
-        let unavailable = |answer: LeaderResponse| Status::unavailable(format!("membership not changed: {answer:?}"));
         let node = BasicNode::new(&joiner.internal_address);
         match attempt(CATCH_UP_TIMEOUT_MS, self.raft.add_learner(joiner.id, node, true)).await {
             Some(Ok(_)) => {}
-            other => return Err(unavailable(unwritten(other))),
+            other => return Err(unavailable("cannot add the node as a learner", &unwritten(other))),
         }
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([joiner.id]));
         match attempt(CATCH_UP_TIMEOUT_MS, self.raft.change_membership(change, false)).await {
             Some(Ok(_)) => Ok(()),
-            other => Err(unavailable(unwritten(other))),
+            other => Err(unavailable("cannot make the node a voter", &unwritten(other))),
         }
     }
+}
+
+/// Describes why the cluster did not accept a node's record.
+pub(super) fn describe_refusal(outcome: &Outcome) -> String {
+    match outcome {
+        Outcome::Refused { why } => why.clone(),
+        Outcome::AlreadyExists { what } => format!("{what} already exists: choose another name, or remove that node"),
+        other => format!("unexpected outcome {other:?}"),
+    }
+}
+
+/// Returns the status for a step of a join that failed. The joining node retries.
+fn unavailable(what: &str, response: &LeaderResponse) -> Status {
+    let why = match response {
+        LeaderResponse::NotLeader { .. } => "the leader changed",
+        LeaderResponse::Unknown { why } => why,
+        LeaderResponse::Outcome(_) | LeaderResponse::ReadIndex(_) => "unexpected response",
+    };
+    Status::unavailable(format!("{what}: {why}"))
 }
 
 type WriteResult = Result<ClientWriteResponse<TypeConfig>, RaftError<NodeId, ClientWriteError<NodeId, BasicNode>>>;

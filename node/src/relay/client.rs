@@ -12,6 +12,7 @@ use super::{convert, links::RelayConnections};
 use crate::{
     model::ids::{ClusterId, Epoch, NodeId, WriterId},
     relay_session::{RelaySession, SessionOffer, Weigh, direction},
+    telemetry::cause,
 };
 
 /// Backoff between attempts: short, because the stream is at risk until the session is established.
@@ -50,7 +51,7 @@ pub async fn keep_connected(target: RelayTarget, offers: mpsc::Sender<SessionOff
                 pause = RETRY_MIN;
             }
             Err(error) => {
-                tracing::debug!(writer = %target.writer, epoch = %target.epoch, %error, "relay.refused");
+                tracing::debug!(writer = %target.writer, epoch = %target.epoch, error = %cause::describe(&error), "relay.refused");
                 pause = (pause * 2).min(RETRY_MAX);
             }
         }
@@ -84,7 +85,7 @@ async fn session(target: &RelayTarget, offers: &mpsc::Sender<SessionOffer>) -> R
         let message = match message {
             Ok(Some(message)) => message,
             Ok(None) => return Ok("closed by the owner".to_owned()),
-            Err(status) => return Ok(super::reason(&status)),
+            Err(status) => return Ok(cause::describe(&status)),
         };
         let number = message.number;
         let Some(message) = convert::owner_from_wire(message) else {

@@ -22,18 +22,6 @@ pub use server::{EnvelopeCheck, OwnedWriter, OwnerRegistry, RelayServer};
 /// End of the error text for a message from a later version.
 const UNKNOWN_KIND: &str = "of a kind that this version does not support: run the same version on all nodes";
 
-/// Formats a status on one line, including its sources, which hold the detail of gRPC's own errors.
-fn reason(status: &tonic::Status) -> String {
-    let mut text = format!("{:?}: {}", status.code(), status.message());
-    let mut source = std::error::Error::source(status);
-    while let Some(error) = source {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        source = error.source();
-    }
-    text
-}
-
 /// Size of a relay message beyond its largest frame: further frames, resolved positions and framing. A connector is
 /// refused if its largest frame plus this overhead exceeds `limits.internal_message_bytes_max`.
 pub const OVERHEAD_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -23,6 +23,7 @@ use crate::{
     queue,
     relay_session::{RelaySession, SessionOffer, StreamMessage, Weigh, direction},
     supervise::{Spawner, TaskKind},
+    telemetry::cause,
 };
 
 /// Timeout for a session's opening message.
@@ -125,7 +126,7 @@ impl RelayService for RelayServer {
                     let reason = match ended {
                         Ok(reason) => reason.to_owned(),
                         Err(status) => {
-                            let reason = super::reason(&status);
+                            let reason = cause::describe(&status);
                             // The send fails only if the standby has disconnected.
                             let _ = refuse.send(Err(status)).await;
                             reason

@@ -4,6 +4,7 @@
 
 #[cfg(test)]
 mod captured;
+pub(crate) mod cause;
 mod compat;
 mod derived;
 mod exposition;

@@ -46,7 +46,7 @@ async fn a_failed_fetch_reports_the_reason() {
         (authorities, "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n", "answered 404"),
         (authorities, huge.as_str(), "longer than 65536 bytes"),
         (authorities, "nonsense", "no response"),
-        (None, "", "UnknownIssuer"),
+        (None, "", "unknown CA"),
     ] {
         let (page, _) = ask(&server, authorities, answer).await;
         assert!(page.as_ref().is_err_and(|text| text.contains(why)), "{why}: {page:?}");

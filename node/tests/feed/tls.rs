@@ -95,8 +95,8 @@ async fn a_server_that_asks_for_a_certificate_gets_it() {
     assert!(matches!(event, FeedEvent::Opened { .. }), "{event:?}");
     for (pem, why) in [
         (client("stranger.example").1, ""),
-        (pem.replace("PRIVATE", "PUBLIC"), "cannot dial: twinfeed.tls.client.pem: holds no PEM private key"),
-        ("canary".to_owned(), "cannot dial: twinfeed.tls.client.pem: holds no PEM certificate"),
+        (pem.replace("PRIVATE", "PUBLIC"), "cannot connect: twinfeed.tls.client.pem: holds no PEM private key"),
+        ("canary".to_owned(), "cannot connect: twinfeed.tls.client.pem: holds no PEM certificate"),
     ] {
         let event = server.attempt(&[ca_file, ("twinfeed.tls.client.pem", &pem)]).await;
         assert!(matches!(&event, FeedEvent::ConnectFailed { reason, .. } if reason.starts_with(why)), "{event:?}");
@@ -108,7 +108,7 @@ async fn a_server_that_asks_for_a_certificate_gets_it() {
 #[tokio::test]
 async fn an_unknown_authority_is_refused() {
     let event = listen("127.0.0.1").await.attempt(&[]).await;
-    let refused = |reason: &str| reason.starts_with("tls with 127.0.0.1 failed") && reason.contains("UnknownIssuer");
+    let refused = |reason: &str| reason.starts_with("TLS handshake with 127.0.0.1:") && reason.contains("unknown CA");
     assert!(matches!(&event, FeedEvent::ConnectFailed { reason, .. } if refused(reason)), "{event:?}");
 }
 
@@ -116,7 +116,8 @@ async fn an_unknown_authority_is_refused() {
 async fn a_certificate_of_another_host_is_refused() {
     let server = listen("elsewhere.example").await;
     let event = server.attempt(&[("twinfeed.tls.ca.file", &server.ca_file)]).await;
-    let refused = |reason: &str| reason.starts_with("tls with 127.0.0.1 failed") && reason.contains("not valid for");
+    let refused =
+        |reason: &str| reason.starts_with("TLS handshake with 127.0.0.1:") && reason.contains("not valid for");
     assert!(matches!(&event, FeedEvent::ConnectFailed { reason, .. } if refused(reason)), "{event:?}");
 }
 
@@ -127,7 +128,7 @@ async fn a_server_that_hangs_in_the_handshake_is_left() {
     let mut feed = Feed::start(&format!("wss://{}/", server.address), &pairs);
     let _held = server.listener.accept().await.expect("accepted");
     let (reason, ..) = feed.connect_failed().await;
-    assert!(reason.starts_with("the tls handshake took longer than 150 ms"), "{reason}");
+    assert!(reason.starts_with("the TLS handshake took longer than 150 ms"), "{reason}");
     feed.stop().await;
 }
 
