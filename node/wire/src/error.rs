@@ -9,6 +9,11 @@ use std::{
 
 use rustls::{AlertDescription, CertificateError};
 
+const NO_TLS: &str = "does not use TLS";
+const UNKNOWN_CA: &str = "is signed by an unknown CA";
+const INCOMPATIBLE: &str = "does not accept the local TLS versions or algorithms";
+const OTHER_PROTOCOL: &str = "uses another application protocol (ALPN); check the port";
+
 /// An error in loading credentials or establishing a connection.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -29,6 +34,16 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns true if the peer answered the handshake with something other than TLS.
+    pub fn is_peer_without_tls(&self) -> bool {
+        matches!(self, Self::Refused { why, .. } if why.contains(NO_TLS))
+    }
+
+    /// Returns true if the peer's certificate is not signed by a trusted CA.
+    pub fn is_unknown_ca(&self) -> bool {
+        matches!(self, Self::Refused { why, .. } if why.contains(UNKNOWN_CA))
+    }
+
     /// Converts the error of a failed handshake.
     pub(crate) fn of_handshake(address: String, error: &io::Error) -> Self {
         let why = cause("the peer", error);
@@ -83,10 +98,16 @@ fn describe_tls_error(they: &str, error: &rustls::Error) -> String {
         Tls::NoCertificatesPresented => {
             format!("{they} presented no certificate; a certificate signed by this cluster's CA is required")
         }
-        Tls::InvalidMessage(_) => {
-            format!("{they} does not use TLS; check that the TLS settings, such as `tls.internal`, match on both sides")
+        Tls::InvalidMessage(_) => format!(
+            "{they} {NO_TLS}; check that the TLS settings match on both sides (on a node: `tls.internal`, `tls.admin` \
+             or `tls.http`)"
+        ),
+        Tls::AlertReceived(alert) => describe_alert(they, *alert),
+        Tls::PeerIncompatible(_) => format!("{they} {INCOMPATIBLE}"),
+        Tls::NoApplicationProtocol => format!("{they} {OTHER_PROTOCOL}"),
+        Tls::PeerMisbehaved(_) | Tls::InappropriateMessage { .. } | Tls::InappropriateHandshakeMessage { .. } => {
+            format!("{they} violated the TLS protocol")
         }
-        Tls::AlertReceived(alert) => format!("{they} rejected the local certificate: {}", alert_text(*alert)),
         other => format!("TLS error with {they}: {other}"),
     }
 }
@@ -100,7 +121,7 @@ fn certificate(they: &str, error: &CertificateError) -> String {
             format!("the certificate of {they} is not valid yet; check the clocks of both hosts")
         }
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            format!("the certificate of {they} is signed by an unknown CA; check the local CA file (`authority`)")
+            format!("the certificate of {they} {UNKNOWN_CA}; check the local CA file (`authority`)")
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             format!("the certificate of {they} must allow both client and server authentication (extended key usage)")
@@ -110,14 +131,51 @@ fn certificate(they: &str, error: &CertificateError) -> String {
     }
 }
 
-fn alert_text(alert: AlertDescription) -> String {
+fn describe_alert(they: &str, alert: AlertDescription) -> String {
+    use AlertDescription as Alert;
+    let rejected = |why: &str| format!("{they} rejected the local certificate: {why}");
     match alert {
-        AlertDescription::CertificateExpired => "it has expired".to_owned(),
+        Alert::CertificateExpired => rejected("it has expired, or is not valid yet by the peer's clock"),
         // `DecryptError` is sent when two CAs have the same name.
-        AlertDescription::UnknownCA | AlertDescription::DecryptError => {
-            "it is signed by a CA that the peer does not trust".to_owned()
+        Alert::UnknownCA | Alert::DecryptError => rejected("it is signed by a CA that the peer does not trust"),
+        Alert::CertificateRevoked => rejected("it has been revoked"),
+        Alert::UnsupportedCertificate => rejected("its type or extended key usage is not accepted"),
+        // TLS libraries send these two for any fault, so the cause is not known.
+        Alert::BadCertificate | Alert::CertificateUnknown => {
+            rejected("check its names and its CA with `twinfeed tls show FILE`")
         }
-        AlertDescription::CertificateRequired => "none was presented, and one is required".to_owned(),
-        other => format!("{other:?}"),
+        Alert::CertificateRequired => format!("{they} requires a client certificate, but none was presented"),
+        Alert::ProtocolVersion | Alert::InsufficientSecurity => format!("{they} {INCOMPATIBLE}"),
+        Alert::HandshakeFailure => {
+            format!("{they} refused the TLS handshake; check that the TLS settings match on both sides")
+        }
+        Alert::NoApplicationProtocol => format!("{they} {OTHER_PROTOCOL}"),
+        other => format!("{they} ended the connection with TLS alert {}; see its log", u8::from(other)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failed(error: rustls::Error) -> Error {
+        Error::of_handshake("n1:7400".to_owned(), &io::Error::other(error))
+    }
+
+    #[test]
+    fn only_certificate_alerts_are_described_as_a_rejected_certificate() {
+        let unknown = describe_alert("n1", AlertDescription::CertificateUnknown);
+        assert!(unknown.starts_with("n1 rejected the local certificate: check"), "{unknown}");
+        let internal = describe_alert("n1", AlertDescription::InternalError);
+        assert_eq!(internal, "n1 ended the connection with TLS alert 80; see its log");
+    }
+
+    #[test]
+    fn a_peer_without_tls_and_an_unknown_ca_are_recognised() {
+        let plain = failed(rustls::InvalidMessage::InvalidContentType.into());
+        assert!(plain.is_peer_without_tls() && !plain.is_unknown_ca());
+        let unknown = failed(CertificateError::UnknownIssuer.into());
+        assert!(unknown.is_unknown_ca() && !unknown.is_peer_without_tls());
+        assert!(!failed(rustls::Error::AlertReceived(AlertDescription::UnknownCA)).is_unknown_ca());
     }
 }
