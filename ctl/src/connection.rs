@@ -2,7 +2,11 @@
 //! Every change carries a request ID that the cluster remembers, so a retry cannot apply it twice; all other calls are
 //! reads. Any call can therefore be retried at the next endpoint, which happens only on UNAVAILABLE.
 
-use std::time::{Duration, Instant};
+use std::{
+    error::Error as StdError,
+    iter::successors,
+    time::{Duration, Instant},
+};
 
 use tonic::{
     Code, Request, Response, Status,
@@ -13,7 +17,7 @@ use twinfeed_wire::{Credentials, Dialer, ExpectedPeer, Protection};
 
 use crate::{
     contexts::ConnectionSettings,
-    error::{Error, root_cause},
+    error::{Error, is_broken_connection, is_timeout, root_cause},
 };
 
 const CLIENT: &str = concat!("wsctl/", env!("CARGO_PKG_VERSION"));
@@ -21,6 +25,7 @@ const CLIENT: &str = concat!("wsctl/", env!("CARGO_PKG_VERSION"));
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Ping interval and timeout. A frozen node keeps its sockets open, so an unanswered ping counts as UNAVAILABLE.
 const KEEPALIVE: Duration = Duration::from_secs(2);
+const TIMEOUT_HINT: &str = "check that a quorum of nodes is up and reachable, or allow more time with --timeout";
 
 /// The options of a call: its deadline and, for a change, how to retry and verify it.
 pub(crate) struct Call {
@@ -50,6 +55,25 @@ struct Node {
     address: String,
     endpoint: Endpoint,
     dialer: Dialer,
+    is_plain: bool,
+}
+
+impl Node {
+    /// Converts the status that ended a call to this node.
+    fn error(&self, status: &Status, deadline: Duration) -> Error {
+        let address = &self.address;
+        if is_timeout(status) {
+            return Error::from(Status::cancelled(no_response(deadline))).hint(TIMEOUT_HINT);
+        }
+        let error = Error::from_status(status, address);
+        // A TLS listener closes a plain-text connection at once. UNAVAILABLE is a node that stopped responding.
+        if self.is_plain && is_broken_connection(status) && status.code() != Code::Unavailable {
+            return error.hint(format!(
+                "if the node requires TLS, use https://{address}; otherwise check the port and the node's log"
+            ));
+        }
+        error
+    }
 }
 
 impl Connection {
@@ -75,7 +99,7 @@ impl Connection {
                 return Err(Error::usage(format!("the token would be sent to {address} in plain text"), help));
             }
             let protection = if is_plain { Protection::Off } else { Protection::Required(credentials.clone()) };
-            Ok(Node { address, endpoint, dialer: Dialer::new(protection, ExpectedPeer::Host) })
+            Ok(Node { address, endpoint, dialer: Dialer::new(protection, ExpectedPeer::Host), is_plain })
         };
         let endpoints = endpoints.iter().map(node).collect::<Result<Vec<_>, _>>()?;
         let authorization = token.as_deref().map(authorization).transpose()?;
@@ -112,14 +136,10 @@ impl Connection {
         message: Q,
         send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
     ) -> Result<R, Error> {
-        let expires = Instant::now() + call.deadline;
-        let attempts = self.attempts(expires, message, send);
+        let attempts = self.attempts(call.deadline, message, send);
         let ended = match tokio::time::timeout(call.deadline, attempts).await {
             Ok(ended) => ended,
-            Err(_) => Err(Error::TimedOut {
-                what: format!("no response within {}", humantime::format_duration(call.deadline)),
-                hints: Vec::new(),
-            }),
+            Err(_) => Err(Error::TimedOut { what: no_response(call.deadline), hints: vec![TIMEOUT_HINT.to_owned()] }),
         };
         ended.map_err(|error| match call.change {
             Some(change) if error.outcome_unknown() => error
@@ -132,10 +152,11 @@ impl Connection {
 
     async fn attempts<Q: Clone, R>(
         &mut self,
-        expires: Instant,
+        deadline: Duration,
         message: Q,
         send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
     ) -> Result<R, Error> {
+        let expires = Instant::now() + deadline;
         let mut tried = Vec::new();
         let mut refused: Option<Error> = None;
         let first = self.preferred.as_ref().map_or(0, |(index, _)| *index);
@@ -154,23 +175,23 @@ impl Connection {
                 }
                 Err(status) if status.code() == Code::Unavailable => {
                     self.preferred = None;
-                    refused = Some(more_significant(refused, status));
+                    refused = Some(more_significant(refused, self.endpoints[index].error(&status, deadline)));
                 }
                 Err(status) => {
                     self.preferred = Some((index, channel));
-                    return Err(status.into());
+                    return Err(self.endpoints[index].error(&status, deadline));
                 }
             }
         }
-        Err(refused.unwrap_or(Error::Unreachable { tried }))
+        Err(refused.unwrap_or(Error::Unreachable { tried, hints: Vec::new() }))
     }
 
     async fn channel(&self, index: usize) -> Result<Channel, String> {
         if let Some((_, channel)) = self.preferred.as_ref().filter(|(preferred, _)| *preferred == index) {
             return Ok(channel.clone());
         }
-        let Node { endpoint, dialer, .. } = &self.endpoints[index];
-        endpoint.connect_with_connector(dialer.connector()).await.map_err(|error| root_cause(&error))
+        let Node { address, endpoint, dialer, .. } = &self.endpoints[index];
+        endpoint.connect_with_connector(dialer.connector()).await.map_err(|error| connect_failure(&error, address))
     }
 
     fn request<Q: Clone>(&self, message: &Q, expires: Instant) -> Request<Q> {
@@ -182,6 +203,26 @@ impl Connection {
             request.metadata_mut().insert("authorization", authorization.clone());
         }
         request
+    }
+}
+
+fn no_response(deadline: Duration) -> String {
+    format!("no response within {}", humantime::format_duration(deadline))
+}
+
+/// Describes a failed connection attempt. The result follows the address in the report, so it does not begin with it.
+fn connect_failure(error: &(dyn StdError + 'static), address: &str) -> String {
+    use twinfeed_wire::Error as Wire;
+    match successors(Some(error), |&error| error.source()).find_map(|error| error.downcast_ref::<Wire>()) {
+        Some(error) if error.is_peer_without_tls() => {
+            format!("this port does not use TLS; set `tls.admin` on the node, or use plain text with http://{address}")
+        }
+        Some(error) if error.is_unknown_ca() => format!(
+            "the node's certificate is signed by an unknown CA; use a context that has the CA: \
+             wsctl context add NAME --endpoints {address} --authority FILE"
+        ),
+        Some(Wire::Refused { why, .. } | Wire::AnotherNode { why, .. }) => why.clone(),
+        Some(Wire::Unreadable { .. } | Wire::Unusable { .. }) | None => root_cause(error),
     }
 }
 
@@ -200,10 +241,10 @@ fn is_loopback(address: &str) -> bool {
 }
 
 /// Keeps the more significant error: an unknown outcome takes precedence over a later node's "no leader".
-fn more_significant(earlier: Option<Error>, status: Status) -> Error {
+fn more_significant(earlier: Option<Error>, later: Error) -> Error {
     match earlier {
         Some(error) if error.outcome_unknown() => error,
-        Some(_) | None => Error::from(status),
+        Some(_) | None => later,
     }
 }
 
@@ -270,9 +311,20 @@ mod tests {
     }
 
     #[test]
+    fn a_failed_handshake_is_described_without_the_address_and_with_advice_for_wsctl() {
+        let described = |why: &str| {
+            let error = twinfeed_wire::Error::Refused { address: "n1:9090".to_owned(), why: why.to_owned() };
+            connect_failure(&error, "n1:9090")
+        };
+        assert_eq!(described("the peer closed the connection"), "the peer closed the connection");
+        assert!(described("the peer does not use TLS").ends_with("http://n1:9090"));
+        assert!(described("it is signed by an unknown CA").ends_with("--authority FILE"));
+    }
+
+    #[test]
     fn an_unknown_outcome_takes_precedence_over_a_later_refusal() {
         let broken = Error::from(Status::unavailable("connection reset"));
-        let kept = more_significant(Some(broken), Status::unavailable("no leader"));
+        let kept = more_significant(Some(broken), Status::unavailable("no leader").into());
         assert!(kept.outcome_unknown());
         assert_eq!(kept.to_string(), "connection reset");
     }

@@ -37,11 +37,11 @@ const EXIT_INTERRUPTED: u8 = 130;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("{what}")]
-    Usage { what: String, help: String },
+    Usage { what: String, hints: Vec<String> },
     #[error("{}", .0.what)]
     Refused(Box<Refusal>),
     #[error("no endpoint of the cluster is reachable")]
-    Unreachable { tried: Vec<(String, String)> },
+    Unreachable { tried: Vec<(String, String)>, hints: Vec<String> },
     #[error("{what}")]
     TimedOut { what: String, hints: Vec<String> },
     #[error("{what}")]
@@ -68,12 +68,12 @@ pub(crate) struct Refusal {
 
 impl From<Status> for Error {
     fn from(status: Status) -> Self {
-        Self::Refused(Box::new(Refusal::from(status)))
+        Self::from_status(&status, "the node")
     }
 }
 
-impl From<Status> for Refusal {
-    fn from(status: Status) -> Self {
+impl Refusal {
+    fn new(status: &Status, peer: &str) -> Self {
         let details = status.get_error_details();
         let fields = details.bad_request().map(|bad| bad.field_violations.as_slice()).unwrap_or_default();
         let preconditions = details.precondition_failure().map(|failed| failed.violations.as_slice());
@@ -86,11 +86,8 @@ impl From<Status> for Refusal {
             );
         }
         hints.extend(links.iter().map(|link| format!("{} {}", link.description, link.url)));
-        let what = if status.message().is_empty() {
-            format!("the cluster returned {:?}", status.code())
-        } else {
-            status.message().to_owned()
-        };
+        let (what, hint) = describe(status, peer);
+        hints.extend(hint.map(str::to_owned));
         hints.retain(|hint| *hint != what);
         Self {
             code: status.code(),
@@ -103,22 +100,63 @@ impl From<Status> for Refusal {
     }
 }
 
+/// Returns the text of a status and a hint. A status that the gRPC library created, not the node, is reworded.
+fn describe(status: &Status, peer: &str) -> (String, Option<&'static str>) {
+    const WRONG_PORT: &str = "check that the endpoint is a node's admin address (`listen.admin`, by default port 9090)";
+    const OLD_NODE: &str = "check that the endpoint is a node's admin address (`listen.admin`, by default port 9090), \
+                            and that the node is not older than wsctl";
+    // tonic reports the HTTP status of a response that is not gRPC only in its text.
+    const BEFORE_HTTP_STATUS: [&str; 2] = ["while receiving response with status: ", "mapped from HTTP status code "];
+    let message = status.message();
+    if is_broken_connection(status) {
+        // With TLS 1.3, a client learns only during its first call that its certificate was rejected.
+        let cause = root_cause(status);
+        if cause.contains("certificate") {
+            return (cause, None);
+        }
+        return (format!("the connection to {peer} broke before the call completed"), None);
+    }
+    match BEFORE_HTTP_STATUS.iter().find_map(|prefix| message.split_once(prefix)) {
+        Some((_, http)) => (format!("{peer} answered with HTTP {http} instead of gRPC"), Some(WRONG_PORT)),
+        None if !message.is_empty() => (message.to_owned(), None),
+        None if status.code() == Code::Unimplemented => {
+            (format!("{peer} does not implement this call"), Some(OLD_NODE))
+        }
+        None => (format!("{peer} returned an error without a message"), None),
+    }
+}
+
+/// Returns true if the transport failed. A status that the peer sent has no source.
+pub(crate) fn is_broken_connection(status: &Status) -> bool {
+    status.source().is_some()
+        && matches!(status.code(), Code::Unknown | Code::Internal | Code::Cancelled | Code::Unavailable)
+        && !is_timeout(status)
+}
+
+/// Returns true if tonic ended the call at its deadline, on either side.
+pub(crate) fn is_timeout(status: &Status) -> bool {
+    status.code() == Code::Cancelled && status.message() == tonic::TimeoutExpired(()).to_string()
+}
+
 impl Error {
-    /// Creates a usage error that clap cannot detect.
-    pub(crate) fn usage(what: impl Into<String>, help: impl Into<String>) -> Self {
-        Self::Usage { what: what.into(), help: help.into() }
+    /// Converts the status that ended a call. `peer` names the endpoint in the message.
+    pub(crate) fn from_status(status: &Status, peer: &str) -> Self {
+        Self::Refused(Box::new(Refusal::new(status, peer)))
     }
 
-    /// Adds a hint on what to do next. Only [`Self::Refused`] and [`Self::TimedOut`] keep hints.
+    /// Creates a usage error that clap cannot detect.
+    pub(crate) fn usage(what: impl Into<String>, help: impl Into<String>) -> Self {
+        Self::Usage { what: what.into(), hints: vec![help.into()] }
+    }
+
+    /// Adds a hint on what to do next. [`Self::Declined`], [`Self::Interrupted`] and [`Self::Output`] keep none.
     pub(crate) fn hint(mut self, line: impl Into<String>) -> Self {
         match &mut self {
             Self::Refused(refusal) => refusal.hints.push(line.into()),
-            Self::TimedOut { hints, .. } => hints.push(line.into()),
-            Self::Usage { .. }
-            | Self::Unreachable { .. }
-            | Self::Declined { .. }
-            | Self::Interrupted
-            | Self::Output(_) => {}
+            Self::Usage { hints, .. } | Self::Unreachable { hints, .. } | Self::TimedOut { hints, .. } => {
+                hints.push(line.into());
+            }
+            Self::Declined { .. } | Self::Interrupted | Self::Output(_) => {}
         }
         self
     }
@@ -186,17 +224,18 @@ impl Error {
                 }
                 refusal.hints.iter().for_each(|hint| line(&mut text, &format!("  {hint}")));
             }
-            Self::Usage { help, .. } => {
+            Self::Usage { hints, .. } => {
                 line(&mut text, &format!("error: {self}"));
-                line(&mut text, &format!("  {help}"));
+                hints.iter().for_each(|hint| line(&mut text, &format!("  {hint}")));
             }
-            Self::Unreachable { tried } => {
+            Self::Unreachable { tried, hints } => {
                 line(&mut text, &format!("error: {self}  (rc {})", self.exit_code()));
                 tried.iter().for_each(|(endpoint, why)| line(&mut text, &format!("  {endpoint}: {why}")));
                 line(
                     &mut text,
                     "  specify other endpoints with --endpoints HOST:PORT,..., WSCTL_ENDPOINTS or --context NAME",
                 );
+                hints.iter().for_each(|hint| line(&mut text, &format!("  {hint}")));
             }
             Self::TimedOut { hints, .. } => {
                 line(&mut text, &format!("error: {self}  (rc {})", self.exit_code()));
@@ -278,4 +317,34 @@ pub(crate) fn root_cause(error: &dyn StdError) -> String {
         cause = source;
     }
     cause.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statuses_of_the_grpc_library_are_reworded_and_keep_their_exit_code() {
+        let broken = |cause: &str| Status::from_error(Box::new(io::Error::other(cause.to_owned())));
+        let rest = "protocol error: received message with invalid compression flag: 123 (valid flags are 0 and 1) \
+                    while receiving response with status: 404 Not Found";
+        for (status, expected) in [
+            (broken("transport error"), "the connection to n1:1 broke before the call completed"),
+            (broken("n1:1 rejected the local certificate"), "n1:1 rejected the local certificate"),
+            (Status::internal(rest), "n1:1 answered with HTTP 404 Not Found instead of gRPC"),
+            (Status::unimplemented(""), "n1:1 does not implement this call"),
+            (Status::internal("the disk is full"), "the disk is full"),
+        ] {
+            let error = Error::from_status(&status, "n1:1");
+            assert_eq!((error.to_string().as_str(), error.exit_code()), (expected, EXIT_FAILURE));
+        }
+    }
+
+    #[test]
+    fn usage_and_connection_errors_print_their_hints() {
+        for error in [Error::usage("what", "help"), Error::Unreachable { tried: Vec::new(), hints: Vec::new() }] {
+            let report = error.hint("saved in x").report();
+            assert!(report.ends_with("\n  saved in x\n"), "{report}");
+        }
+    }
 }

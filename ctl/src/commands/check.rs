@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn an_unresponsive_cluster_is_critical_and_a_rejected_request_is_unknown() {
-        assert_eq!(of_error(&Error::Unreachable { tried: Vec::new() }).level, CRITICAL);
+        assert_eq!(of_error(&Error::Unreachable { tried: Vec::new(), hints: Vec::new() }).level, CRITICAL);
         assert_eq!(of_error(&tonic::Status::unavailable("no leader").into()).level, CRITICAL);
         assert_eq!(of_error(&tonic::Status::not_found("btc").into()).level, UNKNOWN);
         assert_eq!(of_error(&tonic::Status::permission_denied("no").into()).level, UNKNOWN);

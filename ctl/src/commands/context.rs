@@ -16,7 +16,7 @@ use crate::{
     text::or_dash,
 };
 
-const COLUMNS: &[Column] = &[Left("CURRENT"), Left("NAME"), Left("ENDPOINTS"), Left("TLS"), Left("KNOWN BY")];
+const COLUMNS: &[Column] = &[Left("CURRENT"), Left("NAME"), Left("ENDPOINTS"), Left("TLS"), Left("AUTHENTICATED BY")];
 
 /// Verbs of `context`.
 #[derive(Debug, Subcommand)]

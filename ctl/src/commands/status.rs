@@ -50,6 +50,9 @@ pub(crate) async fn fetch(invocation: &mut Invocation) -> Result<GetStatusRespon
 
 /// Formats the line above the table: cluster, nodes, leader and version.
 pub(crate) fn head(status: &GetStatusResponse) -> String {
+    if has_not_joined(status) {
+        return format!("This node is not in a cluster yet; its log says why   v{}\n", printable(&status.version));
+    }
     let up = status.members.iter().filter(|member| member.up).count();
     let leader = if status.leader.is_empty() {
         format!("no leader (term {})", status.term)
@@ -64,7 +67,14 @@ pub(crate) fn head(status: &GetStatusResponse) -> String {
 }
 
 fn tail(status: &GetStatusResponse) -> String {
-    status.problems.iter().map(|problem| format!("! {}\n", printable(problem))).collect()
+    // The node's advice on a missing leader assumes a cluster that has lost its quorum.
+    let applies = |problem: &&String| !(has_not_joined(status) && problem.starts_with("no leader"));
+    status.problems.iter().filter(applies).map(|problem| format!("! {}\n", printable(problem))).collect()
+}
+
+/// Returns true if the node has never seen an election: it is still forming or joining its cluster.
+fn has_not_joined(status: &GetStatusResponse) -> bool {
+    status.term == 0 && status.leader.is_empty() && status.members.is_empty()
 }
 
 /// Returns the exit code. Critical: a connector is failed or unassigned, or there is no leader. Degraded: a node is
@@ -98,6 +108,16 @@ mod tests {
             connectors: vec![Connector { status: Some(status), ..Default::default() }],
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn a_node_that_has_not_joined_is_not_reported_as_a_lost_quorum() {
+        let new = GetStatusResponse { problems: vec!["no leader: ...".into()], ..Default::default() };
+        assert!(head(&new).starts_with("This node is not in a cluster yet"));
+        assert_eq!((tail(&new).as_str(), health(&new)), ("", CRITICAL));
+        let leaderless = GetStatusResponse { term: 3, ..new };
+        assert!(head(&leaderless).contains("no leader (term 3)"));
+        assert_eq!(tail(&leaderless), "! no leader: ...\n");
     }
 
     #[test]

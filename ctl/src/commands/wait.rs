@@ -11,6 +11,8 @@ use crate::{completion, error::Error, invocation::Invocation};
 
 /// Short enough to go unnoticed. A poll is cheap for a node: an in-memory read after one heartbeat round.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Delay before the first progress line and between two. Short waits print none, and a status with a counter prints few.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -83,12 +85,13 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     Ok(())
 }
 
-/// Waits for the condition. Temporarily unavailable nodes do not end the wait.
+/// Waits for the condition. Prints the status on stderr when it changes. Temporarily unavailable nodes do not end the wait.
 ///
 /// # Errors
 /// [`Error::TimedOut`] with the last state seen; NOT_FOUND immediately, unless the condition is `deleted`.
 pub(crate) async fn until(invocation: &mut Invocation, name: &str, condition: Condition) -> Result<(), Error> {
     let expires = Instant::now() + invocation.wait_timeout();
+    let (mut printed, mut printed_at) = (String::new(), Instant::now());
     loop {
         let call = invocation.read_within(expires.saturating_duration_since(Instant::now()));
         let seen = match connector::fetch(invocation, call, name).await {
@@ -105,6 +108,10 @@ pub(crate) async fn until(invocation: &mut Invocation, name: &str, condition: Co
                 what: format!("connector/{name} was not {} within {waited}", condition.word()),
                 hints,
             });
+        }
+        if seen != printed && printed_at.elapsed() >= PROGRESS_INTERVAL {
+            invocation.output.progress(&format!("  {seen}"));
+            (printed, printed_at) = (seen, Instant::now());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

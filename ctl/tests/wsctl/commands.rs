@@ -386,7 +386,6 @@ fn compare_shows_both_subscriptions_and_their_differences() {
 connector/btc  UNMATCHED: the two subscriptions could not be matched for 42 s: the stream is at risk
   primary   n2  wss://feed.example/ws  connected, 0 of 4 000 messages unmatched (0.0%)
   secondary n3  wss://feed.example/ws  connected, 1 000 of 4 000 messages unmatched (25.0%)
-Usual skew between the subscriptions: 12 ms.
 
 Most similar messages (P: primary, S: secondary):
   P: {\"connection\":7,\"seq\":1}
@@ -481,10 +480,10 @@ fn an_upgrade_shows_the_supported_versions_and_succeeds_with_nothing_to_do() {
     cluster.facts().members.iter_mut().for_each(|member| member.speaks_max = 2);
     let ended = cluster.wsctl(&["cluster", "upgrade", "--dry-run"]);
     let expected = "\
-NODE  SPEAKS  RELEASE
-n1    1 to 2  0.1.0
-n2    1 to 2  0.1.0
-n3    1 to 2  0.1.0
+NODE  VERSIONS  RELEASE
+n1    1 to 2    0.1.0
+n2    1 to 2    0.1.0
+n3    1 to 2    0.1.0
 the cluster would be raised from version 1 to 2 (dry run)
 ";
     assert_eq!(ended.stdout, expected);

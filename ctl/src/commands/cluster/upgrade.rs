@@ -10,7 +10,7 @@ use crate::{
     text::or_dash,
 };
 
-const COLUMNS: &[Column] = &[Column::Left("NODE"), Column::Left("SPEAKS"), Column::Left("RELEASE")];
+const COLUMNS: &[Column] = &[Column::Left("NODE"), Column::Left("VERSIONS"), Column::Left("RELEASE")];
 
 pub(crate) async fn run(invocation: &mut Invocation, dry_run: bool) -> Result<(), Error> {
     let call = invocation.change("wsctl cluster upgrade --dry-run");

@@ -42,7 +42,8 @@ fn text(name: &str, compared: &CompareConnectorResponse, now: SystemTime) -> Str
     for line in &compared.lines {
         page.line(&described(line, compared, now));
     }
-    if compared.skew_ms > 0 {
+    // The skew is measured only between aligned subscriptions; otherwise the value is a default or out of date.
+    if compared.skew_ms > 0 && matches!(compared.state(), State::Agree | State::Behind | State::Differ) {
         page.line(&format!("Usual skew between the subscriptions: {} ms.", compared.skew_ms));
     }
     if !compared.samples.is_empty() {

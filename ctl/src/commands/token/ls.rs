@@ -14,8 +14,15 @@ use crate::{
     text::{or_dash, rfc3339},
 };
 
-const COLUMNS: &[Column] =
-    &[Left("NAME"), Left("ROLE"), Left("CONNECTORS"), Left("STATE"), Left("EXPIRES"), Left("MADE BY"), Left("MADE")];
+const COLUMNS: &[Column] = &[
+    Left("NAME"),
+    Left("ROLE"),
+    Left("CONNECTORS"),
+    Left("STATE"),
+    Left("EXPIRES"),
+    Left("CREATED BY"),
+    Left("CREATED"),
+];
 
 pub(super) async fn run(invocation: &mut Invocation) -> Result<(), Error> {
     let call = invocation.read();
