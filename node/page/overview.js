@@ -74,7 +74,7 @@ function nodes({ members, leader, caller }) {
       mayMove && h("td", { class: "actions" }, action(node)),
     ]);
   };
-  const titles = ["Node", "State", "Lag", "Owns", "Stands by"];
+  const titles = ["Node", "State", "Lag", "Owned", "Standby"];
   const head = titles.map((title, column) => h("th", { scope: "col", class: column > 1 && "number" }, title));
   return h("table", {}, h("thead", {}, h("tr", {}, head, mayMove && h("td"))), h("tbody", {}, members.map(row)));
 }

@@ -65,7 +65,7 @@ function lines(stream, nowMs) {
       h("td", { class: "number wide" }, percent(line.alone)),
       h("td", { class: "number wide" }, count(line.reconnects)),
     ]);
-  const titles = [["Line"], ["Node"], ["URL", "wide"], ["Connection"], ["Silent", "number"], ["Behind", "number"], ["Alone", "number wide"], ["Reconnects", "number wide"]];
+  const titles = [["Role"], ["Node"], ["URL", "wide"], ["Connection"], ["Silent", "number"], ["Behind", "number"], ["Unmatched", "number wide"], ["Reconnects", "number wide"]];
   return h("table", {}, h("thead", {}, h("tr", {}, titles.map(([title, kind]) => h("th", { scope: "col", class: kind }, title)))), h("tbody", {}, stream.subscriptions.map(row)));
 }
 
