@@ -224,7 +224,7 @@ pub(super) async fn with_timeout<T>(
 /// Connects to the first allowed address that accepts. Each address gets an equal share of the remaining time.
 pub(super) async fn connect(endpoint: &Endpoint, policy: &Policy, limit_ms: u64) -> Result<TcpStream, Error> {
     let host = &endpoint.host;
-    let unreachable = |source| Error::Unreachable { host: endpoint.address(), source };
+    let unreachable = |source| Error::Unreachable { host: host.clone(), source };
     let deadline = Instant::now() + Duration::from_millis(limit_ms);
     let found = with_timeout(DialStage::Connect, limit_ms, lookup_host((host.as_str(), endpoint.port))).await?;
     let found: Vec<SocketAddr> = found.map_err(unreachable)?.collect();

@@ -92,7 +92,7 @@ pub enum Error {
     /// The host resolves only to addresses that the node must not connect to.
     #[error("refused to connect to {host}: {why}")]
     Refused { host: String, why: String },
-    /// The host name did not resolve, or the TCP connect failed. `host` includes the port.
+    /// The host name did not resolve, or the TCP connect failed.
     #[error("cannot connect to {host}")]
     Unreachable {
         host: String,
@@ -101,8 +101,7 @@ pub enum Error {
     },
     #[error("{} took longer than {limit_ms} ms; see {}", stage.name(), stage.key())]
     TimedOut { stage: DialStage, limit_ms: u64 },
-    /// The TLS handshake failed, usually because of an unknown CA or a certificate for another host. `host` includes the
-    /// port.
+    /// The TLS handshake failed, usually because of an unknown CA or a certificate for another host.
     #[error("TLS handshake with {host} failed")]
     Tls {
         host: String,
@@ -270,8 +269,8 @@ mod tests {
     #[test]
     fn a_tls_handshake_that_ends_early_suggests_a_wrong_scheme() {
         let source = io::Error::new(io::ErrorKind::UnexpectedEof, "tls handshake eof");
-        let reason = Error::Tls { host: "h:1".into(), source }.reason();
-        assert!(reason.starts_with("TLS handshake with h:1 failed: the server closed the connection"), "{reason}");
+        let reason = Error::Tls { host: "h".into(), source }.reason();
+        assert!(reason.starts_with("TLS handshake with h failed: the server closed the connection"), "{reason}");
         assert!(reason.ends_with("check the scheme and port of the URL"), "{reason}");
     }
 

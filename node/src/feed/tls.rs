@@ -96,7 +96,7 @@ pub(super) async fn handshake(
         }
     };
     let connected = TlsConnector::from(config).connect(name, tcp).await;
-    connected.map_err(|source| Error::Tls { host: endpoint.address(), source })
+    connected.map_err(|source| Error::Tls { host: host.to_owned(), source })
 }
 
 fn roots(further: Vec<CertificateDer<'static>>) -> Result<RootCertStore, String> {

@@ -226,19 +226,18 @@ async fn no_more_frames_wait_than_the_configured_queue_size() {
 async fn a_refused_connection_is_retried_and_gives_up_when_told_to() {
     let server = listen().await;
     let url = server.url.clone();
-    let refused =
-        format!("cannot connect to {}: connection refused", server.listener.local_addr().expect("an address"));
+    let refused = "cannot connect to 127.0.0.1: connection refused";
     drop(server);
     let mut pairs = QUICK.to_vec();
     pairs.push(("websocket.reconnect.max.attempts", "3"));
     let mut feed = Feed::start(&url, &pairs);
     for n in 1..=2 {
         let (reason, attempt, _) = feed.connect_failed().await;
-        assert!(reason.starts_with(&refused), "{reason}");
+        assert!(reason.starts_with(refused), "{reason}");
         assert_eq!(attempt, n);
     }
     let reason = feed.gave_up().await;
-    assert!(reason.starts_with(&refused), "{reason}");
+    assert!(reason.starts_with(refused), "{reason}");
     assert!(reason.ends_with("gave up after 3 attempts"), "{reason}");
 }
 
