@@ -484,7 +484,7 @@ pub(super) fn cluster_problems(snapshot: &ClusterSnapshot) -> Vec<String> {
     let mut problems = Vec::new();
     if snapshot.raft.leader.is_none() {
         problems.push(
-            "no leader: connectors keep running, but nothing can be moved or changed until a quorum of nodes is back"
+            "no leader: running connectors continue, but nothing can be moved or changed until a quorum of nodes is up"
                 .to_owned(),
         );
     }
