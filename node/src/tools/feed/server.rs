@@ -323,11 +323,17 @@ impl Shared {
     }
 
     fn finish(&self) {
-        let elapsed = self.started.borrow().map_or(Duration::ZERO, |started| started.elapsed());
-        let due = self.schedule(0).common(elapsed, self.end(), &self.ledger().tempo);
-        self.end.send_replace(Some(due));
+        let (started, schedule) = (*self.started.borrow(), self.schedule(0));
+        let mut ledger = self.ledger();
+        // The clock is read under the lock of `end`. Otherwise connections could pass the end before it is published, and
+        // the ledger would count messages that only some of them were sent.
+        self.end.send_modify(|end| {
+            let elapsed = started.map_or(Duration::ZERO, |started| started.elapsed());
+            *end = Some(schedule.common(elapsed, *end, &ledger.tempo));
+        });
         // A feed that never started must still be able to finish.
-        self.begin(&mut self.ledger());
+        self.begin(&mut ledger);
+        drop(ledger);
         self.check_finished();
     }
 
