@@ -38,6 +38,7 @@ pub use options::{Options, Target, check_property};
 pub use overrides::{Overrides, overrides};
 pub use producer::{Committed, FencedProducer, WarmProducer};
 pub use record::OutRecord;
+pub(crate) use tail::TimedTail;
 pub use tail::{Tail, TailReader, TailRecord};
 pub use topic::{TopicCreation, TopicInfo, ensure_topics, existing_topics};
 pub use topic_clients::SharedTopicClients;

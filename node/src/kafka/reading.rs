@@ -24,7 +24,7 @@ use super::{
     metadata::{METADATA_TTL, MetadataClient, time_left},
     options::{KafkaPartition, Options, Target},
     record::{HEADER_KEY, NO_STREAM, Stamp, cluster_tag, has_version_1_records},
-    tail::{Tail, TailRecord},
+    tail::{Tail, TailRecord, TimedTail},
 };
 use crate::faults::{self, Point};
 
@@ -73,7 +73,7 @@ struct StreamCursor {
     seen: usize,
 }
 
-type Tails = Vec<Result<Tail, Error>>;
+type Tails = Vec<Result<TimedTail, Error>>;
 
 impl PartitionReader {
     pub(super) fn create(options: &Options) -> Result<Self, Error> {
@@ -139,7 +139,7 @@ impl PartitionReader {
             stream_partitions.extend(offsets.iter().filter_map(start_of));
         }
         let bounds = self.bounds(stream_partitions.iter().map(|(_, _, partition, _)| partition.clone()), deadline);
-        let mut tails: Tails = from.iter().map(|_| Ok(Tail::default())).collect();
+        let mut tails: Tails = from.iter().map(|_| Ok(TimedTail::default())).collect();
         let mut sections = BTreeMap::new();
         for (number, named, partition, offset) in stream_partitions {
             let (first, end) = match &bounds[&partition] {
@@ -151,7 +151,7 @@ impl PartitionReader {
             };
             // The offset is beyond the end only if the topic was recreated, and then all its records are newer.
             let next = if offset > end { first } else { offset.max(first) };
-            if let Ok(tail) = &mut tails[number] {
+            if let Ok(TimedTail { tail, .. }) = &mut tails[number] {
                 tail.truncated |= next != offset;
                 tail.next_offsets.push((named, end));
             }
@@ -163,7 +163,7 @@ impl PartitionReader {
         }
         self.read_sections(sections.into_values().collect(), &mut tails, deadline);
         for ((target, _), tail) in from.iter().zip(&mut tails) {
-            tail.iter_mut().for_each(|tail| tail.complete(target));
+            tail.iter_mut().for_each(|timed| timed.tail.complete(target));
         }
         tails
     }
@@ -180,7 +180,7 @@ impl PartitionReader {
                 .try_for_each(|at| bounds[&at.topic_partition()].clone().map(drop))
         };
         let mut tails: Tails =
-            stream_partitions.iter().map(|partitions| known(partitions).map(|()| Tail::default())).collect();
+            stream_partitions.iter().map(|partitions| known(partitions).map(|()| TimedTail::default())).collect();
         let timeout = Duration::from_millis(self.options.read_ms_max) / LOOK_BACK_SHARE;
         let mut step = STEP_BACK;
         // All partitions go back by the same steps.
@@ -188,7 +188,10 @@ impl PartitionReader {
         while began.elapsed() < timeout {
             let mut sections = BTreeMap::new();
             for (number, target) in of.iter().enumerate() {
-                let (Ok(tail), Ok(stream_partitions)) = (&tails[number], &stream_partitions[number]) else { continue };
+                let (Ok(TimedTail { tail, .. }), Ok(stream_partitions)) = (&tails[number], &stream_partitions[number])
+                else {
+                    continue;
+                };
                 for at in stream_partitions.iter().filter(|_| tail.records.len() < records) {
                     let (topic_partition, named) = (at.topic_partition(), at.number());
                     let Ok((first, end)) = &bounds[&topic_partition] else { continue };
@@ -205,7 +208,7 @@ impl PartitionReader {
             if sections.is_empty() {
                 break;
             }
-            let mut before: Tails = of.iter().map(|_| Ok(Tail::default())).collect();
+            let mut before: Tails = of.iter().map(|_| Ok(TimedTail::default())).collect();
             self.read_sections(sections.into_values().collect(), &mut before, deadline);
             for (tail, before) in tails.iter_mut().zip(before) {
                 *tail = std::mem::replace(tail, Err(Error::Closed)).and_then(|tail| Ok(before?.and(tail)));
@@ -213,7 +216,7 @@ impl PartitionReader {
             (back, step) = (back + step, step * STEP_GROWTH);
         }
         for ((target, stream_partitions), tail) in of.iter().zip(&stream_partitions).zip(&mut tails) {
-            if let (Ok(tail), Ok(stream_partitions)) = (tail, stream_partitions) {
+            if let (Ok(TimedTail { tail, .. }), Ok(stream_partitions)) = (tail, stream_partitions) {
                 let end = |at: &Target| Some((at.number(), bounds[&at.topic_partition()].as_ref().ok()?.1));
                 tail.next_offsets = stream_partitions.iter().filter_map(end).collect();
                 tail.complete(target);
@@ -282,7 +285,7 @@ impl PartitionReader {
             for cursor in section.streams.values() {
                 match (failed, &mut tails[cursor.number]) {
                     (Some(error), tail) => *tail = Err(error.clone()),
-                    (None, Ok(tail)) => {
+                    (None, Ok(TimedTail { tail, .. })) => {
                         tail.foreign += section.foreign;
                         tail.other_cluster += section.other_cluster;
                         tail.other_stream += section.own - cursor.seen;
@@ -429,7 +432,7 @@ impl ReadRange {
     fn add(&mut self, stamp: &Stamp, offset: i64, records_max: usize, tails: &mut Tails) {
         let Some(cursor) = self.streams.get_mut(&stamp.stream) else { return };
         cursor.seen += 1;
-        let Ok(tail) = &mut tails[cursor.number] else { return };
+        let Ok(TimedTail { tail, received_ms }) = &mut tails[cursor.number] else { return };
         if offset < cursor.from {
             return;
         }
@@ -440,6 +443,7 @@ impl ReadRange {
         }
         tail.epoch_max = tail.epoch_max.max(stamp.epoch);
         tail.received_at_ns_max = tail.received_at_ns_max.max(stamp.received_at_ns);
+        received_ms.push(stamp.received_at_ns / 1_000_000);
         tail.records.push(TailRecord {
             epoch: stamp.epoch,
             sequence: stamp.sequence,
@@ -449,6 +453,14 @@ impl ReadRange {
             partition: cursor.named,
             offset,
         });
+    }
+}
+
+impl TimedTail {
+    /// Appends a later tail to this one.
+    fn and(mut self, later: Self) -> Self {
+        self.received_ms.extend(later.received_ms);
+        Self { tail: self.tail.and(later.tail), received_ms: self.received_ms }
     }
 }
 

@@ -54,13 +54,20 @@ pub struct Tail {
     pub truncated: bool,
 }
 
+/// A [`Tail`] with the receive time of every record that was read, in Unix milliseconds and in any order.
+#[derive(Debug, Default)]
+pub(crate) struct TimedTail {
+    pub(crate) tail: Tail,
+    pub(crate) received_ms: Vec<u64>,
+}
+
 /// One result per stream, in request order.
 type Reply<T> = oneshot::Sender<Vec<Result<T, Error>>>;
 
 enum Command {
     SetTargets(Vec<Target>),
-    Read(Vec<(Target, Vec<(i32, i64)>)>, Reply<Tail>),
-    ReadLast(Vec<Target>, usize, Reply<Tail>),
+    Read(Vec<(Target, Vec<(i32, i64)>)>, Reply<TimedTail>),
+    ReadLast(Vec<Target>, usize, Reply<TimedTail>),
     EndOffsets(Vec<Target>, Reply<Vec<(i32, i64)>>),
     Probe(oneshot::Sender<bool>),
 }
@@ -106,6 +113,11 @@ impl TailReader {
     /// Nothing can be read past any open transaction, and committed records of the predecessor may lie beyond it. So
     /// the read waits for the transactions of other streams; one that does not end fails the streams that it hides.
     pub async fn read(&self, from: Vec<(Target, Vec<(i32, i64)>)>) -> Vec<Result<Tail, Error>> {
+        without_times(self.read_timed(from).await)
+    }
+
+    /// Like `read`, with the records' receive times.
+    pub(crate) async fn read_timed(&self, from: Vec<(Target, Vec<(i32, i64)>)>) -> Vec<Result<TimedTail, Error>> {
         let streams = from.len();
         self.request(streams, |reply| Command::Read(from, reply)).await
     }
@@ -113,6 +125,11 @@ impl TailReader {
     /// Reads the last `records` records of each stream, or as many as exist. Searches backwards from the end, past the
     /// records of other streams, for at most 1,000,000 offsets and a few seconds. Otherwise like `read`.
     pub async fn read_last(&self, of: Vec<Target>, records: usize) -> Vec<Result<Tail, Error>> {
+        without_times(self.read_last_timed(of, records).await)
+    }
+
+    /// Like `read_last`, with the records' receive times.
+    pub(crate) async fn read_last_timed(&self, of: Vec<Target>, records: usize) -> Vec<Result<TimedTail, Error>> {
         let streams = of.len();
         self.request(streams, |reply| Command::ReadLast(of, records, reply)).await
     }
@@ -139,6 +156,10 @@ impl TailReader {
         let answers = if sent.is_ok() { answer.await.ok() } else { None };
         answers.unwrap_or_else(|| (0..streams).map(|_| Err(Error::Closed)).collect())
     }
+}
+
+fn without_times(tails: Vec<Result<TimedTail, Error>>) -> Vec<Result<Tail, Error>> {
+    tails.into_iter().map(|timed| Ok(timed?.tail)).collect()
 }
 
 /// Runs the reader's thread: serves commands, and stays connected in between.

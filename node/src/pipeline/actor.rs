@@ -396,6 +396,9 @@ impl WriterActor {
         let result = result.map_err(|error| error.into_open_error()).map(|opened| {
             (self.producer, self.tails) = (Some(opened.producer), Some((opened.tails, Instant::now())));
             self.members.looked_up(&opened.facts);
+            for (stream, received_ms) in opened.pauses {
+                self.step(Input::TopicPause { stream, received_ms });
+            }
             opened.facts
         });
         self.step(Input::Opened(result));

@@ -16,6 +16,7 @@ mod members;
 mod options;
 mod pending;
 mod producer_init;
+mod receive_pause;
 mod relay_end;
 mod scheduler;
 mod spills;

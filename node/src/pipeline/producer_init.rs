@@ -28,7 +28,7 @@ use twinfeed_writer::{InitPlan, ProducerInitError, TopicLookups as Facts};
 use super::{
     failure,
     options::WriterOptions,
-    tails::{self, LookupRequest, LookupResult, SharedTailReader},
+    tails::{self, LookupRequest, LookupResult, ReceivePauses, SharedTailReader},
 };
 use crate::{
     faults::{self, Bug, Point},
@@ -55,6 +55,7 @@ pub(super) struct ReadyProducer {
     pub(super) producer: kafka::FencedProducer,
     pub(super) tails: SharedTailReader,
     pub(super) facts: Facts,
+    pub(super) pauses: ReceivePauses,
 }
 
 /// The reason why the takeover sequence failed.
@@ -189,7 +190,7 @@ async fn sequence(
     faults::pass(Point::OpeningAfterCheck).await;
     let confirmed = Instant::now();
     let step = span.step("tails");
-    let LookupResult { facts, is_outrun } = tails.look_up(&options.kafka, streams).await;
+    let LookupResult { facts, is_outrun, pauses } = tails.look_up(&options.kafka, streams).await;
     step.end(facts.streams.iter().any(|(_, found)| found.is_err()).then_some("kafka"));
     if is_outrun {
         require_owner(confirm().await, plan.epoch)?;
@@ -199,7 +200,7 @@ async fn sequence(
         writer = %options.id, epoch = %plan.epoch, streams = facts.streams.len(), fence = ?fenced - began,
         confirm = ?confirmed - fenced, tails = ?confirmed.elapsed(), "writer.opened"
     );
-    Ok(ReadyProducer { producer, tails, facts })
+    Ok(ReadyProducer { producer, tails, facts, pauses })
 }
 
 /// Fails unless the assignment was confirmed. On an error the caller drops its producer.

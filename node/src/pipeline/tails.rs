@@ -1,12 +1,12 @@
 //! Reads the topic tails of a writer's streams. All are requested together, but each gets its own result, so that a
 //! deleted topic does not block the other streams.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
-use twinfeed_writer::{LookupPlan, Offsets, Remedy, StreamTopicState, TailFrom, TopicLookups, WriterFailure};
+use twinfeed_writer::{LookupPlan, Offsets, Remedy, StreamId, StreamTopicState, TailFrom, TopicLookups, WriterFailure};
 
-use super::{dated_topics::DatedTopics, failure, topic_change};
+use super::{dated_topics::DatedTopics, failure, receive_pause::last_pause, topic_change};
 use crate::{
     clock::wall_ms,
     faults::{self, Bug},
@@ -51,12 +51,16 @@ impl LookupRequest {
     }
 }
 
+/// The streams whose records end shortly after a pause in their receive times, with that pause in Unix milliseconds.
+pub(super) type ReceivePauses = Vec<(StreamId, Range<u64>)>;
+
 /// The result of a topic lookup.
 pub(super) struct LookupResult {
     pub(super) facts: TopicLookups,
     /// A topic holds records of an epoch that this node has not begun: another node has taken the stream over since, or
     /// the cluster has lost track of that epoch.
     pub(super) is_outrun: bool,
+    pub(super) pauses: ReceivePauses,
 }
 
 /// A connected reader of the writer's topics. Cheap to clone.
@@ -95,7 +99,9 @@ impl SharedTailReader {
         }
         self.read(&streams, &mut found).await;
         self.bound_gaps(&streams, &mut found).await;
-        let mut is_outrun = false;
+        let pauses = streams.iter().zip(&found);
+        let pauses = pauses.filter_map(|(asked, found)| Some((asked.plan.stream, found.as_ref().ok()?.pause.clone()?)));
+        let (pauses, mut is_outrun) = (pauses.collect(), false);
         let results = streams.iter().zip(found).map(|(asked, found)| {
             let topic = &asked.target.topic;
             let found = match found {
@@ -109,7 +115,7 @@ impl SharedTailReader {
             (asked.plan.stream, found)
         });
         let facts = TopicLookups { streams: results.collect() };
-        LookupResult { facts, is_outrun }
+        LookupResult { facts, is_outrun, pauses }
     }
 
     /// Reads the records that may be copies of frames on this node.
@@ -126,14 +132,19 @@ impl SharedTailReader {
         let (last_of, last): (Vec<usize>, Vec<_>) = last.into_iter().unzip();
         let mut tails = Vec::new();
         if !from.is_empty() {
-            tails.extend(from_of.into_iter().zip(self.0.read(from).await));
+            tails.extend(from_of.into_iter().zip(self.0.read_timed(from).await));
         }
         if !last.is_empty() {
-            tails.extend(last_of.into_iter().zip(self.0.read_last(last, RECENT_RECORDS).await));
+            tails.extend(last_of.into_iter().zip(self.0.read_last_timed(last, RECENT_RECORDS).await));
         }
         for (position, tail) in tails {
             match tail {
-                Ok(tail) => found[position].iter_mut().for_each(|read| read.set_tail(tail.clone())),
+                Ok(kafka::TimedTail { tail, received_ms }) => {
+                    if let Ok(read) = &mut found[position] {
+                        read.set_tail(tail);
+                        read.pause = last_pause(received_ms);
+                    }
+                }
                 Err(error) => found[position] = Err(error),
             }
         }
@@ -231,6 +242,8 @@ struct TailProgress {
     tail: kafka::Tail,
     /// Receive time of the stream's newest record, if one was read.
     received_at_ns: u64,
+    /// See [`last_pause`].
+    pause: Option<Range<u64>>,
     epoch_max: Epoch,
 }
 
@@ -239,7 +252,14 @@ impl TailProgress {
         let mut read = ends.clone();
         read.retain(|number, _| asked.reads(*number));
         let unknown = TailRange::of(&asked.plan.tail_from, &read);
-        Self { offsets: ends, unknown, tail: kafka::Tail::default(), received_at_ns: 0, epoch_max: Epoch(0) }
+        Self {
+            offsets: ends,
+            unknown,
+            tail: kafka::Tail::default(),
+            received_at_ns: 0,
+            pause: None,
+            epoch_max: Epoch(0),
+        }
     }
 
     fn set_tail(&mut self, tail: kafka::Tail) {
@@ -353,7 +373,7 @@ mod tests {
     #[test]
     fn a_topic_ahead_of_the_cluster_fails_with_the_epoch_floor_that_fixes_it() {
         let (offsets, tail, received_at_ns, epoch_max) = (Offsets::new(), kafka::Tail::default(), 0, Epoch(0));
-        let mut read = TailProgress { offsets, unknown: TailRange::Last, tail, received_at_ns, epoch_max };
+        let mut read = TailProgress { offsets, unknown: TailRange::Last, tail, received_at_ns, pause: None, epoch_max };
         read.set_tail(kafka::Tail { epoch_max: 900, ..kafka::Tail::default() });
         let outruns = |epoch| {
             let (stream, tail_from, redundant) = (twinfeed_writer::StreamId(1), TailFrom::End, false);

@@ -79,6 +79,12 @@ pub enum Input {
         stream: StreamId,
         since_ms: u64,
     },
+    /// The stream's records end shortly after this pause in their receive times (Unix ms). Sent before
+    /// [`Input::Opened`]. If the former owner was frozen then, the later records are older than their times say.
+    TopicPause {
+        stream: StreamId,
+        received_ms: std::ops::Range<u64>,
+    },
     /// Removes a stream; its connection delivers nothing more. An owner first commits its pending messages, unless
     /// `at_once` is set. [`Output::Left`] follows.
     Leave {

@@ -135,6 +135,9 @@ impl Writer {
             Input::Assume(assigned) => self.assume(assigned, now),
             Input::Join(settings) => self.join(*settings, now),
             Input::Resumes { stream, since_ms } => self.with(stream, now, |stream, _| stream.resumes(since_ms)),
+            Input::TopicPause { stream, received_ms } => {
+                self.with(stream, now, |stream, _| stream.topic_paused(received_ms))
+            }
             Input::Configure(settings) => self.configure(*settings, now),
             Input::Revise { stream, revision } => self.with(stream, now, |stream, _| stream.revise(revision)),
             Input::Feeds { stream, feeds } => self.with(stream, now, |stream, _| stream.set_feeds(feeds)),

@@ -1,5 +1,7 @@
 //! The phases of a stream on this node.
 
+use std::ops::Range;
+
 use twinfeed_dedup::{Retention, SubscriptionId, TailRecord};
 
 use crate::{
@@ -10,6 +12,11 @@ use crate::{
     standby::StreamStandby,
     stream::payload::Payload,
 };
+
+/// Frames this close to either end of a pause in the topic may be copies of the records there.
+const SKEW_MS_MAX: u64 = 250;
+/// More frames than this within a pause are data.
+const HEARTBEATS_MAX: usize = 5;
 
 /// The current phase of a stream. All streams of a writer have the same role.
 #[derive(Debug)]
@@ -48,6 +55,8 @@ pub(crate) struct InitPhase {
     pub(crate) was_aligned: bool,
     /// The retention has been reconciled with the topic and the spill: the stream resumes before its first frame.
     pub(crate) is_reconciled: bool,
+    /// See [`Input::TopicPause`](crate::Input::TopicPause).
+    pub(crate) topic_pause: Option<Range<u64>>,
 }
 
 impl InitPhase {
@@ -63,6 +72,7 @@ impl InitPhase {
             lacking: None,
             was_aligned: false,
             is_reconciled: false,
+            topic_pause: None,
         }
     }
 
@@ -80,6 +90,15 @@ impl InitPhase {
             None => self.was_aligned && self.lacking.is_none(),
         };
         is_starting && !self.redundant
+    }
+
+    /// Returns when the former owner stopped reading, if the topic's receive times pause while the feed went on
+    /// delivering to subscription `live`. The topic is known to be complete only up to that time.
+    pub(crate) fn owner_stalled_at_ms(&self, live: Option<SubscriptionId>) -> Option<u64> {
+        let pause = self.topic_pause.as_ref().filter(|_| !self.redundant)?;
+        let received_ms = self.retention.retained_from(live?, 0).map(|frame| frame.payload.received_at_ns / 1_000_000);
+        let within = pause.start + SKEW_MS_MAX..pause.end.saturating_sub(SKEW_MS_MAX);
+        received_ms.filter(|at_ms| within.contains(at_ms)).nth(HEARTBEATS_MAX).map(|_| pause.start)
     }
 
     /// Returns the period without known coverage. It starts at the last record, unless the standby was redundant, or at

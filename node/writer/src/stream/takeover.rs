@@ -1,6 +1,8 @@
 //! Takes one stream from an initialised producer to a live owner: in a first start, a takeover, or a recovery within
 //! the same epoch. All decisions that depend on the topic's tail are made here.
 
+use std::ops::Range;
+
 use twinfeed_dedup::{Merge, Side, TailRecord, TakeoverContinuity, TakeoverTimes};
 
 use super::WriterStream;
@@ -24,6 +26,13 @@ pub(super) struct TopicReading {
 }
 
 impl WriterStream {
+    /// Handles [`Input::TopicPause`](crate::Input::TopicPause).
+    pub(crate) fn topic_paused(&mut self, received_ms: Range<u64>) {
+        if let StreamPhase::Initialising(init) = &mut self.phase {
+            init.topic_pause = Some(received_ms);
+        }
+    }
+
     /// Resumes the stream from the state of its topic, once the producer is initialised.
     pub(crate) fn opened(&mut self, mut found: StreamTopicState, now: Now) {
         let init = if let StreamPhase::Initialising(init) = &self.phase { Some(init) } else { None };
@@ -71,7 +80,9 @@ impl WriterStream {
         let TopicReading { found, tail_records } = reading;
         let StreamTopicState { tail, offsets, last_received_at_ms, payload_bytes_max } = found;
         let (epoch, lacking, live) = (init.epoch, init.lacking, self.numbering.live());
-        let is_unbroken = init.lost_at_ms.is_none() && lacking.is_none();
+        let stalled_at_ms = init.owner_stalled_at_ms(live);
+        let gap = gap.map(|gap| Gap { from_ms: gap.from_ms.min(stalled_at_ms.unwrap_or(u64::MAX)), ..gap });
+        let is_unbroken = init.lost_at_ms.is_none() && lacking.is_none() && stalled_at_ms.is_none();
         let mut coverage = Coverage::default();
         // A subscription whose first frames are on disk has ended the gap there.
         let on_disk = gap.and_then(|gap| gap.subscription);

@@ -142,6 +142,23 @@ fn a_redundant_takeover_reports_no_gap() {
     assert_eq!((rig.gaps(), rig.renewals()), (vec![], 0));
 }
 
+/// The owner freezes at 500, resumes at 9,000, and commits the first messages of its backlog with that receive time.
+#[test]
+fn a_gap_starts_where_the_former_owner_froze_unless_the_feed_was_silent() {
+    let gap_from = |frames_at: &[u64]| {
+        let mut rig = Rig::new();
+        frames_at.iter().for_each(|at_ms| rig.at(*at_ms).frame(SUBSCRIPTION));
+        rig.at(9_100).takes_over();
+        rig.give(Input::TopicPause { stream: defaults::STREAM, received_ms: 500..9_000 });
+        rig.at(9_200).opened(9_000);
+        rig.gaps().iter().map(|(from_ms, _)| *from_ms).min()
+    };
+    let every = |step| (1_000..=9_000).step_by(step).collect::<Vec<u64>>();
+    assert_eq!(gap_from(&every(100)), Some(500));
+    assert_eq!(gap_from(&every(100)[..10]), Some(500), "the feed is silent at the topic's end");
+    assert!(gap_from(&every(4_000)).is_none_or(|from_ms| from_ms > 500), "heartbeats");
+}
+
 /// A full standby buffer loses nothing while the owner is alive.
 #[test]
 fn messages_dropped_by_a_full_standby_are_a_gap_once_the_owner_is_gone() {
