@@ -2,9 +2,9 @@
 
 /// An exception that Connect would throw.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Exception {
-    pub(crate) class: &'static str,
-    pub(crate) message: String,
+pub struct Exception {
+    pub class: &'static str,
+    pub message: String,
 }
 
 const fn of(class: &'static str, message: String) -> Exception {

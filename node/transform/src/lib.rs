@@ -10,7 +10,7 @@ mod chain;
 mod compile;
 mod config_error;
 mod converter;
-mod data;
+pub mod data;
 mod exception;
 mod failure;
 mod field_path;
@@ -27,7 +27,9 @@ mod transforms;
 
 pub use chain::{Chain, is_key};
 pub use config_error::{KeyError, Warning};
+pub use exception::Exception;
 pub use failure::{Failure, Stage};
 pub use java_regex::JavaRegex;
 pub use message::{Fate, Message, Record};
 pub use plugins::{PluginKind, plugins};
+pub use record::{ConnectRecord, Data, Header};

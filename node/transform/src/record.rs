@@ -16,23 +16,35 @@ pub(crate) enum RecordPart {
 
 /// A value, and its schema if it has one.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Data {
-    pub(crate) schema: Option<Arc<Schema>>,
-    pub(crate) value: Value,
+pub struct Data {
+    pub schema: Option<Arc<Schema>>,
+    pub value: Value,
 }
 
 impl Data {
-    pub(crate) const NULL: Self = Self { schema: None, value: Value::Null };
+    pub const NULL: Self = Self { schema: None, value: Value::Null };
 
-    pub(crate) const fn schemaless(value: Value) -> Self {
+    pub const fn schemaless(value: Value) -> Self {
         Self { schema: None, value }
     }
 }
 
-#[derive(Debug, Clone)]
-pub(crate) struct Header {
-    pub(crate) key: Arc<str>,
-    pub(crate) data: Data,
+#[derive(Debug, Clone, PartialEq)]
+pub struct Header {
+    pub key: Arc<str>,
+    pub data: Data,
+}
+
+/// A record as a source task returns it, or as a sink task receives it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ConnectRecord {
+    pub topic: Arc<str>,
+    pub partition: Option<i32>,
+    /// Milliseconds since 1970.
+    pub timestamp_ms: Option<i64>,
+    pub key: Data,
+    pub value: Data,
+    pub headers: Vec<Header>,
 }
 
 #[derive(Debug, Clone)]

@@ -6,16 +6,16 @@ use super::number::{NotANumber, digit};
 
 /// A decimal number with the value `digits * 10^-scale`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Decimal {
+pub struct Decimal {
     is_negative: bool,
     /// ASCII, without leading zeros; `0` for zero.
     digits: String,
-    pub(crate) scale: i32,
+    pub scale: i32,
 }
 
 impl Decimal {
     /// `new BigDecimal(text)`.
-    pub(crate) fn parse(text: &str) -> Result<Self, NotANumber> {
+    pub fn parse(text: &str) -> Result<Self, NotANumber> {
         let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
         let (significand, exponent) = match unsigned.split_once(['e', 'E']) {
             Some((significand, exponent)) => (significand, parse_exponent(exponent)?),
@@ -35,13 +35,13 @@ impl Decimal {
     }
 
     /// Converts to the nearest double or float, which is infinite if the number is too large.
-    pub(crate) fn to_float<F: std::str::FromStr + Default>(&self) -> F {
+    pub fn to_float<F: std::str::FromStr + Default>(&self) -> F {
         let sign = if self.is_negative { "-" } else { "" };
         format!("{sign}{}e{}", self.digits, -i64::from(self.scale)).parse().unwrap_or_default()
     }
 
     /// Returns the low 64 bits of the integer part, like `longValue`.
-    pub(crate) fn to_long(&self) -> i64 {
+    pub fn to_long(&self) -> i64 {
         let shift = -i64::from(self.scale);
         let kept = self.digits.len() as i64 + shift.min(0);
         let whole = self.digits.bytes().take(usize::try_from(kept).unwrap_or(0));
@@ -54,7 +54,7 @@ impl Decimal {
     }
 
     /// Returns the value as a long, if it is exactly representable.
-    pub(crate) fn as_exact_long(&self) -> Option<i64> {
+    pub fn as_exact_long(&self) -> Option<i64> {
         let fraction = usize::try_from(self.scale).unwrap_or(0);
         let whole = self.digits.len().saturating_sub(fraction);
         let has_fraction = self.digits.as_bytes()[whole..].iter().any(|digit| *digit != b'0');
@@ -69,7 +69,7 @@ impl Decimal {
     }
 
     /// Returns the unscaled value in two's complement, in as few bytes as possible.
-    pub(crate) fn unscaled_bytes(&self) -> Vec<u8> {
+    pub fn unscaled_bytes(&self) -> Vec<u8> {
         let mut bytes = vec![0_u8];
         for digit in self.digits.bytes() {
             let mut carry = u16::from(digit - b'0');

@@ -17,7 +17,7 @@ const MIN_TREEIFY_CAPACITY: u32 = 64;
 const INDEXED: usize = 16;
 
 #[derive(Debug, Clone)]
-pub(crate) struct JavaMap<V> {
+pub struct JavaMap<V> {
     entries: Vec<Entry<V>>,
     /// The size of Java's table; None for insertion order.
     capacity: Option<u32>,
@@ -47,18 +47,18 @@ fn capacity_for(size: usize) -> u32 {
 
 impl<V> JavaMap<V> {
     /// `new HashMap<>()`.
-    pub(crate) fn hashed() -> Self {
+    pub fn hashed() -> Self {
         Self::with_table(Some(CAPACITY))
     }
 
     /// `new HashMap<>(size)`: the size of the table, which grows once it is three quarters full.
-    pub(crate) fn with_capacity(size: usize) -> Self {
+    pub fn with_capacity(size: usize) -> Self {
         let size = u32::try_from(size).unwrap_or(CAPACITY_MAX).min(CAPACITY_MAX);
         Self::with_table(Some(size.next_power_of_two()))
     }
 
     /// `new HashSet<>(keys)`.
-    pub(crate) fn set_of<'a>(keys: impl ExactSizeIterator<Item = &'a Arc<str>>) -> Self
+    pub fn set_of<'a>(keys: impl ExactSizeIterator<Item = &'a Arc<str>>) -> Self
     where
         V: Default,
     {
@@ -70,7 +70,7 @@ impl<V> JavaMap<V> {
     }
 
     /// `new LinkedHashMap<>()`.
-    pub(crate) fn linked() -> Self {
+    pub fn linked() -> Self {
         Self::with_table(None)
     }
 
@@ -78,15 +78,15 @@ impl<V> JavaMap<V> {
         Self { entries: Vec::new(), capacity, index: HashMap::new() }
     }
 
-    pub(crate) fn is_linked(&self) -> bool {
+    pub fn is_linked(&self) -> bool {
         self.capacity.is_none()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.entries.len()
     }
 
@@ -97,12 +97,12 @@ impl<V> JavaMap<V> {
         self.entries.iter().position(|entry| *entry.key == *key)
     }
 
-    pub(crate) fn get(&self, key: &str) -> Option<&V> {
+    pub fn get(&self, key: &str) -> Option<&V> {
         self.position(key).map(|position| &self.entries[position].value)
     }
 
     /// Inserts an entry. An existing key gets the new value and keeps its position.
-    pub(crate) fn put(&mut self, key: Arc<str>, value: V) {
+    pub fn put(&mut self, key: Arc<str>, value: V) {
         if let Some(position) = self.position(&key) {
             self.entries[position].value = value;
             return;
@@ -129,7 +129,7 @@ impl<V> JavaMap<V> {
         }
     }
 
-    pub(crate) fn remove(&mut self, key: &str) {
+    pub fn remove(&mut self, key: &str) {
         if let Some(position) = self.position(key) {
             self.entries.remove(position);
             self.build_index();
@@ -142,7 +142,7 @@ impl<V> JavaMap<V> {
     }
 
     /// Iterates in Java's order.
-    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &V)> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &V)> {
         let mut order: Vec<&Entry<V>> = self.entries.iter().collect();
         if let Some(capacity) = self.capacity {
             // The sort is stable: entries of one bucket keep their insertion order, however often the table has grown.
@@ -154,7 +154,7 @@ impl<V> JavaMap<V> {
 
 impl<V: Clone> JavaMap<V> {
     /// `new HashMap<>(map)`.
-    pub(crate) fn copy_of(map: &Self) -> Self {
+    pub fn copy_of(map: &Self) -> Self {
         let mut copy = if map.is_empty() { Self::hashed() } else { Self::with_table(Some(capacity_for(map.len()))) };
         for (key, value) in map.iter() {
             copy.put(Arc::clone(key), value.clone());

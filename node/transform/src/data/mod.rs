@@ -7,8 +7,9 @@ pub(crate) mod schema;
 pub(crate) mod structure;
 pub(crate) mod value;
 
-pub(crate) use decimal::Decimal;
-pub(crate) use java_map::JavaMap;
-pub(crate) use schema::{Schema, Type};
-pub(crate) use structure::Struct;
-pub(crate) use value::Value;
+pub use decimal::Decimal;
+pub use java_map::JavaMap;
+pub use number::NotANumber;
+pub use schema::{Field, Logical, Schema, Type};
+pub use structure::Struct;
+pub use value::Value;

@@ -2,7 +2,7 @@
 
 /// Java's `NumberFormatException`: the text is not a number of the requested type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct NotANumber;
+pub struct NotANumber;
 
 /// The zero of each decimal digit range that `Character.digit` accepts and that fits in one Java `char`.
 const ZEROS: [u32; 37] = [

@@ -7,7 +7,7 @@ use crate::exception::{Exception, data, schema_builder};
 
 /// A schema type, in the order in which Connect lists them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Type {
+pub enum Type {
     Int8,
     Int16,
     Int32,
@@ -38,7 +38,7 @@ impl Type {
         Self::Struct,
     ];
 
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Int8 => "INT8",
             Self::Int16 => "INT16",
@@ -64,7 +64,7 @@ impl fmt::Display for Type {
 
 /// Connect's logical types, which are identified by their schema name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Logical {
+pub enum Logical {
     Decimal,
     Date,
     Time,
@@ -72,7 +72,7 @@ pub(crate) enum Logical {
 }
 
 impl Logical {
-    pub(crate) const fn schema_name(self) -> &'static str {
+    pub const fn schema_name(self) -> &'static str {
         match self {
             Self::Decimal => "org.apache.kafka.connect.data.Decimal",
             Self::Date => "org.apache.kafka.connect.data.Date",
@@ -82,35 +82,50 @@ impl Logical {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Field {
-    pub(crate) name: Arc<str>,
-    pub(crate) schema: Arc<Schema>,
+#[derive(Debug, Clone, PartialEq)]
+pub struct Field {
+    pub name: Arc<str>,
+    pub schema: Arc<Schema>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Schema {
-    pub(crate) kind: Type,
-    pub(crate) is_optional: bool,
-    pub(crate) name: Option<Arc<str>>,
-    pub(crate) version: Option<i32>,
-    /// The scale of a Decimal, which is the only schema parameter.
-    pub(crate) scale: Option<i32>,
+#[derive(Debug, Clone, PartialEq)]
+pub struct Schema {
+    pub kind: Type,
+    pub is_optional: bool,
+    pub name: Option<Arc<str>>,
+    pub version: Option<i32>,
+    /// The scale of a Decimal, which Connect keeps as the first parameter.
+    pub scale: Option<i32>,
+    /// The other parameters, in order.
+    pub parameters: Vec<(Arc<str>, Arc<str>)>,
+    pub default: Option<Value>,
+    pub doc: Option<Arc<str>>,
     /// The fields of a Struct.
     fields: Vec<Field>,
     /// The key schema of a Map. Connect allows maps and arrays without element schemas.
-    pub(crate) keys: Option<Arc<Schema>>,
+    pub keys: Option<Arc<Schema>>,
     /// The value schema of a Map or an Array.
-    pub(crate) values: Option<Arc<Schema>>,
+    pub values: Option<Arc<Schema>>,
 }
 
 impl Schema {
-    pub(crate) const fn new(kind: Type) -> Self {
-        let fields = Vec::new();
-        Self { kind, is_optional: false, name: None, version: None, scale: None, fields, keys: None, values: None }
+    pub const fn new(kind: Type) -> Self {
+        Self {
+            kind,
+            is_optional: false,
+            name: None,
+            version: None,
+            scale: None,
+            parameters: Vec::new(),
+            default: None,
+            doc: None,
+            fields: Vec::new(),
+            keys: None,
+            values: None,
+        }
     }
 
-    pub(crate) fn logical(logical: Logical) -> Self {
+    pub fn logical(logical: Logical) -> Self {
         let kind = match logical {
             Logical::Decimal => Type::Bytes,
             Logical::Date | Logical::Time => Type::Int32,
@@ -119,23 +134,23 @@ impl Schema {
         Self { name: Some(Arc::from(logical.schema_name())), version: Some(1), ..Self::new(kind) }
     }
 
-    pub(crate) fn optional(self, is_optional: bool) -> Self {
+    pub fn optional(self, is_optional: bool) -> Self {
         Self { is_optional, ..self }
     }
 
     /// Copies the name, version and scale of another schema, as transforms do.
-    pub(crate) fn named_as(self, other: &Self) -> Self {
+    pub fn named_as(self, other: &Self) -> Self {
         Self { name: other.name.clone(), version: other.version, scale: other.scale, ..self }
     }
 
-    pub(crate) fn as_logical(&self) -> Option<Logical> {
+    pub fn as_logical(&self) -> Option<Logical> {
         let name = self.name.as_deref()?;
         let all = [Logical::Decimal, Logical::Date, Logical::Time, Logical::Timestamp];
         all.into_iter().find(|logical| logical.schema_name() == name)
     }
 
     /// Adds a field to a Struct that is being built.
-    pub(crate) fn add(&mut self, name: &Arc<str>, schema: Arc<Self>) -> Result<(), Exception> {
+    pub fn add(&mut self, name: &Arc<str>, schema: Arc<Self>) -> Result<(), Exception> {
         if name.is_empty() {
             return Err(schema_builder("fieldName cannot be null."));
         }
@@ -146,14 +161,14 @@ impl Schema {
         Ok(())
     }
 
-    pub(crate) fn fields(&self) -> Result<&[Field], Exception> {
+    pub fn fields(&self) -> Result<&[Field], Exception> {
         match self.kind {
             Type::Struct => Ok(&self.fields),
             _ => Err(data("Cannot list fields on non-struct type")),
         }
     }
 
-    pub(crate) fn field(&self, name: &str) -> Result<Option<&Field>, Exception> {
+    pub fn field(&self, name: &str) -> Result<Option<&Field>, Exception> {
         match self.kind {
             Type::Struct => Ok(self.fields.iter().find(|field| *field.name == *name)),
             _ => Err(data("Cannot look up fields on non-struct type")),
@@ -161,7 +176,7 @@ impl Schema {
     }
 
     /// Validates a value as Connect does when it is put into a Struct.
-    pub(crate) fn check(&self, value: &Value, location: &str) -> Result<(), Exception> {
+    pub fn check(&self, value: &Value, location: &str) -> Result<(), Exception> {
         if *value == Value::Null {
             return if self.is_optional {
                 Ok(())

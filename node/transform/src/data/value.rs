@@ -14,7 +14,7 @@ use crate::{
 };
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Value {
+pub enum Value {
     Null,
     Boolean(bool),
     Int8(i8),
@@ -34,20 +34,20 @@ pub(crate) enum Value {
 }
 
 impl Value {
-    pub(crate) fn string(text: impl AsRef<str>) -> Self {
+    pub fn string(text: impl AsRef<str>) -> Self {
         Self::String(Arc::from(text.as_ref()))
     }
 
-    pub(crate) fn map(map: JavaMap<Self>) -> Self {
+    pub fn map(map: JavaMap<Self>) -> Self {
         Self::Map(Arc::new(map))
     }
 
-    pub(crate) fn structure(structure: Struct) -> Self {
+    pub fn structure(structure: Struct) -> Self {
         Self::Struct(Arc::new(structure))
     }
 
     /// Returns the result of `getClass().getName()`.
-    pub(crate) fn class(&self) -> &'static str {
+    pub fn class(&self) -> &'static str {
         match self {
             Self::Null => "null",
             Self::Boolean(_) => "java.lang.Boolean",
@@ -69,7 +69,7 @@ impl Value {
     }
 
     /// Returns the type that Connect infers for a schemaless value. None for null, and for a class that needs a schema.
-    pub(crate) const fn kind(&self) -> Option<Type> {
+    pub const fn kind(&self) -> Option<Type> {
         Some(match self {
             Self::Null | Self::Decimal(_) | Self::Date(_) => return None,
             Self::Boolean(_) => Type::Boolean,
@@ -91,7 +91,7 @@ impl Value {
     ///
     /// # Errors
     /// Fails for bytes: Java prints a byte array as its memory address, so two nodes would write different records.
-    pub(crate) fn print(&self) -> Result<String, Exception> {
+    pub fn print(&self) -> Result<String, Exception> {
         let mut text = String::new();
         self.print_to(&mut text)?;
         Ok(text)
@@ -141,7 +141,7 @@ impl Value {
         Ok(())
     }
 
-    pub(crate) const fn as_integer(&self) -> Option<i64> {
+    pub const fn as_integer(&self) -> Option<i64> {
         match self {
             Self::Int8(value) => Some(*value as i64),
             Self::Int16(value) => Some(*value as i64),
