@@ -1,0 +1,84 @@
+//! A PostgreSQL server.
+
+use std::{fs, ops::Deref, path::PathBuf, process::Command};
+
+use rustix::process::Signal;
+
+use crate::{
+    Database, Server,
+    database::{Kind, PASSWORD, USER, find_program, run},
+    server::Product,
+    workspace::Workspace,
+};
+
+static PRODUCT: Product =
+    Product { command, ready: "database system is ready to accept connections", stop: Signal::INT, end: Signal::QUIT };
+
+/// Shared memory is mapped from the data directory, so that a crash leaves nothing in `/dev/shm`.
+const SETTINGS: &str = "
+listen_addresses = '127.0.0.1'
+unix_socket_directories = ''
+dynamic_shared_memory_type = mmap
+max_connections = 200
+max_prepared_transactions = 10
+timezone = 'UTC'
+ssl = on
+ssl_cert_file = '../server.pem'
+ssl_key_file = '../server.key'
+";
+
+/// A PostgreSQL server. [`Server`] has the methods that stop and start it.
+pub struct Postgres(Server);
+
+impl Postgres {
+    /// Starts a server that does not sync its files. Its commits survive [`Server::crash`], but not a power failure.
+    pub fn start() -> Self {
+        Self::start_with("fsync = off\nfull_page_writes = off")
+    }
+
+    /// Starts a server with PostgreSQL's default durability, for benchmarks.
+    pub fn start_durable() -> Self {
+        Self::start_with("")
+    }
+
+    /// Starts a server with further lines in `postgresql.conf`.
+    pub fn start_with(settings: &str) -> Self {
+        let workspace = Workspace::create(PRODUCT.end);
+        workspace.write("password", PASSWORD);
+        let mut initdb = workspace.command(program("initdb"));
+        initdb.args(["-D", "data", "-U", USER, "--pwfile=password", "--auth=scram-sha-256"]);
+        run(initdb.args(["--no-sync", "--encoding=UTF8", "--locale=C"]), "initdb");
+        workspace.write("data/postgresql.conf", &format!("{SETTINGS}{settings}\n"));
+        Self(Server::start(&PRODUCT, workspace))
+    }
+
+    /// Creates an empty database with a new name.
+    pub fn create_database(&self) -> Database {
+        let name = self.next_database_name();
+        let existing = Database { kind: Kind::Postgres, port: self.port(), name: "postgres".to_owned() };
+        existing.sql(&format!("CREATE DATABASE {name}"));
+        Database { name, ..existing }
+    }
+}
+
+impl Deref for Postgres {
+    type Target = Server;
+
+    fn deref(&self) -> &Server {
+        &self.0
+    }
+}
+
+fn command(workspace: &Workspace, port: u16) -> Command {
+    let mut command = workspace.command(program("postgres"));
+    command.args([workspace.option("-D", "data"), format!("-p{port}")]);
+    command
+}
+
+/// Returns a program of the newest installed version.
+pub(crate) fn program(name: &str) -> PathBuf {
+    let entries = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let mut versions: Vec<u32> = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+    versions.sort_unstable();
+    find_program(name, versions.iter().rev().map(|version| format!("/usr/lib/postgresql/{version}/bin").into()))
+}
