@@ -1,4 +1,4 @@
-//! The compiled chain of transforms and converters that each message passes through.
+//! The compiled chain of transforms and converters that each message or record passes through.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,15 +8,15 @@ use std::{
 use bytes::Bytes;
 
 use crate::{
-    Failure, Fate, KeyError, Message, Record, Warning,
+    ConnectRecord, Encoded, Failure, Fate, Header, KeyError, Message, Record, Warning,
     compile::Compiler,
-    converter::{self, Converter},
+    converter::{self, Codec, Converter},
     data::Value,
-    exception::{Exception, data},
+    exception::Exception,
     failure, json,
     predicates::Predicate,
-    record::{Data, RecordPart, SourceRecord, plain},
-    section::{Findings, Section},
+    record::{ChainRecord, Data, OWN_HEADER, RecordPart, plain},
+    section::Findings,
     transforms::{Class, Transform},
 };
 
@@ -28,6 +28,15 @@ const KEYS: [&str; 6] =
 /// Returns true if `Chain::compile` reads the key `name`.
 pub fn is_key(name: &str) -> bool {
     KEYS.iter().any(|key| name.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with('.')))
+}
+
+/// The direction in which a connector's records pass through its chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ChainKind {
+    /// Transforms, then converters: see [`Chain::encode`].
+    Source,
+    /// Converters, then transforms: see [`Chain::decode`].
+    Sink,
 }
 
 /// One transform and the condition under which it applies.
@@ -50,9 +59,11 @@ pub struct Chain {
     is_json: bool,
     /// True if a message that no transform changed is written verbatim, unless its value is null.
     keeps_untouched: bool,
-    keys: Converter,
-    values: Converter,
-    headers: Converter,
+    /// True if a predicate looks at headers. No transform does.
+    reads_headers: bool,
+    keys: Arc<Codec>,
+    values: Arc<Codec>,
+    headers: Arc<Codec>,
     warnings: Arc<[Warning]>,
 }
 
@@ -68,26 +79,50 @@ impl Chain {
     /// # Errors
     /// One error for every invalid key, not only the first.
     pub fn compile(config: &BTreeMap<String, String>) -> Result<Self, Vec<KeyError>> {
-        let mut compiler = Compiler { config, findings: Findings::default() };
+        let mut compiler = Compiler { config, is_sink: false, findings: Findings::default() };
         let stages = compiler.stages();
-        let mut findings = compiler.findings;
-        let format = Section::new(config, String::new(), &mut findings).choice(VALUE_FORMAT, &["text", "json"], "text");
-        let is_json = format == Some("json");
+        let is_json = compiler.section(String::new()).choice(VALUE_FORMAT, &["text", "json"], "text") == Some("json");
         let default = if is_json { Converter::PLAIN_JSON } else { Converter::String };
-        let keys = converter::read(config, "key.converter", Converter::String, &mut findings);
-        let values = converter::read(config, "value.converter", default, &mut findings);
-        let headers = converter::read(config, "header.converter", Converter::SimpleHeader, &mut findings);
-        let (Some(keys), Some(values), Some(headers), true) = (keys, values, headers, findings.errors.is_empty())
-        else {
-            return Err(findings.errors);
+        let Some(converters) = read_converters(&mut compiler, Converter::String, default) else {
+            return Err(compiler.findings.errors);
         };
+        let ([keys, values, _], mut findings) = (&converters, compiler.findings);
         if is_json || !warn_of_texts(&stages, &mut findings) {
-            warn_of_java_text(&stages, &keys, &values, &mut findings);
+            warn_of_java_text(&stages, keys, values, &mut findings);
         }
         let is_plain = matches!(values, Converter::String | Converter::ByteArray);
         let keeps_untouched = is_plain || !config.contains_key("value.converter");
+        Ok(Self { is_json, keeps_untouched, ..Self::new(stages, converters, findings) })
+    }
+
+    /// Compiles the chain of a connector whose records have Connect's values and schemas.
+    ///
+    /// The keys are those of [`Chain::compile`], except for `twinfeed.value.format`. The default converter for keys and
+    /// values is `JsonConverter` with schemas.
+    ///
+    /// # Errors
+    /// One error for every invalid key, not only the first.
+    pub fn compile_for(config: &BTreeMap<String, String>, kind: ChainKind) -> Result<Self, Vec<KeyError>> {
+        let mut compiler = Compiler { config, is_sink: kind == ChainKind::Sink, findings: Findings::default() };
+        let stages = compiler.stages();
+        let Some(converters) = read_converters(&mut compiler, Converter::JSON, Converter::JSON) else {
+            return Err(compiler.findings.errors);
+        };
+        let ([keys, values, _], mut findings) = (&converters, compiler.findings);
+        if config.contains_key(VALUE_FORMAT) {
+            findings.warn(VALUE_FORMAT, "has no effect, as it applies only to WebSocket connectors");
+        }
+        if kind == ChainKind::Source {
+            warn_of_java_text(&stages, keys, values, &mut findings);
+        }
+        Ok(Self::new(stages, converters, findings))
+    }
+
+    fn new(stages: Vec<ChainStage>, converters: [Converter; 3], findings: Findings) -> Self {
+        let reads_headers = stages.iter().any(|stage| matches!(stage.predicate, Some((Predicate::HasHeaderKey(_), _))));
+        let [keys, values, headers] = converters.map(|converter| Arc::new(Codec::new(converter)));
         let (stages, warnings) = (stages.into(), findings.warnings.into());
-        Ok(Self { stages, is_json, keeps_untouched, keys, values, headers, warnings })
+        Self { stages, is_json: false, keeps_untouched: false, reads_headers, keys, values, headers, warnings }
     }
 
     /// Returns the warnings about settings that are valid but may not have the intended effect.
@@ -119,7 +154,7 @@ impl Chain {
             for topic in topics {
                 let (payload, partition) = (Bytes::new(), None);
                 let message = Message { topic: &topic, partition, timestamp_ms, is_text: true, payload: &payload };
-                let mut record = SourceRecord::new(&message, plain(&message));
+                let mut record = ChainRecord::new(&message, plain(&message));
                 // Without a record, only a predicate on the topic name can be evaluated.
                 let applies = match &stage.predicate {
                     Some((predicate @ Predicate::TopicNameMatches(_), negate)) => {
@@ -157,50 +192,100 @@ impl Chain {
     /// The exception with which Kafka Connect would fail its task.
     pub fn apply(&self, message: &Message<'_>) -> Result<Fate, Failure> {
         let value = self.read(message)?;
-        let mut record = SourceRecord::new(message, value);
+        let mut record = ChainRecord::new(message, value);
+        if !self.transform(&mut record)? {
+            return Ok(Fate::Filtered);
+        }
+        let is_verbatim =
+            record.is_untouched && self.keeps_untouched && record.get(RecordPart::Value).value != Value::Null;
+        let Encoded { topic, partition, key, value, headers, .. } =
+            self.write(record, is_verbatim.then_some(message.payload))?;
+        Ok(Fate::Written(Record { topic, partition, key, value, headers, timestamp_ms: message.timestamp_ms }))
+    }
+
+    /// Transforms and serialises a record of a source task. Returns None if it is filtered out.
+    ///
+    /// # Errors
+    /// The exception with which Kafka Connect would fail its task.
+    pub fn encode(&self, record: ConnectRecord) -> Result<Option<Encoded>, Failure> {
+        let mut record = ChainRecord::of(record, None);
+        self.transform(&mut record)?.then(|| self.write(record, None)).transpose()
+    }
+
+    /// Deserialises and transforms the Kafka record at `offset` for a sink task. Returns None if it is filtered out.
+    ///
+    /// The record's headers are left out unless a predicate looks at headers. A negative timestamp counts as none.
+    ///
+    /// # Errors
+    /// The exception with which Kafka Connect would fail its task, or one for a value that Connect would corrupt.
+    pub fn decode(&self, record: &Encoded, offset: i64) -> Result<Option<ConnectRecord>, Failure> {
+        let decode = |codec: &Codec, bytes: &Option<Bytes>, stage| {
+            codec.decode(bytes.as_ref()).map_err(failed(stage, codec.class()))
+        };
+        let key = decode(&self.keys, &record.key, failure::Stage::KeyConverter)?;
+        let value = decode(&self.values, &record.value, failure::Stage::ValueConverter)?;
+        let mut headers = Vec::new();
+        for (name, bytes) in if self.reads_headers { &record.headers[..] } else { &[] } {
+            let data = match bytes {
+                Some(bytes) if **name == *OWN_HEADER => Data::schemaless(Value::Bytes(Arc::new(bytes.clone()))),
+                _ => decode(&self.headers, bytes, failure::Stage::HeaderConverter)?,
+            };
+            headers.push(Header { key: Arc::clone(name), data });
+        }
+        let (topic, partition) = (Arc::clone(&record.topic), record.partition);
+        let timestamp_ms = record.timestamp_ms.filter(|ms| *ms >= 0);
+        let record = ConnectRecord { topic, partition, timestamp_ms, key, value, headers };
+        let mut record = ChainRecord::of(record, Some(offset));
+        Ok(self.transform(&mut record)?.then(|| record.finish()))
+    }
+
+    /// Applies the transforms. Returns false if the record is filtered out.
+    fn transform(&self, record: &mut ChainRecord) -> Result<bool, Failure> {
         for stage in &*self.stages {
-            let applies = stage.predicate.as_ref().is_none_or(|(predicate, negate)| predicate.test(&record) != *negate);
+            let applies = stage.predicate.as_ref().is_none_or(|(predicate, negate)| predicate.test(record) != *negate);
             match &stage.transform {
                 _ if !applies => {}
-                None => return Ok(Fate::Filtered),
+                None => return Ok(false),
                 Some(transform) => {
-                    transform.apply(&mut record).map_err(failed(failure::Stage::Transformation, stage.class.name))?;
+                    transform.apply(record).map_err(failed(failure::Stage::Transformation, stage.class.name))?;
                 }
             }
         }
-        self.write(&record, message.payload).map(Fate::Written)
+        Ok(true)
     }
 
     fn read(&self, message: &Message<'_>) -> Result<Data, Failure> {
         if !self.is_json {
             return Ok(plain(message));
         }
-        let broken = || data("Converting byte[] to Kafka Connect data failed due to serialization error: ");
-        let class = Converter::PLAIN_JSON.class();
-        let value =
-            json::read(message.payload).ok_or_else(broken).map_err(failed(failure::Stage::ValueConverter, class))?;
-        Ok(Data::schemaless(value))
+        let value = json::read(message.payload).ok_or_else(json::invalid);
+        value.map(Data::schemaless).map_err(failed(failure::Stage::ValueConverter, Converter::PLAIN_JSON.class()))
     }
 
-    fn write(&self, record: &SourceRecord, payload: &Bytes) -> Result<Record, Failure> {
-        let convert = |converter: &Converter, data: &Data, stage| {
-            converter.convert(data.schema.as_deref(), &data.value).map_err(failed(stage, converter.class()))
-        };
+    /// Serialises a record. `verbatim` takes the place of its value.
+    fn write(&self, record: ChainRecord, verbatim: Option<&Bytes>) -> Result<Encoded, Failure> {
+        let encode = |codec: &Codec, data: &Data, stage| codec.encode(data).map_err(failed(stage, codec.class()));
+        let record = record.finish();
         let mut headers = Vec::with_capacity(record.headers.len());
-        for header in &record.headers {
-            let value = convert(&self.headers, &header.data, failure::Stage::HeaderConverter)?;
-            headers.push((Arc::clone(&header.key), value));
+        for Header { key, data } in record.headers {
+            headers.push((key, encode(&self.headers, &data, failure::Stage::HeaderConverter)?));
         }
-        let key = convert(&self.keys, record.get(RecordPart::Key), failure::Stage::KeyConverter)?;
-        let value = if record.is_untouched && self.keeps_untouched && record.get(RecordPart::Value).value != Value::Null
-        {
-            Some(payload.clone())
-        } else {
-            convert(&self.values, record.get(RecordPart::Value), failure::Stage::ValueConverter)?
+        let key = encode(&self.keys, &record.key, failure::Stage::KeyConverter)?;
+        let value = match verbatim {
+            Some(payload) => Some(payload.clone()),
+            None => encode(&self.values, &record.value, failure::Stage::ValueConverter)?,
         };
-        let (topic, partition, timestamp_ms) = (Arc::clone(&record.topic), record.partition, record.timestamp_ms);
-        Ok(Record { topic, partition, key, value, headers, timestamp_ms })
+        let (topic, partition, timestamp_ms) = (record.topic, record.partition, record.timestamp_ms);
+        Ok(Encoded { topic, partition, timestamp_ms, key, value, headers })
     }
+}
+
+/// Reads the converters for keys, values and headers. Returns None if the configuration has any error.
+fn read_converters(compiler: &mut Compiler<'_>, keys: Converter, values: Converter) -> Option<[Converter; 3]> {
+    let keys = converter::read(compiler, "key.converter", keys);
+    let values = converter::read(compiler, "value.converter", values);
+    let headers = converter::read(compiler, "header.converter", Converter::SimpleHeader);
+    compiler.findings.errors.is_empty().then_some([keys?, values?, headers?])
 }
 
 fn failed(stage: failure::Stage, class: &'static str) -> impl FnOnce(Exception) -> Failure {

@@ -14,12 +14,15 @@ const PREDICATES: &str = "predicates";
 
 pub(crate) struct Compiler<'a> {
     pub(crate) config: &'a BTreeMap<String, String>,
+    pub(crate) is_sink: bool,
     pub(crate) findings: Findings,
 }
 
 impl Compiler<'_> {
-    fn section(&mut self, prefix: String) -> Section<'_> {
-        Section::new(self.config, prefix, &mut self.findings)
+    pub(crate) fn section(&mut self, prefix: String) -> Section<'_> {
+        let mut section = Section::new(self.config, prefix, &mut self.findings);
+        section.is_sink = self.is_sink;
+        section
     }
 
     /// Returns the aliases listed in `transforms` or `predicates`, in order.

@@ -7,6 +7,14 @@ pub struct Exception {
     pub message: String,
 }
 
+impl std::fmt::Display for Exception {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Exception {}
+
 const fn of(class: &'static str, message: String) -> Exception {
     Exception { class, message }
 }

@@ -1,11 +1,15 @@
-//! Kafka Connect's record processing between a source connector and the producer: transforms, predicates and converters.
+//! Kafka Connect's record processing between a connector and Kafka: transforms, predicates and converters.
 //!
 //! A [`Chain`] is compiled once from a connector's configuration, with Kafka's own validation and error messages. It
 //! turns each [`Message`] into the [`Record`] that Connect would write, byte for byte, or into the [`Failure`] with which
 //! Connect would fail its task. There is no I/O, clock or randomness, so a chain produces the same record from the same
 //! message on every node. Takeovers rely on this.
+//!
+//! Connector classes other than the WebSocket source use [`Chain::compile_for`], then [`Chain::encode`] in a source or
+//! [`Chain::decode`] in a sink. Their records hold the values and schemas of [`data`].
 #![forbid(unsafe_code)]
 
+mod cache;
 mod chain;
 mod compile;
 mod config_error;
@@ -25,11 +29,11 @@ mod section;
 mod time;
 mod transforms;
 
-pub use chain::{Chain, is_key};
+pub use chain::{Chain, ChainKind, is_key};
 pub use config_error::{KeyError, Warning};
 pub use exception::Exception;
 pub use failure::{Failure, Stage};
 pub use java_regex::JavaRegex;
-pub use message::{Fate, Message, Record};
+pub use message::{Encoded, Fate, Message, Record};
 pub use plugins::{PluginKind, plugins};
 pub use record::{ConnectRecord, Data, Header};

@@ -26,6 +26,19 @@ pub enum Fate {
     Filtered,
 }
 
+/// A record as Kafka stores it: the output of a source's chain, and the input of a sink's.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Encoded {
+    pub topic: Arc<str>,
+    pub partition: Option<i32>,
+    /// Milliseconds since 1970.
+    pub timestamp_ms: Option<i64>,
+    pub key: Option<Bytes>,
+    pub value: Option<Bytes>,
+    /// In order; a name may occur more than once.
+    pub headers: Vec<(Arc<str>, Option<Bytes>)>,
+}
+
 /// The record passed to the producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::{
     data::Value,
     java_regex::JavaRegex,
-    record::{RecordPart, SourceRecord},
+    record::{ChainRecord, RecordPart},
     section::Section,
 };
 
@@ -47,7 +47,7 @@ impl Predicate {
         if pattern { section.regex(key).map(Self::TopicNameMatches) } else { Some(Self::HasHeaderKey(Arc::from(text))) }
     }
 
-    pub(crate) fn test(&self, record: &SourceRecord) -> bool {
+    pub(crate) fn test(&self, record: &ChainRecord) -> bool {
         match self {
             Self::TopicNameMatches(pattern) => pattern.is_match(&record.topic),
             Self::HasHeaderKey(name) => record.headers.iter().any(|header| header.key == *name),

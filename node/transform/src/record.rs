@@ -1,11 +1,18 @@
-//! A record between the source and the converters, as transforms see and change it.
+//! A record between a connector and the converters, as transforms see and change it.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use crate::{
     Message,
     data::{Schema, Type, Value},
 };
+
+/// The header by which a takeover recognises its stream's records: see docs/records.md.
+pub(crate) const OWN_HEADER: &str = "tf";
+
+/// The schemas of all messages. They are shared, because caches recognise a schema by its address.
+static TEXT: LazyLock<Arc<Schema>> = LazyLock::new(|| Arc::new(Schema::new(Type::String)));
+static BINARY: LazyLock<Arc<Schema>> = LazyLock::new(|| Arc::new(Schema::new(Type::Bytes)));
 
 /// The part of a record that a transform works on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,13 +29,16 @@ pub struct Data {
 }
 
 impl Data {
+    /// No value and no schema.
     pub const NULL: Self = Self { schema: None, value: Value::Null };
 
+    /// Wraps a value that has no schema.
     pub const fn schemaless(value: Value) -> Self {
         Self { schema: None, value }
     }
 }
 
+/// A header of a record. A key may occur more than once.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Header {
     pub key: Arc<str>,
@@ -47,11 +57,14 @@ pub struct ConnectRecord {
     pub headers: Vec<Header>,
 }
 
+/// A record on its way through the transforms.
 #[derive(Debug, Clone)]
-pub(crate) struct SourceRecord {
+pub(crate) struct ChainRecord {
     pub(crate) topic: Arc<str>,
     pub(crate) partition: Option<i32>,
-    pub(crate) timestamp_ms: i64,
+    pub(crate) timestamp_ms: Option<i64>,
+    /// Known only in a sink.
+    pub(crate) offset: Option<i64>,
     key: Data,
     value: Data,
     /// True while no transform has replaced the value.
@@ -59,17 +72,28 @@ pub(crate) struct SourceRecord {
     pub(crate) headers: Vec<Header>,
 }
 
-impl SourceRecord {
+impl ChainRecord {
     pub(crate) fn new(message: &Message<'_>, value: Data) -> Self {
         Self {
             topic: Arc::clone(message.topic),
             partition: message.partition,
-            timestamp_ms: message.timestamp_ms,
+            timestamp_ms: Some(message.timestamp_ms),
+            offset: None,
             key: Data::NULL,
             value,
             is_untouched: true,
             headers: Vec::new(),
         }
+    }
+
+    pub(crate) fn of(record: ConnectRecord, offset: Option<i64>) -> Self {
+        let ConnectRecord { topic, partition, timestamp_ms, key, value, headers } = record;
+        Self { topic, partition, timestamp_ms, offset, key, value, is_untouched: false, headers }
+    }
+
+    pub(crate) fn finish(self) -> ConnectRecord {
+        let Self { topic, partition, timestamp_ms, key, value, headers, .. } = self;
+        ConnectRecord { topic, partition, timestamp_ms, key, value, headers }
     }
 
     pub(crate) const fn get(&self, side: RecordPart) -> &Data {
@@ -94,10 +118,7 @@ impl SourceRecord {
 pub(crate) fn plain(message: &Message<'_>) -> Data {
     let text = std::str::from_utf8(message.payload).ok().filter(|_| message.is_text);
     match text {
-        Some(text) => Data { schema: Some(Arc::new(Schema::new(Type::String))), value: Value::string(text) },
-        None => Data {
-            schema: Some(Arc::new(Schema::new(Type::Bytes))),
-            value: Value::Bytes(Arc::new(message.payload.clone())),
-        },
+        Some(text) => Data { schema: Some(Arc::clone(&TEXT)), value: Value::string(text) },
+        None => Data { schema: Some(Arc::clone(&BINARY)), value: Value::Bytes(Arc::new(message.payload.clone())) },
     }
 }

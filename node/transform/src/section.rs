@@ -25,6 +25,8 @@ pub(crate) struct Section<'a> {
     /// Ends with a dot.
     prefix: String,
     known: Vec<&'static str>,
+    /// True if the keys are those of a sink connector.
+    pub(crate) is_sink: bool,
     pub(crate) findings: &'a mut Findings,
 }
 
@@ -43,7 +45,7 @@ pub(crate) fn split_list(text: &str) -> Vec<Arc<str>> {
 
 impl<'a> Section<'a> {
     pub(crate) fn new(config: &'a BTreeMap<String, String>, prefix: String, findings: &'a mut Findings) -> Self {
-        Self { config, prefix, known: Vec::new(), findings }
+        Self { config, prefix, known: Vec::new(), is_sink: false, findings }
     }
 
     pub(crate) fn key(&self, name: &str) -> String {

@@ -1,48 +1,79 @@
 //! JsonConverter: writes a value as Jackson does, with or without its schema.
 
-use std::fmt::Write as _;
+use std::{fmt::Write as _, sync::Arc};
 
 use bytes::Bytes;
 
 use crate::{
+    cache::SchemaCache,
     data::{
-        Schema, Type, Value,
-        number::{print_double, print_float},
+        JavaMap, Schema, Type, Value,
+        number::{print_float, write_double},
         schema::Logical,
     },
     exception::{Exception, data, null_pointer},
     json::{base64, write_string},
+    record::Data,
     time::{date_as_int, time_as_int},
 };
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A guess at the size of a field's name and value, with which most records need no second allocation.
+const MEMBER_BYTES: usize = 32;
+
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Settings {
     pub(super) has_schemas: bool,
     /// True to write decimals as numbers instead of Base64.
     pub(super) is_numeric: bool,
+    /// True to replace a null with the default of its schema.
+    pub(super) uses_defaults: bool,
+    /// The schema of every record that a sink reads. The records then have no envelope.
+    pub(super) schema_content: Option<Arc<Schema>>,
 }
 
 impl Settings {
-    pub(super) fn convert(&self, schema: Option<&Schema>, value: &Value) -> Result<Option<Bytes>, Exception> {
+    pub(super) fn encode(&self, data: &Data, schemas: &SchemaCache<Arc<str>>) -> Result<Option<Bytes>, Exception> {
+        let Data { schema, value } = data;
         if schema.is_none() && *value == Value::Null {
             return Ok(None);
         }
+        let writer = Writer { is_numeric: self.is_numeric, uses_defaults: self.uses_defaults, is_lenient: false };
+        let members = if let Value::Struct(structure) = value { structure.values().len() } else { 1 };
         let mut json = String::new();
         if self.has_schemas {
-            json.push_str("{\"schema\":");
-            write_schema(&mut json, schema, None)?;
-            json.push_str(",\"payload\":");
-            self.write(&mut json, schema, value)?;
+            let head = schema.as_ref().map(|schema| schemas.get(schema, || writer.head(schema))).transpose()?;
+            let head = head.as_deref().unwrap_or("{\"schema\":null,\"payload\":");
+            json.reserve(head.len() + members * MEMBER_BYTES);
+            json.push_str(head);
+            writer.write(&mut json, schema.as_deref(), value)?;
             json.push('}');
         } else {
-            self.write(&mut json, schema, value)?;
+            json.reserve(members * MEMBER_BYTES);
+            writer.write(&mut json, schema.as_deref(), value)?;
         }
         Ok(Some(Bytes::from(json)))
     }
+}
 
+/// Implements [`Value::to_json`].
+pub(crate) fn to_plain_json(schema: Option<&Schema>, value: &Value) -> Result<String, Exception> {
+    let mut json = String::new();
+    Writer { is_numeric: true, uses_defaults: false, is_lenient: true }.write(&mut json, schema, value)?;
+    Ok(json)
+}
+
+struct Writer {
+    is_numeric: bool,
+    uses_defaults: bool,
+    /// True to accept any null, and decimals and dates without a schema, which JsonConverter does not.
+    is_lenient: bool,
+}
+
+impl Writer {
     fn write(&self, json: &mut String, schema: Option<&Schema>, value: &Value) -> Result<(), Exception> {
-        if *value == Value::Null {
-            if schema.is_some_and(|schema| !schema.is_optional) {
+        let value = schema.map_or(value, |schema| schema.or_default(value, self.uses_defaults));
+        if matches!(value, Value::Null) {
+            if schema.is_some_and(|schema| !schema.is_optional) && !self.is_lenient {
                 let message = "Conversion error: null value for field that is required and has no default value";
                 return Err(data(message));
             }
@@ -53,48 +84,20 @@ impl Settings {
             if let Some(logical) = schema.as_logical() {
                 return self.write_logical(json, logical, schema.scale, value);
             }
-            // A mismatch can occur only within a header literal, whose schema is that of its last value.
             if value.kind() != Some(schema.kind) {
-                let (kind, class) = (schema.kind, value.class());
-                return Err(data(format!("Invalid type for {kind}: class {class}")));
+                return Err(invalid_type(schema.kind, value.class()));
             }
         }
-        let inner = |of: fn(&Schema) -> Option<&std::sync::Arc<Schema>>| schema.and_then(of).map(|schema| &**schema);
         match value {
-            Value::Null => {}
-            Value::Boolean(_) | Value::Int8(_) | Value::Int16(_) | Value::Int32(_) | Value::Int64(_) => {
-                json.push_str(&value.print()?);
-            }
-            Value::Float32(number) => write_number(json, number.is_finite(), &print_float(*number)),
-            Value::Float64(number) => write_number(json, number.is_finite(), &print_double(*number)),
-            Value::String(text) => write_string(json, text),
-            Value::Bytes(bytes) => write_string(json, &base64(bytes)),
-            Value::Date(_) | Value::Decimal(_) => {
-                let class = value.class();
-                return Err(data(format!("Java class class {class} does not have corresponding schema type.")));
-            }
             Value::Array(values) => {
                 json.push('[');
                 for (position, value) in values.iter().enumerate() {
                     json.push_str(if position == 0 { "" } else { "," });
-                    self.write(json, inner(|schema| schema.values.as_ref()), value)?;
+                    self.write(json, schema.and_then(|schema| schema.values.as_deref()), value)?;
                 }
                 json.push(']');
             }
-            Value::Map(_) if schema.is_some_and(|schema| schema.keys.is_none()) => {
-                return Err(null_pointer(
-                    "Cannot invoke \"org.apache.kafka.connect.data.Schema.type()\" because the return value of \
-                     \"org.apache.kafka.connect.data.Schema.keySchema()\" is null",
-                ));
-            }
-            Value::Map(map) => {
-                json.push('{');
-                for (position, (name, value)) in map.iter().enumerate() {
-                    Self::write_name(json, position == 0, name);
-                    self.write(json, inner(|schema| schema.values.as_ref()), value)?;
-                }
-                json.push('}');
-            }
+            Value::Map(map) => self.write_map(json, schema, map)?,
             Value::Struct(structure) => {
                 json.push('{');
                 for (position, (field, value)) in structure.members()?.enumerate() {
@@ -103,7 +106,52 @@ impl Settings {
                 }
                 json.push('}');
             }
+            scalar => self.write_scalar(json, scalar)?,
         }
+        Ok(())
+    }
+
+    fn write_scalar(&self, json: &mut String, value: &Value) -> Result<(), Exception> {
+        match value {
+            Value::Float32(number) if number.is_finite() => json.push_str(&print_float(*number)),
+            Value::Float64(number) if number.is_finite() => write_double(json, *number),
+            // JSON has no numbers for infinity and NaN.
+            Value::Float32(_) | Value::Float64(_) => write_string(json, &value.print()?),
+            Value::String(text) => write_string(json, text),
+            Value::Bytes(bytes) => write_string(json, &base64(bytes)),
+            Value::Date(_) | Value::Decimal(_) if !self.is_lenient => {
+                let class = value.class();
+                return Err(data(format!("Java class class {class} does not have corresponding schema type.")));
+            }
+            Value::Date(ms) => Value::Int64(*ms).print_to(json)?,
+            other => other.print_to(json)?,
+        }
+        Ok(())
+    }
+
+    fn write_map(&self, json: &mut String, schema: Option<&Schema>, map: &JavaMap<Value>) -> Result<(), Exception> {
+        match schema.map(|schema| schema.keys.as_ref().map(|keys| keys.kind)) {
+            None | Some(Some(Type::String)) => {}
+            Some(None) if self.is_lenient => {}
+            Some(None) => {
+                return Err(null_pointer(
+                    "Cannot invoke \"org.apache.kafka.connect.data.Schema.type()\" because the return value of \
+                     \"org.apache.kafka.connect.data.Schema.keySchema()\" is null",
+                ));
+            }
+            // Such a map is an array of pairs. Only an empty one can exist here.
+            Some(Some(_)) if map.is_empty() => {
+                json.push_str("[]");
+                return Ok(());
+            }
+            Some(Some(kind)) => return Err(invalid_type(kind, "java.lang.String")),
+        }
+        json.push('{');
+        for (position, (name, value)) in map.iter().enumerate() {
+            Self::write_name(json, position == 0, name);
+            self.write(json, schema.and_then(|schema| schema.values.as_deref()), value)?;
+        }
+        json.push('}');
         Ok(())
     }
 
@@ -154,65 +202,98 @@ impl Settings {
         }
         Ok(())
     }
-}
 
-/// Writes a number, or a string for infinity and NaN, which JSON cannot represent as numbers.
-fn write_number(json: &mut String, is_finite: bool, text: &str) {
-    if is_finite {
-        json.push_str(text);
-    } else {
-        write_string(json, text);
+    /// Returns an envelope up to its payload.
+    fn head(&self, schema: &Schema) -> Result<Arc<str>, Exception> {
+        let mut json = String::from("{\"schema\":");
+        self.write_schema(&mut json, Some(schema), None)?;
+        Ok(Arc::from(json + ",\"payload\":"))
     }
-}
 
-/// Writes a schema, including the field name if it is the schema of a field.
-fn write_schema(json: &mut String, schema: Option<&Schema>, field: Option<&str>) -> Result<(), Exception> {
-    let Some(schema) = schema else {
-        json.push_str("null");
-        return Ok(());
-    };
-    let name = match schema.kind {
-        Type::Float32 => "float".to_owned(),
-        Type::Float64 => "double".to_owned(),
-        kind => kind.name().to_ascii_lowercase(),
-    };
-    let _ = write!(json, "{{\"type\":\"{name}\"");
-    match schema.kind {
-        Type::Array => {
-            json.push_str(",\"items\":");
-            write_schema(json, schema.values.as_deref(), None)?;
-        }
-        Type::Map => {
-            json.push_str(",\"keys\":");
-            write_schema(json, schema.keys.as_deref(), None)?;
-            json.push_str(",\"values\":");
-            write_schema(json, schema.values.as_deref(), None)?;
-        }
-        Type::Struct => {
-            json.push_str(",\"fields\":[");
-            for (position, field) in schema.fields()?.iter().enumerate() {
-                json.push_str(if position == 0 { "" } else { "," });
-                write_schema(json, Some(&field.schema), Some(&field.name))?;
+    /// Writes a schema, including the field name if it is the schema of a field.
+    fn write_schema(&self, json: &mut String, schema: Option<&Schema>, field: Option<&str>) -> Result<(), Exception> {
+        let Some(schema) = schema else {
+            json.push_str("null");
+            return Ok(());
+        };
+        let _ = write!(json, "{{\"type\":\"{}\"", type_name(schema.kind));
+        match schema.kind {
+            Type::Array => {
+                json.push_str(",\"items\":");
+                self.write_schema(json, schema.values.as_deref(), None)?;
             }
-            json.push(']');
+            Type::Map => {
+                json.push_str(",\"keys\":");
+                self.write_schema(json, schema.keys.as_deref(), None)?;
+                json.push_str(",\"values\":");
+                self.write_schema(json, schema.values.as_deref(), None)?;
+            }
+            Type::Struct => {
+                json.push_str(",\"fields\":[");
+                for (position, field) in schema.fields()?.iter().enumerate() {
+                    json.push_str(if position == 0 { "" } else { "," });
+                    self.write_schema(json, Some(&field.schema), Some(&field.name))?;
+                }
+                json.push(']');
+            }
+            _ => {}
         }
-        _ => {}
+        let _ = write!(json, ",\"optional\":{}", schema.is_optional);
+        write_text_member(json, "name", schema.name.as_deref());
+        if let Some(version) = schema.version {
+            let _ = write!(json, ",\"version\":{version}");
+        }
+        write_text_member(json, "doc", schema.doc.as_deref());
+        write_parameters(json, schema);
+        if let Some(default) = &schema.default {
+            json.push_str(",\"default\":");
+            self.write(json, Some(schema), default)?;
+        }
+        write_text_member(json, "field", field);
+        json.push('}');
+        Ok(())
     }
-    let _ = write!(json, ",\"optional\":{}", schema.is_optional);
-    if let Some(name) = &schema.name {
-        json.push_str(",\"name\":");
-        write_string(json, name);
+}
+
+fn invalid_type(kind: Type, class: &str) -> Exception {
+    data(format!("Invalid type for {kind}: class {class}"))
+}
+
+/// Writes a member other than the first, if it has a value.
+fn write_text_member(json: &mut String, name: &str, value: Option<&str>) {
+    if let Some(value) = value {
+        Writer::write_name(json, false, name);
+        write_string(json, value);
     }
-    if let Some(version) = schema.version {
-        let _ = write!(json, ",\"version\":{version}");
+}
+
+fn write_parameters(json: &mut String, schema: &Schema) {
+    if schema.scale.is_none() && schema.parameters.is_empty() {
+        return;
     }
-    if let Some(scale) = schema.scale {
-        let _ = write!(json, ",\"parameters\":{{\"scale\":\"{scale}\"}}");
-    }
-    if let Some(field) = field {
-        json.push_str(",\"field\":");
-        write_string(json, field);
+    json.push_str(",\"parameters\":{");
+    let scale = schema.scale.map(|scale| (Arc::from("scale"), Arc::from(scale.to_string())));
+    for (position, (name, value)) in scale.iter().chain(&schema.parameters).enumerate() {
+        Writer::write_name(json, position == 0, name);
+        write_string(json, value);
     }
     json.push('}');
-    Ok(())
+}
+
+/// Returns the name of a type in the JSON form of a schema.
+pub(super) const fn type_name(kind: Type) -> &'static str {
+    match kind {
+        Type::Int8 => "int8",
+        Type::Int16 => "int16",
+        Type::Int32 => "int32",
+        Type::Int64 => "int64",
+        Type::Float32 => "float",
+        Type::Float64 => "double",
+        Type::Boolean => "boolean",
+        Type::String => "string",
+        Type::Bytes => "bytes",
+        Type::Array => "array",
+        Type::Map => "map",
+        Type::Struct => "struct",
+    }
 }

@@ -1,19 +1,59 @@
-//! Connect's converters, which serialise a value to the bytes written to Kafka, and the names Connect accepts for them.
+//! Connect's converters, which translate between values and the bytes in Kafka, and the names Connect accepts for them.
 
+mod decode;
+mod envelope;
 mod json;
 mod read;
+mod read_schema;
 mod simple_header;
+mod typed;
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub(crate) use json::to_plain_json;
 pub(crate) use read::{classes, header_classes, read};
 
 use crate::{
+    cache::SchemaCache,
     data::{Schema, Type, Value},
     exception::{Exception, data},
+    record::Data,
 };
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A converter in use, with its caches.
+#[derive(Debug)]
+pub(crate) struct Codec {
+    converter: Converter,
+    constant_schema: Option<Arc<Schema>>,
+    written_schemas: SchemaCache<Arc<str>>,
+    read_schemas: envelope::ReadSchemas,
+}
+
+impl Codec {
+    pub(crate) fn new(converter: Converter) -> Self {
+        Self {
+            constant_schema: converter.constant_schema(),
+            converter,
+            written_schemas: SchemaCache::default(),
+            read_schemas: envelope::ReadSchemas::default(),
+        }
+    }
+
+    pub(crate) const fn class(&self) -> &'static str {
+        self.converter.class()
+    }
+
+    pub(crate) fn encode(&self, data: &Data) -> Result<Option<Bytes>, Exception> {
+        match &self.converter {
+            Converter::Json(settings) => settings.encode(data, &self.written_schemas),
+            other => other.encode_without_schema(data.schema.as_deref(), &data.value),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Converter {
     String,
     ByteArray,
@@ -43,10 +83,8 @@ impl Converter {
         }
     }
 
-    pub(crate) fn convert(&self, schema: Option<&Schema>, value: &Value) -> Result<Option<Bytes>, Exception> {
-        if let Self::Json(settings) = self {
-            return settings.convert(schema, value);
-        }
+    /// Serialises a value with any converter but JsonConverter.
+    fn encode_without_schema(&self, schema: Option<&Schema>, value: &Value) -> Result<Option<Bytes>, Exception> {
         let only = match self {
             Self::ByteArray => Some((Type::Bytes, "ByteArrayConverter")),
             Self::Boolean => Some((Type::Boolean, "BooleanConverter")),

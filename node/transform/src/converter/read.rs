@@ -1,15 +1,21 @@
 //! Parsing of the converter class and its settings from a configuration.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use super::{Converter, json::Settings};
-use crate::section::{Findings, Section};
+use super::{Converter, json::Settings, read_schema::read_schema, typed::Typing};
+use crate::{
+    compile::Compiler,
+    data::{Schema, Value},
+    exception::{Exception, data},
+    json::{Numbers, Reader},
+    section::{Findings, Section},
+};
 
 /// All converters, with JsonConverter at its defaults.
 const KNOWN: [Converter; 10] = [
     Converter::String,
     Converter::ByteArray,
-    Converter::Json(Settings { has_schemas: true, is_numeric: false }),
+    Converter::JSON,
     Converter::Boolean,
     Converter::Short,
     Converter::Integer,
@@ -30,7 +36,7 @@ pub(crate) fn classes() -> impl Iterator<Item = &'static str> {
 
 /// Returns the converter classes for headers.
 pub(crate) fn header_classes() -> impl Iterator<Item = &'static str> {
-    KNOWN.iter().map(Converter::class)
+    KNOWN.into_iter().map(|converter| converter.class())
 }
 
 /// Returns true if `name` is the converter's simple class name, with or without its suffix.
@@ -41,12 +47,8 @@ fn is_alias(converter: &Converter, name: &str) -> bool {
 }
 
 /// Reads the converter configured under `key`, or `default` if there is none. Returns None after recording an error.
-pub(crate) fn read(
-    config: &BTreeMap<String, String>,
-    key: &'static str,
-    default: Converter,
-    findings: &mut Findings,
-) -> Option<Converter> {
+pub(crate) fn read(compiler: &mut Compiler<'_>, key: &'static str, default: Converter) -> Option<Converter> {
+    let (config, findings) = (compiler.config, &mut compiler.findings);
     let name = config.get(key).map(|name| name.trim());
     let named = |name: &str| KNOWN.into_iter().find(|known| known.class() == name || is_alias(known, name));
     let converter = match name {
@@ -69,7 +71,7 @@ pub(crate) fn read(
             }
         },
     };
-    let mut section = Section::new(config, format!("{key}."), findings);
+    let mut section = compiler.section(format!("{key}."));
     for without_effect in ["converter.type", "plugin.version"] {
         section.raw(without_effect);
     }
@@ -106,8 +108,9 @@ fn refuse(config: &BTreeMap<String, String>, key: &'static str, name: &str, find
 
 fn read_json(section: &mut Section<'_>, default: &Settings) -> Option<Settings> {
     section.raw("schemas.cache.size");
-    section.flag("replace.null.with.default", true);
-    if section.raw("schema.content").is_some() {
+    let uses_defaults = section.flag("replace.null.with.default", true);
+    let content = section.optional("schema.content");
+    if content.is_some() && !section.is_sink {
         let key = section.key("schema.content");
         section.findings.warn(key, "has no effect: Connect uses it in sinks only");
     }
@@ -118,10 +121,37 @@ fn read_json(section: &mut Section<'_>, default: &Settings) -> Option<Settings> 
         section.invalid("decimal.format", &format, "String must be one of (case insensitive): NUMERIC, BASE64");
         return None;
     }
-    Some(Settings { has_schemas, is_numeric })
+    let mut schema_content = None;
+    if let Some(text) = content.filter(|text| section.is_sink && !text.is_empty()) {
+        if !has_schemas {
+            let key = section.key("schema.content");
+            section.findings.warn(key, "has no effect unless schemas.enable is true");
+        }
+        match read_content(&text, uses_defaults) {
+            Ok(schema) => schema_content = schema,
+            Err(exception) => {
+                let hint = "give a schema in the form that JsonConverter writes in the member \"schema\"";
+                section.error("schema.content", exception.message, hint);
+                return None;
+            }
+        }
+    }
+    Some(Settings { has_schemas, is_numeric, uses_defaults, schema_content })
+}
+
+fn read_content(text: &str, uses_defaults: bool) -> Result<Option<Arc<Schema>>, Exception> {
+    match Reader::new(text.as_bytes(), Numbers::Decimal).and_then(|mut reader| reader.document()) {
+        None => Err(data("Failed to parse schema in converter config due to serialization error: ")),
+        Some(Value::Null) => Ok(None),
+        Some(json) => Ok(Some(Arc::new(read_schema(&json, &mut Typing::new(uses_defaults, text.len()))?))),
+    }
 }
 
 impl Converter {
+    /// JsonConverter at its defaults.
+    pub(crate) const JSON: Self =
+        Self::Json(Settings { has_schemas: true, is_numeric: false, uses_defaults: true, schema_content: None });
     /// The default converter for changed values when the payload is JSON.
-    pub(crate) const PLAIN_JSON: Self = Self::Json(Settings { has_schemas: false, is_numeric: false });
+    pub(crate) const PLAIN_JSON: Self =
+        Self::Json(Settings { has_schemas: false, is_numeric: false, uses_defaults: true, schema_content: None });
 }

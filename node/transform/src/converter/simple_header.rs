@@ -53,7 +53,7 @@ fn append(text: &mut String, value: &Value, is_embedded: bool) -> Result<(), Exc
         Value::Struct(structure) => {
             text.push('{');
             for (position, (field, value)) in structure.members()?.enumerate() {
-                append_member(text, position == 0, &field.name, value)?;
+                append_member(text, position == 0, &field.name, field.schema.or_default(value, true))?;
             }
             text.push('}');
         }

@@ -1,8 +1,14 @@
 //! The subset of `java.math.BigDecimal` that Connect needs: parsing, printing, truncation to a long, and encoding.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 
 use super::number::{NotANumber, digit};
+
+/// Covers PostgreSQL's NUMERIC, the widest that a sink writes. A sink may spell out the zeros that a scale stands for.
+const SCALE_MAX: u32 = 131_072;
+/// The most decimal digits that always fit into 32 bits, and the number of their values.
+const GROUP_DIGITS: usize = 9;
+const GROUP: u64 = 1_000_000_000;
 
 /// A decimal number with the value `digits * 10^-scale`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,6 +16,7 @@ pub struct Decimal {
     is_negative: bool,
     /// ASCII, without leading zeros; `0` for zero.
     digits: String,
+    /// The number of digits after the point; negative for zeros before it.
     pub scale: i32,
 }
 
@@ -70,31 +77,88 @@ impl Decimal {
 
     /// Returns the unscaled value in two's complement, in as few bytes as possible.
     pub fn unscaled_bytes(&self) -> Vec<u8> {
-        let mut bytes = vec![0_u8];
-        for digit in self.digits.bytes() {
-            let mut carry = u16::from(digit - b'0');
-            for byte in bytes.iter_mut().rev() {
-                carry += u16::from(*byte) * 10;
-                *byte = carry as u8;
-                carry >>= 8;
+        // Words of 32 bits, the least significant first.
+        let mut words: Vec<u32> = Vec::new();
+        for group in self.digits.as_bytes().chunks(GROUP_DIGITS) {
+            let factor = 10_u64.pow(group.len() as u32);
+            let mut carry = group.iter().fold(0, |number, digit| number * 10 + u64::from(digit - b'0'));
+            for word in &mut words {
+                carry += u64::from(*word) * factor;
+                *word = carry as u32;
+                carry >>= 32;
             }
             if carry > 0 {
-                bytes.insert(0, carry as u8);
+                words.push(carry as u32);
             }
         }
-        if bytes[0] >= 0x80 {
-            bytes.insert(0, 0);
-        }
+        let mut bytes: Vec<u8> =
+            [0].into_iter().chain(words.iter().rev().flat_map(|word| word.to_be_bytes())).collect();
         if self.is_negative {
-            let mut is_carried = true;
-            for byte in bytes.iter_mut().rev() {
-                (*byte, is_carried) = (!*byte).overflowing_add(u8::from(is_carried));
+            negate(&mut bytes);
+        }
+        let redundant = bytes.windows(2).take_while(|pair| matches!(pair, [0, ..0x80] | [0xff, 0x80..=0xff])).count();
+        bytes.drain(..redundant);
+        bytes
+    }
+
+    /// Reverses [`Decimal::unscaled_bytes`], in a time that grows with the square of the size.
+    pub(crate) fn from_unscaled_bytes(bytes: &[u8], scale: i32) -> Self {
+        let is_negative = bytes.first().is_some_and(|byte| *byte >= 0x80);
+        let mut magnitude = bytes.to_vec();
+        if is_negative {
+            negate(&mut magnitude);
+        }
+        // Groups of nine digits, the least significant first.
+        let mut groups: Vec<u64> = vec![0];
+        for word in magnitude.chunks(4) {
+            let mut carry = word.iter().fold(0, |number, byte| number << 8 | u64::from(*byte));
+            for group in &mut groups {
+                carry += *group << (8 * word.len());
+                (*group, carry) = (carry % GROUP, carry / GROUP);
             }
-            if bytes.len() > 1 && bytes[0] == 0xff && bytes[1] >= 0x80 {
-                bytes.remove(0);
+            while carry > 0 {
+                groups.push(carry % GROUP);
+                carry /= GROUP;
             }
         }
-        bytes
+        let mut digits = groups.pop().unwrap_or_default().to_string();
+        for group in groups.iter().rev() {
+            let _ = write!(digits, "{group:0GROUP_DIGITS$}");
+        }
+        Self { is_negative, digits, scale }
+    }
+
+    /// Returns the number of digits of the unscaled value.
+    pub fn precision(&self) -> usize {
+        self.digits.len()
+    }
+
+    /// Returns false if the exponent is so large that no sink should be given the number.
+    pub(crate) const fn has_usable_scale(&self) -> bool {
+        self.scale.unsigned_abs() <= SCALE_MAX
+    }
+
+    /// Returns the nearest double, if its shortest decimal form is this number.
+    pub(crate) fn as_exact_double(&self) -> Option<f64> {
+        let float: f64 = self.to_float();
+        let shortest = Self::parse(&format!("{float:e}")).ok()?;
+        let magnitude = |decimal: &Self| decimal.digits.len() as i64 - i64::from(decimal.scale);
+        let has_same_digits = shortest.digits.trim_end_matches('0') == self.digits.trim_end_matches('0');
+        (has_same_digits && (float == 0.0 || magnitude(&shortest) == magnitude(self))).then_some(float)
+    }
+}
+
+impl From<i64> for Decimal {
+    fn from(number: i64) -> Self {
+        Self { is_negative: number < 0, digits: number.unsigned_abs().to_string(), scale: 0 }
+    }
+}
+
+/// Negates a big-endian number in two's complement.
+fn negate(bytes: &mut [u8]) {
+    let mut is_carried = true;
+    for byte in bytes.iter_mut().rev() {
+        (*byte, is_carried) = (!*byte).overflowing_add(u8::from(is_carried));
     }
 }
 
@@ -121,7 +185,8 @@ impl fmt::Display for Decimal {
         }
         if self.scale > 0 && exponent >= -6 {
             let fraction = self.scale as usize;
-            let padded = format!("{digits:0>width$}", width = fraction + 1);
+            // Not a format width, which panics beyond 65,535.
+            let padded = "0".repeat((fraction + 1).saturating_sub(digits.len())) + digits;
             let (whole, fraction) = padded.split_at(padded.len() - fraction);
             return write!(f, "{whole}.{fraction}");
         }
@@ -195,6 +260,7 @@ mod tests {
         ];
         for (text, expected) in bytes {
             assert_eq!(decimal(text).unscaled_bytes(), expected, "{text}");
+            assert_eq!(Decimal::from_unscaled_bytes(expected, decimal(text).scale), decimal(text));
         }
     }
 }

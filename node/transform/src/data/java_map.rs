@@ -16,6 +16,7 @@ const MIN_TREEIFY_CAPACITY: u32 = 64;
 /// Up to this many entries, a linear search is faster than an index.
 const INDEXED: usize = 16;
 
+/// A map from strings that iterates in the order of its Java counterpart.
 #[derive(Debug, Clone)]
 pub struct JavaMap<V> {
     entries: Vec<Entry<V>>,
@@ -52,13 +53,13 @@ impl<V> JavaMap<V> {
     }
 
     /// `new HashMap<>(size)`: the size of the table, which grows once it is three quarters full.
-    pub fn with_capacity(size: usize) -> Self {
+    pub(crate) fn with_capacity(size: usize) -> Self {
         let size = u32::try_from(size).unwrap_or(CAPACITY_MAX).min(CAPACITY_MAX);
         Self::with_table(Some(size.next_power_of_two()))
     }
 
     /// `new HashSet<>(keys)`.
-    pub fn set_of<'a>(keys: impl ExactSizeIterator<Item = &'a Arc<str>>) -> Self
+    pub(crate) fn set_of<'a>(keys: impl ExactSizeIterator<Item = &'a Arc<str>>) -> Self
     where
         V: Default,
     {
@@ -78,14 +79,16 @@ impl<V> JavaMap<V> {
         Self { entries: Vec::new(), capacity, index: HashMap::new() }
     }
 
-    pub fn is_linked(&self) -> bool {
+    pub(crate) fn is_linked(&self) -> bool {
         self.capacity.is_none()
     }
 
+    /// Returns true if there are no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
@@ -97,6 +100,7 @@ impl<V> JavaMap<V> {
         self.entries.iter().position(|entry| *entry.key == *key)
     }
 
+    /// Returns the value of `key`.
     pub fn get(&self, key: &str) -> Option<&V> {
         self.position(key).map(|position| &self.entries[position].value)
     }
@@ -129,7 +133,7 @@ impl<V> JavaMap<V> {
         }
     }
 
-    pub fn remove(&mut self, key: &str) {
+    pub(crate) fn remove(&mut self, key: &str) {
         if let Some(position) = self.position(key) {
             self.entries.remove(position);
             self.build_index();
@@ -154,7 +158,7 @@ impl<V> JavaMap<V> {
 
 impl<V: Clone> JavaMap<V> {
     /// `new HashMap<>(map)`.
-    pub fn copy_of(map: &Self) -> Self {
+    pub(crate) fn copy_of(map: &Self) -> Self {
         let mut copy = if map.is_empty() { Self::hashed() } else { Self::with_table(Some(capacity_for(map.len()))) };
         for (key, value) in map.iter() {
             copy.put(Arc::clone(key), value.clone());

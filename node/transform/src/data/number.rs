@@ -1,5 +1,7 @@
 //! Number formatting and parsing as in Java 19 and later. Earlier versions print some numbers with extra digits.
 
+use std::fmt::Write as _;
+
 /// Java's `NumberFormatException`: the text is not a number of the requested type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NotANumber;
@@ -84,6 +86,20 @@ macro_rules! floating {
 floating!(print_double, parse_double, f64, "Double");
 floating!(print_float, parse_float, f32, "Float");
 
+/// Appends `Double.toString`, without allocation for most numbers.
+pub(crate) fn write_double(text: &mut String, number: f64) {
+    let start = text.len();
+    // In this range Java writes no exponent, and only one number of at most 15 digits rounds to a given double.
+    if (1e-3..1e7).contains(&number.abs()) {
+        let _ = write!(text, "{number:?}");
+        if text.len() - start <= f64::DIGITS as usize + 1 {
+            return;
+        }
+        text.truncate(start);
+    }
+    text.push_str(&print_double(number));
+}
+
 /// Converts `1.25e-4` to Java's form: always a decimal point, and an exponent from 10^7 upwards and below 10^-3.
 fn layout(scientific: &str) -> String {
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((scientific, "0"));
@@ -125,7 +141,9 @@ mod tests {
             (f64::NEG_INFINITY, "-Infinity"),
         ];
         for (number, text) in doubles {
-            assert_eq!(print_double(number), text);
+            let mut written = String::new();
+            write_double(&mut written, number);
+            assert_eq!((print_double(number).as_str(), written.as_str()), (text, text));
         }
         assert_eq!((print_float(0.1), print_float(0.291_015_62)), ("0.1".to_owned(), "0.29101562".to_owned()));
     }

@@ -1,8 +1,8 @@
-//! Connect's schemas, limited to what can occur in a record here: no default values and no documentation.
+//! Connect's schemas, and the validation of values against them.
 
-use std::{fmt, sync::Arc};
+use std::{collections::HashSet, fmt, sync::Arc};
 
-use super::Value;
+use super::{Value, structure::mismatch};
 use crate::exception::{Exception, data, schema_builder};
 
 /// A schema type, in the order in which Connect lists them.
@@ -38,6 +38,7 @@ impl Type {
         Self::Struct,
     ];
 
+    /// Returns Connect's name for the type, such as `INT32`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Int8 => "INT8",
@@ -72,6 +73,7 @@ pub enum Logical {
 }
 
 impl Logical {
+    /// Returns the schema name that marks the type.
     pub const fn schema_name(self) -> &'static str {
         match self {
             Self::Decimal => "org.apache.kafka.connect.data.Decimal",
@@ -82,12 +84,24 @@ impl Logical {
     }
 }
 
+/// A named member of a Struct schema.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Field {
     pub name: Arc<str>,
     pub schema: Arc<Schema>,
 }
 
+impl Field {
+    pub(crate) fn new(name: &Arc<str>, schema: Arc<Schema>) -> Self {
+        Self { name: Arc::clone(name), schema }
+    }
+
+    pub(super) fn check(&self, value: &Value) -> Result<(), Exception> {
+        self.schema.check(value, &format_args!("field: \"{}\"", self.name))
+    }
+}
+
+/// The type of a value, with its metadata.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Schema {
     pub kind: Type,
@@ -96,8 +110,9 @@ pub struct Schema {
     pub version: Option<i32>,
     /// The scale of a Decimal, which Connect keeps as the first parameter.
     pub scale: Option<i32>,
-    /// The other parameters, in order.
+    /// The parameters other than `scale`, in order.
     pub parameters: Vec<(Arc<str>, Arc<str>)>,
+    /// The value that stands in for null; never `Value::Null`.
     pub default: Option<Value>,
     pub doc: Option<Arc<str>>,
     /// The fields of a Struct.
@@ -109,6 +124,7 @@ pub struct Schema {
 }
 
 impl Schema {
+    /// Creates a required schema without metadata.
     pub const fn new(kind: Type) -> Self {
         Self {
             kind,
@@ -125,6 +141,7 @@ impl Schema {
         }
     }
 
+    /// Creates the required schema of a logical type. A Decimal also needs its `scale`.
     pub fn logical(logical: Logical) -> Self {
         let kind = match logical {
             Logical::Decimal => Type::Bytes,
@@ -134,15 +151,33 @@ impl Schema {
         Self { name: Some(Arc::from(logical.schema_name())), version: Some(1), ..Self::new(kind) }
     }
 
+    /// Sets whether null is a valid value.
     pub fn optional(self, is_optional: bool) -> Self {
         Self { is_optional, ..self }
     }
 
-    /// Copies the name, version and scale of another schema, as transforms do.
-    pub fn named_as(self, other: &Self) -> Self {
-        Self { name: other.name.clone(), version: other.version, scale: other.scale, ..self }
+    /// Creates a required Struct schema. Fails if a name is empty or occurs twice.
+    pub fn of_fields(fields: Vec<Field>) -> Result<Self, Exception> {
+        let mut names = HashSet::with_capacity(fields.len());
+        fields.iter().try_for_each(|field| check_name(&field.name, !names.insert(&*field.name)))?;
+        Ok(Self { fields, ..Self::new(Type::Struct) })
     }
 
+    /// Copies the name, version, documentation and parameters of another schema, as transforms do.
+    pub(crate) fn named_as(self, other: &Self) -> Self {
+        let (name, doc, parameters) = (other.name.clone(), other.doc.clone(), other.parameters.clone());
+        Self { name, version: other.version, scale: other.scale, doc, parameters, ..self }
+    }
+
+    /// Returns the default in place of a null `value`, if there is one and `uses_defaults` is true.
+    pub fn or_default<'a>(&'a self, value: &'a Value, uses_defaults: bool) -> &'a Value {
+        match (value, &self.default) {
+            (Value::Null, Some(default)) if uses_defaults => default,
+            _ => value,
+        }
+    }
+
+    /// Returns the logical type that the schema's name stands for.
     pub fn as_logical(&self) -> Option<Logical> {
         let name = self.name.as_deref()?;
         let all = [Logical::Decimal, Logical::Date, Logical::Time, Logical::Timestamp];
@@ -151,16 +186,12 @@ impl Schema {
 
     /// Adds a field to a Struct that is being built.
     pub fn add(&mut self, name: &Arc<str>, schema: Arc<Self>) -> Result<(), Exception> {
-        if name.is_empty() {
-            return Err(schema_builder("fieldName cannot be null."));
-        }
-        if self.fields.iter().any(|field| field.name == *name) {
-            return Err(schema_builder(format!("Cannot create field because of field name duplication {name}")));
-        }
+        check_name(name, self.fields.iter().any(|field| field.name == *name))?;
         self.fields.push(Field { name: Arc::clone(name), schema });
         Ok(())
     }
 
+    /// Returns the fields in order. Fails unless this is a Struct schema.
     pub fn fields(&self) -> Result<&[Field], Exception> {
         match self.kind {
             Type::Struct => Ok(&self.fields),
@@ -168,6 +199,7 @@ impl Schema {
         }
     }
 
+    /// Finds a field by its name. Fails unless this is a Struct schema.
     pub fn field(&self, name: &str) -> Result<Option<&Field>, Exception> {
         match self.kind {
             Type::Struct => Ok(self.fields.iter().find(|field| *field.name == *name)),
@@ -175,8 +207,8 @@ impl Schema {
         }
     }
 
-    /// Validates a value as Connect does when it is put into a Struct.
-    pub fn check(&self, value: &Value, location: &str) -> Result<(), Exception> {
+    /// Validates a value as Connect does when it is put into a Struct. A default does not make a null valid.
+    pub fn check(&self, value: &Value, location: &dyn fmt::Display) -> Result<(), Exception> {
         if *value == Value::Null {
             return if self.is_optional {
                 Ok(())
@@ -193,8 +225,17 @@ impl Schema {
             )));
         }
         match value {
-            Value::Struct(inner) if *inner.schema != *self => Err(data("Struct schemas do not match.")),
+            Value::Struct(inner) if !std::ptr::eq(&raw const *inner.schema, self) && *inner.schema != *self => {
+                Err(mismatch())
+            }
             Value::Struct(inner) => inner.check(),
+            Value::Array(values) => {
+                check_all(self.values.as_deref(), values.iter(), &format_args!("element of array {location}"))
+            }
+            Value::Map(map) => {
+                let values = map.iter().map(|(_, value)| value);
+                check_all(self.values.as_deref(), values, &format_args!("value of map {location}"))
+            }
             _ => Ok(()),
         }
     }
@@ -206,6 +247,25 @@ impl Schema {
             (None, value) => value.kind() == Some(self.kind),
         }
     }
+}
+
+fn check_name(name: &str, is_taken: bool) -> Result<(), Exception> {
+    if name.is_empty() {
+        return Err(schema_builder("fieldName cannot be null."));
+    }
+    if is_taken {
+        return Err(schema_builder(format!("Cannot create field because of field name duplication {name}")));
+    }
+    Ok(())
+}
+
+fn check_all<'a>(
+    schema: Option<&Schema>,
+    mut values: impl Iterator<Item = &'a Value>,
+    location: &dyn fmt::Display,
+) -> Result<(), Exception> {
+    let schema = schema.ok_or_else(|| data(format!("No schema defined for {location}")))?;
+    values.try_for_each(|value| schema.check(value, location))
 }
 
 impl fmt::Display for Schema {

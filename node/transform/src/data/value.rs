@@ -5,14 +5,16 @@ use std::{fmt::Write as _, sync::Arc};
 use bytes::Bytes;
 
 use super::{
-    Decimal, JavaMap, Struct, Type,
-    number::{print_double, print_float},
+    Decimal, JavaMap, Schema, Struct, Type,
+    number::{print_float, write_double},
 };
 use crate::{
+    converter::to_plain_json,
     exception::{Exception, unprintable},
     time::print_date,
 };
 
+/// A key, a value or a part of one. Cheap to clone.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     Null,
@@ -34,14 +36,17 @@ pub enum Value {
 }
 
 impl Value {
+    /// Creates a string value.
     pub fn string(text: impl AsRef<str>) -> Self {
         Self::String(Arc::from(text.as_ref()))
     }
 
+    /// Creates a map value.
     pub fn map(map: JavaMap<Self>) -> Self {
         Self::Map(Arc::new(map))
     }
 
+    /// Creates a Struct value.
     pub fn structure(structure: Struct) -> Self {
         Self::Struct(Arc::new(structure))
     }
@@ -97,7 +102,18 @@ impl Value {
         Ok(text)
     }
 
-    fn print_to(&self, text: &mut String) -> Result<(), Exception> {
+    /// Returns the value as JSON without an envelope, as for a column of that type.
+    ///
+    /// Decimals are numbers, bytes are Base64, and nulls stay null. A date is the number that its schema's logical type
+    /// gives it, or milliseconds since 1970 without a schema. Infinity and NaN are strings.
+    ///
+    /// # Errors
+    /// The value does not match `schema`.
+    pub fn to_json(&self, schema: Option<&Schema>) -> Result<String, Exception> {
+        to_plain_json(schema, self)
+    }
+
+    pub(crate) fn print_to(&self, text: &mut String) -> Result<(), Exception> {
         match self {
             Self::Null => text.push_str("null"),
             Self::Boolean(value) => text.push_str(if *value { "true" } else { "false" }),
@@ -105,7 +121,7 @@ impl Value {
                 let _ = write!(text, "{}", self.as_integer().unwrap_or_default());
             }
             Self::Float32(value) => text.push_str(&print_float(*value)),
-            Self::Float64(value) => text.push_str(&print_double(*value)),
+            Self::Float64(value) => write_double(text, *value),
             Self::String(value) => text.push_str(value),
             Self::Bytes(_) => return Err(unprintable()),
             Self::Decimal(value) => {
@@ -141,6 +157,7 @@ impl Value {
         Ok(())
     }
 
+    /// Returns the number if the value has one of the four integer types.
     pub const fn as_integer(&self) -> Option<i64> {
         match self {
             Self::Int8(value) => Some(*value as i64),

@@ -3,5 +3,5 @@
 mod read;
 mod write;
 
-pub(crate) use read::read;
-pub(crate) use write::{base64, write_string};
+pub(crate) use read::{Numbers, Reader, invalid, read};
+pub(crate) use write::{base64, from_base64, write_string};

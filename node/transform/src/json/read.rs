@@ -1,10 +1,12 @@
-//! Payload parsing as in JsonConverter with `schemas.enable=false`. Objects become maps, integers become longs (only the
-//! low 64 bits are kept), and other numbers become doubles. Leading zeros are accepted, and anything after the first
-//! value is ignored.
+//! JSON parsing as in JsonConverter. Objects become maps, and [`Numbers`] decides what numbers become. Leading zeros are
+//! accepted, and anything after the first value is ignored.
 
 use std::sync::Arc;
 
-use crate::data::{Decimal, JavaMap, Value};
+use crate::{
+    data::{Decimal, JavaMap, Value},
+    exception::{Exception, data},
+};
 
 /// Jackson's limits.
 const DEPTH_MAX: usize = 1000;
@@ -12,30 +14,68 @@ const DIGITS_MAX: usize = 1000;
 const NAME_CHARS_MAX: usize = 50_000;
 const STRING_CHARS_MAX: usize = 20_000_000;
 
-/// Parses the first value in `payload`, or null if it is empty. Returns None for invalid JSON.
-pub(crate) fn read(payload: &[u8]) -> Option<Value> {
-    let text = std::str::from_utf8(payload).ok()?;
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let mut reader = Reader { text, at: 0, depth: 0 };
-    if reader.peek().is_none() {
-        return Some(Value::Null);
-    }
-    let value = reader.value()?;
-    // A top-level number must be followed by whitespace; all other values are self-delimiting.
-    let is_number = matches!(value, Value::Int64(_) | Value::Float64(_));
-    let next = text.as_bytes().get(reader.at).filter(|_| is_number);
-    next.is_none_or(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n')).then_some(value)
+/// Every integer with this many digits fits into a long.
+const LONG_DIGITS: usize = 18;
+
+/// The values that numbers are read as. An integer that fits into a long is always a long.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Numbers {
+    /// As Connect does without a schema: an integer keeps its low 64 bits, and any other number is rounded to a double.
+    Java,
+    /// A double if that loses no digit, and otherwise a decimal.
+    Exact,
+    /// A decimal, for a schema to convert later. Objects keep the order of their members for the same reason.
+    Decimal,
 }
 
-struct Reader<'a> {
+/// Creates Connect's error for invalid JSON.
+pub(crate) fn invalid() -> Exception {
+    data("Converting byte[] to Kafka Connect data failed due to serialization error: ")
+}
+
+/// Parses the first value in `payload` as Connect does without a schema. Returns None for invalid JSON.
+pub(crate) fn read(payload: &[u8]) -> Option<Value> {
+    Reader::new(payload, Numbers::Java)?.document()
+}
+
+/// A cursor in a JSON text. Its methods return None for invalid JSON.
+pub(crate) struct Reader<'a> {
     text: &'a str,
     at: usize,
     depth: usize,
+    numbers: Numbers,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    pub(crate) fn new(payload: &'a [u8], numbers: Numbers) -> Option<Self> {
+        let text = std::str::from_utf8(payload).ok()?;
+        Some(Self { text: text.strip_prefix('\u{feff}').unwrap_or(text), at: 0, depth: 0, numbers })
+    }
+
+    /// Parses the top-level value, or null if there is none.
+    pub(crate) fn document(&mut self) -> Option<Value> {
+        if self.peek().is_none() {
+            return Some(Value::Null);
+        }
+        let value = self.value()?;
+        // A top-level number must be followed by whitespace; all other values are self-delimiting.
+        let is_number = matches!(value, Value::Int64(_) | Value::Float64(_) | Value::Decimal(_));
+        let next = self.text.as_bytes().get(self.at).filter(|_| is_number);
+        next.is_none_or(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n')).then_some(value)
+    }
+
+    /// Returns the text that has not been read yet.
+    pub(crate) fn rest(&self) -> &'a str {
+        &self.text[self.at..]
+    }
+
+    /// Skips a value that the caller has recognised.
+    pub(crate) const fn skip(&mut self, bytes: usize) {
+        self.at += bytes;
+    }
+
     /// Skips whitespace and returns the next byte.
-    fn peek(&mut self) -> Option<u8> {
+    pub(crate) fn peek(&mut self) -> Option<u8> {
         let rest = &self.text.as_bytes()[self.at..];
         let blank = rest.iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n')).count();
         self.at += blank;
@@ -53,7 +93,7 @@ impl Reader<'_> {
         is_whole.then_some(value)
     }
 
-    fn value(&mut self) -> Option<Value> {
+    pub(crate) fn value(&mut self) -> Option<Value> {
         match self.peek()? {
             b'{' => self.object(),
             b'[' => self.array(),
@@ -77,8 +117,14 @@ impl Reader<'_> {
     }
 
     fn object(&mut self) -> Option<Value> {
+        let mut members = if self.numbers == Numbers::Decimal { JavaMap::linked() } else { JavaMap::hashed() };
+        self.members(|reader, name| reader.value().map(|value| members.put(name, value)))?;
+        Some(Value::map(members))
+    }
+
+    /// Parses the object at the cursor. `member` is given each name, and must consume the value.
+    pub(crate) fn members(&mut self, mut member: impl FnMut(&mut Self, Arc<str>) -> Option<()>) -> Option<()> {
         self.enter()?;
-        let mut members = JavaMap::hashed();
         if self.peek()? != b'}' {
             loop {
                 if self.peek()? != b'"' {
@@ -86,7 +132,7 @@ impl Reader<'_> {
                 }
                 let name = self.string(NAME_CHARS_MAX)?;
                 self.take(b':')?;
-                members.put(name, self.value()?);
+                member(self, name)?;
                 match self.peek()? {
                     b',' => self.at += 1,
                     b'}' => break,
@@ -95,7 +141,7 @@ impl Reader<'_> {
             }
         }
         self.leave();
-        Some(Value::map(members))
+        Some(())
     }
 
     fn array(&mut self) -> Option<Value> {
@@ -175,6 +221,10 @@ impl Reader<'_> {
             rest.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E')).count();
         let number = &rest[..length];
         let unsigned = number.strip_prefix('-').unwrap_or(number);
+        if unsigned.len() <= LONG_DIGITS && unsigned.bytes().all(|byte| byte.is_ascii_digit()) {
+            self.at += length;
+            return number.parse().ok().map(Value::Int64);
+        }
         let (significand, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
         let (whole, fraction) = significand.split_once('.').unwrap_or((significand, "0"));
         let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -186,16 +236,29 @@ impl Reader<'_> {
         self.at += length;
         let is_whole = whole.len() == unsigned.len();
         // Fast path, except for zeros and exponents: Java drops the sign of a zero, and an exponent may be too large.
+        let is_double = match self.numbers {
+            Numbers::Java => true,
+            Numbers::Exact => digits <= f64::DIGITS as usize,
+            Numbers::Decimal => false,
+        };
         let plain = if is_whole {
             number.parse().ok().map(Value::Int64)
+        } else if is_double && exponent == "0" {
+            number.parse().ok().filter(|float| *float != 0.0).map(Value::Float64)
         } else {
-            number.parse().ok().filter(|float| *float != 0.0 && exponent == "0").map(Value::Float64)
+            None
         };
         if plain.is_some() {
             return plain;
         }
         let decimal = Decimal::parse(number).ok()?;
-        Some(if is_whole { Value::Int64(decimal.to_long()) } else { Value::Float64(decimal.to_float()) })
+        let exact = (self.numbers == Numbers::Exact && !is_whole).then(|| decimal.as_exact_double()).flatten();
+        match (self.numbers, exact) {
+            (Numbers::Java, _) if is_whole => Some(Value::Int64(decimal.to_long())),
+            (Numbers::Java, _) => Some(Value::Float64(decimal.to_float())),
+            (_, Some(float)) => Some(Value::Float64(float)),
+            _ => decimal.has_usable_scale().then(|| Value::Decimal(Arc::new(decimal))),
+        }
     }
 }
 

@@ -7,6 +7,10 @@ const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 /// Writes a quoted string. Escapes control characters and those beyond 16 bits; other non-ASCII text is unchanged.
 pub(crate) fn write_string(out: &mut String, text: &str) {
     out.push('"');
+    // UTF-8 starts a character beyond 16 bits with a byte of 0xf0 or more.
+    let plain = text.bytes().position(|byte| matches!(byte, ..0x20 | b'"' | b'\\' | 0xf0..)).unwrap_or(text.len());
+    let (plain, text) = text.split_at(plain);
+    out.push_str(plain);
     for letter in text.chars() {
         match letter {
             '"' => out.push_str("\\\""),
@@ -38,6 +42,31 @@ pub(crate) fn base64(bytes: &[u8]) -> String {
         }
     }
     text
+}
+
+/// Decodes Base64 as Jackson does: padding is required, and whitespace is allowed between groups of four.
+pub(crate) fn from_base64(text: &str) -> Option<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(text.len() / 4 * 3);
+    let mut rest = text.as_bytes();
+    while let Some(start) = rest.iter().position(|letter| *letter > b' ') {
+        let (group, after) = rest[start..].split_first_chunk::<4>()?;
+        let letters = group.strip_suffix(b"==").or_else(|| group.strip_suffix(b"=")).unwrap_or(group);
+        let bits = letters.iter().try_fold(0_u32, |bits, letter| Some(bits << 6 | u32::from(sextet(*letter)?)))?;
+        bytes.extend_from_slice(&(bits << (6 * (4 - letters.len()))).to_be_bytes()[1..letters.len()]);
+        rest = after;
+    }
+    Some(bytes)
+}
+
+const fn sextet(letter: u8) -> Option<u8> {
+    Some(match letter {
+        b'A'..=b'Z' => letter - b'A',
+        b'a'..=b'z' => letter - b'a' + 26,
+        b'0'..=b'9' => letter - b'0' + 52,
+        b'+' => 62,
+        b'/' => 63,
+        _ => return None,
+    })
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ pub(crate) use pattern::DateFormat;
 
 use crate::exception::{Exception, data};
 
-const DAY_MS: i64 = 86_400_000;
+pub(crate) const DAY_MS: i64 = 86_400_000;
 
 /// `java.util.Date.toString`.
 pub(crate) fn print_date(ms: i64) -> String {

@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use super::{Transform, require_map, require_struct};
 use crate::{
+    cache::SchemaCache,
     data::{
-        JavaMap, Schema, Struct, Type, Value,
+        Decimal, Field, JavaMap, Schema, Type, Value,
         number::{NotANumber, parse_double, parse_float, parse_integer},
         schema::Logical,
     },
-    exception::{Exception, data},
+    exception::{Exception, data, schema_builder},
     json::base64,
-    record::{Data, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, RecordPart},
     section::{Section, print_list},
     time::{date_as_int, print_iso, time_as_int},
 };
@@ -23,6 +24,8 @@ struct Cast {
     side: RecordPart,
     casts: JavaMap<Type>,
     whole: Option<Type>,
+    uses_defaults: bool,
+    schemas: SchemaCache<Arc<Schema>>,
 }
 
 const fn is_input(kind: Type) -> bool {
@@ -40,10 +43,12 @@ fn list(is_in: fn(Type) -> bool) -> String {
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    section.flag("replace.null.with.default", true);
+    let uses_defaults = section.flag("replace.null.with.default", true);
     let specs = section.list("spec")?;
     match parse_specs(&specs) {
-        Ok((casts, whole)) => Some(Arc::new(Cast { side, casts, whole })),
+        Ok((casts, whole)) => {
+            Some(Arc::new(Cast { side, casts, whole, uses_defaults, schemas: SchemaCache::default() }))
+        }
         Err(message) => {
             section.error("spec", message, "use field:type pairs, or one type for the whole value");
             None
@@ -103,7 +108,9 @@ fn cast(schema: Option<&Schema>, value: &Value, to: Type) -> Result<Value, Excep
     if *value == Value::Null {
         return Ok(Value::Null);
     }
-    let from = schema.map(|schema| schema.kind).or(value.kind()).ok_or_else(|| {
+    // A decimal without a schema is a sink's long number, which Connect would have read as a double.
+    let inferred = if matches!(value, Value::Decimal(_)) { Some(Type::Float64) } else { value.kind() };
+    let from = schema.map(|schema| schema.kind).or(inferred).ok_or_else(|| {
         data(format!(
             "Cast transformation was passed a value of type class {} which is not supported by Connect's data API",
             value.class()
@@ -128,6 +135,7 @@ fn cast(schema: Option<&Schema>, value: &Value, to: Type) -> Result<Value, Excep
         Value::Boolean(value) => Ok(narrow(i64::from(*value), to)),
         Value::Float32(number) => Ok(narrow_float(f64::from(*number), to)),
         Value::Float64(number) => Ok(narrow_float(*number, to)),
+        Value::Decimal(number) => Ok(narrow_decimal(number, to)),
         other => match other.as_integer() {
             Some(number) => Ok(narrow(number, to)),
             None => return Err(data(format!("Unexpected type in Cast transformation: class {}", value.class()))),
@@ -175,30 +183,46 @@ fn narrow_float(number: f64, to: Type) -> Value {
     }
 }
 
+fn narrow_decimal(number: &Decimal, to: Type) -> Value {
+    match to {
+        Type::Float32 => Value::Float32(number.to_float()),
+        Type::Float64 => Value::Float64(number.to_float()),
+        _ => narrow(number.to_long(), to),
+    }
+}
+
+/// Gives `new` the optionality of `old`, and its default cast to the new type.
+fn cast_schema(old: &Schema, new: Schema) -> Result<Arc<Schema>, Exception> {
+    let mut new = new.optional(old.is_optional);
+    if let Some(default) = &old.default {
+        let default = cast(Some(old), default, new.kind)?;
+        new.check(&default, &"value").map_err(|_| schema_builder("Invalid default value"))?;
+        new.default = Some(default);
+    }
+    Ok(Arc::new(new))
+}
+
 impl Cast {
-    fn schema(&self, old: &Schema) -> Result<Schema, Exception> {
-        let mut schema = match self.whole {
-            Some(kind) => Schema::new(kind).named_as(old),
-            None => Schema::new(Type::Struct).named_as(old),
-        };
-        if self.whole.is_none() {
-            for field in old.fields()? {
-                let cast =
-                    self.casts.get(&field.name).map(|kind| Schema::new(*kind).optional(field.schema.is_optional));
-                schema.add(&field.name, cast.map_or_else(|| Arc::clone(&field.schema), Arc::new))?;
-            }
+    fn schema(&self, old: &Schema) -> Result<Arc<Schema>, Exception> {
+        if let Some(kind) = self.whole {
+            return cast_schema(old, Schema::new(kind).named_as(old));
         }
-        Ok(schema.optional(old.is_optional))
+        let field = |field: &Field| match self.casts.get(&field.name) {
+            Some(kind) => Ok(Field::new(&field.name, cast_schema(&field.schema, Schema::new(*kind))?)),
+            None => Ok(field.clone()),
+        };
+        let fields = old.fields()?.iter().map(field).collect::<Result<_, _>>()?;
+        cast_schema(old, Schema::of_fields(fields)?.named_as(old))
     }
 }
 
 impl Transform for Cast {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema: old_schema, value } = record.get(self.side);
         if *value == Value::Null {
             return Ok(());
         }
-        let schema = old_schema.as_ref().map(|schema| self.schema(schema).map(Arc::new)).transpose()?;
+        let schema = old_schema.as_ref().map(|old| self.schemas.get(old, || self.schema(old))).transpose()?;
         let value = match (self.whole, &schema) {
             (Some(kind), _) => cast(old_schema.as_deref(), value, kind)?,
             (None, None) => {
@@ -210,15 +234,11 @@ impl Transform for Cast {
                 Value::map(new)
             }
             (None, Some(schema)) => {
-                let mut new = Struct::new(Arc::clone(schema))?;
-                for (field, value) in require_struct(value, PURPOSE)?.members()? {
-                    let value = match self.casts.get(&field.name) {
-                        Some(kind) => cast(Some(&field.schema), value, *kind)?,
-                        None => value.clone(),
-                    };
-                    new.put(&field.name, value)?;
-                }
-                Value::structure(new)
+                let change = |field: &Field, value: &Value| match self.casts.get(&field.name) {
+                    Some(kind) => cast(Some(&field.schema), value, *kind),
+                    None => Ok(value.clone()),
+                };
+                Value::structure(require_struct(value, PURPOSE)?.rebuild(schema, self.uses_defaults, change)?)
             }
         };
         record.set(self.side, Data { schema, value });

@@ -7,7 +7,7 @@ use crate::{
     data::{Schema, Struct, Value},
     exception::{Exception, illegal_argument},
     field_path::{FieldPath, read_path},
-    record::{Data, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, RecordPart},
     section::Section,
 };
 
@@ -18,16 +18,17 @@ const NESTED: &str = "nested field access";
 struct ExtractField {
     side: RecordPart,
     path: FieldPath,
+    uses_defaults: bool,
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    section.flag("replace.null.with.default", true);
+    let uses_defaults = section.flag("replace.null.with.default", true);
     let path = read_path(section, "field")?;
-    Some(Arc::new(ExtractField { side, path }))
+    Some(Arc::new(ExtractField { side, path, uses_defaults }))
 }
 
 impl Transform for ExtractField {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema, value } = record.get(self.side);
         let extracted = match schema {
             None => Data::schemaless(self.of_map(value)?),
@@ -67,8 +68,9 @@ impl ExtractField {
     fn inside(&self, structure: &Struct) -> Result<Value, Exception> {
         let mut structure = structure;
         for (position, step) in self.path.steps.iter().enumerate() {
-            let value = structure.get(step)?;
-            if position + 1 == self.path.steps.len() || *value == Value::Null {
+            let is_last = position + 1 == self.path.steps.len();
+            let value = structure.read(step, self.uses_defaults || !is_last)?;
+            if is_last || *value == Value::Null {
                 return Ok(value.clone());
             }
             structure = require_struct(value, NESTED)?;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use super::{Transform, require_map, require_struct};
 use crate::{
-    data::{JavaMap, Schema, Struct, Type, Value},
+    cache::SchemaCache,
+    data::{Field, JavaMap, Schema, Struct, Type, Value},
     exception::{Exception, data},
-    record::{Data, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, RecordPart},
     section::Section,
 };
 
@@ -18,16 +19,28 @@ const NAMES_BYTES_MAX: usize = 64 * 1024 * 1024;
 struct Flatten {
     side: RecordPart,
     delimiter: String,
+    schemas: SchemaCache<Arc<Schema>>,
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     let delimiter = section.optional("delimiter").unwrap_or_else(|| ".".to_owned());
-    Some(Arc::new(Flatten { side, delimiter }))
+    Some(Arc::new(Flatten { side, delimiter, schemas: SchemaCache::default() }))
 }
 
-struct Flat {
-    members: JavaMap<Value>,
+/// The members or fields that have been collected so far.
+struct Flat<T> {
+    members: T,
     names_bytes: usize,
+}
+
+impl<T> Flat<T> {
+    fn count(&mut self, name: &str) -> Result<(), Exception> {
+        self.names_bytes += name.len();
+        if self.names_bytes > NAMES_BYTES_MAX {
+            return Err(data(format!("The flattened field names exceed {NAMES_BYTES_MAX} bytes")));
+        }
+        Ok(())
+    }
 }
 
 impl Flatten {
@@ -35,16 +48,19 @@ impl Flatten {
         if prefix.is_empty() { Arc::clone(name) } else { Arc::from(format!("{prefix}{}{name}", self.delimiter)) }
     }
 
-    fn flatten_map(&self, map: &JavaMap<Value>, prefix: &str, flat: &mut Flat) -> Result<(), Exception> {
+    fn flatten_map(
+        &self,
+        map: &JavaMap<Value>,
+        prefix: &str,
+        flat: &mut Flat<JavaMap<Value>>,
+    ) -> Result<(), Exception> {
         for (name, value) in map.iter() {
             let name = self.name(prefix, name);
-            flat.names_bytes += name.len();
-            if flat.names_bytes > NAMES_BYTES_MAX {
-                return Err(data(format!("The flattened field names exceed {NAMES_BYTES_MAX} bytes")));
-            }
+            flat.count(&name)?;
             match value {
                 Value::Map(inner) => self.flatten_map(inner, &name, flat)?,
-                Value::Date(_) | Value::Decimal(_) => {
+                // A decimal without a schema is a sink's long number, which Connect would have read as a double.
+                Value::Date(_) => {
                     return Err(data(format!(
                         "Flatten transformation was passed a value of type class {} which is not supported by Connect's \
                          data API",
@@ -68,10 +84,11 @@ impl Flatten {
         schema: &Schema,
         prefix: &str,
         is_optional: bool,
-        flat: &mut Schema,
+        flat: &mut Flat<Vec<Field>>,
     ) -> Result<(), Exception> {
         for field in schema.fields()? {
             let name = self.name(prefix, &field.name);
+            flat.count(&name)?;
             let is_optional = is_optional || field.schema.is_optional;
             match field.schema.kind {
                 Type::Struct => self.flatten_schema(&field.schema, &name, is_optional, flat)?,
@@ -80,27 +97,45 @@ impl Flatten {
                         "Flatten transformation does not support MAP for record with schemas (for field {name})."
                     )));
                 }
-                _ => flat.add(&name, Arc::new(Schema::clone(&field.schema).optional(is_optional)))?,
+                _ => flat
+                    .members
+                    .push(Field { name, schema: Arc::new(Schema::clone(&field.schema).optional(is_optional)) }),
             }
         }
         Ok(())
     }
 
-    fn flatten_struct(&self, structure: &Struct, prefix: &str, flat: &mut Struct) -> Result<(), Exception> {
-        for (field, value) in structure.members()? {
-            let name = self.name(prefix, &field.name);
-            match value {
-                Value::Struct(inner) => self.flatten_struct(inner, &name, flat)?,
-                Value::Null if field.schema.kind == Type::Struct => {}
-                _ => flat.put(&name, value.clone())?,
-            }
-        }
-        Ok(())
+    fn schema(&self, old: &Schema) -> Result<Arc<Schema>, Exception> {
+        let mut flat = Flat { members: Vec::new(), names_bytes: 0 };
+        self.flatten_schema(old, "", old.is_optional, &mut flat)?;
+        Ok(Arc::new(Schema::of_fields(flat.members)?.named_as(old)))
     }
 }
 
+/// Copies the fields of a Struct of `schema` to `flat`, from `position` on. Those of a null Struct stay null.
+fn flatten_struct(
+    schema: &Schema,
+    structure: Option<&Struct>,
+    flat: &mut Struct,
+    position: &mut usize,
+) -> Result<(), Exception> {
+    for (from, field) in schema.fields()?.iter().enumerate() {
+        let value = structure.map(|structure| structure.read_at(from, true)).transpose()?;
+        if field.schema.kind == Type::Struct {
+            let inner = value.filter(|value| **value != Value::Null).map(|value| require_struct(value, PURPOSE));
+            flatten_struct(&field.schema, inner.transpose()?, flat, position)?;
+            continue;
+        }
+        if let Some(value) = value {
+            flat.put_at(*position, value.clone())?;
+        }
+        *position += 1;
+    }
+    Ok(())
+}
+
 impl Transform for Flatten {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema, value } = record.get(self.side);
         if *value == Value::Null {
             return Ok(());
@@ -113,12 +148,10 @@ impl Transform for Flatten {
             }
             Some(schema) => {
                 let structure = require_struct(value, PURPOSE)?;
-                let mut flat = Schema::new(Type::Struct).named_as(schema);
-                self.flatten_schema(schema, "", schema.is_optional, &mut flat)?;
-                let schema = Arc::new(flat);
-                let mut flat = Struct::new(Arc::clone(&schema))?;
-                self.flatten_struct(structure, "", &mut flat)?;
-                Data { schema: Some(schema), value: Value::structure(flat) }
+                let flat_schema = self.schemas.get(schema, || self.schema(schema))?;
+                let mut flat = Struct::new(Arc::clone(&flat_schema))?;
+                flatten_struct(schema, Some(structure), &mut flat, &mut 0)?;
+                Data { schema: Some(flat_schema), value: Value::structure(flat) }
             }
         };
         record.set(self.side, flat);

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use super::{
     Transform,
     headers::{add_header, free_names},
+    projection::Projection,
     require_map, require_struct,
 };
 use crate::{
-    data::{JavaMap, Schema, Struct, Type, Value},
+    cache::SchemaCache,
+    data::{JavaMap, Schema, Struct, Value},
     exception::{Exception, null_pointer},
-    record::{Data, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, RecordPart},
     section::{Section, print_list},
 };
 
@@ -20,6 +22,8 @@ struct HeaderFrom {
     /// Pairs of field name and header name.
     pairs: Vec<(Arc<str>, Arc<str>)>,
     operation: &'static str,
+    uses_defaults: bool,
+    schemas: SchemaCache<Arc<Projection>>,
 }
 
 const MOVE: &str = "move";
@@ -34,7 +38,7 @@ fn read_names(section: &mut Section<'_>, name: &'static str) -> Option<Vec<Arc<s
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    section.flag("replace.null.with.default", true);
+    let uses_defaults = section.flag("replace.null.with.default", true);
     let fields = read_names(section, "fields");
     let headers = read_names(section, "headers").and_then(|names| free_names(section, "headers", names));
     section.required("operation")?;
@@ -45,7 +49,13 @@ pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dy
         section.error("headers", message, "name one header for each field");
         return None;
     }
-    Some(Arc::new(HeaderFrom { side, pairs: fields.into_iter().zip(headers).collect(), operation }))
+    Some(Arc::new(HeaderFrom {
+        side,
+        pairs: fields.into_iter().zip(headers).collect(),
+        operation,
+        uses_defaults,
+        schemas: SchemaCache::default(),
+    }))
 }
 
 impl HeaderFrom {
@@ -58,21 +68,17 @@ impl HeaderFrom {
         if self.operation != MOVE {
             return Ok(Data { schema: Some(Arc::clone(schema)), value: Value::Struct(Arc::clone(old)) });
         }
-        let mut rest = Schema::new(Type::Struct).named_as(schema);
-        for field in schema.fields()?.iter().filter(|field| !self.moves(&field.name)) {
-            rest.add(&field.name, Arc::clone(&field.schema))?;
-        }
-        let schema = Arc::new(rest);
-        let mut rest = Struct::new(Arc::clone(&schema))?;
-        for (field, value) in old.members()?.filter(|(field, _)| !self.moves(&field.name)) {
-            rest.put(&field.name, value.clone())?;
-        }
-        Ok(Data { schema: Some(schema), value: Value::structure(rest) })
+        let projection = self.schemas.get(schema, || {
+            let kept = schema.fields()?.iter().cloned().enumerate().filter(|(_, field)| !self.moves(&field.name));
+            let (positions, fields) = kept.unzip();
+            Ok(Arc::new(Projection { schema: Arc::new(Schema::of_fields(fields)?.named_as(schema)), positions }))
+        })?;
+        projection.apply(old, self.uses_defaults)
     }
 }
 
 impl Transform for HeaderFrom {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema, value } = record.get(self.side).clone();
         let purpose = format!("header {}", self.operation);
         let rest = match (&schema, &value) {
@@ -97,7 +103,10 @@ impl Transform for HeaderFrom {
                              \"org.apache.kafka.connect.data.Schema.field(String)\" is null",
                         )
                     })?;
-                    let data = Data { schema: Some(Arc::clone(&field.schema)), value: old.get(name)?.clone() };
+                    let data = Data {
+                        schema: Some(Arc::clone(&field.schema)),
+                        value: old.read(name, self.uses_defaults)?.clone(),
+                    };
                     add_header(record, header, data)?;
                 }
                 rest

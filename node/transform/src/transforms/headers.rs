@@ -7,12 +7,9 @@ use crate::{
     data::Value,
     exception::{Exception, data},
     literal::parse_literal,
-    record::{Data, Header, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, Header, OWN_HEADER, RecordPart},
     section::Section,
 };
-
-/// The header by which a takeover recognises its stream's records: see docs/records.md.
-const OWN_HEADER: &str = "tf";
 
 #[derive(Debug)]
 struct InsertHeader {
@@ -25,7 +22,7 @@ struct DropHeaders {
     names: Vec<Arc<str>>,
 }
 
-pub(super) fn add_header(record: &mut SourceRecord, name: &Arc<str>, value: Data) -> Result<(), Exception> {
+pub(super) fn add_header(record: &mut ChainRecord, name: &Arc<str>, value: Data) -> Result<(), Exception> {
     if let Some(schema) = value.schema.as_ref().filter(|schema| value.value == Value::Null && !schema.is_optional) {
         return Err(data(format!("A null value requires an optional schema but was {schema}")));
     }
@@ -66,13 +63,13 @@ pub(super) fn read_drop(section: &mut Section<'_>, _side: RecordPart) -> Option<
 }
 
 impl Transform for InsertHeader {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         add_header(record, &self.name, self.literal.clone())
     }
 }
 
 impl Transform for DropHeaders {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         record.headers.retain(|header| !self.names.contains(&header.key));
         Ok(())
     }

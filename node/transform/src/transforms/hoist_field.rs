@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use super::Transform;
 use crate::{
-    data::{JavaMap, Schema, Struct, Type, Value},
+    cache::SchemaCache,
+    data::{Field, JavaMap, Schema, Struct, Value},
     exception::Exception,
-    record::{Data, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, RecordPart},
     section::Section,
 };
 
@@ -14,15 +15,16 @@ use crate::{
 struct HoistField {
     side: RecordPart,
     field: Arc<str>,
+    schemas: SchemaCache<Arc<Schema>>,
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
     let field = Arc::from(section.required("field")?);
-    Some(Arc::new(HoistField { side, field }))
+    Some(Arc::new(HoistField { side, field, schemas: SchemaCache::default() }))
 }
 
 impl Transform for HoistField {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema, value } = record.get(self.side);
         let hoisted = match schema {
             None => {
@@ -31,9 +33,8 @@ impl Transform for HoistField {
                 Data::schemaless(Value::map(map))
             }
             Some(inner) => {
-                let mut schema = Schema::new(Type::Struct);
-                schema.add(&self.field, Arc::clone(inner))?;
-                let schema = Arc::new(schema);
+                let wrap = || Schema::of_fields(vec![Field::new(&self.field, Arc::clone(inner))]).map(Arc::new);
+                let schema = self.schemas.get(inner, wrap)?;
                 let mut structure = Struct::new(Arc::clone(&schema))?;
                 structure.put(&self.field, value.clone())?;
                 Data { schema: Some(schema), value: Value::structure(structure) }

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use super::{Transform, require_map, require_struct};
 use crate::{
-    data::{JavaMap, Schema, Struct, Type, Value, schema::Logical},
+    cache::SchemaCache,
+    data::{Field, JavaMap, Schema, Type, Value, schema::Logical},
     exception::{Exception, data},
-    record::{Data, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, RecordPart},
     section::Section,
 };
 
@@ -34,10 +35,12 @@ struct InsertField {
     side: RecordPart,
     /// In Connect's order.
     insertions: Vec<Insertion>,
+    uses_defaults: bool,
+    schemas: SchemaCache<Arc<Schema>>,
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    section.flag("replace.null.with.default", true);
+    let uses_defaults = section.flag("replace.null.with.default", true);
     let text = section.optional("static.value");
     let mut insertions = Vec::new();
     let mut insert = |spec: Option<String>, source| {
@@ -61,12 +64,12 @@ pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dy
         section.error("type", "No field insertion configured", "set topic.field, timestamp.field or static.field");
         return None;
     }
-    if insertions.iter().any(|insertion| matches!(insertion.source, Source::Offset)) {
+    if !section.is_sink && insertions.iter().any(|insertion| matches!(insertion.source, Source::Offset)) {
         let message = "A source connector has no offsets to insert: Connect fails with each record";
         section.error("offset.field", message, "remove it");
         return None;
     }
-    Some(Arc::new(InsertField { side, insertions }))
+    Some(Arc::new(InsertField { side, insertions, uses_defaults, schemas: SchemaCache::default() }))
 }
 
 impl Insertion {
@@ -81,20 +84,23 @@ impl Insertion {
     }
 
     /// Returns the value to insert. None if the record has none, in which case the field is left unchanged.
-    fn value(&self, record: &SourceRecord, has_schema: bool) -> Result<Option<Value>, Exception> {
+    fn value(&self, record: &ChainRecord, has_schema: bool) -> Result<Option<Value>, Exception> {
         Ok(match &self.source {
             Source::Topic => Some(Value::String(Arc::clone(&record.topic))),
             Source::Partition => record.partition.map(Value::Int32),
-            Source::Offset => return Err(data(format!("Only SinkRecord supported for [{PURPOSE}]"))),
-            Source::Timestamp if has_schema => Some(Value::Date(record.timestamp_ms)),
-            Source::Timestamp => Some(Value::Int64(record.timestamp_ms)),
+            Source::Offset => {
+                let no_sink = || data(format!("Only SinkRecord supported for [{PURPOSE}]"));
+                Some(Value::Int64(record.offset.ok_or_else(no_sink)?))
+            }
+            Source::Timestamp if has_schema => record.timestamp_ms.map(Value::Date),
+            Source::Timestamp => record.timestamp_ms.map(Value::Int64),
             Source::Static(text) => Some(Value::String(Arc::clone(text))),
         })
     }
 }
 
 impl Transform for InsertField {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema, value } = record.get(self.side);
         if *value == Value::Null {
             return Ok(());
@@ -109,21 +115,15 @@ impl Transform for InsertField {
             Data::schemaless(Value::map(map))
         } else {
             let old = require_struct(value, PURPOSE)?;
-            let mut schema = Schema::new(Type::Struct).named_as(&old.schema);
-            for field in old.schema.fields()? {
-                schema.add(&field.name, Arc::clone(&field.schema))?;
-            }
-            for insertion in &self.insertions {
-                schema.add(&insertion.name, Arc::new(insertion.schema()))?;
-            }
-            let schema = Arc::new(schema);
-            let mut new = Struct::new(Arc::clone(&schema))?;
-            for (field, value) in old.members()? {
-                new.put(&field.name, value.clone())?;
-            }
-            for insertion in &self.insertions {
+            let fields = old.schema.fields()?;
+            let schema = self.schemas.get(&old.schema, || {
+                let added = self.insertions.iter().map(|new| Field::new(&new.name, Arc::new(new.schema())));
+                Ok(Arc::new(Schema::of_fields(fields.iter().cloned().chain(added).collect())?.named_as(&old.schema)))
+            })?;
+            let mut new = old.rebuild(&schema, self.uses_defaults, |_, value| Ok(value.clone()))?;
+            for (position, insertion) in (fields.len()..).zip(&self.insertions) {
                 if let Some(value) = insertion.value(record, true)? {
-                    new.put(&insertion.name, value)?;
+                    new.put_at(position, value)?;
                 }
             }
             Data { schema: Some(schema), value: Value::structure(new) }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::{Transform, require_map, require_struct};
 use crate::{
-    data::{Decimal, JavaMap, Struct, Value},
+    data::{Decimal, JavaMap, Value},
     exception::{Exception, data},
-    record::{Data, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, RecordPart},
     section::Section,
 };
 
@@ -18,10 +18,11 @@ struct MaskField {
     /// In Java's iteration order, which matters because a field missing from a Map is added as null.
     fields: Vec<Arc<str>>,
     replacement: Option<String>,
+    uses_defaults: bool,
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    section.flag("replace.null.with.default", true);
+    let uses_defaults = section.flag("replace.null.with.default", true);
     let replacement = section.optional("replacement");
     if replacement.as_deref() == Some("") {
         section.invalid("replacement", "", "String must be non-empty");
@@ -29,7 +30,7 @@ pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dy
     }
     let names = section.names("fields", None)?;
     let fields = JavaMap::<()>::set_of(names.iter()).iter().map(|(name, ())| Arc::clone(name)).collect();
-    Some(Arc::new(MaskField { side, fields, replacement }))
+    Some(Arc::new(MaskField { side, fields, replacement, uses_defaults }))
 }
 
 impl MaskField {
@@ -55,7 +56,8 @@ fn emptied(value: &Value) -> Result<Value, Exception> {
         Value::Date(_) => Value::Date(0),
         Value::Array(_) => Value::Array(Arc::default()),
         Value::Map(_) => Value::map(JavaMap::hashed()),
-        Value::Null | Value::Bytes(_) | Value::Decimal(_) | Value::Struct(_) => {
+        Value::Decimal(_) => Value::Decimal(Arc::new(Decimal::from(0))),
+        Value::Null | Value::Bytes(_) | Value::Struct(_) => {
             return Err(data(format!("Cannot mask value of type: class {}", value.class())));
         }
     })
@@ -75,6 +77,10 @@ fn replaced(value: &Value, replacement: &str) -> Result<Value, Exception> {
         Value::Float32(_) => Value::Float32(number()?.to_float::<f64>() as f32),
         Value::Float64(_) => Value::Float64(number()?.to_float()),
         Value::String(_) => Value::string(replacement),
+        Value::Decimal(_) => Value::Decimal(Arc::new(
+            Decimal::parse(replacement)
+                .map_err(|_| data(format!("Unable to convert {replacement} (class java.lang.String) to number")))?,
+        )),
         _ => {
             let class = value.class();
             return Err(data(format!("Cannot mask value of type class {class} with custom replacement.")));
@@ -83,7 +89,7 @@ fn replaced(value: &Value, replacement: &str) -> Result<Value, Exception> {
 }
 
 impl Transform for MaskField {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema, value } = record.get(self.side);
         let masked = if schema.is_none() {
             let old = require_map(value, PURPOSE)?;
@@ -94,12 +100,9 @@ impl Transform for MaskField {
             Value::map(new)
         } else {
             let old = require_struct(value, PURPOSE)?;
-            let mut new = Struct::new(Arc::clone(&old.schema))?;
-            for (field, value) in old.members()? {
-                let value = if self.fields.contains(&field.name) { self.masked(value)? } else { value.clone() };
-                new.put(&field.name, value)?;
-            }
-            Value::structure(new)
+            Value::structure(old.rebuild(&old.schema, self.uses_defaults, |field, value| {
+                if self.fields.contains(&field.name) { self.masked(value) } else { Ok(value.clone()) }
+            })?)
         };
         let data = Data { schema: schema.clone(), value: masked };
         record.set(self.side, data);

@@ -9,6 +9,7 @@ mod headers;
 mod hoist_field;
 mod insert_field;
 mod mask_field;
+mod projection;
 mod replace_field;
 mod routers;
 mod set_schema_metadata;
@@ -22,11 +23,11 @@ pub(crate) use classes::{CLASSES, Class, PACKAGE};
 use crate::{
     data::{JavaMap, Struct, Value},
     exception::{Exception, data},
-    record::SourceRecord,
+    record::ChainRecord,
 };
 
 pub(crate) trait Transform: fmt::Debug + Send + Sync {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception>;
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception>;
 }
 
 fn require_map<'a>(value: &'a Value, purpose: &str) -> Result<&'a JavaMap<Value>, Exception> {

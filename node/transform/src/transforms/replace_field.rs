@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::{Transform, require_map, require_struct};
+use super::{Transform, projection::Projection, require_map, require_struct};
 use crate::{
-    data::{JavaMap, Schema, Struct, Type, Value},
-    exception::Exception,
-    record::{Data, RecordPart, SourceRecord},
+    cache::SchemaCache,
+    data::{Field, JavaMap, Schema, Value},
+    exception::{Exception, data},
+    record::{ChainRecord, Data, RecordPart},
     section::{Section, print_list},
 };
 
@@ -20,10 +21,12 @@ struct ReplaceField {
     renames: JavaMap<Arc<str>>,
     /// Maps new names to old ones.
     originals: JavaMap<Arc<str>>,
+    uses_defaults: bool,
+    schemas: SchemaCache<Arc<Projection>>,
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    section.flag("replace.null.with.default", true);
+    let uses_defaults = section.flag("replace.null.with.default", true);
     let exclude = section.names("exclude", Some(""));
     let include = section.names("include", Some(""));
     let renames = read_renames(section)?;
@@ -31,7 +34,15 @@ pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dy
     for (old, new) in renames.iter() {
         originals.put(Arc::clone(new), Arc::clone(old));
     }
-    Some(Arc::new(ReplaceField { side, exclude: exclude?, include: include?, renames, originals }))
+    Some(Arc::new(ReplaceField {
+        side,
+        exclude: exclude?,
+        include: include?,
+        renames,
+        originals,
+        uses_defaults,
+        schemas: SchemaCache::default(),
+    }))
 }
 
 fn read_renames(section: &mut Section<'_>) -> Option<JavaMap<Arc<str>>> {
@@ -63,10 +74,25 @@ impl ReplaceField {
     fn renamed(&self, name: &Arc<str>) -> Arc<str> {
         Arc::clone(self.renames.get(name).unwrap_or(name))
     }
+
+    fn projection(&self, old: &Schema) -> Result<Arc<Projection>, Exception> {
+        let all = old.fields()?;
+        let kept = || all.iter().enumerate().filter(|(_, field)| self.keeps(&field.name));
+        let fields = kept().map(|(_, field)| Field::new(&self.renamed(&field.name), Arc::clone(&field.schema)));
+        let schema = Arc::new(Schema::of_fields(fields.collect())?.named_as(old));
+        // Connect finds a value by reversing the renames, even for a field that had the new name all along.
+        let position = |(position, field): (usize, &Field)| {
+            let name = self.renamed(&field.name);
+            let Some(original) = self.originals.get(&name) else { return Ok(position) };
+            let position = all.iter().position(|field| field.name == *original);
+            position.ok_or_else(|| data(format!("{original} is not a valid field name")))
+        };
+        Ok(Arc::new(Projection { schema, positions: kept().map(position).collect::<Result<_, _>>()? }))
+    }
 }
 
 impl Transform for ReplaceField {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema, value } = record.get(self.side);
         if *value == Value::Null {
             return Ok(());
@@ -80,17 +106,7 @@ impl Transform for ReplaceField {
             Data::schemaless(Value::map(new))
         } else {
             let old = require_struct(value, PURPOSE)?;
-            let mut schema = Schema::new(Type::Struct).named_as(&old.schema);
-            for field in old.schema.fields()?.iter().filter(|field| self.keeps(&field.name)) {
-                schema.add(&self.renamed(&field.name), Arc::clone(&field.schema))?;
-            }
-            let schema = Arc::new(schema);
-            let mut new = Struct::new(Arc::clone(&schema))?;
-            for field in schema.fields()? {
-                let original = self.originals.get(&field.name).unwrap_or(&field.name);
-                new.put(&field.name, old.get(original)?.clone())?;
-            }
-            Data { schema: Some(schema), value: Value::structure(new) }
+            self.schemas.get(&old.schema, || self.projection(&old.schema))?.apply(old, self.uses_defaults)?
         };
         record.set(self.side, replaced);
         Ok(())

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::Transform;
 use crate::{
-    exception::Exception,
+    exception::{Exception, data},
     java_regex::{JavaRegex, Replacement},
-    record::{RecordPart, SourceRecord},
+    record::{ChainRecord, RecordPart},
     section::Section,
     time::DateFormat,
 };
@@ -53,7 +53,7 @@ pub(super) fn read_timestamp(section: &mut Section<'_>, _side: RecordPart) -> Op
 }
 
 impl Transform for RegexRouter {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         if self.regex.is_match(&record.topic) {
             record.topic = Arc::from(self.regex.replace_first(&record.topic, &self.replacement));
         }
@@ -62,8 +62,9 @@ impl Transform for RegexRouter {
 }
 
 impl Transform for TimestampRouter {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
-        let timestamp = self.timestamp_format.print(record.timestamp_ms);
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
+        let missing = || data(format!("Timestamp missing on record: ConnectRecord{{topic='{}'}}", record.topic));
+        let timestamp = self.timestamp_format.print(record.timestamp_ms.ok_or_else(missing)?);
         let topic = self.topic_format.replace("${topic}", &record.topic).replace("${timestamp}", &timestamp);
         record.topic = Arc::from(topic);
         Ok(())

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use super::Transform;
 use crate::{
-    data::{Schema, Struct, Value},
+    cache::SchemaCache,
+    data::{Schema, Value},
     exception::{Exception, data},
-    record::{Data, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, RecordPart},
     section::Section,
 };
 
@@ -15,10 +16,12 @@ struct SetSchemaMetadata {
     side: RecordPart,
     name: Option<Arc<str>>,
     version: Option<i32>,
+    uses_defaults: bool,
+    schemas: SchemaCache<Arc<Schema>>,
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    section.flag("replace.null.with.default", true);
+    let uses_defaults = section.flag("replace.null.with.default", true);
     let name = section.optional("schema.name").map(Arc::from);
     let text = section.optional("schema.version");
     let version = text.as_deref().and_then(|text| {
@@ -33,28 +36,26 @@ pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dy
         section.error("type", "Neither schema name nor version configured", "set schema.name or schema.version");
         return None;
     }
-    Some(Arc::new(SetSchemaMetadata { side, name, version }))
+    Some(Arc::new(SetSchemaMetadata { side, name, version, uses_defaults, schemas: SchemaCache::default() }))
 }
 
 impl Transform for SetSchemaMetadata {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema, value } = record.get(self.side);
         let Some(old) = schema else {
             let missing = data("Schema required for [updating schema metadata]");
             return if *value == Value::Null { Ok(()) } else { Err(missing) };
         };
         old.fields()?;
-        let mut schema = Schema::clone(old);
-        schema.name = self.name.clone().or(schema.name);
-        schema.version = self.version.or(schema.version);
-        let schema = Arc::new(schema);
+        let schema = self.schemas.get(old, || {
+            let mut schema = Schema::clone(old);
+            schema.name = self.name.clone().or(schema.name);
+            schema.version = self.version.or(schema.version);
+            Ok(Arc::new(schema))
+        })?;
         let value = match value {
             Value::Struct(old) => {
-                let mut new = Struct::new(Arc::clone(&schema))?;
-                for (field, value) in old.members()? {
-                    new.put(&field.name, value.clone())?;
-                }
-                Value::structure(new)
+                Value::structure(old.rebuild(&schema, self.uses_defaults, |_, value| Ok(value.clone()))?)
             }
             other => other.clone(),
         };

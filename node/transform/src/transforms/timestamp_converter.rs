@@ -4,15 +4,17 @@ use std::sync::Arc;
 
 use super::{Transform, require_map, require_struct};
 use crate::{
-    data::{JavaMap, Schema, Struct, Type, Value, schema::Logical},
+    cache::SchemaCache,
+    data::{Field, JavaMap, Schema, Type, Value, schema::Logical},
     exception::{Exception, connect, data, null_pointer},
-    record::{Data, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, RecordPart},
     section::Section,
-    time::DateFormat,
+    time::{DAY_MS, DateFormat},
 };
 
 const PURPOSE: &str = "converting timestamp formats";
-const DAY_MS: i64 = 86_400_000;
+/// 1 January 2026: the time by which two-digit years are read in a record without a timestamp. It must not vary.
+const WITHOUT_TIMESTAMP_MS: i64 = 1_767_225_600_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
@@ -39,6 +41,8 @@ struct TimestampConverter {
     target: Form,
     format: Option<DateFormat>,
     precision: Precision,
+    uses_defaults: bool,
+    schemas: SchemaCache<Arc<Schema>>,
 }
 
 const FORMS: [(&str, Form); 5] = [
@@ -61,7 +65,7 @@ fn pick<T: Copy>(table: &[(&str, T)], name: &str) -> Option<T> {
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    section.flag("replace.null.with.default", true);
+    let uses_defaults = section.flag("replace.null.with.default", true);
     let field = Arc::from(section.optional("field").unwrap_or_default());
     let precision = section.choice("unix.precision", &PRECISIONS.map(|(name, _)| name), "milliseconds");
     let format = read_format(section);
@@ -78,7 +82,15 @@ pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dy
         section.error("format", message, "for years and days use yyyy and dd");
         return None;
     }
-    Some(Arc::new(TimestampConverter { side, field, target, format, precision: pick(&PRECISIONS, precision?)? }))
+    Some(Arc::new(TimestampConverter {
+        side,
+        field,
+        target,
+        format,
+        precision: pick(&PRECISIONS, precision?)?,
+        uses_defaults,
+        schemas: SchemaCache::default(),
+    }))
 }
 
 /// Reads the optional `format`. Returns None after recording an error if it is invalid.
@@ -189,31 +201,32 @@ impl TimestampConverter {
         Ok(self.write(self.read(value, form, now_ms)?))
     }
 
-    fn convert_field(&self, schema: &Schema, value: &Value, now_ms: i64) -> Result<Data, Exception> {
+    fn convert_field(&self, schema: &Arc<Schema>, value: &Value, now_ms: i64) -> Result<Data, Exception> {
         let old = if *value == Value::Null { None } else { Some(require_struct(value, PURPOSE)?) };
-        let mut new_schema = Schema::new(Type::Struct).named_as(schema).optional(schema.is_optional);
-        for field in schema.fields()? {
-            let converted = (field.name == self.field).then(|| Arc::new(self.target_schema(field.schema.is_optional)));
-            new_schema.add(&field.name, converted.unwrap_or_else(|| Arc::clone(&field.schema)))?;
-        }
-        let new_schema = Arc::new(new_schema);
+        let new_schema = self.schemas.get(schema, || {
+            let field = |field: &Field| {
+                let converted =
+                    (field.name == self.field).then(|| Arc::new(self.target_schema(field.schema.is_optional)));
+                Field::new(&field.name, converted.unwrap_or_else(|| Arc::clone(&field.schema)))
+            };
+            let new = Schema::of_fields(schema.fields()?.iter().map(field).collect())?;
+            Ok(Arc::new(new.named_as(schema).optional(schema.is_optional)))
+        })?;
         let Some(old) = old else { return Ok(Data { schema: Some(new_schema), value: Value::Null }) };
-        let mut new = Struct::new(Arc::clone(&new_schema))?;
-        for (field, value) in old.members()? {
-            let is_field = field.name == self.field;
-            let value = if is_field { self.convert(value, Some(&field.schema), now_ms)? } else { value.clone() };
-            new.put(&field.name, value)?;
-        }
+        let new = old.rebuild(&new_schema, self.uses_defaults, |field, value| {
+            if field.name == self.field { self.convert(value, Some(&field.schema), now_ms) } else { Ok(value.clone()) }
+        })?;
         Ok(Data { schema: Some(new_schema), value: Value::structure(new) })
     }
 }
 
 impl Transform for TimestampConverter {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
-        let (Data { schema, value }, now_ms) = (record.get(self.side), record.timestamp_ms);
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
+        let (Data { schema, value }, now_ms) =
+            (record.get(self.side), record.timestamp_ms.unwrap_or(WITHOUT_TIMESTAMP_MS));
         let converted = match schema {
             Some(schema) if self.field.is_empty() => {
-                let new_schema = Arc::new(self.target_schema(schema.is_optional));
+                let new_schema = self.schemas.get(schema, || Ok(Arc::new(self.target_schema(schema.is_optional))))?;
                 Data { schema: Some(new_schema), value: self.convert(value, Some(schema), now_ms)? }
             }
             Some(schema) => self.convert_field(schema, value, now_ms)?,

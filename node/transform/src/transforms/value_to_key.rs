@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::{Transform, require_map, require_struct};
+use super::{Transform, projection::Projection, require_map, require_struct};
 use crate::{
-    data::{JavaMap, Schema, Struct, Type, Value},
+    cache::SchemaCache,
+    data::{JavaMap, Schema, Value},
     exception::{Exception, data},
-    record::{Data, RecordPart, SourceRecord},
+    record::{ChainRecord, Data, RecordPart},
     section::Section,
 };
 
@@ -15,16 +16,32 @@ const PURPOSE: &str = "copying fields from value to key";
 #[derive(Debug)]
 struct ValueToKey {
     fields: Vec<Arc<str>>,
+    uses_defaults: bool,
+    schemas: SchemaCache<Arc<Projection>>,
 }
 
 pub(super) fn read(section: &mut Section<'_>, _side: RecordPart) -> Option<Arc<dyn Transform>> {
-    section.flag("replace.null.with.default", true);
+    let uses_defaults = section.flag("replace.null.with.default", true);
     let fields = section.names("fields", None)?;
-    Some(Arc::new(ValueToKey { fields }))
+    Some(Arc::new(ValueToKey { fields, uses_defaults, schemas: SchemaCache::default() }))
+}
+
+impl ValueToKey {
+    fn projection(&self, schema: &Schema) -> Result<Arc<Projection>, Exception> {
+        let all = schema.fields()?;
+        let position = |name: &Arc<str>| {
+            all.iter()
+                .position(|field| field.name == *name)
+                .ok_or_else(|| data(format!("Field does not exist: {name}")))
+        };
+        let positions: Vec<usize> = self.fields.iter().map(position).collect::<Result<_, _>>()?;
+        let schema = Schema::of_fields(positions.iter().map(|position| all[*position].clone()).collect())?;
+        Ok(Arc::new(Projection { schema: Arc::new(schema), positions }))
+    }
 }
 
 impl Transform for ValueToKey {
-    fn apply(&self, record: &mut SourceRecord) -> Result<(), Exception> {
+    fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema, value } = record.get(RecordPart::Value);
         let key = if schema.is_none() {
             let value = require_map(value, PURPOSE)?;
@@ -35,18 +52,7 @@ impl Transform for ValueToKey {
             Data::schemaless(Value::map(key))
         } else {
             let value = require_struct(value, PURPOSE)?;
-            let mut schema = Schema::new(Type::Struct);
-            for name in &self.fields {
-                let field = value.schema.field(name)?;
-                let field = field.ok_or_else(|| data(format!("Field does not exist: {name}")))?;
-                schema.add(name, Arc::clone(&field.schema))?;
-            }
-            let schema = Arc::new(schema);
-            let mut key = Struct::new(Arc::clone(&schema))?;
-            for name in &self.fields {
-                key.put(name, value.get(name)?.clone())?;
-            }
-            Data { schema: Some(schema), value: Value::structure(key) }
+            self.schemas.get(&value.schema, || self.projection(&value.schema))?.apply(value, self.uses_defaults)?
         };
         record.set(RecordPart::Key, key);
         Ok(())
