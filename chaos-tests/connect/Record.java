@@ -11,18 +11,24 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Date;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.TreeMap;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigValue;
 import org.apache.kafka.common.utils.AppInfoParser;
 import org.apache.kafka.common.utils.Time;
 import org.apache.kafka.common.utils.Utils;
+import org.apache.kafka.common.record.TimestampType;
+import org.apache.kafka.connect.connector.ConnectRecord;
 import org.apache.kafka.connect.data.Schema;
 import org.apache.kafka.connect.data.SchemaAndValue;
+import org.apache.kafka.connect.data.Struct;
+import org.apache.kafka.connect.header.ConnectHeaders;
 import org.apache.kafka.connect.header.Header;
 import org.apache.kafka.connect.json.JsonConverter;
 import org.apache.kafka.connect.runtime.ConnectMetrics;
@@ -31,6 +37,7 @@ import org.apache.kafka.connect.runtime.SourceConnectorConfig;
 import org.apache.kafka.connect.runtime.TransformationStage;
 import org.apache.kafka.connect.runtime.isolation.Plugins;
 import org.apache.kafka.connect.runtime.standalone.StandaloneConfig;
+import org.apache.kafka.connect.sink.SinkRecord;
 import org.apache.kafka.connect.source.SourceRecord;
 import org.apache.kafka.connect.storage.Converter;
 import org.apache.kafka.connect.storage.HeaderConverter;
@@ -49,8 +56,8 @@ public class Record {
     private final ConnectMetrics metrics = new ConnectMetrics("w", new StandaloneConfig(WORKER), Time.SYSTEM, "c");
 
     public static void main(String[] files) throws Exception {
-        if (Runtime.version().feature() < 19) {
-            throw new IllegalStateException("earlier versions than Java 19 print some numbers, and order some maps, in their own way");
+        if (Runtime.version().feature() < 21) {
+            throw new IllegalStateException("Java 21 or later is needed: older versions print some numbers, and order some maps, differently");
         }
         Record recorder = new Record();
         Thread.currentThread().setContextClassLoader(recorder.plugins.delegatingLoader());
@@ -80,6 +87,11 @@ public class Record {
         boolean isJson = "json".equals(config.remove("twinfeed.value.format"));
         config.put("name", "c");
         config.put("connector.class", "none");
+        String direction = one.path("direction").asText();
+        if (!direction.isEmpty()) {
+            config.putIfAbsent("key.converter", JsonConverter.class.getName());
+            config.putIfAbsent("value.converter", JsonConverter.class.getName());
+        }
         config.putIfAbsent("key.converter", STRING);
         if (isJson && !config.containsKey("value.converter")) {
             config.put("value.converter", JsonConverter.class.getName());
@@ -103,7 +115,9 @@ public class Record {
         }
         ArrayNode results = one.putArray("connect");
         for (JsonNode message : one.withArray("messages")) {
-            results.add(result(checked, stages, message, isJson));
+            results.add(direction.equals("sink")
+                ? received(checked, stages, message)
+                : result(checked, stages, message, isJson, direction.equals("source")));
         }
     }
 
@@ -133,14 +147,16 @@ public class Record {
         }
     }
 
-    private JsonNode result(ConnectorConfig config, List<TransformationStage<SourceRecord>> stages, JsonNode message, boolean isJson) {
+    private JsonNode result(ConnectorConfig config, List<TransformationStage<SourceRecord>> stages, JsonNode message, boolean isJson,
+            boolean isRecord) {
         String stage = "VALUE_CONVERTER";
         Class<?> running = JsonConverter.class;
         try {
-            SchemaAndValue read = read(message, isJson);
-            long timestamp = message.path("timestamp").asLong(1_700_000_000_123L);
+            SchemaAndValue key = isRecord ? fromEnvelope(message.path("key")) : SchemaAndValue.NULL;
+            SchemaAndValue read = isRecord ? fromEnvelope(message.path("value")) : read(message, isJson);
+            Long timestamp = timestamp(message);
             SourceRecord record = new SourceRecord(Map.of(), Map.of(), message.path("topic").asText("feed"), null,
-                null, null, read.schema(), read.value(), timestamp);
+                key.schema(), key.value(), read.schema(), read.value(), timestamp);
             stage = "TRANSFORMATION";
             for (TransformationStage<SourceRecord> transform : stages) {
                 running = transform.transformClass();
@@ -172,7 +188,7 @@ public class Record {
             if (!record.topic().equals(message.path("topic").asText("feed"))) {
                 result.put("topic", record.topic());
             }
-            if (record.kafkaPartition() != null || record.timestamp() != timestamp) {
+            if (record.kafkaPartition() != null || !Objects.equals(record.timestamp(), timestamp)) {
                 throw new AssertionError("no transform of Connect's changes these");
             }
             return result;
@@ -180,6 +196,112 @@ public class Record {
             ObjectNode failure = exception(e);
             return failure.put("stage", stage).put("class", running.getName());
         }
+    }
+
+    /** What a sink task receives for a Kafka record at offset 42 of partition 3. */
+    @SuppressWarnings({"unchecked", "rawtypes"})
+    private JsonNode received(ConnectorConfig config, List<TransformationStage<SourceRecord>> stages, JsonNode message) {
+        String stage = "KEY_CONVERTER";
+        Class<?> running = null;
+        try {
+            Converter keys = plugins.newConverter(config, CONVERTERS.get(0), Plugins.ClassLoaderUsage.PLUGINS);
+            running = keys.getClass();
+            SchemaAndValue key = keys.toConnectData("feed", input(message.path("key")));
+            stage = "VALUE_CONVERTER";
+            running = JsonConverter.class;
+            Converter values = plugins.newConverter(config, CONVERTERS.get(1), Plugins.ClassLoaderUsage.PLUGINS);
+            running = values.getClass();
+            SchemaAndValue value = values.toConnectData("feed", input(message.path("value")));
+            stage = "HEADER_CONVERTER";
+            HeaderConverter converter = plugins.newHeaderConverter(config, CONVERTERS.get(2), Plugins.ClassLoaderUsage.PLUGINS);
+            running = converter.getClass();
+            ConnectHeaders headers = new ConnectHeaders();
+            for (JsonNode header : message.path("headers")) {
+                String name = header.get(0).textValue();
+                headers.add(name, converter.toConnectHeader("feed", name, input(header.get(1))));
+            }
+            stage = "TRANSFORMATION";
+            ConnectRecord<?> record = new SinkRecord("feed", 3, key.schema(), key.value(), value.schema(), value.value(), 42,
+                timestamp(message), TimestampType.CREATE_TIME, headers);
+            for (TransformationStage transform : stages) {
+                running = transform.transformClass();
+                record = transform.apply(record);
+                if (record == null) {
+                    return JSON.valueToTree("filtered");
+                }
+            }
+            ObjectNode result = JSON.createObjectNode().put("topic", record.topic());
+            result.put("key", describe(record.keySchema()) + " = " + describeValue(record.key()));
+            result.put("value", describe(record.valueSchema()) + " = " + describeValue(record.value()));
+            for (Header header : record.headers()) {
+                result.withArray("headers").add(header.key() + ": " + describe(header.schema()) + " = " + describeValue(header.value()));
+            }
+            return result;
+        } catch (Exception e) {
+            return exception(e).put("stage", stage).put("class", running.getName());
+        }
+    }
+
+    /** All properties of a schema, as tests/connect/records.rs prints them. */
+    private static String describe(Schema schema) {
+        if (schema == null) {
+            return "none";
+        }
+        List<String> parts = new ArrayList<>();
+        switch (schema.type()) {
+            case STRUCT -> schema.fields().forEach(field -> parts.add(field.name() + ": " + describe(field.schema())));
+            case MAP -> parts.addAll(List.of(describe(schema.keySchema()), describe(schema.valueSchema())));
+            case ARRAY -> parts.add(describe(schema.valueSchema()));
+            default -> { }
+        }
+        Map<String, Object> properties = new TreeMap<>();
+        properties.put("name", schema.name());
+        properties.put("version", schema.version());
+        properties.put("doc", schema.doc());
+        properties.put("default", schema.defaultValue() == null ? null : describeValue(schema.defaultValue()));
+        if (schema.parameters() != null) {
+            schema.parameters().forEach((name, value) -> properties.put("." + name, value));
+        }
+        properties.values().removeIf(Objects::isNull);
+        properties.forEach((name, value) -> parts.add(name + "=" + value));
+        return schema.type() + (schema.isOptional() ? "?" : "") + "(" + String.join(", ", parts) + ")";
+    }
+
+    /** A value with the class of each of its parts. */
+    private static String describeValue(Object value) {
+        if (value == null) {
+            return "null";
+        }
+        String text = switch (value) {
+            case byte[] bytes -> HexFormat.of().formatHex(bytes);
+            case Date date -> Long.toString(date.getTime());
+            case List<?> list -> String.join(", ", list.stream().map(Record::describeValue).toList());
+            case Map<?, ?> map -> String.join(", ",
+                map.entrySet().stream().map(entry -> entry.getKey() + ": " + describeValue(entry.getValue())).toList());
+            case Struct struct -> String.join(", ",
+                struct.schema().fields().stream().map(field -> describeValue(struct.getWithoutDefault(field.name()))).toList());
+            default -> value.toString();
+        };
+        return value.getClass().getName().replaceAll(".*\\.", "") + "(" + text + ")";
+    }
+
+    private static Long timestamp(JsonNode message) {
+        return message.path("timestamp").isNull() ? null : message.path("timestamp").asLong(1_700_000_000_123L);
+    }
+
+    /** The bytes of a key, value or header: text, hexadecimal digits, or none. */
+    private static byte[] input(JsonNode bytes) {
+        if (bytes.isObject()) {
+            return HexFormat.of().parseHex(bytes.get("hex").textValue());
+        }
+        return bytes.isTextual() ? bytes.textValue().getBytes(StandardCharsets.UTF_8) : null;
+    }
+
+    /** The key or value of a source task's record, which a case gives as an envelope. */
+    private static SchemaAndValue fromEnvelope(JsonNode envelope) {
+        JsonConverter reader = new JsonConverter();
+        reader.configure(Map.of("replace.null.with.default", "false"), false);
+        return reader.toConnectData("feed", input(envelope));
     }
 
     /** As the source connector would hand it over, or as a converter reads it. */

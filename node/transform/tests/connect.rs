@@ -3,19 +3,24 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+#[path = "connect/records.rs"]
+mod records;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use twinfeed_transform::{Chain, Fate, KeyError, Message};
+use twinfeed_transform::{Chain, ChainKind, Failure, Fate, KeyError, Message};
 
 /// The receive time of the messages, unless a case specifies another.
 const TIMESTAMP_MS: i64 = 1_700_000_000_123;
-const FILES: [(&str, &str); 7] = [
+const FILES: [(&str, &str); 9] = [
     ("configurations", include_str!("connect/configurations.json")),
     ("headers", include_str!("connect/headers.json")),
     ("maps", include_str!("connect/maps.json")),
     ("routing", include_str!("connect/routing.json")),
+    ("sinks", include_str!("connect/sinks.json")),
+    ("sources", include_str!("connect/sources.json")),
     ("structs", include_str!("connect/structs.json")),
     ("timestamps", include_str!("connect/timestamps.json")),
     ("values", include_str!("connect/values.json")),
@@ -39,6 +44,15 @@ fn written(bytes: Option<&Bytes>) -> Value {
     std::str::from_utf8(bytes).map_or_else(|_| json!({ "hex": hex() }), |text| json!(text))
 }
 
+fn failed(failure: &Failure) -> Value {
+    json!({
+        "exception": failure.exception,
+        "message": failure.message,
+        "stage": failure.stage.name(),
+        "class": failure.class,
+    })
+}
+
 fn result(chain: &Chain, message: &Value) -> Value {
     let topic: Arc<str> = Arc::from(message["topic"].as_str().unwrap_or("feed"));
     let timestamp_ms = message["timestamp"].as_i64().unwrap_or(TIMESTAMP_MS);
@@ -47,14 +61,7 @@ fn result(chain: &Chain, message: &Value) -> Value {
         match chain.apply(&Message { topic: &topic, partition: None, timestamp_ms, is_text, payload: &payload }) {
             Ok(Fate::Written(record)) => record,
             Ok(Fate::Filtered) => return json!("filtered"),
-            Err(failure) => {
-                return json!({
-                    "exception": failure.exception,
-                    "message": failure.message,
-                    "stage": failure.stage.name(),
-                    "class": failure.class,
-                });
-            }
+            Err(failure) => return failed(&failure),
         };
     assert_eq!((record.partition, record.timestamp_ms), (None, timestamp_ms));
     let mut result = json!({ "key": written(record.key.as_ref()), "value": written(record.value.as_ref()) });
@@ -81,7 +88,11 @@ fn compare_errors(expected: &Value, errors: &[KeyError]) -> Option<String> {
 
 fn compare(case: &Value) -> Option<String> {
     let config: BTreeMap<String, String> = serde_json::from_value(case["config"].clone()).unwrap();
-    let compiled = Chain::compile(&config);
+    let (compiled, result): (_, fn(&Chain, &Value) -> Value) = match case["direction"].as_str() {
+        Some("source") => (Chain::compile_for(&config, ChainKind::Source), records::encoded),
+        Some("sink") => (Chain::compile_for(&config, ChainKind::Sink), records::decoded),
+        _ => (Chain::compile(&config), result),
+    };
     let ours = &case["ours"];
     if let Some(refused) = ours["refused"].as_str() {
         let errors = compiled.err().unwrap_or_default();

@@ -1,0 +1,153 @@
+//! What a sink's chain guarantees beyond Connect's results: shared schemas, exact numbers, and limits for any input.
+
+#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use twinfeed_transform::{Chain, ChainKind, ConnectRecord, Encoded, Failure, Stage};
+
+const PLAIN: (&str, &str) = ("value.converter.schemas.enable", "false");
+
+fn sink(config: &[(&str, &str)]) -> Chain {
+    let config = config.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    Chain::compile_for(&config, ChainKind::Sink).unwrap()
+}
+
+fn record(value: impl AsRef<[u8]>) -> Encoded {
+    let value = Some(Bytes::copy_from_slice(value.as_ref()));
+    Encoded { topic: Arc::from("t"), partition: Some(0), timestamp_ms: None, key: None, value, headers: Vec::new() }
+}
+
+fn decode(chain: &Chain, value: &str) -> Result<ConnectRecord, Failure> {
+    chain.decode(&record(value), 0).map(Option::unwrap)
+}
+
+fn envelope(schema: &str, payload: &str) -> String {
+    format!(r#"{{"schema":{schema},"payload":{payload}}}"#)
+}
+
+fn table(field: &str) -> String {
+    format!(r#"{{"type":"struct","fields":[{{"type":"int32","optional":true,"field":"{field}"}}]}}"#)
+}
+
+fn json(record: &ConnectRecord) -> String {
+    record.value.value.to_json(record.value.schema.as_deref()).unwrap()
+}
+
+#[test]
+fn equal_schemas_are_shared_across_threads_and_transforms() {
+    let rename = [
+        ("transforms", "a"),
+        ("transforms.a.type", "org.apache.kafka.connect.transforms.ReplaceField$Value"),
+        ("transforms.a.renames", "a:b"),
+    ];
+    for chain in [sink(&[]), sink(&rename)] {
+        let schema = |text: &str| decode(&chain.clone(), &envelope(text, "{}")).unwrap().value.schema.unwrap();
+        let first = schema(&table("a"));
+        assert_ne!(first, schema(&table("other")));
+        let spaced = std::thread::scope(|scope| scope.spawn(|| schema(&table("a").replace(',', " , "))).join());
+        assert!(Arc::ptr_eq(&first, &schema(&table("a"))) && Arc::ptr_eq(&first, &spaced.unwrap()));
+        let forgotten = Arc::downgrade(&schema(&table("once")));
+        for number in 0..1000 {
+            schema(&table(&number.to_string()));
+        }
+        assert!(forgotten.upgrade().is_none(), "the caches are bounded");
+    }
+}
+
+#[test]
+fn the_own_header_never_fails_a_record() {
+    let converter = ("header.converter", "JsonConverter");
+    let reading = sink(&[
+        converter,
+        ("transforms", "a"),
+        ("transforms.a.type", "Filter"),
+        ("transforms.a.predicate", "p"),
+        ("transforms.a.negate", "true"),
+        ("predicates", "p"),
+        ("predicates.p.type", "HasHeaderKey"),
+        ("predicates.p.name", "tf"),
+    ]);
+    let with = |name: &str| Encoded {
+        headers: vec![(Arc::from(name), Some(Bytes::from_static(b"\xff\0{")))],
+        ..record(envelope("null", "1"))
+    };
+    assert_eq!(reading.decode(&with("tf"), 0).unwrap().unwrap().headers.len(), 1);
+    assert_eq!(reading.decode(&with("other"), 0).unwrap_err().stage, Stage::HeaderConverter);
+    assert_eq!(sink(&[converter]).decode(&with("other"), 0).unwrap().unwrap().headers, []);
+}
+
+#[test]
+fn long_numbers_keep_their_digits_through_transforms_and_in_json() {
+    let chain = sink(&[
+        PLAIN,
+        ("transforms", "a,b"),
+        ("transforms.a.type", "org.apache.kafka.connect.transforms.Flatten$Value"),
+        ("transforms.b.type", "org.apache.kafka.connect.transforms.Cast$Value"),
+        ("transforms.b.spec", "b:string"),
+    ]);
+    let record = decode(&chain, r#"{"a":{"x":0.12345678901234567891},"b":18446744073709551617}"#).unwrap();
+    assert_eq!(json(&record), r#"{"a.x":0.12345678901234567891,"b":"18446744073709551617"}"#);
+    let decimal = r#"{"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}}"#;
+    assert_eq!(json(&decode(&sink(&[]), &envelope(decimal, r#""z8c=""#)).unwrap()), "-123.45");
+}
+
+#[test]
+fn an_empty_record_is_no_tombstone_under_a_configured_schema() {
+    let chain = sink(&[("value.converter.schema.content", r#"{"type":"string","optional":true}"#)]);
+    assert!(decode(&chain, " ").unwrap_err().message.contains("is empty"));
+}
+
+#[test]
+fn input_that_is_too_deep_or_would_expand_fails() {
+    let (plain, typed) = (sink(&[PLAIN]), sink(&[]));
+    let nested = |depth: usize| r#"{"a":"#.repeat(depth) + "1" + &"}".repeat(depth);
+    assert_eq!(json(&decode(&plain, &nested(1000)).unwrap()), nested(1000));
+    let arrays = |depth: usize| r#"{"type":"array","items":"#.repeat(depth) + r#"{"type":"int8"}"# + &"}".repeat(depth);
+    assert_eq!(json(&decode(&typed, &envelope(&arrays(99), "[]")).unwrap()), "[]");
+    let array = |items: &str, element: &str| {
+        envelope(&format!(r#"{{"type":"array","items":{items}}}"#), &format!("[{}]", vec![element; 2000].join(",")))
+    };
+    let long = "A".repeat(20_000);
+    let decimal = |scale: i32, text: &str| {
+        let name = "org.apache.kafka.connect.data.Decimal";
+        envelope(&format!(r#"{{"type":"bytes","name":"{name}","parameters":{{"scale":"{scale}"}}}}"#), text)
+    };
+    let cases = [
+        (&plain, nested(100_000), "serialization error"),
+        (&plain, "1e999999999".to_owned(), "serialization error"),
+        (&typed, envelope(&arrays(900), "[]"), "levels deep"),
+        (&typed, array(&format!(r#"{{"type":"string","default":"{long}"}}"#), "null"), "times larger"),
+        (&typed, array(&table(&long), "{}"), "times larger"),
+        (&typed, decimal(0, &format!("\"{long}\"")), "too large"),
+        (&typed, decimal(i32::MIN, "\"AQ==\""), "too large"),
+    ];
+    let unnoticed = cases.iter().enumerate().filter(|(_, (chain, value, expected))| {
+        !decode(chain, value).is_err_and(|failure| failure.message.contains(expected))
+    });
+    assert_eq!(unnoticed.map(|(position, _)| position).collect::<Vec<_>>(), [0; 0]);
+}
+
+#[test]
+fn a_damaged_record_has_the_same_result_whatever_is_cached() {
+    let config = [
+        ("transforms", "a"),
+        ("transforms.a.type", "org.apache.kafka.connect.transforms.Flatten$Value"),
+        ("transforms.a.predicate", "p"),
+        ("predicates", "p"),
+        ("predicates.p.type", "HasHeaderKey"),
+        ("predicates.p.name", "h"),
+    ];
+    let (warm, whole) = (sink(&config), envelope(&table("é"), r#"{"é":12,"x":[1.5e3,"\u00e9"]}"#).into_bytes());
+    assert!(warm.decode(&record(&whole), 0).is_ok());
+    for position in 0..whole.len() {
+        for byte in *b"{}[]\",:\\ 0-e\xff" {
+            let mut damaged = whole.clone();
+            damaged[position] = byte;
+            let headers = vec![(Arc::from("h"), Some(Bytes::copy_from_slice(&damaged[position / 2..])))];
+            let record = Encoded { headers, ..record(&damaged) };
+            assert_eq!(warm.decode(&record, 0), sink(&config).decode(&record, 0), "{record:?}");
+        }
+    }
+}
