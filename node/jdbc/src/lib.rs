@@ -1,18 +1,9 @@
-//! The JDBC source and sink.
+//! The JDBC source and sink for PostgreSQL, MySQL, MariaDB and SQLite, on native drivers.
+#![forbid(unsafe_code)]
 
-use twinfeed_connectors::{Class, Direction};
+mod connection;
+mod sink;
+mod source;
 
-pub static SOURCE: Class = Class {
-    names: &["io.confluent.connect.jdbc.JdbcSourceConnector"],
-    direction: Direction::Source,
-    keys: &[],
-    prefixes: &[],
-    parse: |_| None,
-};
-pub static SINK: Class = Class {
-    names: &["io.confluent.connect.jdbc.JdbcSinkConnector"],
-    direction: Direction::Sink,
-    keys: &[],
-    prefixes: &[],
-    parse: |_| None,
-};
+pub use sink::SINK;
+pub use source::SOURCE;

@@ -1,0 +1,202 @@
+//! The errors of the three drivers, classified by what the caller does about them.
+
+use std::{error::Error, fmt};
+
+use rusqlite::ErrorCode;
+use twinfeed_connectors::TaskError;
+
+/// What an error is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ErrorKind {
+    /// The values of a row. The message does not contain them.
+    Record,
+    /// A lock that another session holds, or a deadlock.
+    Locked,
+    /// The database is down, busy or unreachable.
+    Unavailable,
+    /// An operator must act: a permission, a table, free space, a certificate.
+    Blocked,
+}
+
+/// An error of a database or of the connection to it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct DbError {
+    pub(crate) kind: ErrorKind,
+    /// PostgreSQL's SQLSTATE or MySQL's error number. Empty if no server sent the error.
+    pub(crate) code: String,
+    pub(crate) message: String,
+}
+
+const GRANT: &str = "; grant the permission to the connector's database user";
+const WRITABLE: &str = "; make the database writable, or connect to the primary";
+const SPACE: &str = "; free space in the database's storage";
+const LOGIN: &str = "; check connection.user, connection.password and the server's access rules";
+
+impl DbError {
+    pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+        Self { kind, code: String::new(), message: message.into() }
+    }
+
+    /// Converts to a task's error. `action` completes "cannot …".
+    pub(crate) fn during(&self, action: impl fmt::Display) -> TaskError {
+        let text = format!("cannot {action}: {}", self.message);
+        match self.kind {
+            ErrorKind::Locked | ErrorKind::Unavailable => TaskError::Unavailable(text),
+            ErrorKind::Record | ErrorKind::Blocked => TaskError::Blocked(text),
+        }
+    }
+
+    /// Classifies an error that no server sent.
+    fn of_client(error: &(dyn Error + 'static)) -> Self {
+        let mut message = error.to_string();
+        for cause in std::iter::successors(error.source(), |cause| (*cause).source()) {
+            let text = cause.to_string();
+            if !message.contains(&text) {
+                message = format!("{message}: {text}");
+            }
+        }
+        let needs_operator =
+            ["certificate", "does not support TLS", "password missing", "authentication", "fatal alert"];
+        let is_blocked = needs_operator.iter().any(|words| message.contains(words));
+        Self::new(if is_blocked { ErrorKind::Blocked } else { ErrorKind::Unavailable }, message)
+    }
+}
+
+impl From<tokio_postgres::Error> for DbError {
+    fn from(error: tokio_postgres::Error) -> Self {
+        let Some(server) = error.as_db_error() else { return Self::of_client(&error) };
+        let code = server.code().code();
+        // The routines named GetNew… report exhausted transaction ids as an exceeded limit.
+        let is_exhausted = code == "2200H" || server.routine().is_some_and(|name| name.starts_with("GetNew"));
+        let (kind, advice) = match (code.get(..2).unwrap_or_default(), code) {
+            _ if is_exhausted => (ErrorKind::Blocked, ""),
+            ("22" | "23" | "44", _) | (_, "21000" | "54000" | "54001") => {
+                return Self { kind: ErrorKind::Record, code: code.to_owned(), message: describe_postgres(server) };
+            }
+            ("40", _) | (_, "55P03") => (ErrorKind::Locked, ""),
+            (_, "53100") => (ErrorKind::Blocked, SPACE),
+            (_, "25006") => (ErrorKind::Unavailable, WRITABLE),
+            ("08" | "25" | "53" | "57" | "58", _) => (ErrorKind::Unavailable, ""),
+            ("28", _) => (ErrorKind::Blocked, LOGIN),
+            (_, "42501") => (ErrorKind::Blocked, GRANT),
+            _ => (ErrorKind::Blocked, ""),
+        };
+        Self { kind, code: code.to_owned(), message: format!("{} (SQLSTATE {code}){advice}", server.message()) }
+    }
+}
+
+/// Describes an error about values. The server's own message may quote them.
+fn describe_postgres(error: &tokio_postgres::error::DbError) -> String {
+    let code = error.code().code();
+    let mut text = match code {
+        "21000" => "a statement affects one row twice",
+        "22001" => "a value is too long for its column",
+        "22003" => "a number is out of range for its column",
+        "22007" | "22008" | "22009" => "a date or time is invalid or out of range",
+        "22021" | "22P05" => "a text contains a character that the database cannot store",
+        "23502" => "a value is null or missing, which violates a not-null constraint",
+        "23503" => "the row violates a foreign key constraint",
+        "23505" => "a duplicate key violates a unique constraint",
+        "23514" if error.constraint().is_none() => "the row belongs to no partition of the table",
+        "23514" | "44000" => "the row violates a check constraint",
+        "54000" | "54001" => "a value exceeds a limit of the database, such as the size of an index entry",
+        _ if code.starts_with("23") => "the row violates a constraint",
+        _ => "a value is invalid for its type",
+    }
+    .to_owned();
+    text += " (";
+    for (label, name) in [("column", error.column()), ("constraint", error.constraint())] {
+        text.extend(name.map(|name| format!("{label} {name}, ")));
+    }
+    format!("{text}SQLSTATE {code})")
+}
+
+impl From<mysql_async::Error> for DbError {
+    fn from(error: mysql_async::Error) -> Self {
+        use mysql_async::{DriverError, Error};
+        let server = match &error {
+            Error::Server(server) => server,
+            Error::Driver(DriverError::NoClientSslFlagFromServer) => {
+                return Self::new(ErrorKind::Blocked, "the server does not support TLS");
+            }
+            Error::Driver(driver) => return Self::of_client(driver),
+            Error::Io(io) => return Self::of_client(io.source().unwrap_or(io)),
+            _ => return Self::of_client(&error),
+        };
+        let number = server.code;
+        if let Some(text) = describe_mysql(server) {
+            let message = format!("{text} (error {number})");
+            return Self { kind: ErrorKind::Record, code: number.to_string(), message };
+        }
+        let (kind, advice) = match number {
+            1020 | 1205 | 1213 | 3572 => (ErrorKind::Locked, ""),
+            1021 | 1114 => (ErrorKind::Blocked, SPACE),
+            1290 | 1792 | 1836 => (ErrorKind::Unavailable, WRITABLE),
+            1044 | 1142 | 1143 | 1227 => (ErrorKind::Blocked, GRANT),
+            1045 | 1698 => (ErrorKind::Blocked, LOGIN),
+            1037 | 1040 | 1041 | 1053 | 1180 | 1203 | 1226 | 1317 | 1412 | 1615 | 1927 | 1969 | 3024 | 4031 => {
+                (ErrorKind::Unavailable, "")
+            }
+            _ if server.state.starts_with("08") => (ErrorKind::Unavailable, ""),
+            _ => (ErrorKind::Blocked, ""),
+        };
+        Self { kind, code: number.to_string(), message: format!("{} (error {number}){advice}", server.message) }
+    }
+}
+
+/// Describes an error if it is about values. The server's own message may quote them.
+fn describe_mysql(error: &mysql_async::ServerError) -> Option<&str> {
+    Some(match error.code {
+        // An exhausted AUTO_INCREMENT, and an ambiguous name, have the SQLSTATE of bad data.
+        167 | 1052 => return None,
+        // These name only columns and constraints.
+        1048 | 1264 | 1265 | 1364 | 1369 | 1406 | 1451 | 1452 | 3819 | 4025 => &error.message,
+        1062 | 1586 => "a duplicate key violates a unique constraint",
+        1118 => "the row is too large for the table",
+        1526 => "the row belongs to no partition of the table",
+        1300 | 1366 | 3854 | 3988 => "a value is invalid for its type or character set",
+        _ if error.state.starts_with("22") => "a value is invalid for its type",
+        _ if error.state.starts_with("23") => "the row violates a constraint",
+        _ => return None,
+    })
+}
+
+impl From<rusqlite::Error> for DbError {
+    fn from(error: rusqlite::Error) -> Self {
+        let (kind, advice) = match error.sqlite_error_code() {
+            Some(ErrorCode::ConstraintViolation | ErrorCode::TypeMismatch | ErrorCode::TooBig) => {
+                (ErrorKind::Record, "")
+            }
+            Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => (ErrorKind::Locked, ""),
+            Some(ErrorCode::OperationInterrupted | ErrorCode::OutOfMemory | ErrorCode::SchemaChanged) => {
+                (ErrorKind::Unavailable, "")
+            }
+            Some(ErrorCode::DiskFull) => (ErrorKind::Blocked, SPACE),
+            Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly | ErrorCode::PermissionDenied) => {
+                (ErrorKind::Blocked, "; check that the file and its directory exist, and their permissions")
+            }
+            _ => (ErrorKind::Blocked, ""),
+        };
+        // The text of an error in a statement would repeat the statement, which may be a secret.
+        let text = match error {
+            rusqlite::Error::SqlInputError { msg, .. } => msg,
+            other => other.to_string(),
+        };
+        Self::new(kind, text + advice)
+    }
+}
+
+/// Combines the failures of all addresses of a database. It needs an operator only if all of them do.
+pub(super) fn combine(failures: &[TaskError]) -> TaskError {
+    let mut texts: Vec<String> = failures.iter().map(TaskError::to_string).collect();
+    texts.dedup();
+    match failures {
+        [] => TaskError::Unavailable("the database's host has no address".to_owned()),
+        [only] => only.clone(),
+        _ if failures.iter().any(|it| matches!(it, TaskError::Unavailable(_))) => {
+            TaskError::Unavailable(texts.join("; "))
+        }
+        _ => TaskError::Blocked(texts.join("; ")),
+    }
+}

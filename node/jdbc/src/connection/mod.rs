@@ -1,0 +1,27 @@
+//! The connection to a database, shared by the sink and the source.
+//!
+//! [`Settings::read`] validates the keys of both connectors, and [`Settings::connect`] returns a driver's own client. Pass
+//! every call to a server through [`Watch::run`], and every call to SQLite through [`Sqlite::run`].
+
+mod background;
+mod calendar;
+mod dialect;
+mod error;
+mod mysql;
+mod parameters;
+mod postgres;
+mod settings;
+mod sqlite;
+mod tls;
+mod url;
+mod watch;
+
+pub(crate) use calendar::{Calendar, CivilDate};
+pub(crate) use dialect::Dialect;
+pub(crate) use error::{DbError, ErrorKind};
+pub(crate) use mysql::MySql;
+pub(crate) use postgres::Postgres;
+pub(crate) use settings::{Access, Connection, KEYS, PREFIXES, Settings, TableType};
+pub(crate) use sqlite::Sqlite;
+pub(crate) use url::ZeroDates;
+pub(crate) use watch::Watch;
