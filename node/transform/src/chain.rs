@@ -105,7 +105,9 @@ impl Chain {
     pub fn compile_for(config: &BTreeMap<String, String>, kind: ChainKind) -> Result<Self, Vec<KeyError>> {
         let mut compiler = Compiler { config, is_sink: kind == ChainKind::Sink, findings: Findings::default() };
         let stages = compiler.stages();
-        let Some(converters) = read_converters(&mut compiler, Converter::JSON, Converter::JSON) else {
+        let default = |part| if kind == ChainKind::Sink { Converter::detecting(part) } else { Converter::JSON };
+        let Some(converters) = read_converters(&mut compiler, default(RecordPart::Key), default(RecordPart::Value))
+        else {
             return Err(compiler.findings.errors);
         };
         let ([keys, values, _], mut findings) = (&converters, compiler.findings);

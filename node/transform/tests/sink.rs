@@ -151,3 +151,17 @@ fn a_damaged_record_has_the_same_result_whatever_is_cached() {
         }
     }
 }
+
+#[test]
+fn without_converters_a_sink_reads_envelopes_plain_json_and_text_keys() {
+    let chain = sink(&[]);
+    let typed = decode(&chain, &envelope(&table("a"), r#"{"a":1}"#)).unwrap();
+    let plain = decode(&chain, r#"{"a":1}"#).unwrap();
+    assert_eq!((typed.value.schema.is_some(), plain.value.schema.is_some()), (true, false));
+    assert_eq!([json(&typed), json(&plain)], [r#"{"a":1}"#; 2]);
+    assert_eq!(decode(&chain, "text").unwrap_err().stage, Stage::ValueConverter);
+    for (key, read) in [("12 B", r#""12 B""#), (r#""k""#, r#""k""#), (r#"{"id":1}"#, r#"{"id":1}"#)] {
+        let record = Encoded { key: Some(Bytes::from(key)), ..record("{}") };
+        assert_eq!(chain.decode(&record, 0).unwrap().unwrap().key.value.to_json(None).unwrap(), read);
+    }
+}

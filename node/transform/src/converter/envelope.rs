@@ -10,13 +10,16 @@ use crate::{
     data::{Schema, Value},
     exception::{Exception, data},
     json::{Numbers, Reader, invalid},
-    record::Data,
+    record::{Data, RecordPart},
 };
 
 /// More than the tables that one connector writes at a time, and few enough for a linear search.
 const SCHEMAS_MAX: usize = 256;
 /// Room for that many schemas of about 100 fields each. The newest schema is kept whatever its size.
 const SCHEMA_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+/// How JsonConverter begins every envelope.
+const ENVELOPE_START: &[u8] = b"{\"schema\":";
 
 /// The schemas of recent envelopes, by their JSON text.
 #[derive(Debug, Default)]
@@ -67,6 +70,14 @@ struct Members<'a> {
 pub(super) fn decode(settings: &Settings, cache: &ReadSchemas, bytes: &[u8]) -> Result<Data, Exception> {
     if !settings.has_schemas {
         return schemaless(bytes);
+    }
+    match settings.detects.filter(|_| !bytes.starts_with(ENVELOPE_START)) {
+        None => {}
+        Some(RecordPart::Value) => return schemaless(bytes),
+        Some(RecordPart::Key) => {
+            let json = schemaless(bytes).ok().filter(|_| matches!(bytes, [b'{' | b'"', ..]));
+            return Ok(json.unwrap_or_else(|| Data::schemaless(Value::string(String::from_utf8_lossy(bytes)))));
+        }
     }
     let mut reader = Reader::new(bytes, Numbers::Decimal).ok_or_else(invalid)?;
     if let Some(schema) = &settings.schema_content {

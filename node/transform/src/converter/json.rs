@@ -13,7 +13,7 @@ use crate::{
     },
     exception::{Exception, data, null_pointer},
     json::{base64, write_string},
-    record::Data,
+    record::{Data, RecordPart},
     time::{date_as_int, time_as_int},
 };
 
@@ -23,6 +23,8 @@ const MEMBER_BYTES: usize = 32;
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Settings {
     pub(super) has_schemas: bool,
+    /// Set if a sink has no converter for this part. It then reads both envelopes and plain JSON, and a key may be text.
+    pub(super) detects: Option<RecordPart>,
     /// True to write decimals as numbers instead of Base64.
     pub(super) is_numeric: bool,
     /// True to replace a null with the default of its schema.

@@ -8,6 +8,7 @@ use crate::{
     data::{Schema, Value},
     exception::{Exception, data},
     json::{Numbers, Reader},
+    record::RecordPart,
     section::{Findings, Section},
 };
 
@@ -136,7 +137,8 @@ fn read_json(section: &mut Section<'_>, default: &Settings) -> Option<Settings> 
             }
         }
     }
-    Some(Settings { has_schemas, is_numeric, uses_defaults, schema_content })
+    let detects = default.detects.filter(|_| section.raw("schemas.enable").is_none() && schema_content.is_none());
+    Some(Settings { has_schemas, detects, is_numeric, uses_defaults, schema_content })
 }
 
 fn read_content(text: &str, uses_defaults: bool) -> Result<Option<Arc<Schema>>, Exception> {
@@ -149,9 +151,29 @@ fn read_content(text: &str, uses_defaults: bool) -> Result<Option<Arc<Schema>>, 
 
 impl Converter {
     /// JsonConverter at its defaults.
-    pub(crate) const JSON: Self =
-        Self::Json(Settings { has_schemas: true, is_numeric: false, uses_defaults: true, schema_content: None });
+    pub(crate) const JSON: Self = Self::Json(Settings {
+        has_schemas: true,
+        detects: None,
+        is_numeric: false,
+        uses_defaults: true,
+        schema_content: None,
+    });
+    /// The default converter of a sink, whose topics may hold a feed's messages or a source's envelopes.
+    pub(crate) const fn detecting(part: RecordPart) -> Self {
+        Self::Json(Settings {
+            has_schemas: true,
+            detects: Some(part),
+            is_numeric: false,
+            uses_defaults: true,
+            schema_content: None,
+        })
+    }
     /// The default converter for changed values when the payload is JSON.
-    pub(crate) const PLAIN_JSON: Self =
-        Self::Json(Settings { has_schemas: false, is_numeric: false, uses_defaults: true, schema_content: None });
+    pub(crate) const PLAIN_JSON: Self = Self::Json(Settings {
+        has_schemas: false,
+        detects: None,
+        is_numeric: false,
+        uses_defaults: true,
+        schema_content: None,
+    });
 }
