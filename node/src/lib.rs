@@ -36,6 +36,7 @@ pub mod relay_session;
 pub mod spill;
 pub mod supervise;
 pub mod taps;
+mod task;
 pub mod telemetry;
 pub mod tools;
 pub mod worker;

@@ -43,12 +43,14 @@ use crate::{
         event::Event,
         ids::{ClusterId, Epoch},
         report::ClusterView,
+        task::TaskReports,
     },
     raft::{self, RaftHandle, Seal},
     relay::{self, RelayServer},
     spill::SpillStore,
     supervise::{self, Runtimes, Spawner, Supervisor, TaskError, TaskKind},
     taps::Taps,
+    task::{TaskSettings, TaskWorker},
     telemetry::{self, Metrics, levels::Levels, otlp::Export},
     worker::{Settings, Worker},
 };
@@ -242,6 +244,8 @@ async fn start(
     let settings = settings(config, topics, emit, spills);
     let fetch_cluster_id = cluster_id_fetcher(&settings);
     let taps = settings.taps.clone();
+    let (kafka, task_settings) = (kafka_options(&settings), task_settings(&settings));
+    let tasks = TaskWorker::new(raft.clone(), task_settings, spawner.clone());
     let worker = Worker::new(raft.clone(), settings, spawner.clone(), registry.clone(), suspect);
     let local = PresenceClient {
         raft: raft.clone(),
@@ -261,7 +265,8 @@ async fn start(
     let routes = routes.add_service(api::log_level_service(raft.clone(), levels.clone()));
     let mut admin = Admin::new(raft.clone(), view.subscribe(), events, levels, admin_limits(config))
         .with_authenticator(authenticator::authenticator(config, &keys))
-        .with_streams(worker.reports());
+        .with_streams(worker.reports())
+        .with_tasks(tasks.reports(), kafka);
     admin.taps = taps;
     metric_sources::connect(metrics, &admin, &worker, credentials.cloned());
     let guard = admin.guard();
@@ -274,7 +279,8 @@ async fn start(
         Ok(())
     });
     spawner.spawn(TaskKind::EventJournal, "event journal", |stop| journal.run(stop));
-    spawn_presence(local, spawner);
+    spawn_presence(local, tasks.reports(), spawner);
+    spawner.spawn(TaskKind::Worker, "task worker", |stop| tasks.run(stop));
     spawner.spawn(TaskKind::Worker, "worker", |stop| worker.run(stop));
     serve_connect(Connect::new(admin.clone(), guard.clone(), fetch_cluster_id), listeners.connect, spawner);
     spawner.spawn(TaskKind::AdminServer, "admin listener", |stop| admin.serve(listeners.admin, guard, stop));
@@ -284,10 +290,10 @@ async fn start(
     Ok(Running { raft, leaving, ready })
 }
 
-fn spawn_presence(local: PresenceClient, spawner: &Spawner) {
+fn spawn_presence(local: PresenceClient, tasks: watch::Receiver<TaskReports>, spawner: &Spawner) {
     local.pulse.beat(spawner);
     spawner.spawn(TaskKind::Presence, "presence", |_| async move {
-        coordinator::keep_present(local).await;
+        coordinator::keep_present_with_tasks(local, tasks).await;
         Ok(())
     });
 }
@@ -358,10 +364,25 @@ async fn kafka_clients(
 
 /// Fetches the Kafka cluster id through the metadata clients that all writers share.
 fn cluster_id_fetcher(settings: &Settings) -> FetchClusterId {
-    let mut options = kafka::Options::new(ClusterId::default(), &settings.bootstrap);
-    options.properties.clone_from(&settings.kafka_properties);
-    let topics = settings.topics.clone();
-    Arc::new(move || topics.cluster_id(&options, CLUSTER_ID_MAX))
+    let options = kafka_options(settings);
+    Arc::new(move || options.topics.cluster_id(&options, CLUSTER_ID_MAX))
+}
+
+/// Returns the node's Kafka options without a cluster id, which is not known before the first log entry.
+fn kafka_options(settings: &Settings) -> kafka::Options {
+    let (properties, topics) = (settings.kafka_properties.clone(), settings.topics.clone());
+    kafka::Options { properties, topics, ..kafka::Options::new(ClusterId::default(), &settings.bootstrap) }
+}
+
+fn task_settings(settings: &Settings) -> TaskSettings {
+    let Settings { node, dial, emit, .. } = settings.clone();
+    TaskSettings {
+        node,
+        kafka: kafka_options(settings),
+        dial,
+        files: twinfeed_connectors::AllowedPaths::default(),
+        emit,
+    }
 }
 
 fn relay_service(relay: RelayServer, config: &NodeConfig) -> RelayServiceServer<RelayServer> {

@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The node's modules and their levels, as in node/src/lib.rs. A module imports only from strictly lower levels.
-const LEVELS: [(&str, u8); 31] = [
+const LEVELS: [(&str, u8); 32] = [
     ("model", 0),
     ("telemetry", 0),
     ("supervise", 0),
@@ -31,6 +31,7 @@ const LEVELS: [(&str, u8); 31] = [
     ("health", 2),
     ("aws", 2),
     ("pipeline", 3),
+    ("task", 3),
     ("coordinator", 3),
     ("admin", 3),
     ("api", 4),
@@ -53,7 +54,7 @@ const ONLY_IN: [(&[&str], &[&str], &str); 6] = [
     ),
     (
         &["tokio::spawn(", "task::spawn(", "JoinSet", "TaskTracker"],
-        &["node/src/supervise.rs"],
+        &["node/src/supervise.rs", "node/jdbc/src/connection/background.rs"],
         "tasks are spawned only in supervise.rs",
     ),
     (&["prometheus_client"], &["node/src/telemetry/"], "only telemetry names metrics"),

@@ -124,6 +124,7 @@ impl Plan {
             Effect::InPlace => ": its subscriptions stay open",
             Effect::InTurn => ": its subscriptions are reopened one at a time, without a gap",
             Effect::Gap => ": its stream is reopened WITH A GAP",
+            Effect::TasksRestart => ": its tasks restart from their offsets",
         };
         printable(&format!("connector/{} {words}{stream}", self.name)) + "\n"
     }

@@ -30,8 +30,13 @@ pub(super) fn change(state: &State, command: &Command) -> AuditedChange {
     let node = |id| state.nodes().get(&id).map_or_else(|| format!("node {id}"), |node| node.name.clone());
     let nothing = Config::new();
     let (before, after) = match command {
-        Command::CreateConnector { config, .. } => differences(&nothing, config),
-        Command::UpdateConnector { name, config: next, .. } => differences(&config(name).unwrap_or_default(), next),
+        Command::CreateConnector { config, .. } | Command::CreateTaskConnector { config, .. } => {
+            differences(&nothing, config)
+        }
+        Command::UpdateConnector { name, config: next, .. }
+        | Command::UpdateTaskConnector { name, config: next, .. } => {
+            differences(&config(name).unwrap_or_default(), next)
+        }
         Command::DeleteConnector { name, .. } => differences(&config(name).unwrap_or_default(), &nothing),
         Command::SetTarget { name, target } => {
             let now = state.connectors().get(name).map(|connector| target_name(connector.target));
@@ -43,6 +48,7 @@ pub(super) fn change(state: &State, command: &Command) -> AuditedChange {
         Command::WantOwner { writer, node: wanted } => {
             (owner(writer).map(node).unwrap_or_default(), wanted.map(node).unwrap_or_default())
         }
+        Command::AssignTask { task, node: to, .. } => (String::new(), format!("task {} on {}", task.index, node(*to))),
         Command::SetDraining { draining, .. } => {
             let word = |draining| if draining { "draining" } else { "takes work" }.to_owned();
             (word(!draining), word(*draining))

@@ -8,7 +8,8 @@ use super::{
     effect::{self, Effect, UpdatePlan},
     error::CONFIG_FIELD,
     restart::{self, Restart},
-    validation::check_size,
+    tasks,
+    validation::{Validated, check_size},
 };
 use crate::{
     health::{ClusterSnapshot, Condition, ConnectorState},
@@ -16,7 +17,9 @@ use crate::{
         command::{Command, request_digest},
         config_update,
         connector::{Config, Connector, TargetState},
+        defaults::with_defaults,
         spec::Warning,
+        version::TASKS_VERSION,
     },
 };
 
@@ -90,15 +93,24 @@ impl Admin {
         is_dry_run: bool,
     ) -> Result<Saved, Error> {
         changes::refuse_hidden(name, &config, &Config::new())?;
-        let (_, warnings) = self.validate(name, &config)?;
+        let config = with_defaults(&config, &self.defaults);
+        let (spec, warnings) = self.validate(name, &config)?;
         let subject = Subject::connector(name);
+        let command = match spec {
+            Validated::Stream(_) => Command::CreateConnector { name: name.to_owned(), config: config.clone(), target },
+            Validated::Tasks(spec) => {
+                let state = self.confirmed_snapshot().await?.state;
+                state.admits(TASKS_VERSION).or_else(|refusal| Error::check_outcome(refusal, subject))?;
+                let layout = tasks::layout(&state, name, &spec)?;
+                Command::CreateTaskConnector { name: name.to_owned(), config: config.clone(), target, layout }
+            }
+        };
         let snapshot = if is_dry_run {
             if self.confirmed_snapshot().await?.state.connectors().contains_key(name) {
                 return Err(Error::conflict(subject, None));
             }
             None
         } else {
-            let command = Command::CreateConnector { name: name.to_owned(), config: config.clone(), target };
             self.change_as(caller, request, command, subject).await?;
             Some(self.snapshot_after_change().await)
         };
@@ -128,13 +140,13 @@ impl Admin {
         };
         let merged = config_update::merge(&stored.config, config, mask);
         changes::refuse_hidden(name, &merged.config, &stored.config)?;
-        let (next, warnings) = self.validate(name, &merged.config)?;
-        if let Err(refusal) = snapshot.state.admits_writer_of(stored, &merged.config) {
-            Error::check_outcome(refusal, subject)?;
-        }
+        let config = with_defaults(&merged.config, &self.defaults);
+        let (next, warnings) = self.validate(name, &config)?;
+        // A configuration merged with one revision must not overwrite a later one.
+        let expected_revision = if expected == 0 && merged.rests_on_stored { stored.revision } else { expected };
+        let (command, effect, warning) = plan_update(&snapshot, stored, (&config, &next), expected_revision)?;
         let mut warnings = lines(warnings);
-        let UpdatePlan { rolls, keeps_lines, effect, warning } = UpdatePlan::of(&snapshot, stored, &next);
-        let changes = changes::differences(&stored.config, &merged.config);
+        let changes = changes::differences(&stored.config, &config);
         let effect = match stored.target {
             _ if changes.is_empty() => Effect::None,
             TargetState::Paused | TargetState::Stopped => Effect::Later,
@@ -143,15 +155,10 @@ impl Admin {
                 effect
             }
         };
-        let saved = Saved { snapshot: None, config: merged.config, target: stored.target, warnings, changes, effect };
+        let saved = Saved { snapshot: None, config, target: stored.target, warnings, changes, effect };
         if options.is_dry_run {
             return check_etag(expected, stored).map(|()| saved);
         }
-        // A configuration merged with one revision must not overwrite a later one.
-        let expected_revision = if expected == 0 && merged.rests_on_stored { stored.revision } else { expected };
-        let rolls_from = if rolls { stored.revision } else { 0 };
-        let (name, config) = (name.to_owned(), saved.config.clone());
-        let command = Command::UpdateConnector { name, config, expected_revision, rolls_from, keeps_lines };
         self.change_as(caller, request, command, subject).await?;
         Ok(Saved { snapshot: Some(self.snapshot_after_change().await), ..saved })
     }
@@ -225,6 +232,34 @@ impl Admin {
         let request = RequestKey { id: request_id, digest: request_digest(&("restart", name, force)) };
         self.change_as(caller, request, command, Subject::connector(name)).await?;
         Ok(self.snapshot_after_change().await)
+    }
+}
+
+/// Returns the command for an update, its effect on a running connector, and a warning about that.
+fn plan_update(
+    snapshot: &ClusterSnapshot,
+    stored: &Connector,
+    (config, next): (&Config, &Validated),
+    expected_revision: u64,
+) -> Result<(Command, Effect, Option<String>), Error> {
+    let (name, config, state) = (stored.name.clone(), config.clone(), &snapshot.state);
+    match (next, state.task_sets().contains_key(&name)) {
+        (Validated::Stream(next), false) => {
+            state
+                .admits_writer_of(stored, &config)
+                .or_else(|it| Error::check_outcome(it, Subject::connector(&name)))?;
+            let UpdatePlan { rolls, keeps_lines, effect, warning } = UpdatePlan::of(snapshot, stored, next);
+            let rolls_from = if rolls { stored.revision } else { 0 };
+            Ok((Command::UpdateConnector { name, config, expected_revision, rolls_from, keeps_lines }, effect, warning))
+        }
+        (Validated::Tasks(next), true) => {
+            let layout = tasks::layout(state, &name, next)?;
+            Ok((Command::UpdateTaskConnector { name, config, expected_revision, layout }, Effect::TasksRestart, None))
+        }
+        _ => {
+            let text = format!("{name} cannot change between a WebSocket connector and another class: delete it first");
+            Err(Error::precondition("OTHER_CLASS", text))
+        }
     }
 }
 

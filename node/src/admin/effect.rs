@@ -33,6 +33,8 @@ pub(crate) enum Effect {
     InTurn,
     /// The stream is reopened, with a gap.
     Gap,
+    /// The tasks restart from their offsets.
+    TasksRestart,
 }
 
 /// How a configuration is applied.

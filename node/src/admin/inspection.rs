@@ -62,6 +62,12 @@ pub(crate) fn comparable<'a>(snapshot: &'a ClusterSnapshot, name: &str) -> Resul
 
 fn find_running<'a>(snapshot: &'a ClusterSnapshot, name: &str, verb: &str) -> Result<&'a Connector, Error> {
     let connector = find_connector(snapshot, name)?;
+    if snapshot.state.task_sets().contains_key(name) {
+        return Err(Error::precondition(
+            "NO_FEED",
+            format!("{name} reads no WebSocket feed, so there is nothing to {verb}"),
+        ));
+    }
     if connector.target == TargetState::Running {
         return Ok(connector);
     }

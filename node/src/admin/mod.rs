@@ -15,8 +15,10 @@ mod events;
 mod inspection;
 mod moves;
 mod nodes;
+mod offsets;
 mod reads;
 mod restart;
+mod tasks;
 mod tokens;
 mod validation;
 
@@ -30,6 +32,7 @@ pub(crate) use self::{
     events::EventQuery,
     inspection::comparable,
     moves::MOVE_WAIT,
+    offsets::ConnectorOffset,
     reads::snapshot,
     tokens::NewToken,
     validation::check_size,
@@ -45,9 +48,12 @@ use crate::{
     clock::wall_ms,
     control::{NAME_BYTES_MAX, State},
     events::EventLog,
+    kafka,
     model::{
         command::{Command, Proposal, request_digest},
+        connector::Config,
         report::{ClusterView, StreamReports},
+        task::TaskReports,
     },
     raft::RaftHandle,
     taps::Taps,
@@ -85,6 +91,11 @@ pub struct Admin {
     view: watch::Receiver<ClusterView>,
     /// The reports of this node's own streams: all that it can see without a leader.
     streams: watch::Receiver<StreamReports>,
+    pub(crate) tasks: watch::Receiver<TaskReports>,
+    /// How to reach the offsets of tasks.
+    kafka: Option<Arc<kafka::Options>>,
+    /// Added to every configuration that is stored through this node.
+    defaults: Arc<Config>,
     pub(crate) events: EventLog,
     pub(crate) levels: Levels,
     pub(crate) limits: Limits,
@@ -107,7 +118,8 @@ impl Admin {
     ) -> Self {
         let (gate, stop, taps) = (Arc::default(), CancellationToken::new(), Taps::default());
         let (_, streams) = watch::channel(StreamReports::new());
-        Self { raft, view, streams, events, levels, limits, gate, stop, taps }
+        let (tasks, defaults) = (watch::channel(TaskReports::new()).1, Arc::default());
+        Self { raft, view, streams, tasks, kafka: None, defaults, events, levels, limits, gate, stop, taps }
     }
 
     /// Sets the authentication methods that apply in addition to the cluster's tokens.
@@ -118,6 +130,16 @@ impl Admin {
     /// Sets the source of the reports of this node's own streams.
     pub(crate) fn with_streams(self, streams: watch::Receiver<StreamReports>) -> Self {
         Self { streams, ..self }
+    }
+
+    /// Sets the source of the reports of this node's own tasks, and the Kafka cluster that has the offsets of all tasks.
+    pub(crate) fn with_tasks(self, tasks: watch::Receiver<TaskReports>, kafka: kafka::Options) -> Self {
+        Self { tasks, kafka: Some(kafka.into()), ..self }
+    }
+
+    /// Sets the defaults for connectors.
+    pub(crate) fn with_defaults(self, defaults: Config) -> Self {
+        Self { defaults: defaults.into(), ..self }
     }
 
     /// Proposes a command that mirrors the request.

@@ -50,7 +50,11 @@ impl Admin {
         deadline: Instant,
     ) -> Result<Failover, Error> {
         caller.access(name)?;
-        let plan = plan(&self.confirmed_snapshot().await?, name, to_node)?;
+        let snapshot = self.confirmed_snapshot().await?;
+        if snapshot.state.task_sets().contains_key(name) {
+            return self.move_tasks(caller, (name, to_node), request_id, deadline).await;
+        }
+        let plan = plan(&snapshot, name, to_node)?;
         let began = Instant::now();
         let subject = Subject::connector(name);
         let wish = Command::WantOwner { writer: plan.writer.clone(), node: Some(plan.to) };
@@ -190,11 +194,13 @@ fn neighbours<'a>(snapshot: &'a ClusterSnapshot, plan: &'a FailoverPlan) -> impl
     connectors.iter().filter(|name| **name != plan.connector).filter(runs)
 }
 
-/// Returns the names of the connectors for which the node is owner or standby.
+/// Returns the names of the connectors for which the node is owner or standby, or runs a task that can move.
 fn roles(snapshot: &ClusterSnapshot, id: NodeId) -> Vec<String> {
     let has_role = |now: &Assignment| now.owner == id || now.standby == Some(id);
     let writers = snapshot.state.writers().values().filter(|writer| writer.assignment.as_ref().is_some_and(has_role));
-    writers.flat_map(|writer| writer.connectors.iter().cloned()).collect()
+    let tasks = snapshot.state.running_tasks().filter(|task| task.node() == Some(id) && task.set.node.is_none());
+    let with_tasks: std::collections::BTreeSet<&String> = tasks.map(|task| &task.connector.name).collect();
+    writers.flat_map(|writer| &writer.connectors).chain(with_tasks).cloned().collect()
 }
 
 /// Whether no stream runs on the node. A node that is down counts as stopped.

@@ -8,7 +8,10 @@ use super::{Admin, Caller, Error};
 use crate::{
     control::State,
     health::{ClusterSnapshot, RaftPosition},
-    model::report::{ClusterView, NodeReport, StreamReports},
+    model::{
+        report::{ClusterView, NodeReport, StreamReports},
+        task::TaskReports,
+    },
     raft::{RaftHandle, RaftStatus},
 };
 
@@ -34,7 +37,7 @@ impl Admin {
     /// Returns what this node knows, which may be stale.
     pub(crate) fn local_snapshot(&self) -> ClusterSnapshot {
         let view = self.view.borrow().clone();
-        snapshot(&self.raft, view, &self.streams.borrow())
+        snapshot(&self.raft, view, &self.streams.borrow(), &self.tasks.borrow())
     }
 
     /// Returns a snapshot from a linearizable read.
@@ -119,7 +122,12 @@ impl SnapshotChanges {
 }
 
 /// Combines this node's state and Raft status with the last view that it received, and the reports of its own streams.
-pub(crate) fn snapshot(raft: &RaftHandle, view: ClusterView, streams: &StreamReports) -> ClusterSnapshot {
+pub(crate) fn snapshot(
+    raft: &RaftHandle,
+    view: ClusterView,
+    streams: &StreamReports,
+    tasks: &TaskReports,
+) -> ClusterSnapshot {
     let RaftStatus { node_id, leader, term, last_log_index, applied_index, voters, .. } =
         raft.status().borrow().clone();
     let state = raft.state().borrow().clone();
@@ -130,6 +138,7 @@ pub(crate) fn snapshot(raft: &RaftHandle, view: ClusterView, streams: &StreamRep
         last_log_index,
         applied_index,
         streams: streams.iter().map(|(name, report)| (name.clone(), report.borrow().clone())).collect(),
+        tasks: tasks.clone(),
         ..NodeReport::default()
     };
     ClusterSnapshot::new(state, RaftPosition { node_id, leader, term, applied_index, voters }, view, own)

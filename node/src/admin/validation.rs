@@ -1,12 +1,13 @@
 //! Decides whether a connector's name and configuration can be stored and run.
 
-use super::{Admin, Error};
+use super::{Admin, Error, tasks};
 use crate::{
     control::{CONFIG_BYTES_MAX, NAME_BYTES_MAX, config_bytes},
     kafka,
     model::{
+        classes::class_of,
         connector::{Config, Redundancy},
-        spec::{ConnectorSpec, FieldError, Warning},
+        spec::{ConnectorSpec, FieldError, TaskSpec, Warning},
         spec_keys::{MESSAGE_BYTES_MAX, TOPIC_GROUPS, TRANSFORMS},
     },
 };
@@ -17,16 +18,30 @@ const KEYS_MAX: usize = 10_000;
 const ALIAS_LISTS: [&str; 3] = [TRANSFORMS, "predicates", TOPIC_GROUPS];
 const ALIASES_MAX: usize = 250;
 
+/// A valid configuration.
+pub(crate) enum Validated {
+    Stream(Box<ConnectorSpec>),
+    Tasks(Box<TaskSpec>),
+}
+
 impl Admin {
     /// Parses and checks a configuration.
     ///
     /// # Errors
     /// [`Error::Invalid`] with every key that is wrong.
-    pub(crate) fn validate(&self, name: &str, config: &Config) -> Result<(ConnectorSpec, Vec<Warning>), Error> {
+    pub(crate) fn validate(&self, name: &str, config: &Config) -> Result<(Validated, Vec<Warning>), Error> {
         check_size(name, config)?;
-        let invalid = |errors| Error::invalid_config(name, errors);
-        let (spec, mut warnings) = ConnectorSpec::parse(name, config).map_err(invalid)?;
+        let validated = match class_of(config) {
+            Some(class) => tasks::validate(class, name, config).map(|(spec, it)| (Validated::Tasks(spec.into()), it)),
+            None => self.validate_stream(name, config).map(|(spec, it)| (Validated::Stream(spec.into()), it)),
+        };
+        let (spec, mut warnings) = validated.map_err(|errors| Error::invalid_config(name, errors))?;
         warnings.extend(name_warning(name).map(|why| Warning { key: "name".to_owned(), message: why.to_owned() }));
+        Ok((spec, warnings))
+    }
+
+    fn validate_stream(&self, name: &str, config: &Config) -> Result<(ConnectorSpec, Vec<Warning>), Vec<FieldError>> {
+        let (spec, mut warnings) = ConnectorSpec::parse(name, config)?;
         let mut errors = Vec::new();
         match kafka::overrides(&spec.producer_overrides, spec.feed.message_bytes_max) {
             Ok(judged) => warnings.extend(judged.warnings),
@@ -40,7 +55,7 @@ impl Admin {
                 hint: "lower it, or raise limits.internal_message_bytes_max on every node".to_owned(),
             });
         }
-        if errors.is_empty() { Ok((spec, warnings)) } else { Err(invalid(errors)) }
+        if errors.is_empty() { Ok((spec, warnings)) } else { Err(errors) }
     }
 }
 

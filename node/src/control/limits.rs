@@ -2,6 +2,7 @@
 //! not options: raising one needs a new cluster version, and lowering one must not affect what is already stored.
 
 use crate::model::ids::Epoch;
+pub(super) use crate::model::spec::TASKS_PER_CONNECTOR_MAX;
 
 /// Maximum epoch floor. The range above it outlasts any log.
 pub(super) const EPOCH_FLOOR_MAX: Epoch = Epoch(1 << 62);

@@ -13,6 +13,7 @@ mod reconcile;
 mod requests;
 mod second_standby;
 mod state;
+mod task_placement;
 mod tokens;
 mod upgrade;
 
@@ -23,6 +24,7 @@ pub use placement::solve;
 pub use placement_model::{Liveness, NodeFacts, Placement, WriterFacts};
 pub use reconcile::{RoleChange, RoleSpec, StreamSpec, diff, role};
 pub use second_standby::{SecondStandbyChange, second_standby_changes};
-pub(crate) use state::config_bytes;
 pub use state::{State, StateError};
+pub(crate) use state::{Task, config_bytes};
+pub(crate) use task_placement::place_tasks;
 pub use upgrade::{Upgrade, check_member, upgrade};

@@ -4,20 +4,20 @@
 //! states. A command that does not fit is an [`Outcome`], never an error and never a panic.
 
 mod assignments;
+mod connectors;
 mod format_0;
 mod own_writer;
 mod sharing;
+mod tasks;
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
 use self::assignments::without_node;
+pub(crate) use self::tasks::Task;
 use super::{
-    limits::{
-        CONFIG_BYTES_MAX, CONFIGS_BYTES_MAX, CONNECTORS_MAX, EPOCH_FLOOR_MAX, NAME_BYTES_MAX, NODES_MAX,
-        REMOVED_NODES_MAX, REQUEST_ID_BYTES_MAX,
-    },
+    limits::{EPOCH_FLOOR_MAX, NAME_BYTES_MAX, NODES_MAX, REMOVED_NODES_MAX, REQUEST_ID_BYTES_MAX},
     placement_model::Placement,
     requests::Requests,
     tokens::Tokens,
@@ -26,8 +26,9 @@ use super::{
 use crate::model::{
     access::Token,
     command::{Command, Outcome, Proposal},
-    connector::{Config, Connector, NodeRecord, Redundancy, TargetState, Writer},
+    connector::{Config, Connector, NodeRecord, Writer},
     ids::{ClusterId, Epoch, NodeId, WriterId},
+    task::TaskSet,
     version::{SUPPORTED_VERSIONS, SupportedVersions, UnsupportedVersion},
 };
 
@@ -49,6 +50,8 @@ pub struct State {
     /// Shared with earlier states: each entry creates a new state while readers still hold the previous one.
     connectors: BTreeMap<String, Arc<Connector>>,
     writers: BTreeMap<WriterId, Writer>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    tasks: BTreeMap<String, TaskSet>,
     #[serde(default, skip_serializing_if = "Tokens::is_empty")]
     tokens: Tokens,
     requests: Requests,
@@ -76,6 +79,7 @@ impl Default for State {
             removed_nodes: BTreeMap::new(),
             connectors: BTreeMap::new(),
             writers: BTreeMap::new(),
+            tasks: BTreeMap::new(),
             tokens: Tokens::default(),
             requests: Requests::default(),
         }
@@ -198,6 +202,7 @@ impl State {
     }
 
     fn execute(&mut self, log_index: u64, at_ms: u64, command: &Command) -> Outcome {
+        let stamp = Stamp { log_index, at_ms };
         match command {
             Command::InitCluster { id, name, version, epoch_floor } => {
                 self.init_cluster(log_index, ClusterInit { id, name, version: *version, epoch_floor: *epoch_floor })
@@ -218,40 +223,18 @@ impl State {
                     Outcome::Done { revision: log_index }
                 }
             },
-            Command::CreateConnector { name, config, target } => {
-                self.create_connector(name, config, Stamp { log_index, at_ms }, *target)
-            }
+            Command::CreateConnector { name, config, target } => self.create_connector(name, config, stamp, *target),
             Command::UpdateConnector { name, config, expected_revision, rolls_from, keeps_lines } => {
-                if let Err(outcome) = self.check_config(name, config) {
-                    return outcome;
-                }
-                let change = |c: &mut Connector| {
-                    c.config.clone_from(config);
-                    c.configured = log_index;
-                };
-                let rolls = match self.connector_at(name, *expected_revision) {
-                    // Applying the same configuration again must not interrupt the stream.
-                    Ok(now) if now.config == *config => return Outcome::Done { revision: now.revision },
-                    Ok(now) => now.revision == *rolls_from,
-                    Err(outcome) => return outcome,
-                };
-                if let Err(outcome) = self.keep_writer(name, config) {
-                    return outcome;
-                }
-                let stamp = Stamp { log_index, at_ms };
-                if rolls && *keeps_lines {
-                    return self.convert_connector(name, stamp, change);
-                }
-                self.roll_connector(rolls, name, stamp, change)
+                self.update_connector((name, config), stamp, *expected_revision, (*rolls_from, *keeps_lines))
             }
             Command::DeleteConnector { name, expected_revision } => {
                 self.delete_connector(log_index, name, *expected_revision)
             }
             Command::SetTarget { name, target } => match self.connectors.get(name) {
                 Some(connector) if connector.target == *target => Outcome::Done { revision: connector.revision },
-                Some(_) | None => self.reopen_connector(name, Stamp { log_index, at_ms }, |c| c.target = *target),
+                Some(_) | None => self.reopen_connector(name, stamp, |c| c.target = *target),
             },
-            Command::Restart { name, rolls } => self.roll_connector(*rolls, name, Stamp { log_index, at_ms }, |_| {}),
+            Command::Restart { name, rolls } => self.roll_connector(*rolls, name, stamp, |_| {}),
             Command::TakeUp { name, revision, anew } => self.apply_revision(log_index, name, *revision, *anew),
             Command::NewEpoch { writer, expected_epoch } => self.new_epoch(log_index, writer, *expected_epoch),
             Command::WantOwner { writer, node } => self.want_owner(log_index, writer, *node),
@@ -265,6 +248,15 @@ impl State {
                 self.set_second_standby(log_index, writer, *expected_epoch, *node)
             }
             Command::MoveToOwnWriter { name, .. } => self.move_to_own_writer(log_index, name, command),
+            Command::CreateTaskConnector { name, config, target, layout } => {
+                self.create_task_connector((name, config), stamp, *target, layout)
+            }
+            Command::UpdateTaskConnector { name, config, expected_revision, layout } => {
+                self.update_task_connector((name, config), stamp, *expected_revision, layout)
+            }
+            Command::AssignTask { task, expected_epoch, node, by_hand } => {
+                self.assign_task(log_index, task, *expected_epoch, (*node, *by_hand))
+            }
         }
     }
 
@@ -340,196 +332,13 @@ impl State {
             let oldest = self.removed_nodes.iter().min_by_key(|(_, index)| **index).map(|(id, _)| *id);
             oldest.map(|id| self.removed_nodes.remove(&id));
         }
+        self.unassign_tasks_of(id);
         let epoch = self.epoch_at(log_index);
         for writer in self.writers.values_mut() {
             writer.wanted_owner = writer.wanted_owner.filter(|wanted| *wanted != id);
             writer.assignment = writer.assignment.take().and_then(|a| without_node(a, id, epoch));
         }
         Outcome::Done { revision: log_index }
-    }
-
-    fn create_connector(&mut self, name: &str, config: &Config, stamp: Stamp, target: TargetState) -> Outcome {
-        if self.connectors.contains_key(name) {
-            return Outcome::AlreadyExists { what: format!("connector `{name}`") };
-        }
-        if self.connectors.len() >= CONNECTORS_MAX {
-            return refused(format!("the cluster has {CONNECTORS_MAX} connectors, the most it can have: delete some"));
-        }
-        if let Err(outcome) = check_text("connector name", name).and_then(|()| self.check_config(name, config)) {
-            return outcome;
-        }
-        let writer = self.writer_for(name, config, stamp.log_index);
-        let connector = Connector {
-            name: name.to_owned(),
-            config: config.clone(),
-            target,
-            revision: stamp.log_index,
-            lines: stamp.log_index,
-            reopened: self.epoch_at(stamp.log_index),
-            taken_up: stamp.log_index,
-            configured: stamp.log_index,
-            created: self.epoch_at(stamp.log_index),
-            created_at_ms: stamp.at_ms,
-            updated_at_ms: stamp.at_ms,
-            writer: writer.clone(),
-        };
-        self.connectors.insert(name.to_owned(), Arc::new(connector));
-        let new_writer = || Writer {
-            connectors: Vec::new(),
-            shared: !config.wants_own_writer(),
-            assignment: None,
-            wanted_owner: None,
-        };
-        self.writers.entry(writer).or_insert_with(new_writer).connectors.push(name.to_owned());
-        Outcome::Done { revision: stamp.log_index }
-    }
-
-    /// Chooses the writer of a new connector.
-    fn writer_for(&self, name: &str, config: &Config, log_index: u64) -> WriterId {
-        if let Some(shared) = self.shared_writer(config) {
-            return shared.clone();
-        }
-        // Named after its first connector, which may be deleted and recreated while the writer still exists. The suffix is
-        // unique: connector names have no slash, and no two entries have the same index.
-        let id = WriterId(name.to_owned());
-        if self.writers.contains_key(&id) { WriterId(format!("{name}/{log_index}")) } else { id }
-    }
-
-    fn members<'a>(&'a self, writer: &'a Writer) -> impl DoubleEndedIterator<Item = &'a Arc<Connector>> {
-        writer.connectors.iter().filter_map(|name| self.connectors.get(name))
-    }
-
-    /// Returns the highest redundancy among the connectors of a writer.
-    pub fn writer_redundancy(&self, writer: &Writer) -> Redundancy {
-        let most = self
-            .members(writer)
-            .map(|connector| connector.config.redundancy())
-            .max_by_key(|redundancy| redundancy.feeds());
-        most.unwrap_or(Redundancy::Single)
-    }
-
-    /// The connector, if it is still as the caller saw it; 0 accepts any revision.
-    fn connector_at(&self, name: &str, expected: u64) -> Result<&Connector, Outcome> {
-        let connector = self.connectors.get(name).ok_or_else(|| no_connector(name))?;
-        let actual = connector.revision;
-        if expected == 0 || expected == actual { Ok(connector) } else { Err(Outcome::Conflict { expected, actual }) }
-    }
-
-    fn change_connector(&mut self, name: &str, stamp: Stamp, change: impl FnOnce(&mut Connector)) -> Outcome {
-        let Some(connector) = self.connectors.get_mut(name).map(Arc::make_mut) else { return no_connector(name) };
-        connector.lines = stamp.log_index;
-        change(connector);
-        connector.revision = stamp.log_index;
-        connector.updated_at_ms = stamp.at_ms;
-        Outcome::Done { revision: stamp.log_index }
-    }
-
-    /// Changes a connector without a reconnect: owner and standby only build their records differently from now on. If
-    /// the owner has yet to apply an earlier change, this one waits with it.
-    fn convert_connector(&mut self, name: &str, stamp: Stamp, change: impl FnOnce(&mut Connector)) -> Outcome {
-        let lines = self.connectors.get(name).map_or(0, |connector| connector.lines);
-        self.change_connector(name, stamp, |connector| {
-            let was_taken_up = connector.taken_up >= connector.revision;
-            change(connector);
-            connector.lines = lines;
-            if was_taken_up {
-                connector.taken_up = stamp.log_index;
-            }
-        })
-    }
-
-    /// Changes a connector and restarts owner and standby at once. Sequences are dense per epoch, so it gets a new epoch.
-    fn reopen_connector(&mut self, name: &str, stamp: Stamp, change: impl FnOnce(&mut Connector)) -> Outcome {
-        let epoch = self.epoch_at(stamp.log_index);
-        self.change_connector(name, stamp, |connector| {
-            change(connector);
-            connector.reopened = epoch;
-            connector.taken_up = stamp.log_index;
-        })
-    }
-
-    /// Changes a connector by rolling update if `rolls` is set and a pair is running, and reopens it at once otherwise.
-    fn roll_connector(
-        &mut self,
-        rolls: bool,
-        name: &str,
-        stamp: Stamp,
-        change: impl FnOnce(&mut Connector),
-    ) -> Outcome {
-        if rolls && self.connectors.get(name).is_some_and(|connector| self.is_running_pair(connector)) {
-            self.change_connector(name, stamp, change)
-        } else {
-            self.reopen_connector(name, stamp, change)
-        }
-    }
-
-    fn is_running_pair(&self, connector: &Connector) -> bool {
-        let writer = self.writers.get(&connector.writer);
-        let is_read_twice = writer.is_some_and(|writer| {
-            writer.assignment.as_ref().is_some_and(|now| now.standby.is_some())
-                && self.is_read_at_standby(writer, connector)
-        });
-        connector.target == TargetState::Running && is_read_twice
-    }
-
-    /// Returns whether the writer's standby, if any, also subscribes to this connector. A connector with single
-    /// redundancy has a second subscription only while it is moving to another node.
-    pub fn is_read_at_standby(&self, writer: &Writer, connector: &Connector) -> bool {
-        let is_moving = || {
-            let standby = writer.assignment.as_ref().and_then(|now| now.standby);
-            self.writer_redundancy(writer) == Redundancy::Single
-                || (standby.is_some() && writer.wanted_owner == standby)
-        };
-        connector.config.redundancy() != Redundancy::Single || is_moving()
-    }
-
-    /// Records the coordinator's decision that the owner may apply a revision that its standby already runs or, with
-    /// `restart_both`, that both restart because their subscriptions cannot be aligned.
-    fn apply_revision(&mut self, log_index: u64, name: &str, revision: u64, restart_both: bool) -> Outcome {
-        let epoch = self.epoch_at(log_index);
-        let Some(connector) = self.connectors.get_mut(name).map(Arc::make_mut) else { return no_connector(name) };
-        if connector.revision != revision {
-            return Outcome::Conflict { expected: revision, actual: connector.revision };
-        }
-        connector.taken_up = revision;
-        if restart_both {
-            connector.reopened = epoch;
-        }
-        Outcome::Done { revision }
-    }
-
-    fn delete_connector(&mut self, log_index: u64, name: &str, expected_revision: u64) -> Outcome {
-        let id = match self.connector_at(name, expected_revision) {
-            Ok(connector) => connector.writer.clone(),
-            Err(outcome) => return outcome,
-        };
-        self.connectors.remove(name);
-        if let Some(writer) = self.writers.get_mut(&id) {
-            writer.connectors.retain(|other| other != name);
-            if writer.connectors.is_empty() {
-                self.writers.remove(&id);
-            }
-        }
-        Outcome::Done { revision: log_index }
-    }
-
-    fn check_config(&self, name: &str, config: &Config) -> Result<(), Outcome> {
-        let bytes = config_bytes(config);
-        if bytes > CONFIG_BYTES_MAX {
-            return Err(refused(format!(
-                "configuration of `{name}` has {bytes} bytes, the most is {CONFIG_BYTES_MAX}: refer to large values by \
-                 file instead of writing them inline"
-            )));
-        }
-        let others: usize = self.connectors.values().filter(|c| c.name != name).map(|c| config_bytes(&c.config)).sum();
-        if others + bytes > CONFIGS_BYTES_MAX {
-            return Err(refused(format!(
-                "all configurations together would have {} bytes, the most is {CONFIGS_BYTES_MAX}: delete connectors or \
-                 start a second cluster",
-                others + bytes
-            )));
-        }
-        Ok(())
     }
 }
 

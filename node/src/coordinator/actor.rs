@@ -277,6 +277,11 @@ impl Coordinator {
         let is_calm = self.balance.is_calm(&nodes, &writers, now_ms) && self.damping.is_calm(now_ms);
         self.handovers.begin_round();
         let is_placed = !self.place(&state, &nodes, &writers, now_ms).await;
+        // After the streams, whose messages cannot wait.
+        for together in control::place_tasks(&state, &nodes, is_calm && self.balance.is_on()).chunks(PROPOSALS_MAX) {
+            join_all(together.iter().map(|command| self.propose(command.clone()))).await;
+            self.rounds.want();
+        }
         let mut is_settled = is_placed;
         let restarted = facts::restarted_owners(&state, &self.reports, |id| self.health.liveness(id, now_ms));
         for (writer, epoch) in restarted {

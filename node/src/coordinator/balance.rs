@@ -55,6 +55,10 @@ impl Balance {
         Self { is_off: !is_on, ..Self::default() }
     }
 
+    pub(super) fn is_on(&self) -> bool {
+        !self.is_off
+    }
+
     /// Records node changes and writers at risk. Returns true if none of them is recent.
     pub(super) fn is_calm(&mut self, nodes: &[NodeFacts], writers: &[WriterFacts], now_ms: u64) -> bool {
         let nodes: Vec<NodeId> = nodes.iter().filter(|node| node.takes_work()).map(|node| node.id).collect();

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::{
     ids::NodeId,
     report::{ClusterView, NodeReport, NodeView, SubscriptionReport, WriterReport},
+    task::TaskReports,
 };
 
 /// Maximum streams per node whose samples of differing messages are sent, at about 8 KiB each. The others send only
@@ -53,6 +54,9 @@ pub(super) struct ReportChange {
     /// Streams whose comparison is unchanged and therefore omitted: it is the larger part of a report.
     #[serde(default)]
     compared_as_before: BTreeSet<String>,
+    /// Tasks that no longer run on the node.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    tasks_gone: BTreeSet<String>,
 }
 
 impl ReportChange {
@@ -66,7 +70,9 @@ impl ReportChange {
         if self.whole {
             return Some(self.node);
         }
-        let mut streams = known?.streams;
+        let NodeReport { mut streams, mut tasks, .. } = known?;
+        tasks.retain(|id, _| !self.tasks_gone.contains(id));
+        tasks.extend(self.node.tasks);
         streams.retain(|id, _| !self.gone.contains(id));
         for (id, mut report) in self.node.streams {
             if self.compared_as_before.contains(&id) {
@@ -75,15 +81,18 @@ impl ReportChange {
             }
             streams.insert(id, report);
         }
-        Some(NodeReport { streams, ..self.node })
+        Some(NodeReport { streams, tasks, ..self.node })
     }
 
     /// Like `apply`, for a shared report. Returns the same `Arc` if nothing has changed.
     pub(super) fn apply_shared(self, known: Option<Arc<NodeReport>>) -> Option<Arc<NodeReport>> {
         let unchanged = known.as_ref().is_some_and(|known| {
-            let streams = BTreeMap::new();
+            let (streams, tasks) = (BTreeMap::new(), BTreeMap::new());
             let (name, version, page) = (known.name.clone(), known.version.clone(), known.page.clone());
-            !self.whole && self.gone.is_empty() && self.node == NodeReport { name, version, page, streams, ..**known }
+            !self.whole
+                && self.gone.is_empty()
+                && self.tasks_gone.is_empty()
+                && self.node == NodeReport { name, version, page, streams, tasks, ..**known }
         });
         if unchanged {
             return known;
@@ -92,9 +101,9 @@ impl ReportChange {
     }
 }
 
-/// The stream reports of one node as last sent to one receiver; None before the first message.
+/// The reports of one node's streams and tasks as last sent to one receiver; None before the first message.
 #[derive(Debug, Default)]
-pub(super) struct ReportDeltaEncoder(Option<Streams>);
+pub(super) struct ReportDeltaEncoder(Option<Streams>, TaskReports);
 
 impl ReportDeltaEncoder {
     /// Returns the next delta. Streams in which only counters changed are included only if `counts` is set.
@@ -119,8 +128,12 @@ impl ReportDeltaEncoder {
             }
         }
         let (name, version, page) = (now.name.clone(), now.version.clone(), now.page.clone());
-        let node = NodeReport { name, version, page, streams, ..*now };
-        ReportChange { whole, node, gone, compared_as_before }
+        let changed = now.tasks.iter().filter(|(id, report)| self.1.get(*id) != Some(report));
+        let tasks = changed.map(|(id, report)| (id.clone(), report.clone())).collect();
+        let before = std::mem::replace(&mut self.1, now.tasks.clone());
+        let tasks_gone = before.into_keys().filter(|id| !now.tasks.contains_key(id)).collect();
+        let node = NodeReport { name, version, page, streams, tasks, ..*now };
+        ReportChange { whole, node, gone, compared_as_before, tasks_gone }
     }
 }
 

@@ -27,6 +27,7 @@ use crate::{
         event::EventWatermarks,
         ids::NodeId,
         report::{ClusterView, NodeReport, StreamReports},
+        task::TaskReports,
     },
     raft::RaftHandle,
 };
@@ -56,13 +57,18 @@ pub struct PresenceClient {
 }
 
 /// Keeps a presence stream open to the current leader, for as long as it is polled.
-pub async fn keep_present(mut local: PresenceClient) {
+pub async fn keep_present(local: PresenceClient) {
+    keep_present_with_tasks(local, watch::channel(TaskReports::new()).1).await;
+}
+
+/// Like [`keep_present`], and also sends the reports of this node's tasks.
+pub(crate) async fn keep_present_with_tasks(mut local: PresenceClient, tasks: watch::Receiver<TaskReports>) {
     loop {
         let Some((leader, address)) = leader_address(&local.raft) else {
             pause(&local.raft, None).await;
             continue;
         };
-        let ended = session(&mut local, leader, &address).await;
+        let ended = session(&mut local, &tasks, leader, &address).await;
         // The reports stay, for the coordinator of a new leader, but they are no longer current.
         local.view.send_modify(|view| view.leader = NO_LEADER);
         if let Err(error) = ended {
@@ -97,7 +103,12 @@ fn leader_address(raft: &RaftHandle) -> Option<(NodeId, String)> {
     Some((leader, address))
 }
 
-async fn session(local: &mut PresenceClient, leader: NodeId, address: &str) -> Result<(), Status> {
+async fn session(
+    local: &mut PresenceClient,
+    tasks: &watch::Receiver<TaskReports>,
+    leader: NodeId,
+    address: &str,
+) -> Result<(), Status> {
     let channel = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| Status::invalid_argument(error.to_string()))?
         .connect_timeout(CONNECT_TIMEOUT)
@@ -105,7 +116,7 @@ async fn session(local: &mut PresenceClient, leader: NodeId, address: &str) -> R
         .await
         .map_err(|error| Status::unavailable(error.to_string()))?;
     let (out, reports) = mpsc::channel(MESSAGES_MAX);
-    let mut sender = PresenceSender::new(out, local.raft.peers().envelope(leader));
+    let mut sender = PresenceSender::new(out, local.raft.peers().envelope(leader), tasks.clone());
     let mut client = PresenceServiceClient::new(channel)
         .max_decoding_message_size(local.message_bytes_max)
         .max_encoding_message_size(local.message_bytes_max);
@@ -165,17 +176,18 @@ struct PresenceSender {
     envelope: Envelope,
     report: ReportDeltaEncoder,
     pace: CountsPace,
+    tasks: watch::Receiver<TaskReports>,
     /// The events that the leader has; None until its first message.
     events: Option<EventWatermarks>,
 }
 
 impl PresenceSender {
-    fn new(out: mpsc::Sender<PresenceReport>, envelope: Envelope) -> Self {
-        Self { out, envelope, report: ReportDeltaEncoder::default(), pace: CountsPace::default(), events: None }
+    fn new(out: mpsc::Sender<PresenceReport>, envelope: Envelope, tasks: watch::Receiver<TaskReports>) -> Self {
+        Self { out, envelope, report: ReportDeltaEncoder::default(), pace: CountsPace::default(), tasks, events: None }
     }
 
     async fn send_report(&mut self, local: &PresenceClient, suspects: Vec<NodeId>) -> Result<(), Status> {
-        let report = local.report();
+        let report = local.report(self.tasks.borrow().clone());
         let counts = self.pace.is_due(report.streams.len());
         let events = match &mut self.events {
             Some(reported) => local.events.next_batch(reported, EVENTS_BYTES_MAX),
@@ -197,7 +209,7 @@ impl PresenceSender {
 }
 
 impl PresenceClient {
-    fn report(&self) -> NodeReport {
+    fn report(&self, tasks: TaskReports) -> NodeReport {
         let status = self.raft.status();
         let status = status.borrow();
         NodeReport {
@@ -216,6 +228,7 @@ impl PresenceClient {
                 .iter()
                 .map(|(name, report)| (name.clone(), report.borrow().clone()))
                 .collect(),
+            tasks,
         }
     }
 

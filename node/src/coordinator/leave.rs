@@ -39,14 +39,16 @@ impl Leaving {
         let owned = owned(&self.state.borrow(), self.me);
         self.say.send_replace(true);
         let me = self.me;
-        let moved = self.view.wait_for(|view| is_last_node_up(view, me) || is_idle(view, me));
+        let state = &self.state;
+        let has_movable_task =
+            || state.borrow().running_tasks().any(|it| it.node() == Some(me) && it.set.node.is_none());
+        let moved = self.view.wait_for(|view| is_last_node_up(view, me) || (is_idle(view, me) && !has_movable_task()));
         if timeout_at(deadline, moved).await.is_err() {
             tracing::warn!(
                 "node.left_with_writers: writers did not move in time and are taken over once this node is gone"
             );
             return;
         }
-        let state = &self.state;
         let delivered = self.view.wait_for(|view| {
             is_last_node_up(view, me) || owned.iter().all(|writer| is_settled(view, &state.borrow(), me, writer))
         });

@@ -35,6 +35,7 @@ mod watchdog;
 
 pub use crate::deprecated::coordinator::*;
 pub use actor::{Coordinator, CoordinatorHandle, coordinator};
+pub(crate) use client::keep_present_with_tasks;
 pub use client::{PresenceClient, keep_present};
 pub use leave::Leaving;
 pub use server::PresenceServer;

@@ -50,7 +50,7 @@ impl Policy {
     }
 
     /// Checks only the port. This is enough for a proxy, because the tunnelled traffic has its own TLS.
-    pub(super) fn refuses_port(&self, port: u16) -> Option<String> {
+    pub(crate) fn refuses_port(&self, port: u16) -> Option<String> {
         let is_open = self.ports.iter().any(|range| range.contains(&port));
         (!is_open).then(|| format!("port {port} is not in feeds.ports"))
     }

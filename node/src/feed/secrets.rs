@@ -84,6 +84,14 @@ impl SecretSources {
         Ok(resolved)
     }
 
+    /// Reads a text file below the root, such as a certificate.
+    pub(crate) async fn read_file(&self, path: &str) -> Result<String, String> {
+        self.file(path, path).await.map_err(|error| match error {
+            Error::Unusable(why) => why,
+            other => other.reason().to_string(),
+        })
+    }
+
     fn variable(&self, name: &str) -> Result<String, Error> {
         if !name.starts_with(&self.env_prefix) {
             let prefix = &self.env_prefix;

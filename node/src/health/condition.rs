@@ -1,10 +1,15 @@
 //! The condition of a connector: its state, and whether it is at risk. `messages` explains it.
 
-use super::{snapshot::ClusterSnapshot, stream::StreamHealth};
+use super::{
+    snapshot::ClusterSnapshot,
+    stream::StreamHealth,
+    tasks::{self, TaskCondition},
+};
 use crate::model::{
     connector::{Assignment, Connector, Redundancy, TargetState},
     ids::NodeId,
     report::{SubscriptionReport, WriterReport},
+    task::TaskPhase,
 };
 pub(crate) use crate::telemetry::StateLabel as ConnectorState;
 
@@ -30,6 +35,8 @@ pub(super) enum Phase {
     NotWriting,
     Disconnected,
     Running,
+    /// It runs as tasks, and this is the state of the worst one.
+    Tasks(ConnectorState),
 }
 
 impl Phase {
@@ -68,6 +75,7 @@ impl Phase {
 
     fn state(self) -> ConnectorState {
         match self {
+            Self::Tasks(state) => state,
             Self::Paused => ConnectorState::Paused,
             Self::Stopped => ConnectorState::Stopped,
             Self::Unknown => ConnectorState::Unknown,
@@ -94,6 +102,8 @@ pub(crate) struct Condition<'a> {
     /// Both subscriptions are connected and no message has arrived yet, so a fault could lose nothing.
     pub(crate) idle: bool,
     pub(crate) redundancy: Redundancy,
+    /// Empty for a WebSocket connector. A connector with tasks has no assignment, owner or subscriptions.
+    pub(crate) tasks: Vec<TaskCondition<'a>>,
     pub(super) snapshot: &'a ClusterSnapshot,
     pub(super) phase: Phase,
     /// `None` without an assignment.
@@ -114,19 +124,34 @@ impl<'a> Condition<'a> {
     pub(crate) fn of(snapshot: &'a ClusterSnapshot, connector: &'a Connector) -> Self {
         let report_of = |id| snapshot.node(id).filter(|node| node.up).map(|node| &*node.report);
         let stream = snapshot.assignment(connector).map(|now| StreamHealth::of(connector, now, report_of));
-        let phase = match (connector.target, &stream) {
+        let tasks: Vec<_> =
+            snapshot.state.tasks_of(&connector.name).map(|it| TaskCondition::of(snapshot, &it)).collect();
+        let phase = tasks::worst(&tasks).map(|worst| Phase::Tasks(worst.state));
+        let phase = phase.unwrap_or_else(|| match (connector.target, &stream) {
             (TargetState::Paused, _) => Phase::Paused,
             (TargetState::Stopped, _) => Phase::Stopped,
             (TargetState::Running, None) => Phase::without_owner(snapshot),
             (TargetState::Running, Some(stream)) => Phase::of(snapshot, stream),
-        };
-        let redundancy = connector.config.redundancy();
+        });
+        // What a task reads can be read again, so it is never at risk.
+        let redundancy = if tasks.is_empty() { connector.config.redundancy() } else { Redundancy::Single };
         let (at_risk, faults_covered, idle) = match &stream {
-            _ if !needs_redundancy(connector) => (false, 0, false),
+            _ if !needs_redundancy(connector, redundancy) => (false, 0, false),
             None => (true, 0, false),
             Some(stream) => (stream.is_at_risk(), stream.faults_covered(), stream.is_waiting_for_data()),
         };
-        Self { connector, state: phase.state(), at_risk, faults_covered, idle, redundancy, snapshot, phase, stream }
+        Self {
+            connector,
+            state: phase.state(),
+            at_risk,
+            faults_covered,
+            idle,
+            redundancy,
+            tasks,
+            snapshot,
+            phase,
+            stream,
+        }
     }
 
     /// Evaluates all connectors, in the order of their names.
@@ -169,13 +194,14 @@ impl<'a> Condition<'a> {
         let me = Some(self.snapshot.raft.node_id);
         let [owner, others @ ..] = self.nodes();
         let substitutes = others.contains(&me) || self.snapshot.raft.leader == me;
-        needs_redundancy(self.connector) && (owner == me || (self.owner().is_none() && substitutes))
+        needs_redundancy(self.connector, self.redundancy) && (owner == me || (self.owner().is_none() && substitutes))
     }
 
     /// Whether the connector is starting or being taken over, with no error reported so far.
     pub(crate) fn is_starting_cleanly(&self) -> bool {
         let has_error = |owner: &WriterReport| owner.trouble.is_some() || !owner.subscription.last_error.is_empty();
-        self.state == ConnectorState::Starting && !self.owner().is_some_and(has_error)
+        let waits = |task: &TaskCondition<'_>| task.report.is_some_and(|report| report.phase == TaskPhase::Waiting);
+        self.state == ConnectorState::Starting && !self.owner().is_some_and(has_error) && !self.tasks.iter().any(waits)
     }
 
     /// Whether more than the server's greeting has arrived: three messages, or one that is too late to be a greeting.
@@ -210,6 +236,6 @@ impl<'a> Condition<'a> {
 }
 
 /// Whether the connector is meant to survive a fault now.
-fn needs_redundancy(connector: &Connector) -> bool {
-    connector.target == TargetState::Running && connector.config.redundancy() != Redundancy::Single
+fn needs_redundancy(connector: &Connector, redundancy: Redundancy) -> bool {
+    connector.target == TargetState::Running && redundancy != Redundancy::Single
 }

@@ -32,6 +32,9 @@ pub(crate) fn members(snapshot: &ClusterSnapshot) -> Vec<Member<'_>> {
             loads.entry(standby).or_default().1 += connectors;
         }
     }
+    for node in snapshot.state.running_tasks().filter_map(|task| task.node()) {
+        loads.entry(node).or_default().0 += 1;
+    }
     let mut members = Vec::new();
     for (id, record) in snapshot.state.nodes() {
         let (view, state) = (snapshot.node(*id), snapshot.node_state(*id));

@@ -26,6 +26,10 @@ impl Condition<'_> {
         let owner = self.owner().unwrap_or(&nothing);
         match self.phase {
             Phase::Paused | Phase::Stopped => String::new(),
+            Phase::Tasks(_) => match super::tasks::worst(&self.tasks).filter(|task| !task.message.is_empty()) {
+                Some(task) if self.tasks.len() > 1 => format!("task {}: {}", task.index, task.message),
+                task => task.map(|task| task.message.clone()).unwrap_or_default(),
+            },
             Phase::Unknown => self.unknown_message(),
             Phase::AwaitingAssignment => "waiting to be assigned to a node".to_owned(),
             Phase::NoEligibleNode => {

@@ -12,6 +12,7 @@ mod messages;
 mod mismatch;
 mod snapshot;
 mod stream;
+mod tasks;
 #[cfg(test)]
 mod visibility_test;
 
@@ -20,3 +21,4 @@ pub(crate) use members::{Member, members};
 pub(crate) use messages::{STALL_SHOWN_MS_MIN, cluster_problems, problems};
 pub(crate) use snapshot::{ClusterSnapshot, NO_LEADER, NodeState, RaftPosition};
 pub(crate) use stream::StreamHealth;
+pub(crate) use tasks::TaskCondition;

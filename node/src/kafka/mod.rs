@@ -25,6 +25,7 @@ pub mod record;
 mod replicas;
 mod staleness;
 mod tail;
+pub(crate) mod task;
 mod tokens;
 mod topic;
 

@@ -9,7 +9,8 @@ use super::{
     access::Token,
     connector::{Config, NodeRecord, TargetState},
     ids::{ClusterId, Epoch, NodeId, WriterId},
-    version::{SUPPORTED_VERSIONS, WRITER_MOVES_VERSION},
+    task::{TaskId, TaskLayout},
+    version::{SUPPORTED_VERSIONS, TASKS_VERSION, WRITER_MOVES_VERSION},
 };
 
 /// A command with the data that makes it idempotent and deterministic. Persisted: never rename a field.
@@ -145,6 +146,27 @@ pub enum Command {
         revision: u64,
         epoch: Epoch,
     },
+    /// Creates a connector that runs as tasks.
+    CreateTaskConnector {
+        name: String,
+        config: Config,
+        target: TargetState,
+        layout: TaskLayout,
+    },
+    /// Replaces its configuration and restarts its tasks; `expected_revision` 0 means unconditional.
+    UpdateTaskConnector {
+        name: String,
+        config: Config,
+        expected_revision: u64,
+        layout: TaskLayout,
+    },
+    /// Starts a task on a node under a new epoch. Refused unless its assignment's epoch (0 without one) is as expected.
+    AssignTask {
+        task: TaskId,
+        expected_epoch: Epoch,
+        node: NodeId,
+        by_hand: bool,
+    },
 }
 
 impl Command {
@@ -175,6 +197,9 @@ impl Command {
             | Self::Assign { .. }
             | Self::Reserve { .. } => 1,
             Self::MoveToOwnWriter { .. } => WRITER_MOVES_VERSION,
+            Self::CreateTaskConnector { .. } | Self::UpdateTaskConnector { .. } | Self::AssignTask { .. } => {
+                TASKS_VERSION
+            }
         }
     }
 

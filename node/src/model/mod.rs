@@ -3,9 +3,11 @@
 
 pub mod access;
 pub mod calendar;
+pub mod classes;
 pub mod command;
 pub mod config_update;
 pub mod connector;
+pub mod defaults;
 pub mod event;
 pub mod feed_keys;
 pub mod feed_url;
@@ -23,4 +25,5 @@ pub mod secret;
 pub mod sensitive;
 pub mod spec;
 pub mod spec_keys;
+pub mod task;
 pub mod version;

@@ -2,12 +2,15 @@
 //! subscription messages and URLs, per part; `sensitive` decides what is secret. References are never resolved and stay
 //! visible. A value is either shown unchanged or contains `[hidden]`, which `config_update` relies on.
 
+mod jdbc;
 pub(super) mod url;
 
 use serde_json::Value;
+use twinfeed_connectors::KeyKind;
 
 use self::url::{looks_secret, redacted_url};
 use super::{
+    classes::CLASSES,
     connector::Config,
     feed_keys::{
         AUTH_PASSWORD, AUTH_USER, CLIENT_PEM, OAUTH2_CLIENT_SECRET, OAUTH2_PARAMETERS, OAUTH2_TOKEN_URL, PING_MESSAGE,
@@ -80,7 +83,10 @@ pub(super) fn redacted_value(key: &str, value: &str) -> String {
         keys::SUBSCRIPTION_MESSAGES => redacted_messages(value),
         keys::AUTH_TOKEN | AUTH_USER | AUTH_PASSWORD | CLIENT_PEM | OAUTH2_CLIENT_SECRET => unless_reference(value),
         SUBPROTOCOLS if is_secret_header("Sec-WebSocket-Protocol", value) => HIDDEN.into(),
+        "connection.url" => jdbc::redacted_jdbc_url(value),
         _ if keys::definition(key).is_some() => value.into(),
+        _ if kind_in_a_class(key) == Some(KeyKind::Password) => unless_reference(value),
+        _ if kind_in_a_class(key).is_some() => value.into(),
         _ if sensitive(key) => unless_reference(value),
         // An unknown key: whatever it is for, the user info of a URL holds a password.
         _ if value.contains("://") && value.contains('@') => match value.matches("://").count() {
@@ -89,6 +95,10 @@ pub(super) fn redacted_value(key: &str, value: &str) -> String {
         },
         _ => value.into(),
     }
+}
+
+fn kind_in_a_class(key: &str) -> Option<KeyKind> {
+    CLASSES.iter().flat_map(|class| class.keys()).find(|known| known.name == key).map(|known| known.kind)
 }
 
 fn unless_reference(value: &str) -> String {

@@ -10,7 +10,7 @@ pub use crate::deprecated::model_report::*;
 pub use twinfeed_writer::comparison::Comparison;
 pub use twinfeed_writer::report::{LocalSecondaryReport, Role, SubscriptionReport, SubscriptionStats, WriterReport};
 
-use super::ids::NodeId;
+use super::{ids::NodeId, task::TaskReports};
 
 /// The reports of the streams that run on a node, by connector, as they change.
 pub type StreamReports = BTreeMap<String, watch::Receiver<Arc<WriterReport>>>;
@@ -36,6 +36,8 @@ pub struct NodeReport {
     pub applied_index: u64,
     /// By connector. Shared, since most are unchanged in the next report.
     pub streams: BTreeMap<String, Arc<WriterReport>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tasks: TaskReports,
 }
 
 /// A node's last report as the leader knows it.

@@ -14,6 +14,7 @@ mod message_syntax;
 mod oauth2;
 mod policy;
 mod records;
+mod task;
 mod topic;
 mod transport;
 mod unknown;
@@ -41,6 +42,7 @@ pub use login::LoginSpec;
 pub use oauth2::OAuth2Spec;
 pub use policy::{PartitionChoice, RecordPolicy};
 pub use records::{RecordSpec, TopicsByValue};
+pub(crate) use task::{ErrorPolicy, TASKS_PER_CONNECTOR_MAX, TaskSpec, TopicSelection, is_resolved};
 pub use topic::{TopicGroup, TopicSettings, TopicSpec, check_topic_name};
 pub use transport::TransportSpec;
 
@@ -238,12 +240,13 @@ impl ConfigReader<'_> {
     fn check_framework(&mut self) {
         let class = self.config.get(keys::CONNECTOR_CLASS).map(|class| class.trim());
         if let Some(class) = class.filter(|class| !keys::CONNECTOR_CLASSES.contains(class)) {
-            let known = keys::CONNECTOR_CLASSES[0];
+            let others = super::classes::CLASSES.map(twinfeed_connectors::Class::name);
+            let known = format!("{}, {}", keys::CONNECTOR_CLASSES[0], others.join(", "));
             let message = format!(
                 "Failed to find any class that implements Connector and which name matches {class}, \
                  available connectors are: {known}"
             );
-            self.error(keys::CONNECTOR_CLASS, message, format!("use {known}"));
+            self.error(keys::CONNECTOR_CLASS, message, "use one of these; Twinfeed loads no Java plugins");
         }
         if let Some(tasks) = self.config.get(keys::TASKS_MAX) {
             match tasks.trim().parse::<i32>() {

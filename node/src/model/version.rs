@@ -14,6 +14,8 @@ use serde::{Deserialize, Serialize};
 pub const SUPPORTED_VERSIONS: SupportedVersions = SupportedVersions { min: 1, max: 2 };
 /// The first version in which a connector can leave a shared writer.
 pub(crate) const WRITER_MOVES_VERSION: u32 = 2;
+/// The first version with connectors that run as tasks.
+pub(crate) const TASKS_VERSION: u32 = 2;
 
 /// The inclusive range of cluster versions that a binary supports. Persisted: never rename a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

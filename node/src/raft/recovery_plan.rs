@@ -83,8 +83,8 @@ pub(super) fn recovered_state(before: &State, survivor: NodeId, floor: Epoch, in
 /// Describes a command if it changes a connector or a token on an operator's request.
 pub(super) fn describe_change(command: &Command) -> Option<String> {
     let (what, name) = match command {
-        Command::CreateConnector { name, .. } => ("create connector", name),
-        Command::UpdateConnector { name, .. } => ("update connector", name),
+        Command::CreateConnector { name, .. } | Command::CreateTaskConnector { name, .. } => ("create connector", name),
+        Command::UpdateConnector { name, .. } | Command::UpdateTaskConnector { name, .. } => ("update connector", name),
         Command::DeleteConnector { name, .. } => ("delete connector", name),
         Command::SetTarget { name, .. } => ("pause, stop or resume connector", name),
         Command::CreateToken { name, .. } => ("create token", name),

@@ -8,4 +8,5 @@ mod target;
 
 pub use conversion::{Conversion, ConversionConfig, DeadLetters, SequenceCoverage};
 pub(crate) use conversion::{PartitionCounts, Refusal, Unconvertible};
+pub(crate) use partitioner::partition_of;
 pub use target::Target;

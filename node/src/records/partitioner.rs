@@ -2,7 +2,7 @@
 //! key find it there. Pure.
 
 /// Returns the partition for `key` in a topic with `partitions` partitions (treated as at least one).
-pub(super) fn partition_of(key: &[u8], partitions: i32) -> i32 {
+pub(crate) fn partition_of(key: &[u8], partitions: i32) -> i32 {
     // Kafka's `Utils.toPositive` clears the sign bit; it does not negate.
     (murmur2(key) & i32::MAX) % partitions.max(1)
 }

@@ -69,6 +69,7 @@ pub(super) fn effect(effect: Effect) -> admin::Effect {
         Effect::InPlace => admin::Effect::InPlace,
         Effect::InTurn => admin::Effect::InTurn,
         Effect::Gap => admin::Effect::Gap,
+        Effect::TasksRestart => admin::Effect::TasksRestart,
     }
 }
 

@@ -126,6 +126,11 @@ impl ConfigReader<'_> {
             let shown = name.as_deref().unwrap_or_default();
             self.invalid(keys::KAFKA_TOPIC, shown, why, "use 1 to 249 characters of a-z A-Z 0-9 . _ -");
         }
+        self.topic_creation(name.unwrap_or_default())
+    }
+
+    /// Reads `topic.creation.*`.
+    pub(super) fn topic_creation(&mut self, name: String) -> TopicSpec {
         let names = self.group_names();
         self.check_groups(&names);
         let create = self.flag(keys::TOPIC_CREATE);
@@ -138,7 +143,7 @@ impl ConfigReader<'_> {
             let (include, exclude) = (self.patterns(&name, INCLUDE), self.patterns(&name, EXCLUDE));
             Some(TopicGroup { name, include: include?, exclude: exclude?, settings })
         });
-        TopicSpec { name: name.unwrap_or_default(), create, groups: groups.collect(), default }
+        TopicSpec { name, create, groups: groups.collect(), default }
     }
 
     /// `default` may be listed, but always applies last.

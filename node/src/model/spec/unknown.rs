@@ -40,7 +40,7 @@ const RESOLVED: [&str; 21] = [
 ];
 
 /// Keys of transforms and converters: their own crate reads them.
-const OF_CONVERSION: [&str; 5] =
+pub(super) const OF_CONVERSION: [&str; 5] =
     [keys::TRANSFORMS, "predicates", "key.converter", "value.converter", "header.converter"];
 
 impl ConfigReader<'_> {

@@ -1,0 +1,85 @@
+//! The condition of the tasks of a file or database connector.
+
+use super::{condition::ConnectorState, snapshot::ClusterSnapshot};
+use crate::{
+    control::Task,
+    model::{
+        connector::TargetState,
+        ids::NodeId,
+        task::{TaskPhase, TaskReport},
+    },
+};
+
+/// The health of one task.
+pub(crate) struct TaskCondition<'a> {
+    pub(crate) index: u32,
+    pub(crate) node: Option<NodeId>,
+    /// 0 without a node.
+    pub(crate) epoch: u64,
+    /// A task that waits for Kafka or its external system is `Starting`, like a stream that cannot write.
+    pub(crate) state: ConnectorState,
+    /// One line on what is wrong or limits the task; empty when healthy.
+    pub(crate) message: String,
+    /// Its node's report for the current epoch.
+    pub(crate) report: Option<&'a TaskReport>,
+}
+
+impl<'a> TaskCondition<'a> {
+    pub(crate) fn of(snapshot: &'a ClusterSnapshot, task: &Task<'_>) -> Self {
+        let view = task.node().and_then(|id| snapshot.node(id)).filter(|node| node.up);
+        let report = view.and_then(|node| node.report.tasks.get(&task.id().to_string())).map(AsRef::as_ref);
+        let report: Option<&TaskReport> = report.filter(|report: &&TaskReport| report.epoch == task.epoch());
+        let (state, message) = match task.connector.target {
+            TargetState::Paused => (ConnectorState::Paused, String::new()),
+            TargetState::Stopped => (ConnectorState::Stopped, String::new()),
+            TargetState::Running => judge(snapshot, task, report),
+        };
+        Self { index: task.index, node: task.node(), epoch: task.epoch().0, state, message, report }
+    }
+}
+
+fn judge(snapshot: &ClusterSnapshot, task: &Task<'_>, report: Option<&TaskReport>) -> (ConnectorState, String) {
+    if task.node().map_or(!snapshot.has_leader_view(), |id| snapshot.cannot_see(id)) {
+        return (ConnectorState::Unknown, "its state is unknown, as this node has no reports from a leader".to_owned());
+    }
+    let Some(id) = task.node().filter(|id| snapshot.may_be_up(*id)) else {
+        let takes_work = snapshot.state.nodes().values().any(|node| snapshot.may_be_up(node.id) && !node.draining);
+        return match &task.set.node {
+            Some(name) if snapshot.state.node_named(name).is_none() => (
+                ConnectorState::Unassigned,
+                format!("it runs only on {name}, which is not a member; set twinfeed.node"),
+            ),
+            Some(name) if task.node().is_some() => (
+                ConnectorState::Unassigned,
+                format!("it runs only on {name}, which is not responding; restart that node"),
+            ),
+            None if !takes_work => {
+                (ConnectorState::Unassigned, "no node accepts work; start or undrain a node".to_owned())
+            }
+            _ => (ConnectorState::Starting, "waiting to be assigned to a node".to_owned()),
+        };
+    };
+    let node = snapshot.node_name(id);
+    match report.map(|report| (report.phase, &report.message)) {
+        None | Some((TaskPhase::Starting, _)) => (ConnectorState::Starting, format!("starting on {node}")),
+        Some((TaskPhase::Running, remark)) => (ConnectorState::Running, remark.clone()),
+        Some((TaskPhase::Waiting, why)) => (ConnectorState::Starting, format!("waiting on {node}: {why}")),
+        Some((TaskPhase::Failed, why)) => {
+            let name = &task.connector.name;
+            (ConnectorState::Failed, format!("failed: {why}; fix that, then: wsctl connector restart {name}"))
+        }
+    }
+}
+
+/// Returns the task that determines the connector's state and message.
+pub(super) fn worst<'a, 'b>(tasks: &'b [TaskCondition<'a>]) -> Option<&'b TaskCondition<'a>> {
+    let severity = |task: &&TaskCondition<'_>| match task.state {
+        ConnectorState::Failed => 6,
+        ConnectorState::Unassigned => 5,
+        ConnectorState::Unknown => 4,
+        ConnectorState::Starting if task.report.is_some_and(|report| report.phase == TaskPhase::Waiting) => 3,
+        ConnectorState::Starting => 2,
+        _ => u8::from(!task.message.is_empty()),
+    };
+    tasks.iter().rev().max_by_key(severity)
+}

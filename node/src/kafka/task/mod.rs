@@ -1,0 +1,16 @@
+//! Kafka clients for the tasks of file and database connectors. Their input can be read again, so after any error the
+//! caller drops the client and starts over from the stored offsets. All calls block: see [`blocking`].
+
+mod client;
+mod consumer;
+mod overrides;
+mod producer;
+mod source_offsets;
+
+pub(crate) use self::{
+    client::{blocking, task_error},
+    consumer::{Consumed, Fetcher, GroupOffset, SinkGroup},
+    overrides::{ConsumerSettings, consumer_settings},
+    producer::{TaskProducer, TaskRecord},
+    source_offsets::{ProducerIdentity, SourceOffsets, StoredOffsets},
+};

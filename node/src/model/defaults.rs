@@ -1,0 +1,22 @@
+//! A node's defaults for connectors, the counterpart of a Kafka Connect worker's converters and client settings.
+
+use twinfeed_connectors::Direction;
+
+use super::{
+    classes::{CONSUMER_OVERRIDE_PREFIX, class_of},
+    connector::Config,
+};
+
+const CONVERTERS: [&str; 3] = ["key.converter", "value.converter", "header.converter"];
+
+/// Returns the configuration with the defaults that apply to it. The result is stored, so that every node runs the same.
+/// A connector that names a converter gets none of the default converter's settings.
+pub fn with_defaults(config: &Config, defaults: &Config) -> Config {
+    let is_sink = class_of(config).is_some_and(|class| class.direction == Direction::Sink);
+    let applies = |key: &str| match CONVERTERS.into_iter().find(|converter| key.starts_with(converter)) {
+        Some(converter) => !config.contains_key(converter),
+        None => is_sink || !key.starts_with(CONSUMER_OVERRIDE_PREFIX),
+    };
+    let all = defaults.iter().filter(|(key, _)| applies(key)).chain(config);
+    all.map(|(key, value)| (key.clone(), value.clone())).collect()
+}

@@ -1,0 +1,112 @@
+//! The handling of a record that cannot be converted or written: `errors.*`.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use twinfeed_connectors::{TaskError, TopicPartition};
+use twinfeed_transform::{Encoded, Failure};
+
+use super::status::Counts;
+use crate::{
+    kafka::task::TaskRecord,
+    model::{spec::ErrorPolicy, task::TaskId},
+};
+
+const DATA_EXCEPTION: &str = "org.apache.kafka.connect.errors.DataException";
+/// Limit on an error's text in a header, which may quote the record.
+const MESSAGE_CHARS_MAX: usize = 2_000;
+
+/// What is wrong with one record, in Kafka Connect's terms.
+#[derive(Debug, Clone)]
+pub(super) struct Fault {
+    stage: &'static str,
+    class: &'static str,
+    exception: &'static str,
+    message: String,
+    /// The message may quote the record.
+    is_sensitive: bool,
+}
+
+impl From<Failure> for Fault {
+    fn from(Failure { stage, class, exception, message }: Failure) -> Self {
+        // The commonest mistake has a fixed text, which names the cure.
+        let is_sensitive = !message.starts_with("JsonConverter with schemas.enable requires");
+        Self { stage: stage.name(), class, exception, message, is_sensitive }
+    }
+}
+
+impl Fault {
+    /// Creates the fault of a connector class, or of the producer. `message` does not quote the record.
+    pub(super) fn new(stage: &'static str, class: &'static str, message: String) -> Self {
+        Self { stage, class, exception: DATA_EXCEPTION, message, is_sensitive: false }
+    }
+}
+
+/// Applies the error policy of one task.
+#[derive(Clone)]
+pub(super) struct BadRecords {
+    pub(super) task: TaskId,
+    pub(super) policy: ErrorPolicy,
+}
+
+/// Where a sink has read a record.
+pub(super) type Origin<'a> = Option<(&'a TopicPartition, i64)>;
+
+impl BadRecords {
+    fn describe(&self, fault: &Fault, origin: Origin<'_>) -> String {
+        let place = origin.map(|(at, offset)| format!("offset {offset} of {}-{}: ", at.topic, at.partition));
+        let (place, Fault { stage, class, exception, message, .. }) = (place.unwrap_or_default(), fault);
+        if fault.is_sensitive && !self.policy.quotes_records {
+            return format!(
+                "{place}{exception} in stage {stage} in {class} (errors.log.include.messages=true shows why)"
+            );
+        }
+        format!("{place}{message:.MESSAGE_CHARS_MAX$} (stage {stage})")
+    }
+
+    /// Returns the error with which a task that is not tolerant fails.
+    pub(super) fn failure(&self, fault: &Fault, origin: Origin<'_>) -> TaskError {
+        let text = self.describe(fault, origin);
+        TaskError::Failed(format!("bad record: {text}; with errors.tolerance=all the task would continue after it"))
+    }
+
+    /// Counts a tolerated record, and returns its dead letter if there is a topic for that.
+    pub(super) fn skip(
+        &self,
+        fault: &Fault,
+        (record, origin): (&Encoded, Origin<'_>),
+        counts: &mut Counts,
+    ) -> Option<TaskRecord> {
+        counts.skipped += 1;
+        counts.first_fault.get_or_insert_with(|| self.describe(fault, origin));
+        if self.policy.logs_each {
+            tracing::warn!(task = %self.task, error = self.describe(fault, origin), "task.bad_record");
+        }
+        let topic = self.policy.dead_letter_topic.as_deref()?.into();
+        counts.dead_letters += 1;
+        // Without its timestamp, so that retention counts from now.
+        let mut record = Encoded { topic, timestamp_ms: None, ..record.clone() };
+        if self.policy.has_context_headers {
+            record.headers.extend(self.context(fault, origin));
+        }
+        Some(TaskRecord { partition: 0, record })
+    }
+
+    fn context(&self, fault: &Fault, origin: Origin<'_>) -> impl Iterator<Item = (Arc<str>, Option<Bytes>)> {
+        let place = origin.map(|(at, offset)| {
+            [("topic", at.topic.to_string()), ("partition", at.partition.to_string()), ("offset", offset.to_string())]
+        });
+        let message = format!("{:.MESSAGE_CHARS_MAX$}", fault.message);
+        let error = [
+            ("connector.name", self.task.connector.clone()),
+            ("task.id", self.task.index.to_string()),
+            ("stage", fault.stage.to_owned()),
+            ("class.name", fault.class.to_owned()),
+            ("exception.class.name", fault.exception.to_owned()),
+            ("exception.message", message.clone()),
+            ("exception.stacktrace", format!("{}: {message}", fault.exception)),
+        ];
+        let all = place.into_iter().flatten().chain(error);
+        all.map(|(name, value)| (format!("__connect.errors.{name}").into(), Some(value.into())))
+    }
+}

@@ -1,0 +1,250 @@
+//! One attempt of a source task: fence, confirm, read the offsets, then write records and offsets in one transaction
+//! after another. The next records are polled while a transaction commits.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use twinfeed_connectors::{Polled, Source, SourceTask, TaskError, Unreadable};
+use twinfeed_transform::{ConnectRecord, Encoded};
+
+use super::{
+    bad_records::{BadRecords, Fault},
+    runner::Attempt,
+    status::Counts,
+    topics,
+};
+use crate::{
+    kafka::{
+        TopicInfo,
+        task::{ProducerIdentity, SourceOffsets, StoredOffsets, TaskProducer, TaskRecord, blocking},
+    },
+    model::{
+        spec::{TaskSpec, check_topic_name},
+        task::TaskPhase,
+    },
+    records::partition_of,
+};
+
+/// Limits on what has been polled and not yet committed, and so on one transaction. A single poll may exceed the bytes.
+const PENDING_BYTES_MAX: usize = 8 << 20;
+const PENDING_POLLS_MAX: usize = 64;
+/// What a record costs beyond its key and value, here and in librdkafka.
+const RECORD_OVERHEAD_BYTES: usize = 100;
+const PRODUCER_CLASS: &str = "org.apache.kafka.clients.producer.KafkaProducer";
+
+/// A poll that is ready for Kafka.
+struct Ready {
+    records: Vec<TaskRecord>,
+    topics: BTreeSet<Arc<str>>,
+    counts: Counts,
+    /// The poll, without its records.
+    rest: Polled,
+    _space: OwnedSemaphorePermit,
+}
+
+/// The producer of an attempt, and the offsets from which it started.
+struct Log {
+    producer: TaskProducer,
+    offsets: SourceOffsets,
+    stored: StoredOffsets,
+}
+
+pub(super) async fn run(attempt: &Attempt<'_>, source: &dyn Source) -> Result<(), TaskError> {
+    let status = &attempt.runner.status;
+    let log = Arc::new(status.step("Kafka", take_over(attempt)).await?);
+    let task = status.step("the source", source.open(&attempt.context, &log.stored.offsets())).await?;
+    let (polls, ready) = mpsc::channel(PENDING_POLLS_MAX);
+    let reading = async { Ok(attempt.stop.run_until_cancelled(read(attempt, task, polls)).await) };
+    // What was polled before the source failed is still committed.
+    let (read, ()) = tokio::try_join!(reading, write(attempt, &log, ready))?;
+    read.unwrap_or(Ok(()))
+}
+
+/// Makes this task the only one that can commit offsets for its source partitions, and reads those.
+async fn take_over(attempt: &Attempt<'_>) -> Result<Log, TaskError> {
+    let Attempt { runner, spec, kafka, context, .. } = attempt;
+    let generation = format!("{}/{}", context.cluster, runner.connector.configured);
+    let transactional_id = format!("twinfeed.{}.{}/{}", context.cluster, runner.id, runner.connector.configured);
+    let me = ProducerIdentity { transactional_id, generation };
+    let default_topic = || SourceOffsets::default_topic(runner.raft.state().borrow().cluster_name());
+    let topic = spec.offsets_topic.clone().unwrap_or_else(default_topic);
+    let (creation, known) = (topics::creation(spec, &topic, kafka), runner.topics.names());
+    let (options, name) = (kafka.clone(), context.connector.clone());
+    let (mut log, earlier) = blocking(move || {
+        let offsets = SourceOffsets::open(&options, &topic, &name, &creation)?;
+        let topics = known.iter().map(AsRef::as_ref).chain([offsets.topic()]);
+        let producer = TaskProducer::open(&options, Some(&me.transactional_id), topics)?;
+        let stored = offsets.read()?;
+        if !stored.producers().any(|listed| listed == me) {
+            producer.write(&[offsets.producer_record(&stored, &me, true)])?;
+        }
+        let earlier: Vec<_> = stored.producers().filter(|listed| listed.generation != me.generation).collect();
+        Ok((Log { producer, offsets, stored }, earlier))
+    })
+    .await?;
+    // This producer is listed, so the tasks of any later configuration will find and fence it.
+    runner.confirm().await?;
+    blocking(move || {
+        if !earlier.is_empty() {
+            log.offsets.fence(&earlier)?;
+            let removals: Vec<_> =
+                earlier.iter().map(|it| log.offsets.producer_record(&log.stored, it, false)).collect();
+            log.producer.write(&removals)?;
+            log.stored = log.offsets.read()?;
+        }
+        Ok(log)
+    })
+    .await
+}
+
+async fn read(
+    attempt: &Attempt<'_>,
+    mut task: Box<dyn SourceTask>,
+    polls: mpsc::Sender<Ready>,
+) -> Result<(), TaskError> {
+    let Attempt { runner, spec, kafka, .. } = attempt;
+    let space = Arc::new(Semaphore::new(PENDING_BYTES_MAX));
+    for turn in 0.. {
+        let mut rest = runner.status.step("the source", task.poll()).await?;
+        let (converter, polled, pause) = (spec.clone(), std::mem::take(&mut rest.records), rest.pause);
+        let converted =
+            blocking(move || Ok(polled.into_iter().map(|it| convert(&converter, it)).collect::<Vec<_>>())).await?;
+        let mut topics = BTreeMap::new();
+        for record in converted.iter().flatten().flatten() {
+            if !topics.contains_key(&record.topic) {
+                topics.insert(record.topic.clone(), runner.topics.get(&record.topic, spec, kafka).await?);
+            }
+        }
+        let (records, counts) = place(converted, &topics, turn, &attempt.bad_records)?;
+        let records = fit_dead_letters(attempt, records, &counts).await?;
+        let bytes: usize = records.iter().map(|it| size(&it.record) + RECORD_OVERHEAD_BYTES).sum();
+        let Ok(_space) = space.clone().acquire_many_owned(bytes.min(PENDING_BYTES_MAX) as u32).await else { break };
+        if polls.send(Ready { records, topics: topics.into_keys().collect(), counts, rest, _space }).await.is_err() {
+            break;
+        }
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+    }
+    Ok(())
+}
+
+/// A record for Kafka, none if it was filtered, or its fault with the content for a dead letter.
+type Converted = Result<Option<Encoded>, Box<(Fault, Encoded)>>;
+
+fn convert(spec: &TaskSpec, polled: Result<ConnectRecord, Unreadable>) -> Converted {
+    let letter = |value| Encoded {
+        topic: "".into(),
+        partition: None,
+        timestamp_ms: None,
+        key: None,
+        value,
+        headers: Vec::new(),
+    };
+    let unreadable = |it: Unreadable| (Fault::new("TASK_POLL", spec.class.name(), it.reason), letter(Some(it.content)));
+    let record = polled.map_err(unreadable)?;
+    let original = record.value.clone();
+    let encoded = spec.chain.encode(record).map_err(|failure| {
+        let json = original.value.to_json(original.schema.as_deref()).ok();
+        (failure.into(), letter(json.map(Into::into)))
+    })?;
+    match encoded.as_ref().map(|it| check_topic_name(&it.topic)) {
+        Some(Err(why)) => Err(Box::new((refused(why.to_owned()), encoded.unwrap_or_else(|| letter(None))))),
+        _ => Ok(encoded),
+    }
+}
+
+fn refused(why: String) -> Fault {
+    Fault::new("KAFKA_PRODUCE", PRODUCER_CLASS, why)
+}
+
+fn size(record: &Encoded) -> usize {
+    let headers = record.headers.iter().map(|(name, value)| name.len() + value.as_ref().map_or(0, |it| it.len()) + 10);
+    [&record.key, &record.value].into_iter().flatten().map(|it| it.len()).chain(headers).sum()
+}
+
+/// Chooses the partitions, and applies the error policy. Records without a key take the partitions in turn, by poll.
+fn place(
+    converted: Vec<Converted>,
+    topics: &BTreeMap<Arc<str>, TopicInfo>,
+    turn: usize,
+    bad_records: &BadRecords,
+) -> Result<(Vec<TaskRecord>, Counts), TaskError> {
+    let (mut records, mut counts) = (Vec::with_capacity(converted.len()), Counts::default());
+    for outcome in converted {
+        let (fault, content) = match outcome {
+            Ok(None) => {
+                counts.filtered += 1;
+                continue;
+            }
+            Ok(Some(record)) => {
+                let (TopicInfo { partitions, record_bytes_max }, bytes) = (topics[&record.topic], size(&record));
+                if bytes <= record_bytes_max {
+                    let keyed = record.key.as_ref().map(|key| partition_of(key, partitions as i32));
+                    let partition = record.partition.or(keyed).unwrap_or((turn % partitions.max(1)) as i32);
+                    records.push(TaskRecord { partition, record });
+                    counts.written += 1;
+                    continue;
+                }
+                let topic = &record.topic;
+                let why =
+                    format!("it has {bytes} bytes, and max.message.bytes of topic {topic} allows {record_bytes_max}");
+                (refused(why), record)
+            }
+            Err(bad) => *bad,
+        };
+        if !bad_records.policy.is_tolerant {
+            return Err(bad_records.failure(&fault, None));
+        }
+        records.extend(bad_records.skip(&fault, (&content, None), &mut counts));
+    }
+    Ok((records, counts))
+}
+
+/// Creates the dead letter topic if it is needed, and shortens the letters that it would refuse.
+async fn fit_dead_letters(
+    attempt: &Attempt<'_>,
+    mut records: Vec<TaskRecord>,
+    counts: &Counts,
+) -> Result<Vec<TaskRecord>, TaskError> {
+    let Some(topic) = attempt.spec.errors.dead_letter_topic.as_deref().filter(|_| counts.dead_letters > 0) else {
+        return Ok(records);
+    };
+    let bytes_max = attempt.runner.topics.get(&topic.into(), &attempt.spec, &attempt.kafka).await?.record_bytes_max;
+    for TaskRecord { record, .. } in records.iter_mut().filter(|it| &*it.record.topic == topic) {
+        let excess = size(record).saturating_sub(bytes_max);
+        record.value.iter_mut().for_each(|value| value.truncate(value.len().saturating_sub(excess)));
+    }
+    Ok(records)
+}
+
+async fn write(attempt: &Attempt<'_>, log: &Arc<Log>, mut ready: mpsc::Receiver<Ready>) -> Result<(), TaskError> {
+    let (status, mut polls) = (&attempt.runner.status, Vec::new());
+    while ready.recv_many(&mut polls, PENDING_POLLS_MAX).await > 0 {
+        let (mut records, mut offsets, mut counts) = (Vec::new(), BTreeMap::new(), Counts::default());
+        for poll in &mut polls {
+            records.append(&mut poll.records);
+            counts.add(std::mem::take(&mut poll.counts));
+            let changed =
+                poll.rest.offsets.iter().map(|it| log.offsets.record(&log.stored, &it.partition, Some(&it.offset)));
+            offsets.extend(changed.map(|it| (it.record.key.clone(), it)));
+        }
+        records.extend(offsets.into_values());
+        if !records.is_empty() {
+            let log = log.clone();
+            status.step("Kafka", blocking(move || log.producer.write(&records))).await?;
+        }
+        if counts.written + counts.filtered + counts.skipped > 0 {
+            status.committed(counts, polls.iter().flat_map(|poll| &poll.topics).map(AsRef::as_ref));
+        }
+        for Ready { rest, .. } in polls.drain(..) {
+            rest.notices.iter().for_each(|notice| status.event("task.notice", &format!("reports: {notice}")));
+            status.set_lag(rest.lag);
+            status.set_phase(TaskPhase::Running, rest.remark.as_deref().unwrap_or_default());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,122 @@
+//! Starts and stops this node's tasks to match the cluster state, and publishes their reports.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    runner::{Runner, TaskSettings},
+    status::Status,
+    topics::Topics,
+};
+use crate::{
+    control::Task,
+    model::{
+        ids::Epoch,
+        task::{TaskId, TaskPhase, TaskReports},
+    },
+    raft::RaftHandle,
+    supervise::{Spawner, TaskError, TaskHandle, TaskKind},
+};
+
+/// Interval at which reports are published, and ended tasks are replaced.
+const TICK: Duration = Duration::from_millis(200);
+
+/// The tasks of this node.
+pub(crate) struct TaskWorker {
+    raft: RaftHandle,
+    settings: TaskSettings,
+    spawner: Spawner,
+    running: BTreeMap<TaskId, RunningTask>,
+    reports: watch::Sender<TaskReports>,
+}
+
+struct RunningTask {
+    epoch: Epoch,
+    status: Arc<Status>,
+    handle: TaskHandle,
+    is_stopping: bool,
+}
+
+impl TaskWorker {
+    pub(crate) fn new(raft: RaftHandle, settings: TaskSettings, spawner: Spawner) -> Self {
+        Self { raft, settings, spawner, running: BTreeMap::new(), reports: watch::Sender::default() }
+    }
+
+    pub(crate) fn reports(&self) -> watch::Receiver<TaskReports> {
+        self.reports.subscribe()
+    }
+
+    /// Runs until `stop`, then stops every task.
+    pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<(), TaskError> {
+        let (mut state, mut tick) = (self.raft.state(), tokio::time::interval(TICK));
+        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                () = stop.cancelled() => break,
+                changed = state.changed() => changed?,
+                _ = tick.tick() => {}
+            }
+            // While the log is replayed, the state shows assignments of the past.
+            if self.raft.status().borrow().applied_index >= self.raft.log_index_at_start() {
+                self.reconcile();
+                self.publish();
+            }
+        }
+        self.running.values().for_each(|task| task.handle.cancel());
+        for task in self.running.values() {
+            task.handle.ended().await;
+        }
+        Ok(())
+    }
+
+    fn reconcile(&mut self) {
+        let (state, me) = (self.raft.state().borrow().clone(), self.raft.node_id());
+        let mine = state.running_tasks().filter(|task| task.node() == Some(me));
+        let wanted: BTreeMap<TaskId, Task<'_>> = mine.map(|task| (task.id(), task)).collect();
+        for (id, running) in &mut self.running {
+            if wanted.get(id).is_none_or(|task| task.epoch() != running.epoch) {
+                running.is_stopping = true;
+                running.handle.cancel();
+            } else if running.handle.is_ended() {
+                running.status.set_phase(TaskPhase::Failed, "it panicked; see the node's log");
+            }
+        }
+        // A task starts only once its predecessor has released its files and connections.
+        self.running.retain(|_, running| !(running.is_stopping && running.handle.is_ended()));
+        for (id, task) in wanted {
+            if !self.running.contains_key(&id) {
+                let started = self.start(&task);
+                self.running.insert(id, started);
+            }
+        }
+    }
+
+    fn start(&self, task: &Task<'_>) -> RunningTask {
+        let (id, epoch, settings) = (task.id(), task.epoch(), self.settings.clone());
+        let status = Arc::new(Status::new(id.clone(), settings.node.clone(), epoch, settings.emit.clone()));
+        let name = id.to_string();
+        let runner = Runner {
+            id,
+            epoch,
+            count: task.set.assignments.len() as u32,
+            connector: task.connector.clone(),
+            raft: self.raft.clone(),
+            settings,
+            status: status.clone(),
+            topics: Topics::default(),
+        };
+        let handle = self.spawner.spawn(TaskKind::Writer, name, |stop| async move {
+            runner.run(stop).await;
+            Ok(())
+        });
+        RunningTask { epoch, status, handle, is_stopping: false }
+    }
+
+    fn publish(&self) {
+        self.running.values().for_each(|running| running.status.report_skipped(false));
+        let reports = self.running.iter().map(|(id, running)| (id.to_string(), Arc::new(running.status.report())));
+        self.reports.send_replace(reports.collect());
+    }
+}
