@@ -117,6 +117,33 @@ fn commands_are_golden() {
             Command::MoveToOwnWriter { name: c(), revision: 3, epoch: Epoch(5) },
             r#"{"MoveToOwnWriter":{"name":"c","revision":3,"epoch":5}}"#,
         ),
+        (
+            Command::CreateTaskConnector {
+                name: c(),
+                config: config(),
+                target: TargetState::Paused,
+                layout: TaskLayout { count: 2, node: None },
+            },
+            r#"{"CreateTaskConnector":{"name":"c","config":{"k":"v"},"target":"Paused","layout":{"count":2,"node":null}}}"#,
+        ),
+        (
+            Command::UpdateTaskConnector {
+                name: c(),
+                config: config(),
+                expected_revision: 3,
+                layout: TaskLayout { count: 1, node: Some(c()) },
+            },
+            r#"{"UpdateTaskConnector":{"name":"c","config":{"k":"v"},"expected_revision":3,"layout":{"count":1,"node":"c"}}}"#,
+        ),
+        (
+            Command::AssignTask {
+                task: TaskId { connector: c(), index: 1 },
+                expected_epoch: Epoch(5),
+                node: 7,
+                by_hand: true,
+            },
+            r#"{"AssignTask":{"task":{"connector":"c","index":1},"expected_epoch":5,"node":7,"by_hand":true}}"#,
+        ),
     ]);
 }
 
