@@ -153,7 +153,9 @@ impl Url {
             Some(rest) => rest.split_once('/').unwrap_or((rest, "")),
             None if self.dialect == Dialect::Postgres => ("", location.strip_prefix('/').unwrap_or(location)),
             None => {
-                return Err("// must follow the scheme; loadbalance:, replication: and similar modes are not supported");
+                return Err(
+                    "// must follow the scheme; loadbalance:, replication: and similar modes are not supported",
+                );
             }
         };
         let default_port = if self.dialect == Dialect::Postgres { 5432 } else { 3306 };
