@@ -1,9 +1,8 @@
-//! Connector definitions in files. `source` reads a file and `encoding` decodes it; `json`, `yaml` and `properties` parse
+//! Connector definitions in files. `source` reads a file; `json`, `yaml` and `properties` parse
 //! it into a `tree`, in which `connect` and `kubernetes` find the connectors. A key is used, or named in an error or a
 //! warning. Validating the configuration is left to the cluster.
 
 mod connect;
-mod encoding;
 mod json;
 mod kubernetes;
 mod problem;
@@ -17,10 +16,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use twinfeed_properties::encoding::{self, Decoded};
 use twinfeed_proto::admin::TargetState;
 
 use self::{
-    encoding::Decoded,
     problem::{FORMATS, Problem},
     tree::Node,
 };
@@ -99,7 +98,9 @@ pub(crate) fn read_one(path: &Path, output: Output) -> Result<Definition, Error>
 /// # Errors
 /// [`Error::Usage`] if the file is unreadable, too large, or not in a Unicode encoding.
 pub(crate) fn contents(path: &Path) -> Result<String, Error> {
-    encoding::decode(source::bytes(path)?).and_then(Decoded::unicode).map_err(|problem| problem.in_file(path))
+    encoding::decode(source::bytes(path)?)
+        .and_then(Decoded::unicode)
+        .map_err(|error| Problem::from(error).in_file(path))
 }
 
 /// Parses a bare configuration map, as `connector edit` shows it.

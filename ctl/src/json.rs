@@ -7,7 +7,7 @@ use prost_types::Timestamp;
 use serde_json::{Value, json};
 use twinfeed_proto::admin::{
     CompareConnectorResponse, ComparedLine, Connector, ConnectorStatus, Event, FailoverConnectorResponse,
-    GetStatusResponse, Member, SamplePair, Subscription, Token, UpgradeClusterResponse, WhoAmIResponse,
+    GetStatusResponse, Member, SamplePair, Subscription, Task, Token, UpgradeClusterResponse, WhoAmIResponse,
 };
 
 use crate::text::rfc3339;
@@ -82,6 +82,25 @@ fn status(s: &ConnectorStatus) -> Value {
         "skewMs": s.skew_ms.to_string(),
         "reserve": s.reserve,
         "faultsCovered": s.faults_covered,
+        "tasks": s.tasks.iter().map(task).collect::<Vec<_>>(),
+        "lag": s.lag.map(|lag| lag.to_string()),
+    })
+}
+
+fn task(t: &Task) -> Value {
+    json!({
+        "index": t.index,
+        "state": t.state().as_str_name(),
+        "message": t.message,
+        "note": t.note,
+        "node": t.node,
+        "epoch": t.epoch.to_string(),
+        "recordsCommitted": t.records_committed.to_string(),
+        "recordsFiltered": t.records_filtered.to_string(),
+        "recordsSkipped": t.records_skipped.to_string(),
+        "deadLetters": t.dead_letters.to_string(),
+        "lag": t.lag.map(|lag| lag.to_string()),
+        "lastCommitTime": moment(t.last_commit_time.as_ref()),
     })
 }
 

@@ -76,3 +76,20 @@ tests:
   - {series: 'twinfeed_feed_connected{cluster="b",connector="c",feed="primary"}', values: '1x20'}
   alert_rule_test:
   - {eval_time: 5m, alertname: WebSocketDisconnected, exp_alerts: [{exp_labels: {cluster: a, connector: c, severity: critical}}]}
+# A steady lag does not alert. One that grows does, and so does one that is not worked off.
+- interval: 30s
+  input_series:
+  - {series: 'twinfeed_task_lag{connector="steady",task="0"}', values: '500x80'}
+  - {series: 'twinfeed_task_lag{connector="slow",task="0"}', values: '0+100x80'}
+  - {series: 'twinfeed_task_lag{connector="held",task="0"}', values: '7x80'}
+  - {series: 'twinfeed_task_last_commit_timestamp_seconds{connector="steady",task="0"}', values: '1+30x80'}
+  - {series: 'twinfeed_task_last_commit_timestamp_seconds{connector="slow",task="0"}', values: '1+30x80'}
+  - {series: 'twinfeed_task_last_commit_timestamp_seconds{connector="held",task="0"}', values: '1x80'}
+  - {series: 'twinfeed_task_records_skipped_total{connector="steady",task="0"}', values: '3x80'}
+  - {series: 'twinfeed_task_records_skipped_total{connector="slow",task="0"}', values: '0x55 1x25'}
+  - {series: 'twinfeed_task_last_gap_timestamp_seconds{connector="slow",task="0"}', values: '_x55 1650x25'}
+  alert_rule_test:
+  - {eval_time: 30m, alertname: TaskFallingBehind, exp_alerts: [{exp_labels: {connector: slow, task: "0", severity: warning}}]}
+  - {eval_time: 30m, alertname: TaskStalled, exp_alerts: [{exp_labels: {connector: held, task: "0", severity: warning}}]}
+  - {eval_time: 30m, alertname: TaskSkipsRecords, exp_alerts: [{exp_labels: {connector: slow, severity: warning}}]}
+  - {eval_time: 30m, alertname: GapReported, exp_alerts: [{exp_labels: {connector: slow, severity: critical}}]}

@@ -19,7 +19,7 @@ groups:
   # so the second condition looks for a connected subscription that receives nothing.
   - {alert: LineBehind, expr: 'max by (cluster, connector, feed)(twinfeed_line_behind_seconds) > 0 or (sum by (cluster, connector, feed)(increase(twinfeed_messages_received_total[2m])) == 0 and on(cluster, connector, feed) max by (cluster, connector, feed)(twinfeed_feed_connected) == 1 and on(cluster, connector) sum by (cluster, connector)(increase(twinfeed_messages_received_total[2m])) > 0)', for: 1m, labels: {severity: warning}}
   - {alert: FeedLinesDiffer, expr: 'max by (cluster, connector, feed)(twinfeed_feed_alone_ratio) > 0.01', for: 10m, labels: {severity: warning}}
-  - {alert: GapReported, expr: 'time() - max by (cluster, connector)(twinfeed_last_gap_timestamp_seconds) < 600', labels: {severity: critical}}
+  - {alert: GapReported, expr: 'time() - max by (cluster, connector)(twinfeed_last_gap_timestamp_seconds or twinfeed_task_last_gap_timestamp_seconds) < 600', labels: {severity: critical}}
   - {alert: LowThroughput, expr: 'sum by (cluster, connector)(rate(twinfeed_messages_received_total[5m])) < 1 and on(cluster, connector) sum by (cluster, connector)(rate(twinfeed_messages_received_total[1h])) > 1', for: 5m, labels: {severity: warning}}
   - {alert: NoMessagesReceived, expr: 'sum by (cluster, connector)(rate(twinfeed_messages_received_total[10m])) == 0 and on(cluster, connector) max by (cluster, connector)(twinfeed_feed_last_message_timestamp_seconds) > 0', for: 10m, labels: {severity: critical}}
   - {alert: StaleFeed, expr: 'time() - max by (cluster, connector)(twinfeed_feed_last_message_timestamp_seconds) > 300', labels: {severity: warning}}
@@ -29,6 +29,9 @@ groups:
   - {alert: HighProcessingLag, expr: 'max by (cluster, connector)(twinfeed_unacked_records) > 10000', for: 5m, labels: {severity: warning}}
   - {alert: QueueNearlyFull, expr: 'max by (cluster, connector)(connector:twinfeed_queue_utilization:ratio) > 0.8', for: 1m, labels: {severity: critical}}
   - {alert: FrequentReconnections, expr: 'sum by (cluster, connector, feed)(increase(twinfeed_feed_reconnects_total[5m])) > 10 or sum by (cluster, connector, feed)(increase(twinfeed_feed_reconnects_total[1h])) > 5', labels: {severity: warning}}
+  - {alert: TaskFallingBehind, expr: 'min by (cluster, connector, task)(min_over_time(twinfeed_task_lag[5m])) > max by (cluster, connector, task)(max_over_time(twinfeed_task_lag[5m] offset 10m))', for: 10m, labels: {severity: warning}}
+  - {alert: TaskStalled, expr: 'max by (cluster, connector, task)(twinfeed_task_lag) > 0 unless sum by (cluster, connector, task)(changes(twinfeed_task_last_commit_timestamp_seconds[5m])) > 0', for: 10m, labels: {severity: warning}}
+  - {alert: TaskSkipsRecords, expr: 'sum by (cluster, connector)(increase(twinfeed_task_records_skipped_total[10m])) > 0', labels: {severity: warning}}
   - {alert: RaftNoLeader, expr: 'max by (cluster)(twinfeed_raft_has_leader) == 0', for: 30s, labels: {severity: critical}}
   - {alert: RaftQuorumAtRisk, expr: 'sum by (cluster)(up{job="twinfeed"}) <= floor(max by (cluster)(twinfeed_raft_voters) / 2) + 1 and sum by (cluster)(up{job="twinfeed"}) < max by (cluster)(twinfeed_raft_voters)', for: 2m, labels: {severity: warning}}
   - {alert: RaftLeaderFlapping, expr: 'increase(twinfeed_raft_leader_changes_total[1h]) > 3', labels: {severity: warning}}

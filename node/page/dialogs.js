@@ -50,7 +50,7 @@ function tell(text) {
 }
 
 export function pause(stream) {
-  const content = h("p", {}, "The subscriptions and the producer are closed. ", h("b", {}, "Messages that the feed sends until you resume are lost."), " The connector stays assigned to its nodes.");
+  const content = stream.tasks.length > 0 ? h("p", {}, "The tasks stop, and continue from their offsets when you resume.") : h("p", {}, "The subscriptions and the producer are closed. ", h("b", {}, "Messages that the feed sends until you resume are lost."), " The connector stays assigned to its nodes.");
   const act = async () => {
     await ask(`../connectors/${name(stream.name)}/pause`, { method: "PUT" });
     return `${stream.name} is paused.`;
@@ -59,7 +59,7 @@ export function pause(stream) {
 }
 
 export function resume(stream) {
-  const content = h("p", {}, "The subscriptions reconnect, and messages are written from then on.");
+  const content = h("p", {}, stream.tasks.length > 0 ? "The tasks continue from their offsets." : "The subscriptions reconnect, and messages are written from then on.");
   const act = async () => {
     await ask(`../connectors/${name(stream.name)}/resume`, { method: "PUT" });
     return `${stream.name} is resumed.`;
@@ -70,7 +70,7 @@ export function resume(stream) {
 export function restart(stream) {
   const content = [
     h("p", {}, "The connector has failed: ", h("b", {}, stream.message || "see the logs of its nodes"), "."),
-    h("p", {}, "Both subscriptions and the producer restart. If the cause persists, the connector fails again."),
+    h("p", {}, stream.tasks.length > 0 ? "The tasks restart." : "Both subscriptions and the producer restart.", " If the cause persists, the connector fails again."),
   ];
   const act = async () => {
     await ask(`../connectors/${name(stream.name)}/restart`, { method: "POST" });

@@ -23,7 +23,7 @@ const COLUMNS = [
   { sort: "rate", title: "Rate/s", number: true },
   { sort: "copies", title: "Copies", number: true, wide: true, hint: "Share of the received frames that were duplicates" },
   { sort: "skew", title: "Skew", number: true, wide: true, hint: "Usual delay between the two copies of a message" },
-  { sort: "waiting", title: "Waiting", number: true, hint: "Records waiting for Kafka" },
+  { sort: "waiting", title: "Waiting", number: true, hint: "Records waiting for Kafka, or the lag of a connector's tasks" },
   { sort: "silence", title: "Silent", number: true, wide: true, hint: "Time since the last message on any subscription" },
 ];
 
@@ -110,6 +110,8 @@ function row(stream, nowMs) {
   const silent = silence(stream, nowMs);
   const said = stream.message || stream.note;
   const runs = stream.state === "running";
+  const hasTasks = stream.tasks.length > 0;
+  const waiting = hasTasks ? stream.lag : stream.state === "unknown" ? null : stream.waiting;
   const line = (role) => {
     const subscription = stream.subscriptions.find((line) => line.role === role);
     if (!subscription || ["paused", "stopped"].includes(stream.state)) return "–";
@@ -125,8 +127,8 @@ function row(stream, nowMs) {
     h("td", { class: "wide" }, line("secondary")),
     h("td", { class: "number" }, runs ? rate(stream.rate) : "–"),
     h("td", { class: "number wide" }, stream.received ? percent(stream.copies / stream.received) : "–"),
-    h("td", { class: "number wide" }, runs ? `${stream.skew_ms} ms` : "–"),
-    h("td", { class: "number" }, stream.state === "unknown" ? "–" : count(stream.waiting)),
+    h("td", { class: "number wide" }, runs && !hasTasks ? `${stream.skew_ms} ms` : "–"),
+    h("td", { class: "number" }, waiting === null ? "–" : count(waiting)),
     h("td", { class: "number wide" }, silent === null ? "–" : span(silent)),
   ]);
 }

@@ -29,8 +29,11 @@ export function told({ head, stream, config }) {
   charts.latency.add(head.now_ms, [stream.p99_ms, stream.p50_ms]);
   events.follow(head.events, head.node, stream.name);
   show(at("stream-head"), title(stream, head.caller));
-  show(at("lines"), lines(stream, head.now_ms));
-  show(at("facts"), facts(stream));
+  const hasTasks = stream.tasks.length > 0;
+  at("stream-latency").hidden = hasTasks;
+  show(at("lines-title"), hasTasks ? "Tasks" : "Subscriptions");
+  show(at("lines"), (hasTasks ? tasks : lines)(stream, head.now_ms));
+  show(at("facts"), list(hasTasks ? taskFacts(stream) : facts(stream)));
   show(at("configuration"), configuration(config));
 }
 
@@ -72,9 +75,35 @@ function lines(stream, nowMs) {
   return h("table", {}, h("thead", {}, h("tr", {}, titles.map(([title, kind]) => h("th", { scope: "col", class: kind }, title)))), h("tbody", {}, stream.subscriptions.map(row)));
 }
 
+const known = (number) => (number === null ? "–" : count(number));
+
+function tasks(stream, nowMs) {
+  const row = (task) =>
+    h("tr", { "data-key": `task-${task.index}` }, [
+      h("th", { scope: "row" }, String(task.index)),
+      h("td", {}, task.node || "–"),
+      h("td", {}, state(task), task.message && h("small", {}, task.message)),
+      h("td", { class: "number" }, known(task.lag)),
+      h("td", { class: "number" }, known(task.committed)),
+      h("td", { class: "number wide" }, known(task.skipped)),
+      h("td", { class: "number wide" }, task.last_commit_ms ? span(nowMs - task.last_commit_ms) : "–"),
+    ]);
+  const titles = [["Task"], ["Node"], ["State"], ["Lag", "number"], ["Written", "number"], ["Bad records", "number wide"], ["Since commit", "number wide"]];
+  return h("table", {}, h("thead", {}, h("tr", {}, titles.map(([title, kind]) => h("th", { scope: "col", class: kind }, title)))), h("tbody", {}, stream.tasks.map(row)));
+}
+
+function taskFacts(stream) {
+  return [
+    ["Topics", stream.topic || "–"],
+    ["Lag", known(stream.lag)],
+    ["Created", time(stream.created_ms)],
+    ["Changed", time(stream.updated_ms)],
+  ];
+}
+
 function facts(stream) {
   const copies = stream.received ? `${count(stream.copies)} (${percent(stream.copies / stream.received)})` : "–";
-  const pairs = [
+  return [
     ["Topic", stream.topic],
     ["Owner", stream.owner || "–"],
     ["Standby", stream.standby || "–"],
@@ -88,6 +117,9 @@ function facts(stream) {
     ["Created", time(stream.created_ms)],
     ["Changed", time(stream.updated_ms)],
   ];
+}
+
+function list(pairs) {
   return h("dl", {}, pairs.filter(Boolean).map(([term, value]) => h("div", {}, h("dt", {}, term), h("dd", {}, value))));
 }
 

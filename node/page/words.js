@@ -54,6 +54,7 @@ export function state(stream) {
 /** Whether a fault would lose something, in a word, in a sentence, and how bad that is. */
 export function redundancy(stream) {
   const alone = Math.max(0, ...stream.subscriptions.map((line) => line.alone));
+  if (stream.tasks.length > 0) return { level: "off", word: some(stream.tasks.length, "task"), text: "A task continues from its offsets after a fault, so it needs no standby." };
   if (stream.redundancy === "single") return { level: "off", word: "single", text: "Configured with one subscription: a failure of its node loses messages." };
   if (["paused", "stopped"].includes(stream.state)) return { level: "off", word: stream.state, text: "The feed is not being read." };
   if (stream.state === "unknown" && stream.subscriptions.every((line) => line.unknown)) return { level: "warn", word: "unknown", text: "This node cannot see the nodes of the stream." };

@@ -6,6 +6,7 @@
 mod aws_login;
 mod check;
 mod command;
+mod connectors;
 mod exposure;
 mod findings;
 mod kafka_login;
@@ -16,6 +17,8 @@ mod reference;
 mod secrets;
 mod source;
 mod traces;
+mod worker;
+mod worker_security;
 
 use std::{
     env, fs, io,
@@ -41,11 +44,13 @@ pub use crate::deprecated::config::*;
 use aws_login::AwsLogin;
 use check::Checker;
 pub use command::{Command, run};
+pub(crate) use connectors::ConnectorSettings;
 use exposure::{is_loopback, is_wildcard};
 pub use preflight::PreparedConfig;
 pub use reference::{document, paths, variables};
 pub use source::Problem;
 use source::{RawValue, ValueOrigin, Values};
+pub(crate) use worker::WorkerFile;
 
 /// Exit code for an invalid configuration (EX_CONFIG in sysexits.h). A restart will not help.
 pub const EXIT_CODE: u8 = 78;
@@ -211,6 +216,7 @@ pub struct LoadedConfig {
     pub warnings: Vec<String>,
     /// `None` if trace export is off.
     pub traces: Option<otlp::Options>,
+    pub(crate) connectors: ConnectorSettings,
     aws: AwsLogin,
     values: Values,
     /// The file's name, as errors show it.
@@ -218,6 +224,11 @@ pub struct LoadedConfig {
 }
 
 impl LoadedConfig {
+    /// Returns whether neither a file nor the environment sets a key.
+    pub(crate) fn is_default(&self, path: &str) -> bool {
+        self.values[path].1 == ValueOrigin::Default
+    }
+
     /// Renders the effective values as a configuration file, with the origin of each and with secrets redacted.
     pub fn effective(&self) -> String {
         reference::effective(&self.values)
@@ -247,16 +258,22 @@ fn lines(problems: &[Problem]) -> String {
 /// When the file cannot be read, or with every unknown key and invalid value.
 pub fn load(path: Option<&Path>) -> Result<LoadedConfig, ConfigError> {
     let text = path.map(read).transpose()?.unwrap_or_default();
+    let place = path.map_or("from the environment".to_owned(), |path| format!("`{}`", path.display()));
+    match parse(&text, &environment(), &hostname()) {
+        Ok(mut loaded) => {
+            loaded.connectors.files.denied.extend(path.map(Path::to_owned));
+            Ok(LoadedConfig { place, ..loaded })
+        }
+        Err(problems) => Err(ConfigError::Invalid { place, problems }),
+    }
+}
+
+fn environment() -> Vec<(String, String)> {
     // Variables that are not Unicode cannot be ours: our names and values are ASCII or UTF-8.
     let unicode = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
     };
-    let environment: Vec<(String, String)> = env::vars_os().filter_map(unicode).collect();
-    let place = path.map_or("from the environment".to_owned(), |path| format!("`{}`", path.display()));
-    match parse(&text, &environment, &hostname()) {
-        Ok(loaded) => Ok(LoadedConfig { place, ..loaded }),
-        Err(problems) => Err(ConfigError::Invalid { place, problems }),
-    }
+    env::vars_os().filter_map(unicode).collect()
 }
 
 fn read(path: &Path) -> Result<String, ConfigError> {
@@ -281,7 +298,14 @@ fn hostname() -> String {
 
 /// Parses and validates a configuration text together with an environment. Pure: `load` does the I/O.
 fn parse(text: &str, environment: &[(String, String)], hostname: &str) -> Result<LoadedConfig, Vec<Problem>> {
-    let (mut values, problems) = source::collect(text, environment);
+    validate(source::collect(text, environment), environment, hostname)
+}
+
+fn validate(
+    (mut values, problems): (Values, Vec<Problem>),
+    environment: &[(String, String)],
+    hostname: &str,
+) -> Result<LoadedConfig, Vec<Problem>> {
     default_feed_networks(&mut values);
     let mut checker = Checker { values: &values, problems };
     let mut config = build(&mut checker);
@@ -294,10 +318,11 @@ fn parse(text: &str, environment: &[(String, String)], hostname: &str) -> Result
     exposure::check(&mut checker, &config);
     let aws = aws_login::read(&mut checker, environment, &mut config);
     let traces = traces::read(environment, &mut checker.problems);
+    let connectors = connectors::read(&mut checker, &config);
     let problems = checker.problems;
     if problems.is_empty() {
         let warnings = warnings(&config);
-        Ok(LoadedConfig { config, warnings, traces, aws, values, place: String::new() })
+        Ok(LoadedConfig { config, warnings, traces, connectors, aws, values, place: String::new() })
     } else {
         Err(problems)
     }

@@ -6,7 +6,7 @@
 //! | 0 | `model` shared types · `telemetry` metrics and logs · `supervise` task spawning · `clock` · `queue` byte-bounded channel · `faults` for tests |
 //! | 1 | `control` state machine · `feed` WebSocket input · `records` message conversion · `events` event log · `relay_session` channels · `access` permissions · `taps` live message listeners · `spill` backlogs on disk |
 //! | 2 | `raft` replicated log · `kafka` fenced producer · `relay` standby to owner · `health` condition of streams and nodes · `aws` login to Amazon MSK |
-//! | 3 | `pipeline` one actor per writer · `coordinator` assignments, on the leader · `admin` the operator's use cases |
+//! | 3 | `pipeline` one actor per writer · `coordinator` assignments, on the leader · `task` file and database tasks · `admin` the operator's use cases |
 //! | 4 | `worker` runs this node's roles · `config` configuration file and environment · `api` gRPC, REST, page and probes |
 //! | 5 | `node` composition root · `tools` demo, feed, verify · `healthcheck` queries a health probe |
 

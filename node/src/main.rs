@@ -21,6 +21,8 @@ struct Arguments {
 enum Command {
     /// Run a node; by default, a single-node cluster with its data in ./twinfeed-data
     Node(node::Args),
+    /// Run Kafka Connect's worker and connector files as one process
+    Standalone(node::standalone::Args),
     /// Check whether a node on this machine is ready for work (exit 0 or 1), and print the reason
     Healthcheck(healthcheck::Args),
     /// Turn a stopped node into a cluster of one, after a majority of the nodes is lost for good
@@ -42,6 +44,7 @@ enum Command {
 pub(crate) fn main() -> ExitCode {
     match Arguments::parse().command {
         Command::Node(args) => node::run(&args),
+        Command::Standalone(args) => node::standalone::run(&args),
         Command::Healthcheck(args) => healthcheck::run(&args),
         Command::Recover(args) => node::recover::run(&args),
         Command::Demo(args) => tool(tools::demo::run(args)),

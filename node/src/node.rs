@@ -6,9 +6,11 @@ mod certificates;
 mod issuer_keys;
 mod listeners;
 mod metric_sources;
+mod options;
 mod own_process;
 mod readiness;
 pub mod recover;
+pub mod standalone;
 
 pub use crate::deprecated::node::*;
 use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
@@ -24,7 +26,9 @@ use twinfeed_proto::internal::{
 };
 use twinfeed_wire::{ConnectionPeer, Credentials, Listener};
 
-use listeners::{Listeners, protection, serve};
+use listeners::{Listeners, serve};
+use options::{admin_limits, dial_options, kafka_options, raft_options, settings, task_settings};
+use standalone::Setup;
 
 use crate::{
     access::IssuerKeys,
@@ -35,22 +39,16 @@ use crate::{
     },
     aws::{MskLogin, Token},
     clock::wall_ms,
-    config::{self, MetricsAccess, NodeConfig, PreparedConfig},
+    config::{self, LoadedConfig, MetricsAccess, NodeConfig, PreparedConfig},
     coordinator::{self, Leaving, PresenceClient, PresenceServer},
     events::{self, EventLog, Journal},
-    feed, kafka,
-    model::{
-        event::Event,
-        ids::{ClusterId, Epoch},
-        report::ClusterView,
-        task::TaskReports,
-    },
-    raft::{self, RaftHandle, Seal},
+    kafka,
+    model::{event::Event, report::ClusterView, task::TaskReports},
+    raft::{self, RaftHandle},
     relay::{self, RelayServer},
     spill::SpillStore,
     supervise::{self, Runtimes, Spawner, Supervisor, TaskError, TaskKind},
-    taps::Taps,
-    task::{TaskSettings, TaskWorker},
+    task::TaskWorker,
     telemetry::{self, Metrics, levels::Levels, otlp::Export},
     worker::{Settings, Worker},
 };
@@ -75,19 +73,22 @@ pub struct Args {
 
 /// Runs a node until it receives a signal. The exit code is 0, 1 after a failure, or 78 for an invalid configuration.
 pub fn run(args: &Args) -> ExitCode {
-    let loaded = match config::load(args.config.as_deref()) {
-        Ok(loaded) => loaded,
-        Err(error) => {
-            print_error(&error);
-            return ExitCode::from(config::EXIT_CODE);
-        }
-    };
+    match config::load(args.config.as_deref()) {
+        Ok(loaded) => run_loaded(loaded, args.exit_with_stdin, None),
+        Err(error) => refuse(&error),
+    }
+}
+
+/// Reports an invalid configuration.
+fn refuse(error: &dyn std::error::Error) -> ExitCode {
+    print_error(error);
+    ExitCode::from(config::EXIT_CODE)
+}
+
+fn run_loaded(loaded: LoadedConfig, exit_with_stdin: bool, setup: Option<Setup>) -> ExitCode {
     let levels = match telemetry::logging::init(&loaded.config.log) {
         Ok(levels) => levels,
-        Err(error) => {
-            print_error(&error);
-            return ExitCode::from(config::EXIT_CODE);
-        }
+        Err(error) => return refuse(&error),
     };
     loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     own_process::prepare();
@@ -101,26 +102,20 @@ pub fn run(args: &Args) -> ExitCode {
     let [runtime, .., work] = &runtimes;
     let prepared = match runtime.block_on(loaded.prepare()) {
         Ok(prepared) => prepared,
-        Err(error) => {
-            print_error(&error);
-            return ExitCode::from(config::EXIT_CODE);
-        }
+        Err(error) => return refuse(&error),
     };
     prepared.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let traces = match loaded.traces.map(|to| Export::start(&to, &prepared.config.name, work.handle())).transpose() {
         Ok(traces) => traces,
-        Err(error) => {
-            print_error(&error);
-            return ExitCode::from(config::EXIT_CODE);
-        }
+        Err(error) => return refuse(&error),
     };
     let stop = CancellationToken::new();
-    if args.exit_with_stdin {
+    if exit_with_stdin {
         own_process::stop_with_stdin(stop.clone());
     }
     let [raft, control, opening, work] = runtimes.each_ref().map(|runtime| runtime.handle().clone());
     let handles = Runtimes { raft, control, opening, work };
-    let outcome = runtime.block_on(run_until_stopped(&prepared, levels, stop, handles));
+    let outcome = runtime.block_on(run_until_stopped((&prepared, setup), levels, stop, handles));
     drop(traces);
     runtimes.into_iter().rev().for_each(Runtime::shutdown_background);
     match outcome {
@@ -166,10 +161,11 @@ struct Running {
     raft: RaftHandle,
     leaving: Leaving,
     ready: http::Check,
+    admin: Admin,
 }
 
 async fn run_until_stopped(
-    prepared: &PreparedConfig,
+    (prepared, setup): (&PreparedConfig, Option<Setup>),
     levels: Levels,
     stop: CancellationToken,
     runtimes: Runtimes,
@@ -184,15 +180,24 @@ async fn run_until_stopped(
     let supervisor = Supervisor::new(count, Some(runtimes));
     let page = listeners.page.clone();
     let telemetry = NodeTelemetry { metrics: &metrics, levels };
-    let running = start(prepared, listeners, telemetry, &supervisor.spawner()).await?;
+    let (set_up, is_set_up) = watch::channel(setup.is_none());
+    let running = start(prepared, listeners, telemetry, is_set_up, &supervisor.spawner()).await?;
     tracing::info!(
         node = %config.name, internal = %config.listen.internal, admin = %config.listen.admin,
         http = %config.listen.http, %page, "node.started"
     );
+    let setup_failure = async {
+        if let Some(setup) = setup {
+            setup.apply(&running.admin, &config.data_dir).await?;
+            set_up.send_replace(true);
+        }
+        std::future::pending::<Result<(), String>>().await
+    };
     let failed = tokio::select! {
         () = stop_signal() => None,
         () = stop.cancelled() => None,
-        ended = supervisor.fatal() => Some(ended),
+        Err(why) = setup_failure => Some(why),
+        ended = supervisor.fatal() => Some(format!("{ended}; see the log for details")),
     };
     running.ready.fail("stopping");
     // A second signal skips the graceful shutdown.
@@ -212,7 +217,7 @@ async fn run_until_stopped(
     tokio::select! { () = stopping => {}, () = stop_signal() => tracing::warn!("node.stopped_at_once") }
     match (cause, failed) {
         (Some(cause), _) => Err(cause.into()),
-        (None, Some(ended)) => Err(format!("{ended}; see the log for details").into()),
+        (None, Some(why)) => Err(why.into()),
         (None, None) => Ok(()),
     }
 }
@@ -221,6 +226,7 @@ async fn start(
     prepared: &PreparedConfig,
     listeners: Listeners,
     NodeTelemetry { metrics, levels }: NodeTelemetry<'_>,
+    is_set_up: watch::Receiver<bool>,
     spawner: &Spawner,
 ) -> Result<Running, TaskError> {
     let (config, credentials) = (&prepared.config, prepared.credentials.as_ref());
@@ -244,7 +250,7 @@ async fn start(
     let settings = settings(config, topics, emit, spills);
     let fetch_cluster_id = cluster_id_fetcher(&settings);
     let taps = settings.taps.clone();
-    let (kafka, task_settings) = (kafka_options(&settings), task_settings(&settings));
+    let (kafka, task_settings) = (kafka_options(&settings), task_settings(&settings, prepared));
     let tasks = TaskWorker::new(raft.clone(), task_settings, spawner.clone());
     let worker = Worker::new(raft.clone(), settings, spawner.clone(), registry.clone(), suspect);
     let local = PresenceClient {
@@ -266,11 +272,11 @@ async fn start(
     let mut admin = Admin::new(raft.clone(), view.subscribe(), events, levels, admin_limits(config))
         .with_authenticator(authenticator::authenticator(config, &keys))
         .with_streams(worker.reports())
-        .with_tasks(tasks.reports(), kafka);
+        .with_tasks(tasks.reports(), kafka)
+        .with_defaults(prepared.connectors.defaults.clone());
     admin.taps = taps;
     metric_sources::connect(metrics, &admin, &worker, credentials.cloned());
-    let guard = admin.guard();
-    let metrics_guard = (config.access.metrics == MetricsAccess::Readers).then(|| guard.clone());
+    let metrics_guard = (config.access.metrics == MetricsAccess::Readers).then(|| admin.guard());
 
     spawner.spawn(TaskKind::InternalServer, "internal listener", |stop| serve(listeners.internal, routes, stop));
     spawner.spawn(TaskKind::Membership, "membership", |_| async move { Ok(driver.run().await?) });
@@ -280,14 +286,12 @@ async fn start(
     });
     spawner.spawn(TaskKind::EventJournal, "event journal", |stop| journal.run(stop));
     spawn_presence(local, tasks.reports(), spawner);
-    spawner.spawn(TaskKind::Worker, "task worker", |stop| tasks.run(stop));
-    spawner.spawn(TaskKind::Worker, "worker", |stop| worker.run(stop));
-    serve_connect(Connect::new(admin.clone(), guard.clone(), fetch_cluster_id), listeners.connect, spawner);
-    spawner.spawn(TaskKind::AdminServer, "admin listener", |stop| admin.serve(listeners.admin, guard, stop));
+    spawn_workers(worker, tasks, is_set_up, spawner);
+    serve_admin(&admin, fetch_cluster_id, (listeners.admin, listeners.connect), spawner);
     let ready = serve_http(listeners.http, metrics_guard, metrics, spawner, &raft);
     summarize(config.summary, metrics, spawner);
     let leaving = Leaving { me: raft.node_id(), say: leaving, state: raft.state(), view: view.subscribe() };
-    Ok(Running { raft, leaving, ready })
+    Ok(Running { raft, leaving, ready, admin })
 }
 
 fn spawn_presence(local: PresenceClient, tasks: watch::Receiver<TaskReports>, spawner: &Spawner) {
@@ -298,9 +302,31 @@ fn spawn_presence(local: PresenceClient, tasks: watch::Receiver<TaskReports>, sp
     });
 }
 
-/// Serves the Kafka Connect REST API, if it has a listener.
-fn serve_connect(connect: Connect, listener: Option<Listener>, spawner: &Spawner) {
-    if let Some(listener) = listener {
+/// Starts the workers. They wait until the node is set up, so that no connector runs with an outdated configuration.
+fn spawn_workers(streams: Worker, tasks: TaskWorker, is_set_up: watch::Receiver<bool>, spawner: &Spawner) {
+    let may_run = async |mut is_set_up: watch::Receiver<bool>, stop: &CancellationToken| {
+        stop.run_until_cancelled(is_set_up.wait_for(|is| *is)).await.is_some_and(|waited| waited.is_ok())
+    };
+    let copy = is_set_up.clone();
+    spawner.spawn(TaskKind::Worker, "task worker", move |stop| async move {
+        if may_run(copy, &stop).await { tasks.run(stop).await } else { Ok(()) }
+    });
+    spawner.spawn(TaskKind::Worker, "worker", move |stop| async move {
+        if may_run(is_set_up, &stop).await { streams.run(stop).await } else { Ok(()) }
+    });
+}
+
+/// Serves the admin API, and the Kafka Connect REST API if it has a listener.
+fn serve_admin(
+    admin: &Admin,
+    fetch_cluster_id: FetchClusterId,
+    (grpc, rest): (Listener, Option<Listener>),
+    spawner: &Spawner,
+) {
+    let (admin, guard) = (admin.clone(), admin.guard());
+    let connect = Connect::new(admin.clone(), guard.clone(), fetch_cluster_id);
+    spawner.spawn(TaskKind::AdminServer, "admin listener", |stop| admin.serve(grpc, guard, stop));
+    if let Some(listener) = rest {
         spawner.spawn(TaskKind::AdminServer, "connect listener", |stop| async move {
             Ok(connect.serve(listener, stop).await?)
         });
@@ -368,23 +394,6 @@ fn cluster_id_fetcher(settings: &Settings) -> FetchClusterId {
     Arc::new(move || options.topics.cluster_id(&options, CLUSTER_ID_MAX))
 }
 
-/// Returns the node's Kafka options without a cluster id, which is not known before the first log entry.
-fn kafka_options(settings: &Settings) -> kafka::Options {
-    let (properties, topics) = (settings.kafka_properties.clone(), settings.topics.clone());
-    kafka::Options { properties, topics, ..kafka::Options::new(ClusterId::default(), &settings.bootstrap) }
-}
-
-fn task_settings(settings: &Settings) -> TaskSettings {
-    let Settings { node, dial, emit, .. } = settings.clone();
-    TaskSettings {
-        node,
-        kafka: kafka_options(settings),
-        dial,
-        files: twinfeed_connectors::AllowedPaths::default(),
-        emit,
-    }
-}
-
 fn relay_service(relay: RelayServer, config: &NodeConfig) -> RelayServiceServer<RelayServer> {
     RelayServiceServer::new(relay)
         .max_decoding_message_size(config.limits.internal_message_bytes_max)
@@ -395,47 +404,6 @@ fn presence_service(presence: PresenceServer, config: &NodeConfig) -> PresenceSe
     PresenceServiceServer::new(presence)
         .max_decoding_message_size(config.limits.internal_message_bytes_max)
         .max_encoding_message_size(config.limits.internal_message_bytes_max)
-}
-
-fn admin_limits(config: &NodeConfig) -> api::Limits {
-    api::Limits {
-        message_bytes_max: config.limits.admin_message_bytes_max,
-        relayed_bytes_max: config.limits.internal_message_bytes_max.saturating_sub(relay::OVERHEAD_BYTES_MAX),
-    }
-}
-
-/// Builds the node's policy for feed connections and secret references.
-fn dial_options(config: &NodeConfig) -> feed::DialOptions {
-    feed::DialOptions {
-        policy: feed::Policy {
-            allow: config.feeds.allow.clone(),
-            deny: config.feeds.deny.clone(),
-            ports: config.feeds.ports.clone(),
-            plain: config.feeds.plain,
-        },
-        secrets: config.secrets.sources(),
-        ..feed::DialOptions::default()
-    }
-}
-
-fn settings(
-    config: &NodeConfig,
-    topics: kafka::SharedTopicClients,
-    emit: coordinator::Emit,
-    spills: SpillStore,
-) -> Settings {
-    Settings {
-        node: config.name.clone(),
-        bootstrap: config.kafka.bootstrap.clone(),
-        kafka_properties: config.kafka.properties.clone(),
-        topics,
-        openings: kafka::InitPermits::default(),
-        message_bytes_max: config.limits.internal_message_bytes_max,
-        dial: dial_options(config),
-        emit,
-        taps: Taps::default(),
-        spills,
-    }
 }
 
 /// Serves metrics and probes. Returns the readiness check that must fail when the node stops.
@@ -460,26 +428,6 @@ fn serve_http(
         tokio::try_join!(readiness, metric_sources::count_leader_changes(&raft, &metrics)).map(drop)
     });
     not_stopping
-}
-
-fn raft_options(config: &NodeConfig, credentials: Option<&Credentials>) -> raft::Options {
-    let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    raft::Options {
-        data_dir: config.data_dir.clone(),
-        name: config.name.clone(),
-        zone: config.zone.clone(),
-        internal_address: config.listen.advertise_internal.clone(),
-        admin_address: config.listen.advertise_admin.clone(),
-        initial_members: config.cluster.members.iter().map(|m| (m.name.clone(), m.address.clone())).collect(),
-        cluster_name: config.cluster.name.clone(),
-        epoch_floor: Epoch(config.cluster.epoch_floor),
-        heartbeat_ms: ms(config.cluster.heartbeat),
-        election_ms: (ms(config.cluster.election_min), ms(config.cluster.election_max)),
-        message_bytes_max: config.limits.internal_message_bytes_max,
-        seal: Seal::new(config.secrets.store_key.expose().lines().filter(|key| !key.is_empty())),
-        protection: protection(config.tls.internal, credentials),
-        ..raft::Options::default()
-    }
 }
 
 /// Opens the event journal and the spills. Raft must have opened the data directory first, which locks it.
@@ -509,87 +457,4 @@ async fn stop_signal() {
         return std::future::pending().await;
     };
     tokio::select! { _ = term.recv() => {}, _ = int.recv() => {} }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const FILE: &str = r#"
-        name = "n1"
-        data_dir = "/data"
-        zone = "rack-a"
-        [cluster]
-        epoch_floor = 900
-        name = "prod"
-        members = ["n1=10.0.0.1:7400", "n2=10.0.0.2:7400", "n3=10.0.0.3:7400"]
-        heartbeat = "50ms"
-        election_min = "200ms"
-        election_max = "250ms"
-        dead_after = "900ms"
-        [listen]
-        internal = "127.0.0.1:0"
-        admin = "127.0.0.1:0"
-        http = "127.0.0.1:0"
-        advertise_internal = "10.0.0.1:7400"
-        advertise_admin = "10.0.0.1:9090"
-        [kafka]
-        bootstrap = "k1:9092,k2:9092"
-        properties = { "security.protocol" = "ssl", "client.id" = "a-${env:CARGO_PKG_NAME}" }
-        [feeds]
-        allow = []
-        deny = ["10.1.0.0/16"]
-        ports = [443]
-        schemes = ["wss"]
-        [secrets]
-        env_prefix = "CARGO_PKG_N"
-        file_root = "/run/secrets"
-        store_key = "0123456789abcdef"
-        [limits]
-        internal_message_bytes_max = "32MiB"
-        admin_message_bytes_max = "2MiB"
-    "#;
-
-    fn loaded(text: &str) -> config::LoadedConfig {
-        let file = tempfile::NamedTempFile::new().expect("a file");
-        std::fs::write(file.path(), text).expect("written");
-        config::load(Some(file.path())).expect("valid")
-    }
-
-    #[test]
-    fn every_key_of_the_cluster_reaches_raft() {
-        let config = loaded(FILE).config;
-        let raft = raft_options(&config, None);
-        assert_eq!((raft.name.as_str(), raft.zone.as_str(), raft.cluster_name.as_str()), ("n1", "rack-a", "prod"));
-        assert_eq!(raft.data_dir, PathBuf::from("/data"));
-        assert_eq!(raft.initial_members.len(), 3);
-        assert_eq!((raft.heartbeat_ms, raft.election_ms), (50, (200, 250)));
-        assert_eq!(raft.epoch_floor, Epoch(900));
-        assert_eq!(raft.internal_address, "10.0.0.1:7400");
-        assert_eq!(raft.admin_address, "10.0.0.1:9090");
-        assert!(raft.seal.has_keys());
-        assert_eq!(raft.message_bytes_max, 32 << 20);
-        assert_eq!(admin_limits(&config).message_bytes_max, 2 << 20);
-        assert_eq!(admin_limits(&config).relayed_bytes_max, 28 << 20);
-    }
-
-    #[tokio::test]
-    async fn every_key_of_kafka_and_the_feeds_reaches_the_writers() {
-        let config = loaded(FILE).prepare().await.expect("the references resolve").config;
-        let spills = SpillStore::open(tempfile::tempdir().expect("a directory").path()).expect("empty");
-        let settings = settings(&config, kafka::SharedTopicClients::default(), Arc::new(|_| {}), spills);
-        assert_eq!(settings.bootstrap, "k1:9092,k2:9092");
-        assert_eq!(settings.kafka_properties["client.id"], "a-twinfeed-node");
-        assert_eq!(settings.kafka_properties["security.protocol"], "ssl");
-        assert_eq!(settings.message_bytes_max, 32 << 20);
-        let feed::Policy { allow, deny, ports, plain } = &settings.dial.policy;
-        assert_eq!((allow.as_slice(), deny[0].to_string().as_str()), (&[][..], "10.1.0.0/16"));
-        assert_eq!((ports.as_slice(), *plain), (&[443..=443][..], false));
-        assert_eq!(settings.dial.secrets.env_prefix, "CARGO_PKG_N");
-        assert_eq!(settings.dial.secrets.file_root, PathBuf::from("/run/secrets"));
-        let error = loaded(&FILE.replace("PKG_NAME", "PKG_NONE")).prepare().await.expect_err("unset");
-        assert!(error.to_string().contains("client.id"));
-        let error = loaded("kafka.properties.linger.ms = 1").prepare().await.expect_err("not allowed");
-        assert!(error.to_string().contains("linger.ms"));
-    }
 }

@@ -9,5 +9,6 @@ mod planned_changes;
 mod readiness;
 mod released;
 mod survivor;
+mod task_behaviour;
 mod traces;
 mod verdict;

@@ -6,7 +6,7 @@ use clap::Args;
 use twinfeed_proto::admin::{Connector, ConnectorState, GetStatusResponse, Redundancy};
 
 use super::{
-    connector::{fetch, last_message, redundancy_word, state_word},
+    connector::{fetch, last_message, owners, redundancy_word, state_word},
     status,
     wait::connector_name,
 };
@@ -35,7 +35,7 @@ pub(crate) struct Arguments {
     /// Warning and critical thresholds for the time since the last message
     #[arg(long, value_name = "WARN,CRIT", value_parser = silence, requires = "target")]
     silence: Option<Thresholds>,
-    /// Warning and critical thresholds for the number of messages waiting for Kafka
+    /// Warning and critical thresholds for the number of messages waiting for Kafka, or for the lag of tasks
     #[arg(long, value_name = "WARN,CRIT", value_parser = number, requires = "target")]
     waiting: Option<Thresholds>,
 }
@@ -102,7 +102,7 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
 
 fn of_connector(connector: &Connector, arguments: &Arguments, now: SystemTime) -> CheckResult {
     let status = connector.status.clone().unwrap_or_default();
-    let is_connected = status.subscriptions.iter().any(|feed| feed.connected);
+    let is_connected = !status.tasks.is_empty() || status.subscriptions.iter().any(|feed| feed.connected);
     let silent_s = last_message(&status).map(|at| seconds_since(at, now));
     let state = match status.state() {
         ConnectorState::Failed | ConnectorState::Unassigned => CRITICAL,
@@ -117,10 +117,11 @@ fn of_connector(connector: &Connector, arguments: &Arguments, now: SystemTime) -
         // No message yet: the feed is silent for an unknown time.
         None => WARNING,
     });
-    let of_waiting = arguments.waiting.map_or(EXIT_OK, |limits| limits.level(status.unacked_records));
+    let waiting = status.lag.unwrap_or(status.unacked_records);
+    let of_waiting = arguments.waiting.map_or(EXIT_OK, |limits| limits.level(waiting));
     let mut words = vec![format!("{} {}", connector.name, state_word(connector))];
-    if !status.owner.is_empty() {
-        words[0].push_str(&format!(" on {}", status.owner));
+    if !owners(&status).is_empty() {
+        words[0].push_str(&format!(" on {}", owners(&status)));
     }
     if is_read {
         words.push(redundancy_word(&status));
@@ -134,7 +135,7 @@ fn of_connector(connector: &Connector, arguments: &Arguments, now: SystemTime) -
         None => format!("{name}={value}{unit}"),
     };
     let mut figures = vec![
-        figure("waiting", status.unacked_records, "", arguments.waiting),
+        figure("waiting", waiting, "", arguments.waiting),
         format!("rate={:.1}", status.records_per_second),
         figure("written", status.records_committed, "c", None),
     ];

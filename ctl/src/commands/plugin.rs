@@ -25,6 +25,9 @@ pub(crate) enum Command {
     Describe {
         /// Text that the key names must contain
         word: Option<String>,
+        /// The end of a connector class's name, such as JdbcSink. Default: the WebSocket source
+        #[arg(long)]
+        class: Option<String>,
     },
 }
 
@@ -37,9 +40,15 @@ pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result
     let plugins = invocation.connection.call(call, ListPluginsRequest {}, send).await?.plugins;
     match command {
         Command::Ls => Ok(invocation.output.list(COLUMNS, &plugins.iter().map(item).collect::<Vec<_>>())?),
-        Command::Describe { word } => {
-            let word = word.unwrap_or_default();
-            let keys = plugins.iter().flat_map(|plugin| &plugin.keys).filter(|key| key.name.contains(&word));
+        Command::Describe { word, class } => {
+            let (word, class) = (word.unwrap_or_default(), class.unwrap_or_default());
+            let is_named = |plugin: &&Plugin| {
+                !plugin.keys.is_empty()
+                    && plugin.class.trim_end_matches("Connector").ends_with(class.trim_end_matches("Connector"))
+            };
+            let unknown = || Error::usage(format!("there is no connector class {class:?}"), "see: wsctl plugin ls");
+            let plugin = plugins.iter().find(is_named).ok_or_else(unknown)?;
+            let keys = plugin.keys.iter().filter(|key| key.name.contains(&word));
             let items: Vec<Item> = keys.map(of_key).collect();
             if items.is_empty() {
                 return Err(Error::usage(

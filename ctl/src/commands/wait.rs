@@ -121,6 +121,8 @@ fn holds(connector: &Connector, condition: Condition) -> Result<bool, Error> {
     let Some(status) = &connector.status else { return Ok(false) };
     Ok(match condition {
         Condition::Delivering => status.state() == ConnectorState::Running && status.has_data,
+        // A task continues from its offsets, so no fault loses data.
+        Condition::Redundant if !status.tasks.is_empty() => status.state() == ConnectorState::Running,
         Condition::Redundant if status.redundancy() == Redundancy::Single => {
             let what = format!("connector/{} has a single subscription, so it cannot become redundant", connector.name);
             let help = format!("change it with: wsctl connector set {} twinfeed.redundancy=dual", connector.name);

@@ -2,8 +2,11 @@
 
 use std::{fmt, path::Path};
 
+use twinfeed_properties::encoding::DecodeError;
+
 use crate::error::Error;
 
+pub(super) const SAVE_AS_UTF8: &str = "save the file as UTF-8";
 /// The hint for a file that holds something else.
 pub(super) const FORMATS: &str = "expected Kafka Connect JSON, YAML or .properties";
 
@@ -35,5 +38,12 @@ impl fmt::Display for Problem {
             Some(line) => write!(f, "line {line}: {}", self.what),
             None => f.write_str(&self.what),
         }
+    }
+}
+
+impl From<DecodeError> for Problem {
+    fn from(error: DecodeError) -> Self {
+        let hint = if matches!(error, DecodeError::NotText { .. }) { FORMATS } else { SAVE_AS_UTF8 };
+        Self::at(error.line(), error.to_string(), hint)
     }
 }

@@ -1,10 +1,9 @@
 //! Parses a .properties file into a tree, as `connect-standalone` reads it.
 
-use twinfeed_properties::Entry;
+use twinfeed_properties::{Entry, encoding::Decoded};
 
 use super::{
-    encoding::{Decoded, SAVE_AS_UTF8},
-    problem::{FORMATS, Problem},
+    problem::{FORMATS, Problem, SAVE_AS_UTF8},
     tree::{Budget, Map, Node, Value},
 };
 

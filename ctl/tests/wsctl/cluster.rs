@@ -353,6 +353,21 @@ impl ConnectorService for Fake {
         answer(CompareConnectorResponse { lines, ..facts.compared.clone() })
     }
 
+    async fn get_connector_offsets(
+        &self,
+        request: Request<GetConnectorOffsetsRequest>,
+    ) -> Answer<GetConnectorOffsetsResponse> {
+        self.show("offsets", &request.into_inner().name, "")?;
+        answer(GetConnectorOffsetsResponse::default())
+    }
+
+    async fn alter_connector_offsets(
+        &self,
+        _: Request<AlterConnectorOffsetsRequest>,
+    ) -> Answer<AlterConnectorOffsetsResponse> {
+        Err(Status::failed_precondition("the connector reads a WebSocket feed, which has no offsets"))
+    }
+
     type TapConnectorStream = Pin<Box<dyn Stream<Item = Result<TapConnectorResponse, Status>> + Send>>;
 
     /// Streams two messages, then stays silent.

@@ -5,5 +5,6 @@ mod connection;
 mod sink;
 mod source;
 
+pub use connection::sqlite_file;
 pub use sink::SINK;
 pub use source::SOURCE;

@@ -2,6 +2,8 @@
 //! secrets and connectors in them. Nodes and `wsctl` use it. It does no I/O, and its errors never quote the input.
 #![forbid(unsafe_code)]
 
+pub mod encoding;
+
 use std::collections::BTreeMap;
 
 const WHITE: [char; 3] = [' ', '\t', '\u{c}'];

@@ -48,11 +48,12 @@ const fn cluster_change(path: &'static str, role: AccessRole) -> AdminMethod {
     AdminMethod { path, needs: RequiredPermission::RoleForAll(role), changes: true }
 }
 
-const METHODS: [AdminMethod; 35] = [
+const METHODS: [AdminMethod; 37] = [
     read_only("/twinfeed.admin.v1.ConnectorService/GetConnector"),
     read_only("/twinfeed.admin.v1.ConnectorService/ListConnectors"),
     read_only("/twinfeed.admin.v1.ConnectorService/CompareConnector"),
     read_only("/twinfeed.admin.v1.ConnectorService/WatchConnectors"),
+    read_only("/twinfeed.admin.v1.ConnectorService/GetConnectorOffsets"),
     // Returns whole messages. A caller who may view the cluster is not necessarily allowed to read them in Kafka.
     AdminMethod {
         path: "/twinfeed.admin.v1.ConnectorService/TapConnector",
@@ -67,6 +68,7 @@ const METHODS: [AdminMethod; 35] = [
     connector_change("/twinfeed.admin.v1.ConnectorService/StopConnector"),
     connector_change("/twinfeed.admin.v1.ConnectorService/RestartConnector"),
     connector_change("/twinfeed.admin.v1.ConnectorService/FailoverConnector"),
+    connector_change("/twinfeed.admin.v1.ConnectorService/AlterConnectorOffsets"),
     read_only("/twinfeed.admin.v1.ClusterService/GetStatus"),
     read_only("/twinfeed.admin.v1.ClusterService/ListMembers"),
     read_only("/twinfeed.admin.v1.ClusterService/StreamEvents"),

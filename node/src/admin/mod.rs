@@ -32,10 +32,10 @@ pub(crate) use self::{
     events::EventQuery,
     inspection::comparable,
     moves::MOVE_WAIT,
-    offsets::ConnectorOffset,
+    offsets::{ConnectorOffset, KAFKA_UNAVAILABLE},
     reads::snapshot,
     tokens::NewToken,
-    validation::check_size,
+    validation::{check_size, validate},
 };
 
 use std::{sync::Arc, time::Duration};

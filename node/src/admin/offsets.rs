@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
 use twinfeed_connectors::{Connector, JsonObject, Source, TaskError, TopicPartition};
@@ -18,14 +19,18 @@ use crate::{
 
 /// How long a change waits for the tasks of a connector that has just been stopped.
 const STOPPED_WITHIN: Duration = Duration::from_secs(5);
+/// The reason of the error when Kafka does not answer.
+pub(crate) const KAFKA_UNAVAILABLE: &str = "KAFKA";
 const TOPIC: &str = "kafka_topic";
 const PARTITION: &str = "kafka_partition";
 const OFFSET: &str = "kafka_offset";
 
 /// The offset of one partition, in the shape of Kafka Connect's REST API. In a change, `None` removes it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ConnectorOffset {
     pub(crate) partition: JsonObject,
+    /// Required, so that a misspelled member does not remove the offset.
+    #[serde(deserialize_with = "Option::deserialize")]
     pub(crate) offset: Option<JsonObject>,
 }
 
@@ -75,10 +80,7 @@ impl Admin {
         }
         // A sink's last commit to its group would overwrite the change.
         if self.wait_for(Instant::now() + STOPPED_WITHIN, |now| have_ended(now, name).then_some(())).await.is_none() {
-            return Err(Error::Unavailable {
-                reason: "STOPPING",
-                text: format!("the tasks of {name} are still stopping; retry"),
-            });
+            return Err(Error::precondition("STOPPING", format!("the tasks of {name} are still stopping; retry")));
         }
         let after =
             changes.as_ref().map_or_else(|| "offsets reset".to_owned(), |it| format!("{} offsets altered", it.len()));
@@ -111,7 +113,7 @@ fn have_ended(snapshot: &ClusterSnapshot, name: &str) -> bool {
 
 impl From<TaskError> for Error {
     fn from(error: TaskError) -> Self {
-        Self::Unavailable { reason: "KAFKA", text: error.to_string() }
+        Self::Unavailable { reason: KAFKA_UNAVAILABLE, text: error.to_string() }
     }
 }
 

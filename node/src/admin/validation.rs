@@ -1,12 +1,13 @@
 //! Decides whether a connector's name and configuration can be stored and run.
 
-use super::{Admin, Error, tasks};
+use super::{Admin, Error, Limits, tasks};
 use crate::{
     control::{CONFIG_BYTES_MAX, NAME_BYTES_MAX, config_bytes},
     kafka,
     model::{
         classes::class_of,
         connector::{Config, Redundancy},
+        defaults::with_defaults,
         spec::{ConnectorSpec, FieldError, TaskSpec, Warning},
         spec_keys::{MESSAGE_BYTES_MAX, TOPIC_GROUPS, TRANSFORMS},
     },
@@ -25,38 +26,47 @@ pub(crate) enum Validated {
 }
 
 impl Admin {
-    /// Parses and checks a configuration.
-    ///
-    /// # Errors
-    /// [`Error::Invalid`] with every key that is wrong.
+    /// Checks a configuration as it would be stored through this node.
     pub(crate) fn validate(&self, name: &str, config: &Config) -> Result<(Validated, Vec<Warning>), Error> {
-        check_size(name, config)?;
-        let validated = match class_of(config) {
-            Some(class) => tasks::validate(class, name, config).map(|(spec, it)| (Validated::Tasks(spec.into()), it)),
-            None => self.validate_stream(name, config).map(|(spec, it)| (Validated::Stream(spec.into()), it)),
-        };
-        let (spec, mut warnings) = validated.map_err(|errors| Error::invalid_config(name, errors))?;
-        warnings.extend(name_warning(name).map(|why| Warning { key: "name".to_owned(), message: why.to_owned() }));
-        Ok((spec, warnings))
+        validate(name, &with_defaults(config, &self.defaults), self.limits)
     }
+}
 
-    fn validate_stream(&self, name: &str, config: &Config) -> Result<(ConnectorSpec, Vec<Warning>), Vec<FieldError>> {
-        let (spec, mut warnings) = ConnectorSpec::parse(name, config)?;
-        let mut errors = Vec::new();
-        match kafka::overrides(&spec.producer_overrides, spec.feed.message_bytes_max) {
-            Ok(judged) => warnings.extend(judged.warnings),
-            Err(refused) => errors.extend(refused),
-        }
-        let relayed_bytes_max = self.limits.relayed_bytes_max;
-        if spec.redundancy != Redundancy::Single && spec.feed.message_bytes_max > relayed_bytes_max {
-            errors.push(FieldError {
-                key: MESSAGE_BYTES_MAX.to_owned(),
-                message: format!("nodes can relay messages of at most {relayed_bytes_max} bytes to each other"),
-                hint: "lower it, or raise limits.internal_message_bytes_max on every node".to_owned(),
-            });
-        }
-        if errors.is_empty() { Ok((spec, warnings)) } else { Err(errors) }
+/// Parses and checks a configuration.
+///
+/// # Errors
+/// [`Error::Invalid`] with every key that is wrong.
+pub(crate) fn validate(name: &str, config: &Config, limits: Limits) -> Result<(Validated, Vec<Warning>), Error> {
+    check_size(name, config)?;
+    let validated = match class_of(config) {
+        Some(class) => tasks::validate(class, name, config).map(|(spec, it)| (Validated::Tasks(spec.into()), it)),
+        None => validate_stream(name, config, limits).map(|(spec, it)| (Validated::Stream(spec.into()), it)),
+    };
+    let (spec, mut warnings) = validated.map_err(|errors| Error::invalid_config(name, errors))?;
+    warnings.extend(name_warning(name).map(|why| Warning { key: "name".to_owned(), message: why.to_owned() }));
+    Ok((spec, warnings))
+}
+
+fn validate_stream(
+    name: &str,
+    config: &Config,
+    limits: Limits,
+) -> Result<(ConnectorSpec, Vec<Warning>), Vec<FieldError>> {
+    let (spec, mut warnings) = ConnectorSpec::parse(name, config)?;
+    let mut errors = Vec::new();
+    match kafka::overrides(&spec.producer_overrides, spec.feed.message_bytes_max) {
+        Ok(judged) => warnings.extend(judged.warnings),
+        Err(refused) => errors.extend(refused),
     }
+    let relayed_bytes_max = limits.relayed_bytes_max;
+    if spec.redundancy != Redundancy::Single && spec.feed.message_bytes_max > relayed_bytes_max {
+        errors.push(FieldError {
+            key: MESSAGE_BYTES_MAX.to_owned(),
+            message: format!("nodes can relay messages of at most {relayed_bytes_max} bytes to each other"),
+            hint: "lower it, or raise limits.internal_message_bytes_max on every node".to_owned(),
+        });
+    }
+    if errors.is_empty() { Ok((spec, warnings)) } else { Err(errors) }
 }
 
 /// Refuses a name or a configuration that is too large. It parses nothing, so it comes before any other work.

@@ -77,7 +77,7 @@ const fn milliseconds(min: u64, max: u64) -> Shape {
 pub(super) const TLS_MODES: [&str; 3] = ["off", "optional", "required"];
 
 /// All keys, in the order of the documentation.
-pub(super) const KEYS: [Key; 52] = [
+pub(super) const KEYS: [Key; 54] = [
     Key {
         path: "name",
         shape: Shape::Name,
@@ -95,6 +95,12 @@ pub(super) const KEYS: [Key; 52] = [
         shape: Shape::Text,
         default: "",
         doc: "Failure domain, such as a rack or an availability zone. Owner and standby are placed in different zones where possible.",
+    },
+    Key {
+        path: "connector_defaults",
+        shape: Shape::Properties,
+        default: "{}",
+        doc: "The counterpart of a Kafka Connect worker's converters and client settings: `key.converter`, `value.converter` and `header.converter` with their settings, `producer.override.*` and `consumer.override.*`. Quote the keys. They are added to each configuration that is created or changed through this node and lacks them, so use the same table on every node. A connector that names its own converter gets none of the default converter's settings. In the environment, write `a.b=c;d.e=f`.",
     },
     Key {
         path: "cluster.name",
@@ -304,7 +310,7 @@ pub(super) const KEYS: [Key; 52] = [
         path: "feeds.allow",
         shape: Shape::List,
         default: "",
-        doc: "Non-public networks that connectors may connect to: `private`, `loopback`, an address, or a network such as `10.1.0.0/16`. It applies to feeds, redirect targets, proxies and token servers, because any user who may create a connector can choose those. The narrowest network that contains an address decides, so a cloud metadata service is reachable only if its exact address is listed. Default: `private`, plus `loopback` if `listen.admin` is a loopback address.",
+        doc: "Non-public networks that connectors may connect to: `private`, `loopback`, an address, or a network such as `10.1.0.0/16`. It applies to feeds, databases, redirect targets, proxies and token servers, because any user who may create a connector can choose those. The narrowest network that contains an address decides, so a cloud metadata service is reachable only if its exact address is listed. Default: `private`, plus `loopback` if `listen.admin` is a loopback address.",
     },
     Key {
         path: "feeds.deny",
@@ -323,6 +329,12 @@ pub(super) const KEYS: [Key; 52] = [
         shape: Shape::List,
         default: "[ws, wss]",
         doc: "URL schemes that connectors may use. With only `wss`, feeds and token servers require TLS. A proxy may still use plain text, because the tunnelled connection has its own TLS.",
+    },
+    Key {
+        path: "files.allow",
+        shape: Shape::List,
+        default: "[]",
+        doc: "Directories, or single files, that file connectors and SQLite databases may use on this node. Any user who may create a connector can read and write everything below them. The node's data, TLS files and secrets are never allowed.",
     },
     Key {
         path: "secrets.env_prefix",

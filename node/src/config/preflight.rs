@@ -6,7 +6,7 @@ use std::{fs, path::Path, time::SystemTime};
 use twinfeed_wire::{Credentials, Error as WireError, ExpectedNode, TlsFiles};
 
 use super::{
-    ConfigError, IssuerConfig, LoadedConfig, NodeConfig, TlsMode,
+    ConfigError, ConnectorSettings, IssuerConfig, LoadedConfig, NodeConfig, TlsMode,
     aws_login::{self, AwsLogin},
     findings::Findings,
     kafka_properties, secrets,
@@ -33,6 +33,7 @@ pub struct PreparedConfig {
     pub aws: Option<aws::Options>,
     /// Further settings that are valid but probably unintended.
     pub warnings: Vec<String>,
+    pub(crate) connectors: ConnectorSettings,
 }
 
 impl LoadedConfig {
@@ -46,9 +47,13 @@ impl LoadedConfig {
         let (config, credentials) = self.examine(&mut findings).await;
         let Findings { invalid, missing, warnings, .. } = findings;
         match [invalid, missing].concat() {
-            problems if problems.is_empty() => {
-                Ok(PreparedConfig { config, credentials, aws: self.aws().cloned(), warnings })
-            }
+            problems if problems.is_empty() => Ok(PreparedConfig {
+                config,
+                credentials,
+                aws: self.aws().cloned(),
+                warnings,
+                connectors: self.connectors.clone(),
+            }),
             problems => Err(self.invalid(problems)),
         }
     }

@@ -71,8 +71,14 @@ pub(super) type Values = BTreeMap<&'static str, (RawValue, ValueOrigin)>;
 
 /// Merges the values of all sources, and reports syntax errors and unknown keys.
 pub(super) fn collect(file: &str, environment: &[(String, String)]) -> (Values, Vec<Problem>) {
+    let (mut values, mut problems) = (defaults(), Vec::new());
+    read_file(file, &mut values, &mut problems);
+    read_environment(environment, &mut values, &mut problems);
+    (values, problems)
+}
+
+pub(super) fn defaults() -> Values {
     let mut values = Values::new();
-    let mut problems = Vec::new();
     for key in &KEYS {
         let default = match key.shape {
             Shape::Members | Shape::List | Shape::Rules => {
@@ -83,9 +89,7 @@ pub(super) fn collect(file: &str, environment: &[(String, String)]) -> (Values, 
         };
         values.insert(key.path, (default, ValueOrigin::Default));
     }
-    read_file(file, &mut values, &mut problems);
-    read_environment(environment, &mut values, &mut problems);
-    (values, problems)
+    values
 }
 
 fn read_file(text: &str, values: &mut Values, problems: &mut Vec<Problem>) {
@@ -203,7 +207,7 @@ fn closest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a s
     (score >= SIMILARITY_MIN).then_some(best)
 }
 
-fn read_environment(environment: &[(String, String)], values: &mut Values, problems: &mut Vec<Problem>) {
+pub(super) fn read_environment(environment: &[(String, String)], values: &mut Values, problems: &mut Vec<Problem>) {
     let secrets = secrets_prefix(environment, values);
     for (variable, value) in environment {
         let origin = ValueOrigin::Environment { variable: variable.clone() };

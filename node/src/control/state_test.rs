@@ -3,7 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use super::*;
-use crate::model::{connector::Assignment, version::SupportedVersions};
+use crate::model::{
+    connector::{Assignment, TargetState},
+    version::SupportedVersions,
+};
 
 fn apply(state: &mut State, log_index: u64, command: Command) -> Outcome {
     let proposal = Proposal { request_id: format!("r{log_index}"), asked: 5, proposed_at_ms: 9, command };

@@ -89,6 +89,7 @@ fn report_and_bulletin_are_golden() {
         name: "n1".to_owned(),
         version: "0.1.0".to_owned(),
         page: "http://127.0.0.1:8083/ui/".to_owned(),
+        tasks: Default::default(),
         leaving: true,
         make_before_break: false,
         term: 2,

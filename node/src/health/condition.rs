@@ -9,7 +9,6 @@ use crate::model::{
     connector::{Assignment, Connector, Redundancy, TargetState},
     ids::NodeId,
     report::{SubscriptionReport, WriterReport},
-    task::TaskPhase,
 };
 pub(crate) use crate::telemetry::StateLabel as ConnectorState;
 
@@ -159,6 +158,19 @@ impl<'a> Condition<'a> {
         snapshot.state.connectors().values().map(|connector| Self::of(snapshot, connector))
     }
 
+    /// Returns the records that the current owner or the current tasks have committed, and their rate per second.
+    pub(crate) fn throughput(&self) -> (u64, f64) {
+        let totals = || tasks::TaskTotals::of(&self.tasks);
+        let of_owner = self.owner().map(|owner| (owner.records_committed, owner.records_per_second));
+        of_owner.unwrap_or_else(|| (totals().records_committed, totals().records_per_second))
+    }
+
+    /// Returns a WebSocket connector's topic, or the topics that the tasks have used, separated by commas.
+    pub(crate) fn topic(&self) -> String {
+        let used = || Vec::from_iter(tasks::TaskTotals::of(&self.tasks).topics).join(",");
+        self.connector.config.topic().filter(|_| self.tasks.is_empty()).cloned().unwrap_or_else(used)
+    }
+
     pub(crate) fn assignment(&self) -> Option<&'a Assignment> {
         self.stream.map(|stream| stream.assignment)
     }
@@ -200,8 +212,8 @@ impl<'a> Condition<'a> {
     /// Whether the connector is starting or being taken over, with no error reported so far.
     pub(crate) fn is_starting_cleanly(&self) -> bool {
         let has_error = |owner: &WriterReport| owner.trouble.is_some() || !owner.subscription.last_error.is_empty();
-        let waits = |task: &TaskCondition<'_>| task.report.is_some_and(|report| report.phase == TaskPhase::Waiting);
-        self.state == ConnectorState::Starting && !self.owner().is_some_and(has_error) && !self.tasks.iter().any(waits)
+        let waits = self.tasks.iter().any(TaskCondition::is_waiting);
+        self.state == ConnectorState::Starting && !self.owner().is_some_and(has_error) && !waits
     }
 
     /// Whether more than the server's greeting has arrived: three messages, or one that is too late to be a greeting.
@@ -211,7 +223,10 @@ impl<'a> Condition<'a> {
             subscription.last_message_ms > subscription.connected_since_ms + GREETING_MS_MAX
         };
         let received: u64 = self.owner().map_or(0, |owner| owner.frames_received);
-        received > GREETINGS_MAX || [self.owner(), self.standby()].into_iter().flatten().any(sent_later)
+        let has_committed = self.tasks.iter().filter_map(|task| task.report).any(|it| it.records_committed > 0);
+        has_committed
+            || received > GREETINGS_MAX
+            || [self.owner(), self.standby()].into_iter().flatten().any(sent_later)
     }
 
     /// Lists the primary, the secondary (the standby's or the owner's local one) and the second standby's subscription.

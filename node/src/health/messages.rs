@@ -5,6 +5,7 @@ use super::{
     mismatch,
     snapshot::{ClusterSnapshot, NodeState},
     stream::StreamHealth,
+    tasks::{about, worst},
 };
 use crate::model::{
     connector::{Connector, Redundancy},
@@ -26,10 +27,7 @@ impl Condition<'_> {
         let owner = self.owner().unwrap_or(&nothing);
         match self.phase {
             Phase::Paused | Phase::Stopped => String::new(),
-            Phase::Tasks(_) => match super::tasks::worst(&self.tasks).filter(|task| !task.message.is_empty()) {
-                Some(task) if self.tasks.len() > 1 => format!("task {}: {}", task.index, task.message),
-                task => task.map(|task| task.message.clone()).unwrap_or_default(),
-            },
+            Phase::Tasks(_) => worst(&self.tasks).map(|it| about(&self.tasks, it, &it.message)).unwrap_or_default(),
             Phase::Unknown => self.unknown_message(),
             Phase::AwaitingAssignment => "waiting to be assigned to a node".to_owned(),
             Phase::NoEligibleNode => {
@@ -65,6 +63,9 @@ impl Condition<'_> {
 
     /// Returns a notice that does not indicate a fault; may be empty.
     pub(crate) fn note(&self) -> String {
+        if let Some(task) = self.tasks.iter().find(|task| !task.note.is_empty()) {
+            return about(&self.tasks, task, &task.note);
+        }
         let running = self.owner().zip(self.assignment()).filter(|_| self.phase == Phase::Running);
         let Some((owner, now)) = running else { return String::new() };
         let subscription = &owner.subscription;

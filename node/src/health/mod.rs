@@ -21,4 +21,4 @@ pub(crate) use members::{Member, members};
 pub(crate) use messages::{STALL_SHOWN_MS_MIN, cluster_problems, problems};
 pub(crate) use snapshot::{ClusterSnapshot, NO_LEADER, NodeState, RaftPosition};
 pub(crate) use stream::StreamHealth;
-pub(crate) use tasks::TaskCondition;
+pub(crate) use tasks::{TaskCondition, TaskTotals};

@@ -1,5 +1,7 @@
 //! The condition of the tasks of a file or database connector.
 
+use std::collections::BTreeSet;
+
 use super::{condition::ConnectorState, snapshot::ClusterSnapshot};
 use crate::{
     control::Task,
@@ -14,12 +16,16 @@ use crate::{
 pub(crate) struct TaskCondition<'a> {
     pub(crate) index: u32,
     pub(crate) node: Option<NodeId>,
+    /// Empty without a node.
+    pub(crate) node_name: String,
     /// 0 without a node.
     pub(crate) epoch: u64,
     /// A task that waits for Kafka or its external system is `Starting`, like a stream that cannot write.
     pub(crate) state: ConnectorState,
-    /// One line on what is wrong or limits the task; empty when healthy.
+    /// One line on what is wrong; empty when healthy.
     pub(crate) message: String,
+    /// What a running task waits for, or what limits its guarantee.
+    pub(crate) note: String,
     /// Its node's report for the current epoch.
     pub(crate) report: Option<&'a TaskReport>,
 }
@@ -34,8 +40,42 @@ impl<'a> TaskCondition<'a> {
             TargetState::Stopped => (ConnectorState::Stopped, String::new()),
             TargetState::Running => judge(snapshot, task, report),
         };
-        Self { index: task.index, node: task.node(), epoch: task.epoch().0, state, message, report }
+        let note = report.filter(|_| state == ConnectorState::Running).map(|it| it.message.clone()).unwrap_or_default();
+        let node_name = task.node().map(|id| snapshot.node_name(id)).unwrap_or_default();
+        Self { index: task.index, node: task.node(), node_name, epoch: task.epoch().0, state, message, note, report }
     }
+
+    /// Whether it has met an error, and is retrying.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.state == ConnectorState::Starting && self.report.is_some_and(|report| report.phase == TaskPhase::Waiting)
+    }
+}
+
+/// The sums over the tasks of a connector.
+#[derive(Debug, Default)]
+pub(crate) struct TaskTotals {
+    pub(crate) records_committed: u64,
+    pub(crate) records_per_second: f64,
+    /// None unless every task knows its own.
+    pub(crate) lag: Option<u64>,
+    pub(crate) topics: BTreeSet<String>,
+}
+
+impl TaskTotals {
+    pub(crate) fn of(tasks: &[TaskCondition<'_>]) -> Self {
+        let reports = || tasks.iter().filter_map(|task| task.report);
+        Self {
+            records_committed: reports().map(|report| report.records_committed).sum(),
+            records_per_second: reports().fold(0.0, |sum, report| sum + report.records_per_second),
+            lag: tasks.iter().map(|task| task.report?.lag).sum::<Option<u64>>().filter(|_| !tasks.is_empty()),
+            topics: reports().flat_map(|report| report.topics.iter().cloned()).collect(),
+        }
+    }
+}
+
+/// Returns a text about one of a connector's tasks, with the task's number if there are several.
+pub(super) fn about(tasks: &[TaskCondition<'_>], task: &TaskCondition<'_>, text: &str) -> String {
+    if tasks.len() > 1 && !text.is_empty() { format!("task {}: {text}", task.index) } else { text.to_owned() }
 }
 
 fn judge(snapshot: &ClusterSnapshot, task: &Task<'_>, report: Option<&TaskReport>) -> (ConnectorState, String) {
@@ -62,7 +102,7 @@ fn judge(snapshot: &ClusterSnapshot, task: &Task<'_>, report: Option<&TaskReport
     let node = snapshot.node_name(id);
     match report.map(|report| (report.phase, &report.message)) {
         None | Some((TaskPhase::Starting, _)) => (ConnectorState::Starting, format!("starting on {node}")),
-        Some((TaskPhase::Running, remark)) => (ConnectorState::Running, remark.clone()),
+        Some((TaskPhase::Running, _)) => (ConnectorState::Running, String::new()),
         Some((TaskPhase::Waiting, why)) => (ConnectorState::Starting, format!("waiting on {node}: {why}")),
         Some((TaskPhase::Failed, why)) => {
             let name = &task.connector.name;
@@ -77,9 +117,9 @@ pub(super) fn worst<'a, 'b>(tasks: &'b [TaskCondition<'a>]) -> Option<&'b TaskCo
         ConnectorState::Failed => 6,
         ConnectorState::Unassigned => 5,
         ConnectorState::Unknown => 4,
-        ConnectorState::Starting if task.report.is_some_and(|report| report.phase == TaskPhase::Waiting) => 3,
+        ConnectorState::Starting if task.is_waiting() => 3,
         ConnectorState::Starting => 2,
-        _ => u8::from(!task.message.is_empty()),
+        _ => u8::from(!task.note.is_empty()),
     };
     tasks.iter().rev().max_by_key(severity)
 }

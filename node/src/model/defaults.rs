@@ -9,6 +9,14 @@ use super::{
 
 const CONVERTERS: [&str; 3] = ["key.converter", "value.converter", "header.converter"];
 
+/// Returns whether a key names a converter, or is one of its settings.
+pub fn is_converter_key(key: &str) -> bool {
+    CONVERTERS
+        .iter()
+        .filter_map(|converter| key.strip_prefix(converter))
+        .any(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
 /// Returns the configuration with the defaults that apply to it. The result is stored, so that every node runs the same.
 /// A connector that names a converter gets none of the default converter's settings.
 pub fn with_defaults(config: &Config, defaults: &Config) -> Config {

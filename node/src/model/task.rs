@@ -40,6 +40,14 @@ pub struct TaskId {
     pub index: u32,
 }
 
+impl TaskId {
+    /// Parses the text that `Display` writes.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (connector, index) = text.rsplit_once("/task-")?;
+        Some(Self { connector: connector.to_owned(), index: index.parse().ok()? })
+    }
+}
+
 /// `NAME/task-N`. No writer has such an id, since connector names contain no slash.
 impl std::fmt::Display for TaskId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -63,7 +71,7 @@ pub enum TaskPhase {
 }
 
 /// One task's report. The counters start at 0 with each epoch and process.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TaskReport {
     pub epoch: Epoch,
@@ -71,6 +79,8 @@ pub struct TaskReport {
     /// Why it waits or has failed. While it runs: what holds it back, or limits its guarantee.
     pub message: String,
     pub records_committed: u64,
+    /// Over the last ten seconds.
+    pub records_per_second: f64,
     /// Records that a transform dropped.
     pub records_filtered: u64,
     /// Bad records that were left out, including the dead letters.
@@ -82,6 +92,8 @@ pub struct TaskReport {
     pub lag: Option<u64>,
     /// Milliseconds since 1970; 0 before the first commit.
     pub last_commit_ms: u64,
+    /// When it found that Kafka had deleted records which it had not read; 0 if never.
+    pub last_gap_ms: u64,
     /// The first topics that it has read or written.
     pub topics: Vec<String>,
 }

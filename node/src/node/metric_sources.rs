@@ -7,9 +7,10 @@ use twinfeed_wire::Credentials;
 use crate::{
     admin::Admin,
     health::Condition,
+    model::task::{TaskId, TaskPhase, TaskReport},
     raft::RaftHandle,
     supervise::TaskError,
-    telemetry::{Facts, Metrics, RaftFacts, RelayFacts, Risk},
+    telemetry::{Facts, Metrics, RaftFacts, RelayFacts, Risk, TaskFacts},
     worker::Worker,
 };
 
@@ -21,6 +22,8 @@ pub(super) fn connect(metrics: &Metrics, admin: &Admin, worker: &Worker, credent
         let exported = Condition::all(&snapshot).filter(Condition::is_risk_exported);
         exported.map(|it| (it.connector.name.clone(), Risk { at_risk: it.at_risk, idle: it.idle })).collect()
     });
+    let tasks = admin.tasks.clone();
+    metrics.derive_tasks_from(move || tasks.borrow().iter().filter_map(|(id, it)| task_facts(id, it)).collect());
     let (admin, streams, relayed) = (admin.clone(), worker.reports(), worker.relayed());
     metrics.derive_from(move || {
         let (snapshot, status) = (admin.local_snapshot(), admin.raft.status().borrow().clone());
@@ -46,6 +49,23 @@ pub(super) fn connect(metrics: &Metrics, admin: &Admin, worker: &Worker, credent
             certificate_ends_s: certificate_ends_s(credentials.as_ref()),
         }
     });
+}
+
+fn task_facts(id: &str, report: &TaskReport) -> Option<TaskFacts> {
+    let TaskId { connector, index } = TaskId::parse(id)?;
+    Some(TaskFacts {
+        connector,
+        index,
+        is_running: report.phase == TaskPhase::Running,
+        committed: report.records_committed,
+        filtered: report.records_filtered,
+        skipped: report.records_skipped,
+        dead_letters: report.dead_letters,
+        retries: report.retries,
+        lag: report.lag,
+        last_commit_ms: report.last_commit_ms,
+        last_gap_ms: report.last_gap_ms,
+    })
 }
 
 fn certificate_ends_s(credentials: Option<&Credentials>) -> Option<f64> {

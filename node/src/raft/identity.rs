@@ -52,6 +52,12 @@ struct Versioned {
     version: u32,
 }
 
+/// Returns the name of the cluster that a data directory belongs to, if it can be read. Blocks.
+pub(crate) fn stored_cluster_name(data_dir: &Path) -> Option<String> {
+    let identity: Identity = serde_json::from_slice(&fs::read(data_dir.join(FILE)).ok()?).ok()?;
+    Some(identity.cluster_name)
+}
+
 /// The identity file, its lock, and its current content.
 pub(super) struct IdentityStore {
     path: PathBuf,

@@ -39,6 +39,7 @@ pub use crate::deprecated::raft::*;
 pub use driver::Driver;
 pub use error::Error;
 pub use handle::{RaftHandle, Started};
+pub(crate) use identity::stored_cluster_name;
 pub use options::Options;
 pub use peers::{Peers, ProbeResult};
 pub use recovery::Recovery;

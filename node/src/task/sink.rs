@@ -246,7 +246,7 @@ impl Output<'_> {
                         "misses offsets {from} to {} of {topic}-{partition}, which Kafka has deleted",
                         start - 1
                     );
-                    status.event("gap", &text);
+                    status.gap(&text);
                 }
                 Some(Discontinuity::Replaced(at)) => {
                     let text = format!(

@@ -1,7 +1,7 @@
 //! A task's report and its events.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -19,6 +19,8 @@ use crate::{
 const SLOW_AFTER: Duration = Duration::from_secs(5);
 /// Minimum interval between a task's events about bad records.
 const SKIPPED_EVENT_INTERVAL: Duration = Duration::from_secs(10);
+/// The rate is taken over this many samples, one per second.
+const RATE_SAMPLES: usize = 10;
 /// Limits on a report, which is sent with every change.
 const MESSAGE_CHARS_MAX: usize = 2_000;
 const TOPICS_MAX: usize = 100;
@@ -63,6 +65,24 @@ struct StatusState {
     /// Skipped records that no event has reported yet.
     unreported: Counts,
     reported_at: Option<Instant>,
+    /// Past values of `records_committed`.
+    samples: VecDeque<(Instant, u64)>,
+}
+
+impl StatusState {
+    fn sample_rate(&mut self) {
+        if self.samples.back().is_some_and(|(at, _)| at.elapsed() < Duration::from_secs(1)) {
+            return;
+        }
+        let committed = self.report.records_committed;
+        if let Some((at, before)) = self.samples.front() {
+            self.report.records_per_second = (committed - before) as f64 / at.elapsed().as_secs_f64();
+        }
+        if self.samples.len() == RATE_SAMPLES {
+            self.samples.pop_front();
+        }
+        self.samples.push_back((Instant::now(), committed));
+    }
 }
 
 impl Status {
@@ -76,7 +96,8 @@ impl Status {
     }
 
     pub(super) fn report(&self) -> TaskReport {
-        let state = self.lock();
+        let mut state = self.lock();
+        state.sample_rate();
         let mut report = state.report.clone();
         let slow = state.steps.iter().min_by_key(|(_, since)| **since).filter(|(_, it)| it.elapsed() > SLOW_AFTER);
         if let Some((what, since)) = slow.filter(|_| matches!(report.phase, TaskPhase::Starting | TaskPhase::Running)) {
@@ -116,6 +137,12 @@ impl Status {
             TaskPhase::Waiting => self.event("task.waiting", &format!("is waiting: {message}")),
             TaskPhase::Failed => self.event("task.failed", &format!("has failed: {message}")),
         }
+    }
+
+    /// Reports records that are lost to the task.
+    pub(super) fn gap(&self, text: &str) {
+        self.lock().report.last_gap_ms = wall_ms();
+        self.event("gap", text);
     }
 
     pub(super) fn set_lag(&self, lag: Option<u64>) {

@@ -18,12 +18,15 @@ const TOPIC_TTL: Duration = Duration::from_secs(60);
 /// Limit on the topics that are remembered. A router by time produces new ones for ever.
 const TOPICS_MAX: usize = 10_000;
 
+/// Each topic with the time of its lookup, unless that has expired.
+type Known = BTreeMap<Arc<str>, (TopicInfo, Option<Instant>)>;
+
 /// The topics of one task, kept across its attempts so that each new producer's batches fit all of them.
 #[derive(Default)]
-pub(super) struct Topics(Mutex<BTreeMap<Arc<str>, (TopicInfo, Option<Instant>)>>);
+pub(super) struct Topics(Mutex<Known>);
 
 impl Topics {
-    fn with<T>(&self, action: impl FnOnce(&mut BTreeMap<Arc<str>, (TopicInfo, Option<Instant>)>) -> T) -> T {
+    fn with<T>(&self, action: impl FnOnce(&mut Known) -> T) -> T {
         action(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 

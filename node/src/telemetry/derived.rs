@@ -14,7 +14,10 @@ use twinfeed_writer::{
     report::{DropReason, Role, SubscriptionReport, SubscriptionStats, WriterReport},
 };
 
-use super::facts::{Facts, Risks, StateLabel};
+use super::{
+    facts::{Facts, Risks, StateLabel},
+    tasks::{self, TaskFacts},
+};
 
 /// Histogram buckets for takeovers, from a warm standby's milliseconds up to 30 s.
 const FAILOVER_SECONDS: [f64; 12] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
@@ -26,6 +29,7 @@ type Source<T> = Box<dyn Fn() -> T + Send + Sync>;
 pub(super) struct Derived {
     pub(super) source: OnceLock<Source<Facts>>,
     pub(super) risks: OnceLock<Source<Risks>>,
+    pub(super) tasks: OnceLock<Source<Vec<TaskFacts>>>,
     pub(super) node_name: String,
 }
 
@@ -270,6 +274,7 @@ impl Collector for Derived {
             sample(metric.encode_family(&labels)?, &Value::Gauge(1.0))?;
         }
         health(&mut encoder, &self.risks())?;
+        tasks::encode(&mut encoder, &self.tasks.get().map(|source| source()).unwrap_or_default())?;
         cluster(&mut encoder, &facts)
     }
 }

@@ -99,6 +99,11 @@ impl Metrics {
         let _ = self.inner.derived.risks.set(Box::new(source));
     }
 
+    /// Sets the source of the reports of this node's tasks, like [`Self::derive_from`].
+    pub(crate) fn derive_tasks_from(&self, source: impl Fn() -> Vec<super::TaskFacts> + Send + Sync + 'static) {
+        let _ = self.inner.derived.tasks.set(Box::new(source));
+    }
+
     /// Returns the current verdicts.
     pub(super) fn risks(&self) -> Risks {
         self.inner.derived.risks()

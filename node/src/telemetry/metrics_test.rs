@@ -15,7 +15,7 @@ use twinfeed_writer::{
 };
 
 use super::*;
-use crate::telemetry::{RaftFacts, RelayFacts, Risk, StateLabel};
+use crate::telemetry::{RaftFacts, RelayFacts, Risk, StateLabel, TaskFacts};
 
 fn report(connector: &str, role: Role) -> WriterReport {
     let tally = StreamCounters {
@@ -44,6 +44,9 @@ fn metrics(facts: Facts) -> (Metrics, Arc<Mutex<Facts>>) {
     let risks = [("trades", true, false), ("quiet", false, true)];
     metrics
         .derive_risks_from(move || risks.map(|(name, at_risk, idle)| (name.to_owned(), Risk { at_risk, idle })).into());
+    let task =
+        TaskFacts { connector: "sink".into(), lag: Some(3), last_commit_ms: 1, last_gap_ms: 1, ..TaskFacts::default() };
+    metrics.derive_tasks_from(move || vec![task.clone()]);
     (metrics, facts)
 }
 

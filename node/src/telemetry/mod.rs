@@ -17,6 +17,7 @@ pub mod otlp;
 mod process;
 pub mod repeats;
 pub mod summary;
+mod tasks;
 pub mod traces;
 
 pub use crate::deprecated::telemetry::*;
@@ -25,3 +26,4 @@ pub use exposition::Exposition;
 pub(crate) use facts::Risk;
 pub use facts::{Facts, RaftFacts, RelayFacts, StateLabel};
 pub use metrics::Metrics;
+pub(crate) use tasks::TaskFacts;

@@ -19,7 +19,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use twinfeed_chaos::{
     broker::{Broker, BrokerOptions},
-    harness::{Admin, Feed, FeedOptions, Process, numbers, wait_for},
+    harness::{Admin, Feed, FeedOptions, Process, binary, numbers, wait_for},
     tier::{MissingRequirement, Tier, shared},
 };
 use twinfeed_node::{control::State, model::command::Proposal};
@@ -78,6 +78,7 @@ impl Restored {
         let start = |name: &&str| {
             let mut command = node_command(&dir.path().join(name));
             command.env("TWINFEED_KAFKA__BOOTSTRAP", broker.bootstrap()).env("TWINFEED_SECRET_FEED", &feed.address);
+            command.env("TWINFEED_FILES__ALLOW", dir.path());
             Process::start(name, dir.path(), &mut command).unwrap()
         };
         let endpoint = |name: &&str| {
@@ -152,6 +153,33 @@ fn sealed_data_directories_are_opened() {
     assert_cluster_is_restored("sealed");
 }
 
+fn a_version_1_cluster_is_upgraded_under_load_and_then_runs_tasks() {
+    let cluster = Restored::start("plain", &["n1", "n2", "n3"], &[]);
+    let admin = cluster.with_token("admin");
+    cluster.wait_status(&admin, "own", |status| status.records_committed > 0 && status.faults_covered == 1);
+    let (before, file) = (admin.connector("own").unwrap(), cluster.dir.path().join("own.txt"));
+    let sink = [
+        ("connector.class", "FileStreamSink".to_owned()),
+        ("topics", before.config["kafka.topic"].clone()),
+        ("file", file.display().to_string()),
+        ("twinfeed.node", "n2".to_owned()),
+    ];
+    let refusal = format!("{:#}", admin.create("copy", &sink).unwrap_err());
+    assert!(refusal.contains("wsctl cluster upgrade"), "{refusal}");
+
+    let mut wsctl = Command::new(binary("wsctl").unwrap());
+    wsctl
+        .env("WSCTL_CONFIG", cluster.dir.path().join("wsctl.toml"))
+        .env("WSCTL_TOKEN", read(&cluster.dir, "admin.token").trim());
+    assert!(wsctl.args(["--endpoints", &cluster.endpoints[0], "cluster", "upgrade"]).status().unwrap().success());
+    admin.create("copy", &sink).unwrap();
+    let status = before.status.unwrap();
+    let lines =
+        || fs::read_to_string(&file).ok().filter(|text| text.lines().count() as u64 > status.records_committed + 50);
+    wait_for("the stream's later messages in the file", DEADLINE, lines).unwrap();
+    cluster.wait_status(&admin, "own", |now| now.epoch == status.epoch && now.faults_covered == 1);
+}
+
 fn a_spill_is_written_to_kafka_once_and_in_order() {
     let cluster = Restored::start("spill", &["n1"], &["--silent"]);
     cluster.wait_status(&cluster.anonymous(), "spilled", |status| status.records_committed >= SPILLED_MESSAGES);
@@ -184,7 +212,11 @@ fn a_raft_log_produces_the_state_that_its_release_computed() {
 }
 
 fn main() -> ExitCode {
-    let tests: [(&str, fn()); 6] = [
+    let tests: [(&str, fn()); 7] = [
+        (
+            "a_version_1_cluster_is_upgraded_under_load_and_then_runs_tasks",
+            a_version_1_cluster_is_upgraded_under_load_and_then_runs_tasks,
+        ),
         ("plain_data_directories_are_opened", plain_data_directories_are_opened),
         ("sealed_data_directories_are_opened", sealed_data_directories_are_opened),
         ("a_spill_is_written_to_kafka_once_and_in_order", a_spill_is_written_to_kafka_once_and_in_order),

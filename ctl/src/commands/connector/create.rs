@@ -10,7 +10,7 @@ use clap::Args;
 use serde_json::Value;
 use tonic::Code;
 use twinfeed_proto::admin::{
-    Connector, CreateConnectorRequest, TargetState, connector_service_client::ConnectorServiceClient,
+    Connector, ConnectorState, CreateConnectorRequest, TargetState, connector_service_client::ConnectorServiceClient,
 };
 
 use super::{changed, expect_connector, fetch, set::key_value};
@@ -110,13 +110,13 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
         invocation.output.progress(&format!("Waiting until {name} delivers ..."));
         until(invocation, &name, Condition::Delivering).await?;
     } else if !dry_run && initial_state == TargetState::Running && !invocation.output.quiet {
-        warn_if_feed_unreachable(invocation, &name).await;
+        warn_if_unreachable(invocation, &name).await;
     }
     Ok(())
 }
 
 /// Warns if the first connection attempt fails, so that a wrong URL or token shows up even without `--wait`.
-async fn warn_if_feed_unreachable(invocation: &mut Invocation, name: &str) {
+async fn warn_if_unreachable(invocation: &mut Invocation, name: &str) {
     let until = Instant::now() + FIRST_CONNECT_TIMEOUT;
     while Instant::now() < until {
         let call = invocation.read_within(FIRST_CONNECT_TIMEOUT);
@@ -124,6 +124,13 @@ async fn warn_if_feed_unreachable(invocation: &mut Invocation, name: &str) {
         let Ok(Connector { status: Some(status), .. }) = fetch(invocation, call, name).await else { return };
         if status.subscriptions.iter().any(|feed| feed.connected) {
             return;
+        }
+        if !status.tasks.is_empty() && status.state() != ConnectorState::Starting {
+            let why = Some(status.message + &status.note).filter(|why| !why.is_empty());
+            return why.into_iter().for_each(|why| invocation.output.progress(&format!("warning: {why}")));
+        }
+        if !status.tasks.is_empty() && status.message.contains("waiting on ") {
+            return invocation.output.progress(&format!("warning: {}", status.message));
         }
         if let Some(feed) = status.subscriptions.iter().find(|feed| !feed.last_error.is_empty()) {
             let why = &feed.last_error;

@@ -2,9 +2,11 @@
 
 use std::{fmt::Write as _, time::SystemTime};
 
-use twinfeed_proto::admin::{Connector, ConnectorState, ConnectorStatus, Event, StreamEventsRequest, Subscription};
+use twinfeed_proto::admin::{
+    Connector, ConnectorState, ConnectorStatus, Event, StreamEventsRequest, Subscription, Task,
+};
 
-use super::{feeds, fetch, item, redundancy_word, state_word};
+use super::{feeds, fetch, item, redundancy_word, state_name, state_word};
 use crate::{
     commands::events,
     error::Error,
@@ -39,24 +41,24 @@ fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
     }
     page.field("Target state", connector.target_state().as_str_name().trim_start_matches("TARGET_STATE_"));
     page.field("Topic", &or_dash(&status.topic));
-    page.field("Owner", &or_dash(&status.owner));
-    page.field("Standby", &or_dash(&status.standby));
-    if !status.reserve.is_empty() {
-        page.field("Second standby", &status.reserve);
-    }
-    page.field("Epoch", &status.epoch.to_string());
-    page.field("Redundancy", &redundancy_word(status));
-    let is_owner_known = status.state() != ConnectorState::Unknown;
-    if is_owner_known {
-        page.field("Aligned", if status.aligned { "yes" } else { "no" });
+    if status.tasks.is_empty() {
+        roles(&mut page, status);
+    } else {
+        page.field("Lag", &or_dash(&status.lag.map(count).unwrap_or_default()));
+        page.field("Records per second", &rate(status.records_per_second));
     }
     page.field("Etag", &connector.etag);
     page.field("Created", &format!("{} ago", age_of(connector.create_time.as_ref(), now)));
     page.field("Changed", &format!("{} ago", age_of(connector.update_time.as_ref(), now)));
-    page.title(&format!("Subscriptions ({})", feeds(status)));
-    status.subscriptions.iter().for_each(|feed| page.line(&subscription(feed, now)));
-    if is_owner_known {
-        traffic(&mut page, status);
+    if status.tasks.is_empty() {
+        page.title(&format!("Subscriptions ({})", feeds(status)));
+        status.subscriptions.iter().for_each(|feed| page.line(&subscription(feed, now)));
+        if status.state() != ConnectorState::Unknown {
+            traffic(&mut page, status);
+        }
+    } else {
+        page.title("Tasks");
+        status.tasks.iter().for_each(|it| page.line(&task(it, now)));
     }
     page.title("Configuration");
     let mut keys: Vec<_> = connector.config.iter().collect();
@@ -67,6 +69,39 @@ fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
         recent.iter().for_each(|event| page.line(&events::line(event)));
     }
     page.text
+}
+
+fn roles(page: &mut Page, status: &ConnectorStatus) {
+    page.field("Owner", &or_dash(&status.owner));
+    page.field("Standby", &or_dash(&status.standby));
+    if !status.reserve.is_empty() {
+        page.field("Second standby", &status.reserve);
+    }
+    page.field("Epoch", &status.epoch.to_string());
+    page.field("Redundancy", &redundancy_word(status));
+    if status.state() != ConnectorState::Unknown {
+        page.field("Aligned", if status.aligned { "yes" } else { "no" });
+    }
+}
+
+fn task(task: &Task, now: SystemTime) -> String {
+    let mut parts = vec![format!("{} at {}: {}", task.index, or_dash(&task.node), state_name(task.state()))];
+    parts.extend(task.lag.map(|lag| format!("lag {}", count(lag))));
+    let counters = [
+        (task.records_committed, "written"),
+        (task.records_filtered, "filtered"),
+        (task.records_skipped, "bad"),
+        (task.dead_letters, "dead letters"),
+    ];
+    parts.extend(
+        counters
+            .iter()
+            .filter(|(records, _)| *records > 0)
+            .map(|(records, what)| format!("{} {what}", count(*records))),
+    );
+    parts.extend(task.last_commit_time.as_ref().map(|at| format!("last commit {} ago", age_of(Some(at), now))));
+    parts.extend([&task.message, &task.note].into_iter().filter(|text| !text.is_empty()).cloned());
+    parts.join(", ")
 }
 
 fn traffic(page: &mut Page, status: &ConnectorStatus) {

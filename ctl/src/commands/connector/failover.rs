@@ -39,8 +39,8 @@ fn also_moved_line(names: &[String]) -> String {
 
 pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Result<(), Error> {
     let Arguments { name, to_node } = arguments;
-    let target = to_node.as_deref().unwrap_or("its standby");
-    invocation.output.progress(&format!("Failing over {name} to {target} ..."));
+    let target = to_node.as_ref().map(|node| format!(" to {node}")).unwrap_or_default();
+    invocation.output.progress(&format!("Failing over {name}{target} ..."));
     let request_id = invocation.request_id.clone();
     let moved = fail_over(invocation, &name, to_node, request_id).await?;
     let text = format!(

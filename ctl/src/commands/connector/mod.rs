@@ -11,6 +11,7 @@ pub(crate) mod get;
 mod history;
 mod lifecycle;
 pub(crate) mod ls;
+mod offsets;
 mod selection;
 mod set;
 mod tap;
@@ -20,7 +21,7 @@ pub(crate) use set::key_value;
 use lifecycle::{Restart, Verb};
 use selection::{ConnectorSelection, Done};
 
-use std::time::SystemTime;
+use std::{collections::BTreeSet, time::SystemTime};
 
 use clap::{Args, Subcommand};
 use prost_types::Timestamp;
@@ -100,6 +101,9 @@ pub(crate) enum Command {
     /// Move a connector to another owner, make-before-break; returns when the new owner delivers records
     #[command(after_help = failover::EXAMPLES)]
     Failover(failover::Arguments),
+    /// Show the offsets of a file or database connector, or change them while it is stopped
+    #[command(after_help = offsets::EXAMPLES)]
+    Offsets(offsets::Arguments),
     /// Set configuration keys; docs/configuration.md lists them all
     #[command(after_help = "Examples:\n  wsctl connector set trades twinfeed.commit.interval.ms=20")]
     Set(set::SetArguments),
@@ -136,6 +140,7 @@ pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result
             lifecycle::run(invocation, &chosen, Verb::Restart { force }).await
         }
         Command::Failover(arguments) => failover::run(invocation, arguments).await,
+        Command::Offsets(arguments) => offsets::run(invocation, &arguments).await,
         Command::Set(arguments) => set::set(invocation, arguments).await,
         Command::Unset(arguments) => set::unset(invocation, arguments).await,
     }?;
@@ -158,6 +163,7 @@ pub(crate) const COLUMNS: &[Column] = &[
     Wide("TOPIC"),
     Wide("EPOCH"),
     Wide("LAST-MESSAGE"),
+    Wide("LAG"),
     Wide("MESSAGE"),
 ];
 
@@ -168,32 +174,41 @@ pub(crate) fn item(connector: &Connector, now: SystemTime) -> Item {
     let created = age_of(connector.create_time.as_ref(), now);
     // Only the owner has these figures.
     let known = |cell: String| if status.state() == ConnectorState::Unknown { "-".to_owned() } else { cell };
+    let of_stream = |cell: String| if status.tasks.is_empty() { known(cell) } else { "-".to_owned() };
     Item {
         name: format!("connector/{}", connector.name),
         json: json::connector(connector),
         cells: vec![
             connector.name.clone(),
             state_word(connector).to_owned(),
-            or_dash(&status.owner),
+            or_dash(&owners(status)),
             or_dash(&status.standby),
             feeds(status),
             redundancy_word(status),
             known(rate(status.records_per_second)),
-            known(count(status.unacked_records)),
-            known(millis(status.latency_p99_ms)),
+            of_stream(count(status.unacked_records)),
+            of_stream(millis(status.latency_p99_ms)),
             percent(status.frames_deduplicated, status.frames_received),
             created,
             or_dash(&status.topic),
-            status.epoch.to_string(),
+            status.tasks.iter().map(|task| task.epoch).fold(status.epoch, u64::max).to_string(),
             age_of(last_message(status), now),
+            or_dash(&status.lag.map(count).unwrap_or_default()),
             or_dash(if status.message.is_empty() { &status.note } else { &status.message }),
         ],
     }
 }
 
-/// Returns the time of the latest message on any subscription.
+/// Returns the name of the owner, or those of the nodes that run the tasks.
+pub(crate) fn owners(status: &ConnectorStatus) -> String {
+    let nodes = status.tasks.iter().map(|task| task.node.as_str()).chain([status.owner.as_str()]);
+    Vec::from_iter(nodes.filter(|node| !node.is_empty()).collect::<BTreeSet<_>>()).join(",")
+}
+
+/// Returns the time of the latest message on any subscription, or of the latest commit of any task.
 pub(crate) fn last_message(status: &ConnectorStatus) -> Option<&Timestamp> {
-    status.subscriptions.iter().filter_map(|feed| feed.last_message.as_ref()).max_by_key(|at| at.seconds)
+    let commits = status.tasks.iter().map(|task| &task.last_commit_time);
+    status.subscriptions.iter().map(|feed| &feed.last_message).chain(commits).flatten().max_by_key(|at| at.seconds)
 }
 
 /// Returns the name of the connector's state.
@@ -227,6 +242,8 @@ fn feeds(status: &ConnectorStatus) -> String {
 pub(crate) fn redundancy_word(status: &ConnectorStatus) -> String {
     let alone = status.primary_alone.max(status.secondary_alone);
     match (status.redundancy(), status.state()) {
+        _ if status.tasks.len() == 1 => "1 task".to_owned(),
+        _ if !status.tasks.is_empty() => format!("{} tasks", status.tasks.len()),
         (Redundancy::Single, _) => "single".to_owned(),
         (_, ConnectorState::Paused | ConnectorState::Stopped) | (Redundancy::Unspecified, _) => "-".to_owned(),
         (_, ConnectorState::Unknown) if status.subscriptions.is_empty() => "unknown".to_owned(),

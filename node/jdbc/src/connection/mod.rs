@@ -24,4 +24,5 @@ pub(crate) use postgres::Postgres;
 pub(crate) use settings::{Access, Connection, KEYS, PREFIXES, Settings, TableType};
 pub(crate) use sqlite::Sqlite;
 pub(crate) use url::ZeroDates;
+pub use url::sqlite_file;
 pub(crate) use watch::Watch;

@@ -107,6 +107,11 @@ pub(super) fn split_scheme(text: &str) -> Option<(Dialect, &str)> {
     SCHEMES.iter().find_map(|(scheme, dialect)| Some((*dialect, text.strip_prefix(scheme)?)))
 }
 
+/// Returns the file that a SQLite URL names.
+pub fn sqlite_file(url: &str) -> Option<PathBuf> {
+    Url::parse(url).ok().filter(|(url, _)| url.dialect == Dialect::Sqlite).map(|(url, _)| url.sqlite.path)
+}
+
 /// The names and values of a URL's parameters, in order.
 pub(super) type Parameters = Vec<(String, String)>;
 

@@ -7,8 +7,7 @@ use axum::{
     response::IntoResponse,
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     RestCall, RestResult,
@@ -21,25 +20,17 @@ use super::{
 };
 use crate::{
     admin::{ChangeOptions, Effect, Error, Saved, Update, find_connector},
-    health::{ClusterSnapshot, Condition},
+    health::{ClusterSnapshot, Condition, TaskTotals},
     model::{
+        classes::class_of,
         connector::{Config, Connector, TargetState},
         spec::ConnectorSpec,
     },
 };
 
 const TASK_CLASS: &str = "io.conduktor.connect.websocket.WebSocketSourceTask";
-/// Connect's message for a connector that manages its offsets externally. A feed has no offsets at all.
-const OFFSETS_RESET: &str = "The Connect framework-managed offsets for this connector have been reset successfully. However, if this \
-     connector manages offsets externally, they will need to be manually reset in the system that the connector uses.";
 /// Characters to percent-encode in a path segment: all but the unreserved characters of RFC 3986.
 const NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-
-#[derive(Deserialize)]
-struct Offsets {
-    #[serde(default)]
-    offsets: Vec<Value>,
-}
 
 impl RestCall<'_> {
     pub(super) async fn list(&self, query: &[(String, String)]) -> RestResult {
@@ -151,7 +142,8 @@ impl RestCall<'_> {
         let snapshot = self.snapshot(name).await?;
         let connector = find_connector(&snapshot, name)?;
         let mut config = responses::config(connector);
-        config.insert("task.class".to_owned(), TASK_CLASS.to_owned());
+        let class = class_of(&connector.config).map(|class| class.name().replace("Connector", "Task"));
+        config.insert("task.class".to_owned(), class.unwrap_or_else(|| TASK_CLASS.to_owned()));
         let tasks = ConnectorInfo::of(&snapshot, connector).tasks;
         Ok(ok(&tasks.iter().map(|id| json!({"id": id, "config": config})).collect::<Vec<_>>()))
     }
@@ -175,20 +167,32 @@ impl RestCall<'_> {
         if asks("onlyFailed") && !state.has_failed() {
             return Ok((StatusCode::ACCEPTED, ok(&state)).into_response());
         }
-        self.restart_with_retry(name).await?;
+        let is_partial = asks("onlyFailed") && state.has_own_tasks;
+        if is_partial {
+            for task in state.tasks.iter().filter(|task| task.has_failed()) {
+                retry_without_leader(|| self.admin.restart_task(self.caller, name, task.id)).await?;
+            }
+        } else {
+            self.restart_with_retry(name).await?;
+        }
         if asks("includeTasks") || asks("onlyFailed") {
-            Ok((StatusCode::ACCEPTED, ok(&state.restarting())).into_response())
+            Ok((StatusCode::ACCEPTED, ok(&state.restarting(is_partial))).into_response())
         } else {
             Ok(StatusCode::NO_CONTENT.into_response())
         }
     }
 
-    /// Restarts the whole connector, since it is a single stream.
+    /// Restarts one task, or the whole of a WebSocket connector, since that is a single stream.
     pub(super) async fn restart_task(&self, name: &str, task: u32) -> RestResult {
-        if !self.state_before_restart(name).await?.tasks.iter().any(|state| state.id == task) {
+        let state = self.state_before_restart(name).await?;
+        if !state.tasks.iter().any(|state| state.id == task) {
             return Err(RestError::not_found(format!("Unknown task: {name}-{task}")));
         }
-        self.restart_with_retry(name).await?;
+        if state.has_own_tasks {
+            retry_without_leader(|| self.admin.restart_task(self.caller, name, task)).await?;
+        } else {
+            self.restart_with_retry(name).await?;
+        }
         Ok(StatusCode::NO_CONTENT.into_response())
     }
 
@@ -205,7 +209,7 @@ impl RestCall<'_> {
         restarted.map(drop).map_err(|error| unknown_connector(name, error))
     }
 
-    /// Lists the topics that the current owner has written to. An unknown connector has none.
+    /// Lists the topics that the current owner or tasks have used. An unknown connector has none.
     pub(super) async fn topics(&self, name: &str) -> RestResult {
         let snapshot = self.snapshot(name).await?;
         let topics =
@@ -213,42 +217,8 @@ impl RestCall<'_> {
         Ok(ok(&json!({name: {"topics": topics}})))
     }
 
-    /// Returns no offsets: a feed cannot be replayed from an earlier position.
-    pub(super) async fn offsets(&self, name: &str) -> RestResult {
-        let snapshot = self.snapshot(name).await?;
-        find_connector(&snapshot, name)?;
-        Ok(ok(&json!({"offsets": []})))
-    }
-
-    pub(super) async fn alter_offsets(&self, name: &str, body: &str) -> RestResult {
-        let Offsets { offsets } = body::parse(body)?;
-        if offsets.is_empty() {
-            return Err(RestError::bad_request(
-                "Partitions / offsets need to be provided for an alter offsets request",
-            ));
-        }
-        self.require_stopped(name).await?;
-        Err(RestError::bad_request("a WebSocket feed has no offsets, because it cannot be replayed"))
-    }
-
-    pub(super) async fn reset_offsets(&self, name: &str) -> RestResult {
-        self.require_stopped(name).await?;
-        Ok(ok(&json!({"message": OFFSETS_RESET})))
-    }
-
-    async fn require_stopped(&self, name: &str) -> Result<(), RestError> {
-        let snapshot = self.snapshot(name).await?;
-        if find_connector(&snapshot, name)?.target == TargetState::Stopped {
-            return Ok(());
-        }
-        Err(RestError::bad_request(format!(
-            "Connectors must be in the STOPPED state before their offsets can be modified. This can be done for the specified \
-             connector by issuing a 'PUT' request to the '/connectors/{name}/stop' endpoint"
-        )))
-    }
-
     /// Returns a snapshot for a request about one connector, waiting for a leader if necessary.
-    async fn snapshot(&self, name: &str) -> Result<ClusterSnapshot, Error> {
+    pub(super) async fn snapshot(&self, name: &str) -> Result<ClusterSnapshot, Error> {
         retry_without_leader(|| self.admin.read_connector(self.caller, name)).await
     }
 
@@ -262,7 +232,11 @@ fn unknown_connector(name: &str, error: Error) -> RestError {
 }
 
 fn topics(snapshot: &ClusterSnapshot, connector: &Connector) -> Vec<String> {
-    let has_written = Condition::of(snapshot, connector).owner().is_some_and(|owner| owner.records_committed > 0);
+    let condition = Condition::of(snapshot, connector);
+    if !condition.tasks.is_empty() {
+        return TaskTotals::of(&condition.tasks).topics.into_iter().collect();
+    }
+    let has_written = condition.owner().is_some_and(|owner| owner.records_committed > 0);
     let spec = ConnectorSpec::parse(&connector.name, &connector.config).ok().filter(|_| has_written);
     let Some((spec, _)) = spec else { return Vec::new() };
     let own = spec

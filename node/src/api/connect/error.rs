@@ -7,7 +7,11 @@ use axum::{
 };
 use serde_json::json;
 
-use crate::{admin::Error, api::browser::denial_status, model::spec::FieldError};
+use crate::{
+    admin::{Error, KAFKA_UNAVAILABLE},
+    api::browser::denial_status,
+    model::spec::FieldError,
+};
 
 /// Clients match on this text to recognise a transient error.
 const NO_LEADER: &str =
@@ -86,8 +90,12 @@ impl From<Error> for RestError {
             Error::Conflict { name, etags: None, .. } => {
                 Self::new(StatusCode::CONFLICT, format!("Connector {name} already exists"))
             }
+            Error::Precondition { reason: "OTHER_CLASS", .. } => Self::bad_request(message),
             // The conflict is with another change, or with a fault that must clear first.
             Error::Conflict { .. } | Error::Precondition { .. } => transient(message),
+            Error::Unavailable { reason: KAFKA_UNAVAILABLE, .. } => {
+                Self::new(StatusCode::INTERNAL_SERVER_ERROR, message)
+            }
             Error::Unavailable { .. } => transient(format!("{NO_LEADER} {NO_QUORUM}")),
             Error::Unfinished { .. } | Error::NodeFailed => Self::new(StatusCode::INTERNAL_SERVER_ERROR, message),
         }

@@ -8,6 +8,7 @@ mod encoding;
 mod error;
 mod framework;
 mod loggers;
+mod offsets;
 mod plugins;
 mod resource;
 mod responses;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::response::Response;
 use serde::Serialize;
 use serde_json::json;
+use twinfeed_connectors::{Class, Key, KeyKind};
 use twinfeed_transform::PluginKind;
 
 use super::{
@@ -17,8 +18,9 @@ use super::{
 };
 use crate::{
     admin::{Error, check_size},
-    api::plugins::beside_connector,
+    api::plugins::{beside_connector, connector_type, key_type},
     model::{
+        classes::{CLASSES, class_named, class_of, keys_of},
         connector::Config,
         foreign_keys::foreign_key,
         redaction::echoed_config,
@@ -50,6 +52,8 @@ struct Definition {
     width: &'static str,
     display_name: String,
     dependents: [&'static str; 0],
+    #[serde(skip)]
+    choices: &'static [&'static str],
 }
 
 #[derive(Debug, Serialize)]
@@ -60,25 +64,25 @@ struct Plugin {
     version: &'static str,
 }
 
-/// Lists the connector and, with `connectorsOnly=false`, all other plugins.
+/// Lists the connector classes and, with `connectorsOnly=false`, all other plugins.
 pub(super) fn list(query: &[(String, String)]) -> Response {
     let mut plugins = vec![Plugin { class: CONNECTOR_CLASSES[0].to_owned(), kind: "source", version: VERSION }];
+    let of_class =
+        |class: &Class| Plugin { class: class.name().to_owned(), kind: connector_type(Some(class)), version: VERSION };
+    plugins.extend(CLASSES.map(of_class));
     if query.iter().any(|(key, value)| key == "connectorsOnly" && value == "false") {
         plugins.extend(beside_connector().map(|(class, kind)| Plugin { class, kind, version: KAFKA_VERSION }));
     }
     ok(&plugins)
 }
 
-/// The connector's own keys.
+/// The keys of one connector class.
 pub(super) fn config(plugin: &str) -> RestResult {
-    if !is_connector(plugin) {
-        return Err(RestError::not_found(format!("Unknown plugin {plugin}.")));
+    match class_named(plugin) {
+        Some(class) => Ok(ok(&class.keys().map(of_class).collect::<Vec<_>>())),
+        None if CONNECTOR_CLASSES.contains(&plugin) => Ok(ok(&own_keys().collect::<Vec<_>>())),
+        None => Err(RestError::not_found(format!("Unknown plugin {plugin}."))),
     }
-    Ok(ok(&own_keys().collect::<Vec<_>>()))
-}
-
-fn is_connector(plugin: &str) -> bool {
-    CONNECTOR_CLASSES.contains(&plugin)
 }
 
 impl RestCall<'_> {
@@ -114,7 +118,12 @@ impl RestCall<'_> {
 
 fn infos(config: &Config, errors: &[FieldError]) -> serde_json::Value {
     let shown = echoed_config(config);
-    let mut definitions: Vec<Definition> = FRAMEWORK_KEYS.iter().map(of_framework).chain(own_keys()).collect();
+    let class = class_of(config);
+    let mut definitions: Vec<Definition> = FRAMEWORK_KEYS.iter().map(of_framework).collect();
+    match class {
+        Some(class) => add_class(&mut definitions, class),
+        None => definitions.extend(own_keys()),
+    }
     // An invalid key that is in no table, such as a transform's, is listed too.
     let known: BTreeSet<String> = definitions.iter().map(|definition| definition.name.clone()).collect();
     let mut lines: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -127,29 +136,57 @@ fn infos(config: &Config, errors: &[FieldError]) -> serde_json::Value {
         json!({
             "definition": definition,
             "value": {
-                "name": name, "value": value, "recommended_values": recommended(name), "errors": errors, "visible": true,
+                "name": name, "value": value, "recommended_values": recommended(definition), "errors": errors, "visible": true,
             },
         })
     });
     let groups: Vec<&str> = GROUPS.into_iter().chain([OWN_GROUP]).collect();
     json!({
-        "name": CONNECTOR_CLASSES[0],
+        "name": class.map_or(CONNECTOR_CLASSES[0], Class::name),
         "error_count": errors.len(),
         "groups": groups,
         "configs": configs.collect::<Vec<_>>(),
     })
 }
 
-fn recommended(name: &str) -> Vec<String> {
+/// Adds the keys of a class that runs as tasks, and corrects the framework's keys for it.
+fn add_class(definitions: &mut Vec<Definition>, class: &Class) {
+    for definition in definitions.iter_mut().filter(|it| matches!(&*it.name, "key.converter" | "value.converter")) {
+        definition.default_value = None;
+    }
+    for key in keys_of(class).map(of_class) {
+        match definitions.iter_mut().find(|definition| definition.name == key.name) {
+            Some(definition) => definition.documentation = key.documentation,
+            None => definitions.push(key),
+        }
+    }
+}
+
+fn of_class(key: &Key) -> Definition {
+    Definition {
+        kind: key_type(key),
+        required: key.is_required,
+        default_value: key.default,
+        importance: if key.is_required { "HIGH" } else { "MEDIUM" },
+        documentation: key.doc.to_owned(),
+        choices: if let KeyKind::Choice(choices) = key.kind { choices } else { &[] },
+        ..unknown_key(key.name)
+    }
+}
+
+fn recommended(definition: &Definition) -> Vec<String> {
     let of_kind = |wanted: PluginKind| {
         twinfeed_transform::plugins().filter(move |(_, kind)| *kind == wanted).map(|(class, _)| class).collect()
     };
-    match (name, keys::definition(name).map(|definition| definition.kind)) {
-        ("key.converter" | "value.converter", _) => of_kind(PluginKind::Converter),
-        ("header.converter", _) => of_kind(PluginKind::HeaderConverter),
-        (_, Some(KeyType::Choice(choices))) => choices.iter().map(|choice| (*choice).to_owned()).collect(),
-        _ => Vec::new(),
+    match definition.name.as_str() {
+        "key.converter" | "value.converter" => of_kind(PluginKind::Converter),
+        "header.converter" => of_kind(PluginKind::HeaderConverter),
+        _ => definition.choices.iter().map(|choice| (*choice).to_owned()).collect(),
     }
+}
+
+fn choices(key: &KeyDefinition) -> &'static [&'static str] {
+    if let KeyType::Choice(choices) = key.kind { choices } else { &[] }
 }
 
 fn of_framework(key: &FrameworkKey) -> Definition {
@@ -171,6 +208,7 @@ fn of_framework(key: &FrameworkKey) -> Definition {
         width: key.width,
         display_name: key.display_name.to_owned(),
         dependents: [],
+        choices: keys::definition(key.name).map_or(&[], choices),
     }
 }
 
@@ -200,6 +238,7 @@ fn own(key: &KeyDefinition, group: Option<&'static str>, order: i32) -> Definiti
         width: "NONE",
         display_name: key.name.to_owned(),
         dependents: [],
+        choices: choices(key),
     }
 }
 

@@ -1,14 +1,16 @@
 //! Connectors in Kafka Connect's response format: configuration, tasks and states. Pure.
 //!
-//! A connector here is one stream with two subscriptions. The owner is task 0. If `tasks.max` is above 1, the secondary
+//! A WebSocket connector is one stream with two subscriptions. The owner is task 0. If `tasks.max` is above 1, the secondary
 //! subscription appears as task 1, so that UIs for Connect show it.
 
 use serde::Serialize;
 
 use super::VERSION;
 use crate::{
-    health::{ClusterSnapshot, Condition, ConnectorState},
+    api::plugins::connector_type,
+    health::{ClusterSnapshot, Condition, ConnectorState, TaskCondition},
     model::{
+        classes::class_of,
         connector::{Config, Connector, Redundancy, TargetState},
         ids::NodeId,
         redaction::echoed_config,
@@ -16,7 +18,7 @@ use crate::{
     },
 };
 
-const SOURCE: &str = "source";
+const FAILED: &str = "FAILED";
 const RUNNING: &str = "RUNNING";
 const RESTARTING: &str = "RESTARTING";
 const UNASSIGNED: &str = "UNASSIGNED";
@@ -45,6 +47,9 @@ pub(super) struct ConnectorStateInfo {
     pub(super) tasks: Vec<TaskState>,
     #[serde(rename = "type")]
     kind: &'static str,
+    /// False for a WebSocket connector, whose tasks only stand for its subscriptions.
+    #[serde(skip)]
+    pub(super) has_own_tasks: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -67,9 +72,9 @@ struct WorkerState {
 
 impl ConnectorInfo {
     pub(super) fn of(snapshot: &ClusterSnapshot, connector: &Connector) -> Self {
-        let tasks = ConnectorStateInfo::of(snapshot, connector).tasks.into_iter();
-        let tasks = tasks.map(|task| TaskId { connector: connector.name.clone(), task: task.id });
-        Self { name: connector.name.clone(), config: config(connector), tasks: tasks.collect(), kind: SOURCE }
+        let ConnectorStateInfo { tasks, kind, .. } = ConnectorStateInfo::of(snapshot, connector);
+        let tasks = tasks.into_iter().map(|task| TaskId { connector: connector.name.clone(), task: task.id });
+        Self { name: connector.name.clone(), config: config(connector), tasks: tasks.collect(), kind }
     }
 }
 
@@ -84,27 +89,45 @@ pub(super) fn config(connector: &Connector) -> Config {
 impl ConnectorStateInfo {
     pub(super) fn of(snapshot: &ClusterSnapshot, connector: &Connector) -> Self {
         let condition = Condition::of(snapshot, connector);
-        let owner = condition.assignment().map(|now| now.owner);
-        let state = connector_state(condition.state);
-        let has_trace = matches!(condition.state, ConnectorState::Failed | ConnectorState::Unknown);
+        let has_own_tasks = !condition.tasks.is_empty();
+        let node = condition.assignment().map(|now| now.owner).or_else(|| condition.tasks.first()?.node);
+        let state = match condition.state {
+            // In Connect's model a task fails, and its connector goes on.
+            ConnectorState::Failed if has_own_tasks => ConnectorState::Running,
+            state => state,
+        };
+        let has_trace = matches!(state, ConnectorState::Failed | ConnectorState::Unknown);
         let trace = if has_trace { condition.message() } else { String::new() };
         Self {
             name: connector.name.clone(),
-            connector: part(snapshot, state, owner, trace),
+            connector: part(snapshot, connector_state(state), node, trace),
             tasks: tasks(snapshot, connector, &condition),
-            kind: SOURCE,
+            kind: connector_type(class_of(&connector.config)),
+            has_own_tasks,
         }
     }
 
-    /// Marks the connector and all its tasks as restarting.
-    pub(super) fn restarting(mut self) -> Self {
-        self.connector.state = RESTARTING;
-        self.tasks.iter_mut().for_each(|task| task.part.state = RESTARTING);
+    /// Marks the connector and all its tasks as restarting, or only those that have failed.
+    pub(super) fn restarting(mut self, only_failed: bool) -> Self {
+        let parts = self.tasks.iter_mut().map(|task| &mut task.part).chain([&mut self.connector]);
+        parts.filter(|part| !only_failed || part.state == FAILED).for_each(|part| part.state = RESTARTING);
         self
     }
 
     pub(super) fn has_failed(&self) -> bool {
-        self.connector.state == "FAILED"
+        self.connector.state == FAILED || (self.has_own_tasks && self.tasks.iter().any(TaskState::has_failed))
+    }
+}
+
+impl TaskState {
+    fn of(snapshot: &ClusterSnapshot, task: &TaskCondition<'_>) -> Self {
+        let state = if task.is_waiting() { RESTARTING } else { connector_state(task.state) };
+        let trace = if state == RUNNING { String::new() } else { task.message.clone() };
+        Self { id: task.index, part: part(snapshot, state, task.node, trace) }
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.part.state == FAILED
     }
 }
 
@@ -120,7 +143,7 @@ fn connector_state(state: ConnectorState) -> &'static str {
         ConnectorState::Running | ConnectorState::Starting => RUNNING,
         ConnectorState::Paused => "PAUSED",
         ConnectorState::Stopped => "STOPPED",
-        ConnectorState::Failed => "FAILED",
+        ConnectorState::Failed => FAILED,
         ConnectorState::Unassigned | ConnectorState::Unknown => UNASSIGNED,
     }
 }
@@ -129,10 +152,14 @@ fn tasks(snapshot: &ClusterSnapshot, connector: &Connector, condition: &Conditio
     // A stopped connector has no tasks, and one that was created paused has none yet.
     let is_as_created =
         connector.revision == connector.configured && connector.updated_at_ms == connector.created_at_ms;
+    let is_placed = condition.assignment().is_some() || !condition.tasks.is_empty();
     if connector.target == TargetState::Stopped
-        || (connector.target == TargetState::Paused && (is_as_created || condition.assignment().is_none()))
+        || (connector.target == TargetState::Paused && (is_as_created || !is_placed))
     {
         return Vec::new();
+    }
+    if !condition.tasks.is_empty() {
+        return condition.tasks.iter().map(|task| TaskState::of(snapshot, task)).collect();
     }
     // Connect reports a task as RUNNING from the start, and strict clients reject any other state for that.
     let is_tried_again = condition.state == ConnectorState::Starting && !condition.is_starting_cleanly();
@@ -146,7 +173,7 @@ fn tasks(snapshot: &ClusterSnapshot, connector: &Connector, condition: &Conditio
     if asks_for_two && condition.redundancy == Redundancy::Dual {
         let state = match condition.standby() {
             _ if connector.target == TargetState::Paused => "PAUSED",
-            Some(standby) if standby.failed.is_some() => "FAILED",
+            Some(standby) if standby.failed.is_some() => FAILED,
             Some(standby) if standby.subscription.connected => RUNNING,
             Some(standby) if standby.subscription.last_error.is_empty() => RUNNING,
             Some(_) => RESTARTING,

@@ -12,7 +12,7 @@ use super::{
     split_request, tap, watch,
 };
 use crate::{
-    admin::{Admin, CONFIG_FIELD, ChangeOptions, Error, Saved, Update, find_connector},
+    admin::{Admin, CONFIG_FIELD, ChangeOptions, ConnectorOffset, Error, Saved, Update, find_connector},
     health::ClusterSnapshot,
     model::connector::{Config, TargetState},
 };
@@ -158,6 +158,32 @@ impl ConnectorService for Admin {
         Ok(Response::new(comparison::compare(&snapshot, &request.name)?))
     }
 
+    async fn get_connector_offsets(
+        &self,
+        request: Request<admin::GetConnectorOffsetsRequest>,
+    ) -> Answer<admin::GetConnectorOffsetsResponse> {
+        let (caller, request) = split_request(request)?;
+        let text = |object| serde_json::Value::Object(object).to_string();
+        let offsets = self.offsets(&caller, &request.name).await?.into_iter().map(|it| admin::ConnectorOffset {
+            partition: text(it.partition),
+            offset: it.offset.map(text).unwrap_or_default(),
+        });
+        Ok(Response::new(admin::GetConnectorOffsetsResponse { offsets: offsets.collect() }))
+    }
+
+    async fn alter_connector_offsets(
+        &self,
+        request: Request<admin::AlterConnectorOffsetsRequest>,
+    ) -> Answer<admin::AlterConnectorOffsetsResponse> {
+        let (caller, admin::AlterConnectorOffsetsRequest { name, offsets, reset }) = split_request(request)?;
+        if reset && !offsets.is_empty() {
+            return Err(Error::invalid_field("offsets", "must be empty for a reset").into());
+        }
+        let changes = offsets.iter().map(parse_offset).collect::<Result<Vec<_>, _>>()?;
+        self.alter_offsets(&caller, &name, (!reset).then_some(changes)).await?;
+        Ok(Response::new(admin::AlterConnectorOffsetsResponse {}))
+    }
+
     type TapConnectorStream = Answers<admin::TapConnectorResponse>;
 
     async fn tap_connector(&self, request: Request<admin::TapConnectorRequest>) -> Answer<Self::TapConnectorStream> {
@@ -189,6 +215,19 @@ fn show_saved(saved: &Saved, name: &str) -> Result<Option<admin::Connector>, Err
         Some(snapshot) => show(snapshot, name),
         None => Ok(Some(convert::proposed(name, &saved.config, saved.target))),
     }
+}
+
+fn parse_offset(
+    admin::ConnectorOffset { partition, offset }: &admin::ConnectorOffset,
+) -> Result<ConnectorOffset, Error> {
+    let object = |text: &str| {
+        serde_json::from_str(text)
+            .map_err(|_| Error::invalid_field("offsets", "a partition or offset is no JSON object"))
+    };
+    Ok(ConnectorOffset {
+        partition: object(partition)?,
+        offset: (!offset.is_empty()).then(|| object(offset)).transpose()?,
+    })
 }
 
 fn masked_key(path: &str) -> Result<&str, Error> {

@@ -8,14 +8,18 @@ use twinfeed_proto::admin;
 
 use crate::{
     admin::{Effect, KeyChange},
-    api::plugins::beside_connector,
-    health::{self, ClusterSnapshot, Condition, ConnectorState, Member, NodeState, Subscription},
+    api::plugins::{beside_connector, connector_type, key_type},
+    health::{
+        self, ClusterSnapshot, Condition, ConnectorState, Member, NodeState, Subscription, TaskCondition, TaskTotals,
+    },
     model::{
+        classes::{CLASSES, keys_of},
         connector::{Config, Connector, Redundancy, TargetState},
         event::Event,
         redaction::redacted_config,
         report::{NodeReport, WriterReport},
         spec_keys::{self, CONNECTOR_CLASSES, KeyDefinition},
+        task::TaskReport,
     },
 };
 
@@ -93,6 +97,7 @@ fn status(condition: &Condition<'_>) -> admin::ConnectorStatus {
     let [owner_name, standby, reserve] = condition.node_names();
     let nothing = WriterReport::default();
     let owner = condition.owner().unwrap_or(&nothing);
+    let (records_committed, records_per_second) = condition.throughput();
     admin::ConnectorStatus {
         state: state(condition.state).into(),
         message: condition.message(),
@@ -102,8 +107,8 @@ fn status(condition: &Condition<'_>) -> admin::ConnectorStatus {
         subscriptions: subscriptions(condition),
         at_risk: condition.at_risk,
         aligned: owner.aligned,
-        records_committed: owner.records_committed,
-        records_per_second: owner.records_per_second,
+        records_committed,
+        records_per_second,
         frames_received: owner.frames_received,
         frames_deduplicated: owner.frames_deduplicated,
         frames_discarded: owner.discarded.iter().map(|(reason, frames)| (reason.to_owned(), frames)).collect(),
@@ -112,8 +117,9 @@ fn status(condition: &Condition<'_>) -> admin::ConnectorStatus {
         retained_frames: condition.standby().map_or(0, |standby| standby.retained_frames),
         latency_p50_ms: owner.latency_p50_ms,
         latency_p99_ms: owner.latency_p99_ms,
-        topic: condition.connector.config.topic().cloned().unwrap_or_default(),
+        topic: condition.topic(),
         redundancy: match condition.redundancy {
+            _ if !condition.tasks.is_empty() => admin::Redundancy::Unspecified,
             Redundancy::Triple => admin::Redundancy::Triple,
             Redundancy::Dual => admin::Redundancy::Dual,
             Redundancy::Single => admin::Redundancy::Single,
@@ -130,6 +136,27 @@ fn status(condition: &Condition<'_>) -> admin::ConnectorStatus {
         skew_ms: owner.lines.skew_ms,
         reserve,
         faults_covered: condition.faults_covered,
+        tasks: condition.tasks.iter().map(task).collect(),
+        lag: TaskTotals::of(&condition.tasks).lag,
+    }
+}
+
+fn task(task: &TaskCondition<'_>) -> admin::Task {
+    let nothing = TaskReport::default();
+    let report = task.report.unwrap_or(&nothing);
+    admin::Task {
+        index: task.index,
+        state: state(task.state).into(),
+        message: task.message.clone(),
+        note: task.note.clone(),
+        node: task.node_name.clone(),
+        epoch: task.epoch,
+        records_committed: report.records_committed,
+        records_filtered: report.records_filtered,
+        records_skipped: report.records_skipped,
+        dead_letters: report.dead_letters,
+        lag: report.lag,
+        last_commit_time: timestamp(report.last_commit_ms),
     }
 }
 
@@ -189,13 +216,28 @@ pub(super) fn event(Event { at_ms, kind, node, connector, epoch, message, attrib
     admin::Event { time: timestamp(at_ms), kind, node, connector, epoch, message, attributes }
 }
 
-/// Lists the connector with its keys, and the other plugins.
+/// Lists the connector classes with their keys, and the other plugins.
 pub(super) fn plugins() -> Vec<admin::Plugin> {
     let keys = spec_keys::all().map(plugin_key).collect();
     let connector = admin::Plugin { class: CONNECTOR_CLASSES[0].to_owned(), kind: "source".to_owned(), keys };
     let others =
         beside_connector().map(|(class, kind)| admin::Plugin { class, kind: kind.to_owned(), keys: Vec::new() });
-    std::iter::once(connector).chain(others).collect()
+    let classes = CLASSES.map(|class| admin::Plugin {
+        class: class.name().to_owned(),
+        kind: connector_type(Some(class)).to_owned(),
+        keys: keys_of(class).map(class_key).collect(),
+    });
+    std::iter::once(connector).chain(classes).chain(others).collect()
+}
+
+fn class_key(key: &twinfeed_connectors::Key) -> admin::PluginKey {
+    admin::PluginKey {
+        name: key.name.to_owned(),
+        r#type: key_type(key).to_owned(),
+        required: key.is_required,
+        default_value: key.default.unwrap_or_default().to_owned(),
+        documentation: key.doc.to_owned(),
+    }
 }
 
 fn plugin_key(key: &KeyDefinition) -> admin::PluginKey {

@@ -6,7 +6,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 use tokio_stream::Stream;
 use tonic::Status;
-use twinfeed_proto::admin::{Connector, ConnectorStatus, WatchConnectorsResponse, watch_connectors_response::Kind};
+use twinfeed_proto::admin::{
+    Connector, ConnectorStatus, Task, WatchConnectorsResponse, watch_connectors_response::Kind,
+};
 
 use super::convert;
 use crate::{
@@ -102,7 +104,13 @@ fn without_counters(connector: Connector) -> Connector {
         spilled_bytes: 0,
         latency_p50_ms: 0.0,
         latency_p99_ms: 0.0,
+        lag: None,
+        tasks: status.tasks.iter().cloned().map(task_without_counters).collect(),
         ..status
     });
     Connector { status, ..connector }
+}
+
+fn task_without_counters(Task { index, state, message, note, node, epoch, .. }: Task) -> Task {
+    Task { index, state, message, note, node, epoch, ..Task::default() }
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::{
     access::Principal,
     clock::wall_ms,
-    health::{self, ClusterSnapshot, Condition, NodeState},
+    health::{self, ClusterSnapshot, Condition, NodeState, TaskCondition, TaskTotals},
     model::{self, connector::Redundancy, report::WriterReport},
 };
 
@@ -89,6 +89,38 @@ pub(super) struct Stream {
     unmatched_ms: u64,
     created_ms: u64,
     updated_ms: u64,
+    /// Empty for a WebSocket connector.
+    tasks: Vec<Task>,
+    lag: Option<u64>,
+}
+
+#[derive(Debug, Serialize)]
+struct Task {
+    index: u32,
+    state: String,
+    /// What is wrong, or else its note.
+    message: String,
+    node: String,
+    /// None without a report from its node.
+    committed: Option<u64>,
+    skipped: Option<u64>,
+    lag: Option<u64>,
+    last_commit_ms: u64,
+}
+
+impl Task {
+    fn of(task: &TaskCondition<'_>) -> Self {
+        Self {
+            index: task.index,
+            state: task.state.as_str().to_ascii_lowercase(),
+            message: if task.message.is_empty() { task.note.clone() } else { task.message.clone() },
+            node: task.node_name.clone(),
+            committed: task.report.map(|report| report.records_committed),
+            skipped: task.report.map(|report| report.records_skipped),
+            lag: task.report.and_then(|report| report.lag),
+            last_commit_ms: task.report.map_or(0, |report| report.last_commit_ms),
+        }
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -182,13 +214,13 @@ impl Stream {
                 alone: lines.part(alone),
             }
         };
-        let [owner, standby, reserve] = condition.node_names();
+        let ([owner, standby, reserve], (committed, rate)) = (condition.node_names(), condition.throughput());
         Self {
             name: connector.name.clone(),
             state: condition.state.as_str().to_ascii_lowercase(),
             message: condition.message(),
             note: condition.note(),
-            topic: connector.config.topic().cloned().unwrap_or_default(),
+            topic: condition.topic(),
             owner,
             standby,
             reserve,
@@ -202,8 +234,8 @@ impl Stream {
             idle: condition.idle,
             faults_covered: condition.faults_covered,
             subscriptions: condition.subscriptions().into_iter().map(subscription).collect(),
-            rate: report.records_per_second,
-            committed: report.records_committed,
+            rate,
+            committed,
             received: report.frames_received,
             copies: report.frames_deduplicated,
             waiting: report.unacked_records,
@@ -214,6 +246,8 @@ impl Stream {
             unmatched_ms: lines.unmatched_ms,
             created_ms: connector.created_at_ms,
             updated_ms: connector.updated_at_ms,
+            tasks: condition.tasks.iter().map(Task::of).collect(),
+            lag: TaskTotals::of(&condition.tasks).lag,
         }
     }
 }

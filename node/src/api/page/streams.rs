@@ -100,10 +100,11 @@ impl StreamRow<'_> {
 
     /// Returns the numeric sort key from the owner's report, or 0 if there is no report.
     fn number(&self, sort: Sort) -> f64 {
-        let Some(owner) = self.condition.owner() else { return 0.0 };
+        let rate = self.condition.throughput().1;
+        let Some(owner) = self.condition.owner() else { return if matches!(sort, Sort::Rate) { rate } else { 0.0 } };
         match sort {
             Sort::State | Sort::Name => 0.0,
-            Sort::Rate => owner.records_per_second,
+            Sort::Rate => rate,
             Sort::Copies => owner.frames_deduplicated as f64 / owner.frames_received.max(1) as f64,
             Sort::Skew => owner.lines.skew_ms as f64,
             Sort::Waiting => owner.unacked_records as f64,
@@ -172,10 +173,8 @@ fn totals(streams: &[StreamRow<'_>]) -> Totals {
     let mut totals = Totals { streams: streams.len(), ..Totals::default() };
     for stream in streams {
         totals.troubled += usize::from(stream.is_troubled);
-        if let Some(owner) = stream.condition.owner() {
-            totals.rate += owner.records_per_second;
-            totals.waiting += owner.unacked_records;
-        }
+        totals.rate += stream.condition.throughput().1;
+        totals.waiting += stream.condition.owner().map_or(0, |owner| owner.unacked_records);
     }
     totals
 }

@@ -1,0 +1,98 @@
+//! Where sources and sinks continue: after altered offsets, a new connector of the same name, or a changed topic.
+
+use std::fs;
+
+use serde_json::{Value, json};
+use twinfeed_chaos::{broker::Broker, harness::delete_topic};
+
+use super::fixture::Fixture;
+
+fn file_sink(fixture: &Fixture) -> Value {
+    json!({
+        "connector.class": "org.apache.kafka.connect.file.FileStreamSinkConnector",
+        "value.converter": "org.apache.kafka.connect.storage.StringConverter",
+        "file": fixture.path("out"),
+        "topics": fixture.name("in"),
+    })
+}
+
+#[test]
+fn the_offsets_of_a_source_are_shown_altered_reset_and_kept_for_its_successor() {
+    let fixture = Fixture::start(1);
+    fs::write(fixture.path("in"), "ä\nb\n").unwrap();
+    let config =
+        json!({ "connector.class": "FileStreamSource", "file": fixture.path("in"), "topic": fixture.name("lines") });
+    let (offsets, partition) = (("source", "/offsets"), json!({ "filename": fixture.path("in") }));
+    fixture.put("source", &config);
+    fixture.wait_values("lines", &["ä", "b"]);
+    let shown = fixture.rest("GET", offsets, None).body["offsets"].clone();
+    assert_eq!(
+        (shown.as_array().unwrap().len(), &shown[0]["partition"], &shown[0]["offset"]["position"]),
+        (1, &partition, &json!(5))
+    );
+
+    let to = |position: i64| json!({ "offsets": [{ "partition": partition, "offset": { "position": position } }] });
+    assert_eq!(fixture.rest("PATCH", offsets, Some(&to(3))).status, 400, "it is running");
+    fixture.set("source", "stop");
+    assert_eq!([-1, 3].map(|position| fixture.rest("PATCH", offsets, Some(&to(position))).status), [400, 200]);
+    fixture.set("source", "resume");
+    fixture.wait_values("lines", &["ä", "b", "b"]);
+
+    assert_eq!(fixture.rest("DELETE", ("source", ""), None).status, 204);
+    fs::write(fixture.path("in"), "ä\nb\nc\n").unwrap();
+    fixture.put("source", &config);
+    fixture.wait_values("lines", &["ä", "b", "b", "c"]);
+
+    fixture.set("source", "stop");
+    assert_eq!(fixture.rest("DELETE", offsets, None).status, 200);
+    assert_eq!(fixture.rest("GET", offsets, None).body, json!({ "offsets": [] }));
+    fixture.set("source", "resume");
+    fixture.wait_values("lines", &["ä", "b", "b", "c", "ä", "b", "c"]);
+}
+
+#[test]
+fn altered_offsets_of_a_sink_apply_once_and_a_reset_outlives_the_connector() {
+    let fixture = Fixture::start(1);
+    fixture.create_topic("in", &[]);
+    fixture.produce("in", &["a", "b", "c"]);
+    fixture.put("sink", &file_sink(&fixture));
+    fixture.wait_file("out", "a\nb\nc\n");
+    let (offsets, partition) =
+        (("sink", "/offsets"), json!({ "kafka_topic": fixture.name("in"), "kafka_partition": 0 }));
+    let at = |offset: i64| json!({ "offsets": [{ "partition": partition, "offset": { "kafka_offset": offset } }] });
+    fixture.wait_equal(&at(3), || fixture.rest("GET", offsets, None).body);
+
+    fixture.set("sink", "stop");
+    assert_eq!([-1, 4, 2].map(|offset| fixture.rest("PATCH", offsets, Some(&at(offset))).status), [400, 400, 200]);
+    assert_eq!(fixture.rest("GET", offsets, None).body, at(2));
+    fixture.set("sink", "resume");
+    fixture.wait_file("out", "a\nb\nc\nc\n");
+    assert!(fixture.rest("POST", ("sink", "/tasks/0/restart"), None).status < 300);
+    fixture.produce("in", &["d"]);
+    fixture.wait_file("out", "a\nb\nc\nc\nd\n");
+
+    fixture.set("sink", "stop");
+    assert_eq!(fixture.rest("DELETE", offsets, None).status, 200);
+    assert_eq!(fixture.rest("GET", offsets, None).body, json!({ "offsets": [] }));
+    assert_eq!(fixture.rest("DELETE", ("sink", ""), None).status, 204);
+    fixture.put("sink", &file_sink(&fixture));
+    fixture.wait_file("out", "a\nb\nc\nc\nd\na\nb\nc\nd\n");
+}
+
+#[test]
+fn a_sink_waits_for_its_topic_and_reads_a_recreated_one_from_its_start() {
+    let fixture = Fixture::start(1);
+    fixture.put("sink", &file_sink(&fixture));
+    fixture.wait_message("sink", "does not exist yet");
+    fixture.create_topic("in", &[]);
+    fixture.produce("in", &["a", "b"]);
+    fixture.wait_file("out", "a\nb\n");
+
+    fixture.set("sink", "pause");
+    delete_topic(Broker::shared().bootstrap(), &fixture.name("in")).unwrap();
+    fixture.create_topic("in", &[]);
+    // More records than before, so the offsets alone do not show that it is another topic.
+    fixture.produce("in", &["x", "y", "z"]);
+    fixture.set("sink", "resume");
+    fixture.wait_file("out", "a\nb\nx\ny\nz\n");
+}

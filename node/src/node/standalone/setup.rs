@@ -1,0 +1,100 @@
+//! Makes the connectors of a standalone node equal to its files, before any of them runs.
+
+use std::{
+    io::ErrorKind,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use super::{files::Definition, java_offsets};
+use crate::{
+    access::Principal,
+    admin::{Admin, Caller, ChangeOptions, Error, KAFKA_UNAVAILABLE, Update},
+    model::{classes::class_of, connector::TargetState},
+};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+const KAFKA_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The directory, within the node's, that has a file for each connector whose offsets were taken over from Kafka Connect.
+const IMPORTED: &str = "imported-offsets";
+
+/// What a standalone node runs.
+pub(in crate::node) struct Setup {
+    pub(super) connectors: Vec<Definition>,
+    /// The offsets file of the Kafka Connect worker that this node replaces. It is only read.
+    pub(super) connect_offsets: Option<PathBuf>,
+}
+
+impl Setup {
+    /// Like Kafka Connect, forgets the connectors that have no file. Their offsets are kept.
+    ///
+    /// # Errors
+    /// Why the node must stop.
+    pub(in crate::node) async fn apply(&self, admin: &Admin, data_dir: &Path) -> Result<(), String> {
+        let caller = &Caller::new(Principal::anonymous(), false);
+        let failed = |name: &str, error: Error| format!("cannot set up connector {name}: {error}");
+        let stored = retry(|| admin.confirmed_snapshot()).await.map_err(|error| error.to_string())?.state;
+        for (name, stored) in stored.connectors() {
+            let is_kept = |it: &Definition| {
+                it.name == *name && class_of(&it.config).is_some() == class_of(&stored.config).is_some()
+            };
+            if !self.connectors.iter().any(is_kept) {
+                tracing::warn!(connector = %name, "the connector is not among the files, and is removed");
+                retry(|| admin.delete(caller, name, ChangeOptions::default())).await.map_err(|it| failed(name, it))?;
+            }
+        }
+        for Definition { name, config, target } in &self.connectors {
+            let update = Update { name, config, mask: &[], allow_missing: true };
+            let saved = retry(|| admin.update(caller, update, ChangeOptions::default())).await;
+            for warning in saved.map_err(|error| failed(name, error))?.warnings {
+                tracing::warn!(connector = %name, "{warning}");
+            }
+            if class_of(config).is_some_and(|class| class.direction == twinfeed_connectors::Direction::Source) {
+                self.import_offsets(admin, caller, name, data_dir).await?;
+            }
+            retry(|| admin.set_target(caller, name, *target, "")).await.map_err(|error| failed(name, error))?;
+        }
+        Ok(())
+    }
+
+    /// Continues a source where Kafka Connect has stopped, the first time that it runs here.
+    async fn import_offsets(&self, admin: &Admin, caller: &Caller, name: &str, data_dir: &Path) -> Result<(), String> {
+        let marker = data_dir.join(IMPORTED).join(format!("{:016x}", xxhash_rust::xxh3::xxh3_64(name.as_bytes())));
+        let Some(file) = self.connect_offsets.as_ref().filter(|_| !marker.exists()) else { return Ok(()) };
+        let failed = |why: &dyn std::fmt::Display| {
+            let file = file.display();
+            format!("cannot take the offsets of {name} from `{file}`: {why}; move that file away to start without them")
+        };
+        let bytes = match tokio::fs::read(file).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            read => read.map_err(|error| failed(&error))?,
+        };
+        let mut all = java_offsets::parse(&bytes).ok_or_else(|| failed(&"it is not Kafka Connect's offsets file"))?;
+        if let Some(offsets) = all.remove(name) {
+            retry(|| admin.set_target(caller, name, TargetState::Stopped, "")).await.map_err(|error| failed(&error))?;
+            retry(|| admin.alter_offsets(caller, name, Some(offsets.clone()))).await.map_err(|error| failed(&error))?;
+            tracing::info!(connector = %name, partitions = offsets.len(), "continuing from Kafka Connect's offsets");
+        }
+        create_durably(&marker).map_err(|error| format!("cannot write `{}`: {error}", marker.display()))
+    }
+}
+
+fn create_durably(file: &Path) -> std::io::Result<()> {
+    file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    std::fs::write(file, "")?;
+    file.ancestors().take(3).try_for_each(|path| std::fs::File::open(path)?.sync_all())
+}
+
+/// Repeats a request while the node has not elected itself yet, or Kafka is away.
+async fn retry<T, F: Future<Output = Result<T, Error>>>(mut request: impl FnMut() -> F) -> Result<T, Error> {
+    loop {
+        match request().await {
+            Err(Error::Unavailable { reason: KAFKA_UNAVAILABLE, text }) => {
+                tracing::warn!("no connector runs yet: {text}");
+                tokio::time::sleep(KAFKA_RETRY_INTERVAL).await;
+            }
+            Err(Error::Unavailable { .. }) => tokio::time::sleep(RETRY_INTERVAL).await,
+            result => return result,
+        }
+    }
+}
