@@ -11,7 +11,8 @@ use crate::{
     workspace::Workspace,
 };
 
-static PRODUCT: Product = Product { command, ready: "ready for connections", stop: Signal::TERM, end: Signal::KILL };
+const PRODUCT: Product = Product { command, ready: "ready for connections", stop: Signal::TERM, end: Signal::KILL };
+static WITHOUT_TLS: Product = Product { command: command_without_tls, ..PRODUCT };
 
 /// Small files make the start quick. The log is written at each commit but not synced, which survives a crash of the process.
 const STORAGE: [&str; 5] = [
@@ -27,13 +28,22 @@ pub struct MariaDb(Server);
 
 impl MariaDb {
     pub fn start() -> Self {
-        let workspace = Workspace::create(PRODUCT.end);
+        Self::start_as(&PRODUCT)
+    }
+
+    /// Starts a server that does not offer TLS.
+    pub fn start_without_tls() -> Self {
+        Self::start_as(&WITHOUT_TLS)
+    }
+
+    fn start_as(product: &'static Product) -> Self {
+        let workspace = Workspace::create(product.end);
         let mut install = workspace.command(find_program("mariadb-install-db", []));
         install.args(["--no-defaults", &workspace.option("--datadir=", "data"), &workspace.option("--tmpdir=", "")]);
         run(install.args(["--skip-test-db", "--skip-name-resolve"]).args(STORAGE), "mariadb-install-db");
         let grant = format!("GRANT ALL ON *.* TO {USER}@'%' IDENTIFIED BY '{PASSWORD}' WITH GRANT OPTION;\n");
         workspace.write("init.sql", &grant);
-        Self(Server::start(&PRODUCT, workspace))
+        Self(Server::start(product, workspace))
     }
 
     /// Creates an empty database with a new name.
@@ -62,9 +72,16 @@ fn command(workspace: &Workspace, port: u16) -> Command {
         ("--tmpdir=", ""),
         ("--socket=", "socket"),
         ("--init-file=", "init.sql"),
+        ("--ssl-ca=", "ca.pem"),
         ("--ssl-cert=", "server.pem"),
         ("--ssl-key=", "server.key"),
     ];
     command.args(files.map(|(option, name)| workspace.option(option, name)));
+    command
+}
+
+fn command_without_tls(workspace: &Workspace, port: u16) -> Command {
+    let mut command = command(workspace, port);
+    command.arg("--skip-ssl");
     command
 }

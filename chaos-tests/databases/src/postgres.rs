@@ -23,6 +23,7 @@ max_connections = 200
 max_prepared_transactions = 10
 timezone = 'UTC'
 ssl = on
+ssl_ca_file = '../ca.pem'
 ssl_cert_file = '../server.pem'
 ssl_key_file = '../server.key'
 ";
@@ -43,12 +44,19 @@ impl Postgres {
 
     /// Starts a server with further lines in `postgresql.conf`.
     pub fn start_with(settings: &str) -> Self {
+        Self::start_with_rules(settings, "")
+    }
+
+    /// Starts a server with further lines in `postgresql.conf`, and with `rules` at the start of `pg_hba.conf`.
+    pub fn start_with_rules(settings: &str, rules: &str) -> Self {
         let workspace = Workspace::create(PRODUCT.end);
         workspace.write("password", PASSWORD);
         let mut initdb = workspace.command(program("initdb"));
         initdb.args(["-D", "data", "-U", USER, "--pwfile=password", "--auth=scram-sha-256"]);
         run(initdb.args(["--no-sync", "--encoding=UTF8", "--locale=C"]), "initdb");
         workspace.write("data/postgresql.conf", &format!("{SETTINGS}{settings}\n"));
+        let defaults = fs::read_to_string(workspace.path("data/pg_hba.conf")).expect("initdb writes this file");
+        workspace.write("data/pg_hba.conf", &format!("{rules}\n{defaults}"));
         Self(Server::start(&PRODUCT, workspace))
     }
 

@@ -69,6 +69,11 @@ impl Server {
         self.workspace.path("ca.pem")
     }
 
+    /// Returns the certificate and the key of a client named `certified`, which the server trusts.
+    pub fn client_files(&self) -> (PathBuf, PathBuf) {
+        (self.workspace.path("client.pem"), self.workspace.path("client.key"))
+    }
+
     /// Returns what the server has logged since its last start.
     pub fn log(&self) -> String {
         String::from_utf8_lossy(&fs::read(self.workspace.path("log")).unwrap_or_default()).into_owned()

@@ -33,7 +33,7 @@ pub(crate) struct Workspace {
 }
 
 impl Workspace {
-    /// Creates the directory, with `ca.pem`, `server.pem` and `server.key`. `end` ends the server at once.
+    /// Creates the directory, with `ca.pem` and the certificates and keys that it signed. `end` ends the server at once.
     pub(crate) fn create(end: Signal) -> Self {
         let directory =
             tempfile::Builder::new().prefix("twinfeed-db-").tempdir().expect("a temporary directory").keep();
@@ -106,6 +106,10 @@ impl Workspace {
         let server_key = key();
         self.write("server.pem", &server.signed_by(&server_key, &authority).expect("valid parameters").pem());
         self.write("server.key", &server_key.serialize_pem());
+        let (mut client, client_key) = (CertificateParams::default(), key());
+        client.distinguished_name.push(DnType::CommonName, "certified");
+        self.write("client.pem", &client.signed_by(&client_key, &authority).expect("valid parameters").pem());
+        self.write("client.key", &client_key.serialize_pem());
         self.write("ca.pem", &authority.pem());
         self.hand_over("ca.pem", 0o644);
     }
