@@ -32,6 +32,17 @@ const GRANT: &str = "; grant the permission to the connector's database user";
 const WRITABLE: &str = "; make the database writable, or connect to the primary";
 const SPACE: &str = "; free space in the database's storage";
 const LOGIN: &str = "; check connection.user, connection.password and the server's access rules";
+const PACKET: &str = "; raise that setting of the server";
+
+/// The words by which an error of a driver is known to need an operator, and the remedy.
+const CLIENT_REMEDIES: [(&str, &str); 6] = [
+    ("max_allowed_packet", PACKET),
+    ("does not support TLS", "; enable TLS on the server, or change sslmode"),
+    ("fatal alert", "; check sslcert, sslkey and the server's TLS settings"),
+    ("certificate", "; check sslrootcert, the host name in connection.url and the server's certificate"),
+    ("password missing", LOGIN),
+    ("authentication", LOGIN),
+];
 
 impl DbError {
     pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
@@ -47,6 +58,13 @@ impl DbError {
         }
     }
 
+    /// The error for a MySQL user whose authentication plugin the driver lacks.
+    pub(super) fn unsupported_login() -> Self {
+        let text =
+            "the user's authentication plugin is not supported; use mysql_native_password or caching_sha2_password";
+        Self::new(ErrorKind::Blocked, text)
+    }
+
     /// Classifies an error that no server sent.
     fn of_client(error: &(dyn Error + 'static)) -> Self {
         let mut message = error.to_string();
@@ -56,10 +74,26 @@ impl DbError {
                 message = format!("{message}: {text}");
             }
         }
-        let needs_operator =
-            ["certificate", "does not support TLS", "password missing", "authentication", "fatal alert"];
-        let is_blocked = needs_operator.iter().any(|words| message.contains(words));
-        Self::new(if is_blocked { ErrorKind::Blocked } else { ErrorKind::Unavailable }, message)
+        Self::of_text(message)
+    }
+
+    fn of_text(message: String) -> Self {
+        match CLIENT_REMEDIES.iter().find(|(words, _)| message.contains(words)) {
+            Some((_, remedy)) => Self::new(ErrorKind::Blocked, message + remedy),
+            None => Self::new(ErrorKind::Unavailable, message),
+        }
+    }
+
+    /// Classifies an error in setting up a PostgreSQL session, where an invalid value is one of the URL.
+    pub(super) fn of_setup(error: tokio_postgres::Error) -> Self {
+        let text = error.as_db_error().map(|server| server.message().to_owned());
+        match (Self::from(error), text) {
+            (Self { kind: ErrorKind::Record, code, .. }, Some(text)) => {
+                let message = format!("{text} (SQLSTATE {code}); correct the parameters in connection.url");
+                Self { kind: ErrorKind::Blocked, code, message }
+            }
+            (error, _) => error,
+        }
     }
 }
 
@@ -118,8 +152,13 @@ impl From<mysql_async::Error> for DbError {
         let server = match &error {
             Error::Server(server) => server,
             Error::Driver(DriverError::NoClientSslFlagFromServer) => {
-                return Self::new(ErrorKind::Blocked, "the server does not support TLS");
+                return Self::of_text("the server does not support TLS".to_owned());
             }
+            Error::Driver(
+                DriverError::UnknownAuthPlugin { .. }
+                | DriverError::CleartextPluginDisabled
+                | DriverError::MysqlOldPasswordDisabled,
+            ) => return Self::unsupported_login(),
             Error::Driver(driver) => return Self::of_client(driver),
             Error::Io(io) => return Self::of_client(io.source().unwrap_or(io)),
             _ => return Self::of_client(&error),
@@ -135,13 +174,16 @@ impl From<mysql_async::Error> for DbError {
             1290 | 1792 | 1836 => (ErrorKind::Unavailable, WRITABLE),
             1044 | 1142 | 1143 | 1227 => (ErrorKind::Blocked, GRANT),
             1045 | 1698 => (ErrorKind::Blocked, LOGIN),
+            1153 => (ErrorKind::Blocked, PACKET),
             1037 | 1040 | 1041 | 1053 | 1180 | 1203 | 1226 | 1317 | 1412 | 1615 | 1927 | 1969 | 3024 | 4031 => {
                 (ErrorKind::Unavailable, "")
             }
             _ if server.state.starts_with("08") => (ErrorKind::Unavailable, ""),
             _ => (ErrorKind::Blocked, ""),
         };
-        Self { kind, code: number.to_string(), message: format!("{} (error {number}){advice}", server.message) }
+        // The server's text would repeat the statement, which may be a secret or contain values.
+        let text = if number == 1064 { "the statement has a syntax error" } else { &server.message };
+        Self { kind, code: number.to_string(), message: format!("{text} (error {number}){advice}") }
     }
 }
 

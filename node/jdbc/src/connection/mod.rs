@@ -12,6 +12,8 @@ mod parameters;
 mod postgres;
 mod settings;
 mod sqlite;
+#[cfg(test)]
+mod tests;
 mod tls;
 mod url;
 mod watch;

@@ -1,7 +1,8 @@
 //! Connections to MySQL and MariaDB.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
+use futures_util::FutureExt;
 use mysql_async::{ClientIdentity, Conn, DriverError, Error, IoError, OptsBuilder, SslOpts, prelude::Queryable};
 use rustls::CertificateError;
 use twinfeed_connectors::{TaskContext, TaskError};
@@ -44,7 +45,7 @@ impl MySql {
             let addresses = context.host.resolve(host, *port).await.map_err(|error| failures.push(error));
             for address in addresses.unwrap_or_default() {
                 let endpoint = Endpoint::new(url, host, address, &files);
-                match within(url.connect_timeout, async { Ok(endpoint.log_in().await?) }).await {
+                match within(url.connect_timeout, endpoint.log_in()).await {
                     Ok(conn) => {
                         let session = Session::MySql(Arc::new(endpoint), conn.id());
                         return Ok(Self { conn, watch: Watch { session, socket_timeout: url.socket_timeout } });
@@ -89,7 +90,12 @@ impl Endpoint {
         .await
     }
 
-    async fn log_in(&self) -> Result<Conn, Error> {
+    async fn log_in(&self) -> Result<Conn, DbError> {
+        // The driver panics if the server asks for MariaDB's ed25519 or PARSEC, which it is built without.
+        Ok(AssertUnwindSafe(self.negotiate()).catch_unwind().await.map_err(|_| DbError::unsupported_login())??)
+    }
+
+    async fn negotiate(&self) -> Result<Conn, Error> {
         let with = |tls: Option<SslOpts>| Conn::new(self.options.clone().ssl_opts(tls));
         match with(Some(self.tls.clone()).filter(|_| self.mode != TlsMode::Disable)).await {
             Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) if self.mode < TlsMode::Require => {

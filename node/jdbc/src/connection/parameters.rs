@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{
     Dialect,
-    url::{TlsMode, Url, ZeroDates},
+    url::{TlsMode, Url, ZeroDates, contains_password},
 };
 
 /// Why a parameter was not applied. It never holds the value.
@@ -74,12 +74,18 @@ const ZERO_DATES: [(&str, ZeroDates); 4] = [
 pub(super) fn apply(url: &mut Url, name: &str, value: &str) -> Result<(), Refusal> {
     let name = name.to_ascii_lowercase();
     if has(UNSUPPORTED, &name) {
-        return Err(Refusal::Because(
-            "is not supported; certificates are PEM files named by sslrootcert, sslcert and sslkey".to_owned(),
-        ));
+        let is_about_tls = name.starts_with("ssl") || name.contains("store");
+        let advice = "; certificates are unencrypted PEM files named by sslrootcert, sslcert and sslkey";
+        return Err(Refusal::Because(format!("is not supported{}", if is_about_tls { advice } else { "" })));
     }
     if has(ALWAYS_OFF, &name) {
         return choose(value, &[("false", ())]);
+    }
+    if value.contains('\0') {
+        return Err(Refusal::Because("contains a NUL character".to_owned()));
+    }
+    if name != "password" && contains_password(value) {
+        return Err(Refusal::Because("contains a password; separate parameters with &".to_owned()));
     }
     let text = Some(value.to_owned()).filter(|text| !text.is_empty());
     match (url.dialect, name.as_str()) {

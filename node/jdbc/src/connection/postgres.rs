@@ -76,7 +76,8 @@ impl Postgres {
     async fn open(endpoint: Endpoint) -> Result<(Self, bool), DbError> {
         let (client, background) = endpoint.log_in().await?;
         let url = Arc::clone(&endpoint.url);
-        let row = client.query_typed_one(PREPARE_SESSION, &[(&url.postgres.search_path, Type::TEXT)]).await?;
+        let row = client.query_typed_one(PREPARE_SESSION, &[(&url.postgres.search_path, Type::TEXT)]).await;
+        let row = row.map_err(DbError::of_setup)?;
         let session = Session::Postgres(Arc::new(endpoint), row.try_get(0)?);
         let watch = Watch { session, socket_timeout: url.socket_timeout };
         Ok((Self { client, watch, _background: background }, row.try_get(1)?))
@@ -102,7 +103,10 @@ impl Endpoint {
         };
         match (self.log_in_with(first).await, second) {
             // The server's access rules may admit only the other kind of connection.
-            (Err(error), Some(second)) if error.code == "28000" => self.log_in_with(second).await.or(Err(error)),
+            (Err(first), Some(second)) if first.code == "28000" => {
+                let was_admitted = |error: &DbError| !["", "28000"].contains(&error.code.as_str());
+                self.log_in_with(second).await.map_err(|error| if was_admitted(&error) { error } else { first })
+            }
             (result, _) => result,
         }
     }
@@ -123,7 +127,7 @@ impl Endpoint {
         }
         let stream = self.dial().await.map_err(|error| DbError::new(ErrorKind::Unavailable, error.to_string()))?;
         let handshake = Handshake { config: Arc::clone(&self.tls), host: self.host.clone() };
-        let (client, connection) = config.connect_raw(stream, handshake).await?;
+        let (client, connection) = config.connect_raw(stream, handshake).await.map_err(DbError::of_setup)?;
         // When the connection fails, the client's calls fail too.
         Ok((client, Background::start(async { drop(connection.await) })))
     }

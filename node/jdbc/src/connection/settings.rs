@@ -174,17 +174,18 @@ fn read_url(keys: &mut KeyReader<'_>, text: &str) -> Option<Url> {
             refuse(keys, &key, &format!("the parameter {name}"), refusal);
         }
     }
-    let mut follows_password = false;
+    // After a mistake with a delimiter, an unknown name may be a part of a password.
+    let mut may_be_secret = false;
     for (position, (name, value)) in parameters.iter().enumerate() {
+        may_be_secret |= ["pass", "pwd"].iter().any(|word| name.to_ascii_lowercase().contains(word));
+        let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') && !value.contains('@');
         match parameters::apply(&mut url, name, value) {
             Ok(()) => {}
-            // The name may be the rest of a password that contains an ampersand.
-            Err(Refusal::Unknown) if follows_password => {
+            Err(Refusal::Unknown) if may_be_secret || !is_plain => {
                 refuse(keys, URL.name, &format!("parameter number {}", position + 1), Refusal::Unknown);
             }
             Err(refusal) => refuse(keys, URL.name, &format!("the parameter {name}"), refusal),
         }
-        follows_password |= name.to_ascii_lowercase().contains("password");
     }
     let is_resolved = !keys.under("connection.").any(|(name, _)| keys.is_unresolved(&format!("connection.{name}")));
     if is_resolved && url.tls.certificate_file.is_some() != url.tls.key_file.is_some() {
@@ -192,6 +193,9 @@ fn read_url(keys: &mut KeyReader<'_>, text: &str) -> Option<Url> {
     }
     if is_resolved && url.tls.mode() == TlsMode::VerifyCa && url.tls.root_file.is_none() {
         invalid(keys, "verifying only the certificate authority needs its certificate in sslrootcert");
+    }
+    if is_resolved && url.tls.mode() < TlsMode::VerifyCa && url.tls.root_file.is_some() {
+        keys.warn(URL.name, "the server is not verified against sslrootcert; set sslmode to verify-full");
     }
     Some(url)
 }

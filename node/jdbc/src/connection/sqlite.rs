@@ -3,7 +3,7 @@
 use std::{
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, TryLockError},
     time::Duration,
 };
 
@@ -20,11 +20,12 @@ use super::{
 const BUSY_TIMEOUT: Duration = Duration::from_secs(3);
 /// A wait for a lock cannot be interrupted, so a dropped task keeps its thread for up to this long.
 const BUSY_TIMEOUT_MAX: Duration = Duration::from_secs(60);
+const INTERRUPT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A connection to an SQLite file. It cannot attach other files or load extensions.
 pub(crate) struct Sqlite {
     file: Arc<File>,
-    interrupt: InterruptHandle,
+    interrupt: Arc<InterruptHandle>,
 }
 
 struct File {
@@ -41,7 +42,7 @@ impl Sqlite {
             let path = files.check(&options.path)?;
             let connection =
                 open(&path, &options, access).map_err(|error| error.during(format_args!("open {}", path.display())))?;
-            let interrupt = connection.get_interrupt_handle();
+            let interrupt = Arc::new(connection.get_interrupt_handle());
             let file = File { connection: Mutex::new(Some(connection)), identity: identity(&path), path };
             Ok(Self { file: Arc::new(file), interrupt })
         });
@@ -71,11 +72,25 @@ impl Sqlite {
 
 impl Drop for Sqlite {
     fn drop(&mut self) {
-        self.interrupt.interrupt();
+        let (file, interrupt) = (Arc::clone(&self.file), Arc::clone(&self.interrupt));
         // Closing rolls back, which blocks.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            let file = Arc::clone(&self.file);
-            runtime.spawn_blocking(move || drop(file.connection.lock().unwrap_or_else(PoisonError::into_inner).take()));
+            runtime.spawn_blocking(move || file.close(&interrupt));
+        }
+        self.interrupt.interrupt();
+    }
+}
+
+impl File {
+    /// Interrupts the running calls until they end: an interrupt between two statements has no effect.
+    fn close(&self, interrupt: &InterruptHandle) {
+        loop {
+            match self.connection.try_lock() {
+                Ok(mut connection) => return drop(connection.take()),
+                Err(TryLockError::Poisoned(poisoned)) => return drop(poisoned.into_inner().take()),
+                Err(TryLockError::WouldBlock) => interrupt.interrupt(),
+            }
+            std::thread::sleep(INTERRUPT_INTERVAL);
         }
     }
 }

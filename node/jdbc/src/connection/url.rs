@@ -112,6 +112,12 @@ pub fn sqlite_file(url: &str) -> Option<PathBuf> {
     Url::parse(url).ok().filter(|(url, _)| url.dialect == Dialect::Sqlite).map(|(url, _)| url.sqlite.path)
 }
 
+/// Returns whether a wrong delimiter has made a password part of another value, which a server's errors would repeat.
+pub(super) fn contains_password(value: &str) -> bool {
+    let value = value.to_ascii_lowercase();
+    value.contains("password=") || value.contains("pwd=")
+}
+
 /// The names and values of a URL's parameters, in order.
 pub(super) type Parameters = Vec<(String, String)>;
 
@@ -121,6 +127,9 @@ impl Url {
         let (dialect, rest) = split_scheme(text)
             .ok_or("it must start with jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite:")?;
         let (location, query) = rest.split_once('?').unwrap_or((rest, ""));
+        if contains_password(&percent_decode_str(location).decode_utf8_lossy()) {
+            return Err("a password precedes its parameters, which follow a ?; use connection.password");
+        }
         let is_mariadb_url = text.starts_with("jdbc:mariadb:");
         let mut url = Self {
             dialect,

@@ -9,6 +9,9 @@ use super::{DbError, ErrorKind, mysql, postgres};
 
 /// How long a call waits before each probe. Most statements finish far sooner, so probes are rare.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// How many probes in a row must find the session idle or missing. It is also idle while a large statement is on its way
+/// to the server, and a connection pooler or proxy may run the statement in another session.
+const IDLE_PROBES_MAX: u32 = 4;
 /// How long a connection is idle before TCP probes it; below the idle limits of common firewalls.
 pub(super) const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 
@@ -50,23 +53,26 @@ impl Watch {
     }
 
     async fn probe_until_stalled(&self) -> DbError {
-        loop {
+        let mut idle_probes = 0;
+        while idle_probes < IDLE_PROBES_MAX {
             tokio::time::sleep(PROBE_INTERVAL).await;
             let is_working = match &self.session {
                 Session::Postgres(endpoint, process) => Box::pin(endpoint.is_working(*process)).await,
                 Session::MySql(endpoint, id) => Box::pin(endpoint.is_working(*id)).await,
             };
-            let text = match is_working {
-                Ok(true) => continue,
-                Ok(false) => {
-                    "the connection is lost: the database is not working on the statement that was sent".into()
+            match is_working {
+                Ok(true) => idle_probes = 0,
+                Ok(false) => idle_probes += 1,
+                // A server that refuses a second connection, as at its connection limit or with a new certificate, is alive.
+                Err(error) if !error.code.is_empty() || error.kind == ErrorKind::Blocked => {}
+                Err(error) => {
+                    let text = format!("the database does not answer, and a second connection failed: {error}");
+                    return DbError::new(ErrorKind::Unavailable, text);
                 }
-                // A server that refuses a second connection, as at its connection limit, is alive.
-                Err(error) if !error.code.is_empty() => continue,
-                Err(error) => format!("the database does not answer, and a second connection failed: {error}"),
-            };
-            return DbError::new(ErrorKind::Unavailable, text);
+            }
         }
+        let text = "the connection is lost: the database is not working on the statement that was sent";
+        DbError::new(ErrorKind::Unavailable, text)
     }
 }
 
