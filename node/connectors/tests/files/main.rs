@@ -3,6 +3,7 @@
 
 mod access;
 mod crashes;
+mod rotation;
 mod sink;
 mod site;
 mod source;

@@ -97,17 +97,21 @@ async fn child_with_a_limit_on_file_sizes() {
     let site = Site::at(&std::env::current_dir().unwrap());
     let Ok(mode) = fs::read_to_string(site.path("mode")) else { return };
     let _handler = (mode == "survive").then(|| signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).unwrap());
-    for (resource, bytes) in [(Resource::Core, 0), (Resource::Fsize, 2000)] {
+    let mut writer = site.writer("sink").await.unwrap();
+    for (resource, bytes) in [(Resource::Core, 0), (Resource::Fsize, site.text("limit").parse().unwrap())] {
         setrlimit(resource, Rlimit { current: Some(bytes), maximum: Some(bytes) }).unwrap();
     }
-    assert_blocked(site.writer("sink").await.unwrap().write_to(250).await, "cannot append");
+    assert_blocked(writer.write_to(250).await, "raise the limit on file sizes");
 }
 
 #[tokio::test]
 async fn a_write_that_does_not_fit_commits_nothing() {
-    for (mode, length) in [("survive", lines(0..150).len()), ("die", 2000)] {
+    // The limits are reached in the state, the journal and the output.
+    for (limit, mode) in [50, 500, 2000].into_iter().flat_map(|limit| [(limit, "survive"), (limit, "die")]) {
+        let length = lines(0..150).len().max(if mode == "die" { limit } else { 0 });
         let site = Site::new();
         site.write("mode", mode);
+        site.write("limit", limit.to_string());
         site.writer("sink").await.unwrap().write_to(150).await.unwrap();
         let mut child = Command::new(std::env::current_exe().unwrap());
         let output = child.args(["--ignored", "child_with_a_limit"]).current_dir(&site.root).output().unwrap();
