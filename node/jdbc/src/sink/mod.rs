@@ -1,11 +1,76 @@
-//! The JDBC sink.
+//! `JdbcSinkConnector`: writes each record to a table once.
+//!
+//! A [`task`] turns a batch into [`rows`] by the columns of each [`target`], and writes them through a [`database`] in the
+//! transaction that advances its [`offsets`].
 
-use twinfeed_connectors::{Class, Direction};
+mod config;
+mod convert;
+mod database;
+mod ddl;
+mod fields;
+mod mysql;
+mod offsets;
+mod postgres;
+mod rows;
+mod sqlite;
+mod statements;
+mod table;
+mod target;
+mod targets;
+mod task;
+mod time;
 
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use twinfeed_connectors::{Class, Connector, Direction, KeyReader, Sink, SinkTask, TaskContext, TaskError};
+
+use self::{config::Config, database::Database, task::Task};
+use crate::connection::{self, Access, Connection};
+
+/// The class of the JDBC sink.
 pub static SINK: Class = Class {
-    names: &["io.confluent.connect.jdbc.JdbcSinkConnector"],
+    names: &[
+        "io.confluent.connect.jdbc.JdbcSinkConnector",
+        "io.aiven.connect.jdbc.JdbcSinkConnector",
+        "JdbcSinkConnector",
+        "JdbcSink",
+    ],
     direction: Direction::Sink,
-    keys: &[],
-    prefixes: &[],
-    parse: |_| None,
+    keys: &[connection::KEYS, config::KEYS],
+    prefixes: connection::PREFIXES,
+    parse,
 };
+
+struct JdbcSink(Arc<Config>);
+
+fn parse(keys: &mut KeyReader<'_>) -> Option<Connector> {
+    Some(Connector::Sink(Arc::new(JdbcSink(Arc::new(Config::read(keys)?)))))
+}
+
+#[async_trait]
+impl Sink for JdbcSink {
+    fn is_local(&self) -> bool {
+        self.0.settings.is_local()
+    }
+
+    fn task_count(&self, tasks_max: u32) -> u32 {
+        // SQLite has one writer at a time.
+        if self.is_local() { 1 } else { tasks_max }
+    }
+
+    fn batch_records_max(&self) -> usize {
+        self.0.batch_size
+    }
+
+    async fn open(&self, context: &TaskContext) -> Result<Box<dyn SinkTask>, TaskError> {
+        let database: Box<dyn Database> = match self.0.settings.connect(context, Access::Write).await? {
+            Connection::Postgres(connection) => Box::new(connection),
+            Connection::MySql(connection) => {
+                Box::new(mysql::Session::start(connection).await.map_err(|error| error.during("set up the session"))?)
+            }
+            Connection::Sqlite(connection) => Box::new(connection),
+        };
+        Ok(Box::new(Task::open(Arc::clone(&self.0), database, context).await?))
+    }
+}

@@ -1,0 +1,85 @@
+//! The description of a MySQL or MariaDB table.
+
+use std::collections::BTreeMap;
+
+use mysql_async::{Conn, Error, prelude::Queryable};
+
+use crate::{
+    connection::{DbError, Dialect, ErrorKind, TableType},
+    sink::table::{Column, ColumnType, Table, TableName},
+};
+
+const TABLE: &str = "SELECT t.TABLE_SCHEMA, t.TABLE_NAME, t.TABLE_TYPE = 'VIEW', t.ENGINE, e.TRANSACTIONS <=> 'YES' \
+    FROM information_schema.TABLES t LEFT JOIN information_schema.ENGINES e ON e.ENGINE = t.ENGINE \
+    WHERE t.TABLE_SCHEMA = ? AND t.TABLE_NAME = ?";
+const COLUMNS: &str = "SELECT COLUMN_NAME, DATA_TYPE, NUMERIC_SCALE, IS_NULLABLE = 'YES', COLUMN_DEFAULT, EXTRA \
+    FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY ORDINAL_POSITION";
+const UNIQUE_KEYS: &str = "SELECT INDEX_NAME, IF(SUB_PART IS NULL, COLUMN_NAME, NULL) FROM information_schema.STATISTICS \
+    WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND NON_UNIQUE = 0";
+/// MariaDB's JSON is a text with such a check.
+const JSON_COLUMNS: &str = "SELECT CONSTRAINT_NAME FROM information_schema.CHECK_CONSTRAINTS \
+    WHERE CONSTRAINT_SCHEMA = ? AND TABLE_NAME = ? AND CHECK_CLAUSE LIKE 'json_valid(%'";
+
+type TableRow = (String, String, bool, Option<String>, bool);
+type ColumnRow = (String, String, Option<u64>, bool, Option<Vec<u8>>, Option<String>);
+
+pub(super) async fn describe(conn: &mut Conn, name: &TableName, is_mariadb: bool) -> Result<Option<Table>, DbError> {
+    let schema = match name.schema() {
+        Some(schema) => Some(schema.to_owned()),
+        None => conn.opts().db_name().map(str::to_owned),
+    };
+    let schema = schema.ok_or_else(|| DbError::new(ErrorKind::Blocked, "connection.url names no database"))?;
+    let found: Option<TableRow> = conn.exec_first(TABLE, (schema, name.table())).await?;
+    let Some((schema, name, is_view, engine, has_transactions)) = found else { return Ok(None) };
+    let sql_name = format!("{}.{}", Dialect::MySql.quote(&schema), Dialect::MySql.quote(&name));
+    if !is_view && !has_transactions {
+        let engine = engine.unwrap_or_default();
+        let text = format!(
+            "its engine {engine} has no transactions, so a crash would repeat rows; run ALTER TABLE {sql_name} ENGINE=InnoDB"
+        );
+        return Err(DbError::new(ErrorKind::Blocked, text));
+    }
+    let mut table = Table::new(sql_name, if is_view { TableType::View } else { TableType::Table }, Vec::new());
+    read_columns(conn, &mut table, (&schema, &name), is_mariadb).await?;
+    let mut keys = BTreeMap::<String, Vec<_>>::new();
+    for (index, column) in conn.exec::<(String, Option<String>), _, _>(UNIQUE_KEYS, (&schema, &name)).await? {
+        keys.entry(index).or_default().push(column.and_then(|column| table.column_named(&column)));
+    }
+    table.unique_keys = keys.into_values().collect();
+    Ok(Some(table))
+}
+
+async fn read_columns(conn: &mut Conn, table: &mut Table, name: (&str, &str), is_mariadb: bool) -> Result<(), Error> {
+    let rows: Vec<ColumnRow> = conn.exec(COLUMNS, name).await?;
+    let may_have_json = is_mariadb && rows.iter().any(|(_, type_name, ..)| type_name == "longtext");
+    let json_columns: Vec<String> = if may_have_json { conn.exec(JSON_COLUMNS, name).await? } else { Vec::new() };
+    for (name, type_name, scale, is_nullable, default, extra) in rows {
+        let kind = if json_columns.contains(&name) { ColumnType::Json } else { column_type(&type_name) };
+        let extra = extra.unwrap_or_default();
+        let has_default = default.is_some_and(|default| !is_mariadb || default != b"NULL");
+        table.columns.push(Column {
+            name,
+            // Compared with a string, a decimal would be rounded to a float.
+            cast: (kind == ColumnType::Decimal).then(|| format!("DECIMAL(65,{})", scale.unwrap_or_default())),
+            kind,
+            is_null_by_default: table.is_stored() && is_nullable && !has_default && extra.is_empty(),
+            is_counter: extra.contains("auto_increment"),
+        });
+    }
+    Ok(())
+}
+
+fn column_type(name: &str) -> ColumnType {
+    match name {
+        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "bit" | "year" => ColumnType::Integer,
+        "float" | "double" => ColumnType::Float,
+        "decimal" => ColumnType::Decimal,
+        "binary" | "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" => ColumnType::Bytes,
+        "json" => ColumnType::Json,
+        "date" => ColumnType::Date,
+        "time" => ColumnType::Time { has_zone: false },
+        "datetime" => ColumnType::Timestamp { has_zone: false },
+        "timestamp" => ColumnType::Timestamp { has_zone: true },
+        _ => ColumnType::Text,
+    }
+}

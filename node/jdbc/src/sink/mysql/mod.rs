@@ -1,0 +1,131 @@
+//! The sink's calls to MySQL and MariaDB.
+
+mod bulk;
+mod catalog;
+
+use std::{ops::Range, sync::Arc};
+
+use async_trait::async_trait;
+use mysql_async::{Conn, Error, Value, prelude::Queryable};
+use twinfeed_connectors::{Advance, TopicPartition};
+
+use super::{
+    database::{CLAIM_COLUMNS, Claim, Database, Owner},
+    rows::Rows,
+    table::{Table, TableName},
+};
+use crate::connection::{DbError, ErrorKind, MySql};
+
+/// Makes the server refuse a value rather than change it, and fixes how statements are parsed.
+const SET_MODE: &str =
+    "SET sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION', completion_type = 0";
+/// The errors of `KILL` for a session that has ended, and for one of another user, which can only be waited for.
+const NOT_KILLED: [u16; 2] = [1094, 1095];
+/// Well below the limit of 65,535 parameters.
+const CLAIMS_PER_STATEMENT: usize = 1000;
+
+pub(super) struct Session {
+    connection: MySql,
+    is_mariadb: bool,
+    packet_bytes_max: usize,
+}
+
+impl Session {
+    pub(super) async fn start(mut connection: MySql) -> Result<Self, DbError> {
+        let MySql { conn, watch } = &mut connection;
+        watch.run(conn.query_drop(SET_MODE)).await?;
+        let facts = watch.run(conn.query_first("SELECT VERSION() LIKE '%MariaDB%', @@max_allowed_packet")).await?;
+        let (is_mariadb, packet_bytes_max) =
+            facts.ok_or_else(|| DbError::new(ErrorKind::Unavailable, "the server did not report its version"))?;
+        Ok(Self { connection, is_mariadb, packet_bytes_max })
+    }
+}
+
+#[async_trait]
+impl Database for Session {
+    async fn describe(&mut self, name: &TableName) -> Result<Option<Table>, DbError> {
+        let MySql { conn, watch } = &mut self.connection;
+        watch.run(catalog::describe(conn, name, self.is_mariadb)).await
+    }
+
+    async fn execute(&mut self, statement: &str) -> Result<(), DbError> {
+        let MySql { conn, watch } = &mut self.connection;
+        watch.run(conn.query_drop(statement)).await
+    }
+
+    async fn claims(&mut self, owner: &Owner) -> Result<Vec<Claim>, DbError> {
+        let MySql { conn, watch } = &mut self.connection;
+        let query = format!("SELECT {CLAIM_COLUMNS} FROM {} WHERE cluster = ? AND connector = ?", owner.table);
+        let rows = watch.run(conn.exec(query, (&owner.cluster, &owner.connector))).await?;
+        let foreign = |_| DbError::new(ErrorKind::Blocked, "its columns have other types than the sink gives them");
+        rows.into_iter().map(|row| mysql_async::from_row_opt(row).map(Claim::new).map_err(foreign)).collect()
+    }
+
+    async fn take_over(
+        &mut self,
+        owner: &Owner,
+        partitions: &[TopicPartition],
+        previous: &[i64],
+    ) -> Result<(), DbError> {
+        let MySql { conn, watch } = &mut self.connection;
+        watch.run(end_sessions(conn, previous)).await?;
+        // The lock lasts as long as the session, and lets the next owner find it.
+        let prepare = format!("DO GET_LOCK('twinfeed-{}', 0); SET innodb_lock_wait_timeout = 1", owner.token);
+        watch.run(conn.query_drop(prepare)).await?;
+        for partitions in partitions.chunks(CLAIMS_PER_STATEMENT) {
+            let statement = format!(
+                "INSERT INTO {} (cluster, connector, kafka_topic, kafka_partition, epoch, owner) VALUES {} \
+                 ON DUPLICATE KEY UPDATE owner = IF(epoch <= VALUES(epoch), VALUES(owner), owner), \
+                 epoch = GREATEST(epoch, VALUES(epoch))",
+                owner.table,
+                vec!["(?, ?, ?, ?, ?, ?)"; partitions.len()].join(", ")
+            );
+            let row = |it: &TopicPartition| -> [Value; 6] {
+                let (cluster, connector) = ((&owner.cluster).into(), (&owner.connector).into());
+                [cluster, connector, (&*it.topic).into(), it.partition.into(), owner.epoch.into(), owner.token.into()]
+            };
+            let parameters: Vec<_> = partitions.iter().flat_map(row).collect();
+            watch.run(conn.exec_drop(statement, parameters)).await?;
+        }
+        watch.run(conn.query_drop("SET innodb_lock_wait_timeout = DEFAULT")).await
+    }
+
+    async fn begin(&mut self, owner: &Owner, advances: &[Advance]) -> Result<bool, DbError> {
+        self.execute("START TRANSACTION").await?;
+        let MySql { conn, watch } = &mut self.connection;
+        // One row at a time: a scan would lock the rows of other tasks.
+        let statement = format!(
+            "UPDATE {} SET next_offset = ?, fingerprint = ? WHERE cluster = ? AND connector = ? AND kafka_topic = ? \
+             AND kafka_partition = ? AND owner = ? AND next_offset <=> ?",
+            owner.table
+        );
+        for Advance { partition: TopicPartition { topic, partition }, from, to } in advances {
+            let (cluster, connector, start) = (&owner.cluster, &owner.connector, from.map(|from| from.next));
+            let parameters = (to.next, to.fingerprint, cluster, connector, &**topic, partition, owner.token, start);
+            watch.run(conn.exec_drop(&*statement, parameters)).await?;
+            if conn.affected_rows() != 1 {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    async fn write(&mut self, rows: &Arc<Rows>, range: Range<usize>) -> Result<(), DbError> {
+        for run in rows.runs(range) {
+            bulk::write(&mut self.connection, &run, self.packet_bytes_max).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn end_sessions(conn: &mut Conn, tokens: &[i64]) -> Result<(), Error> {
+    for token in tokens {
+        let holder: Option<Option<u64>> = conn.query_first(format!("SELECT IS_USED_LOCK('twinfeed-{token}')")).await?;
+        let Some(session) = holder.flatten() else { continue };
+        match conn.query_drop(format!("KILL CONNECTION {session}")).await {
+            Err(Error::Server(error)) if NOT_KILLED.contains(&error.code) => {}
+            result => result?,
+        }
+    }
+    Ok(())
+}

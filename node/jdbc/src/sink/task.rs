@@ -1,0 +1,154 @@
+//! A task: one transaction for each batch, and the search for the records that the database refuses.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use twinfeed_connectors::{Advance, Position, Rejected, SinkBatch, SinkTask, TaskContext, TaskError, TopicPartition};
+
+use super::{
+    config::Config,
+    database::{Database, Owner},
+    offsets,
+    rows::Rows,
+    targets::Targets,
+};
+use crate::connection::{DbError, ErrorKind};
+
+const WRITE: &str = "write to the database";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Transaction {
+    None,
+    /// It has failed, or lacks good records. PostgreSQL would answer a commit of a failed one without an error.
+    Incomplete,
+    Complete,
+}
+
+pub(super) struct Task {
+    database: Box<dyn Database>,
+    owner: Owner,
+    targets: Targets,
+    partitions: Vec<TopicPartition>,
+    /// Kept for its buffers, and shared with SQLite's thread during a write.
+    rows: Arc<Rows>,
+    transaction: Transaction,
+}
+
+impl Task {
+    pub(super) async fn open(
+        config: Arc<Config>,
+        mut database: Box<dyn Database>,
+        context: &TaskContext,
+    ) -> Result<Self, TaskError> {
+        let owner = offsets::open(&mut *database, &config, context).await?;
+        let targets = Targets::new(config, owner.table.clone());
+        let (partitions, rows) = Default::default();
+        Ok(Self { database, owner, targets, partitions, rows, transaction: Transaction::None })
+    }
+
+    async fn roll_back(&mut self) -> Result<(), TaskError> {
+        if self.transaction != Transaction::None {
+            self.transaction = Transaction::Incomplete;
+            self.database.roll_back().await.map_err(|error| error.during("roll back"))?;
+            self.transaction = Transaction::None;
+        }
+        Ok(())
+    }
+
+    /// Converts a batch to rows and starts its transaction. Returns the records that cannot be converted.
+    async fn start(&mut self, batch: SinkBatch<'_>) -> Result<Vec<Rejected>, TaskError> {
+        // Tables are changed outside the transaction, which MySQL would commit.
+        self.roll_back().await?;
+        let mut rows = Arc::into_inner(std::mem::take(&mut self.rows)).unwrap_or_default();
+        let rejected = self.targets.convert(&mut *self.database, batch, &mut rows).await?;
+        self.rows = Arc::new(rows);
+        self.begin(batch.advances).await?;
+        Ok(rejected)
+    }
+
+    async fn begin(&mut self, advances: &[Advance]) -> Result<(), TaskError> {
+        self.transaction = Transaction::Incomplete;
+        let table = &self.owner.table;
+        match self.database.begin(&self.owner, advances).await {
+            Ok(true) => Ok(()),
+            Ok(false) => {
+                let text = format!("another task has claimed a partition, or its offset in {table} was changed");
+                self.roll_back().await?;
+                Err(TaskError::Fenced(text))
+            }
+            Err(error) => Err(error.during(format_args!("store the offsets in {table}"))),
+        }
+    }
+
+    /// Writes the rows in ever smaller parts, in order, and returns those that the database refuses one by one.
+    async fn write_apart(&mut self, is_tolerant: bool) -> Result<Vec<Rejected>, DbError> {
+        let (count, mut rejected) = (self.rows.rows.len(), Vec::new());
+        let (mut start, mut size) = (0, count.div_ceil(2));
+        self.database.execute("SAVEPOINT part").await?;
+        while start < count {
+            let part = start..count.min(start + size);
+            let Err(error) = self.database.write(&self.rows, part.clone()).await else {
+                self.database.execute("RELEASE SAVEPOINT part; SAVEPOINT part").await?;
+                (start, size) = (part.end, part.len() * 2);
+                continue;
+            };
+            if error.kind != ErrorKind::Record {
+                return Err(error);
+            }
+            self.database.execute("ROLLBACK TO SAVEPOINT part").await?;
+            size = part.len().div_ceil(2);
+            if part.len() == 1 {
+                let row = &self.rows.rows[start];
+                rejected
+                    .push(Rejected { index: row.record, reason: format!("{}: {error}", row.layout.table.sql_name) });
+                start = if is_tolerant { part.end } else { count };
+            }
+        }
+        Ok(rejected)
+    }
+}
+
+#[async_trait]
+impl SinkTask for Task {
+    async fn claim(&mut self, partitions: &[TopicPartition]) -> Result<Vec<Option<Position>>, TaskError> {
+        self.roll_back().await?;
+        self.partitions = partitions.to_vec();
+        offsets::claim(&mut *self.database, &self.owner, partitions).await
+    }
+
+    async fn put(&mut self, batch: SinkBatch<'_>) -> Result<Vec<Rejected>, TaskError> {
+        let mut rejected = self.start(batch).await?;
+        match self.database.write(&self.rows, 0..self.rows.rows.len()).await {
+            Ok(()) => {}
+            Err(error) if error.kind == ErrorKind::Record => {
+                // No record is blamed for a column whose type or default has changed.
+                self.targets.forget();
+                rejected = self.start(batch).await?;
+                rejected.extend(self.write_apart(batch.is_tolerant).await.map_err(|error| error.during(WRITE))?);
+                rejected.sort_by_key(|it| it.index);
+            }
+            Err(error) => return Err(error.during(WRITE)),
+        }
+        if batch.is_tolerant || rejected.is_empty() {
+            self.transaction = Transaction::Complete;
+        } else {
+            rejected.truncate(1);
+        }
+        Ok(rejected)
+    }
+
+    async fn commit(&mut self) -> Result<(), TaskError> {
+        match self.transaction {
+            Transaction::None => return Ok(()),
+            Transaction::Incomplete => return Err(TaskError::Unavailable("the batch is incomplete".to_owned())),
+            Transaction::Complete => self.transaction = Transaction::Incomplete,
+        }
+        self.database.execute("COMMIT").await.map_err(|error| error.during("commit"))?;
+        self.transaction = Transaction::None;
+        Ok(())
+    }
+
+    async fn check(&mut self) -> Result<(), TaskError> {
+        offsets::positions(&mut *self.database, &self.owner, &self.partitions).await.map(drop)
+    }
+}
