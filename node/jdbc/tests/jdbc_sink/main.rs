@@ -1,5 +1,13 @@
 //! The JDBC sink, on real databases.
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+mod bad_records;
+mod fencing;
+mod keys;
 mod modes;
+mod names;
+mod obstacles;
+mod schemaless;
 mod site;
+mod tables;
+mod types;

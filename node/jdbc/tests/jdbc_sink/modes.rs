@@ -14,7 +14,10 @@ fn inserts_keep_the_order_of_the_records() {
         writer.write(&ids(1..4));
         writer.write(&ids(4..3001));
         assert_eq!(site.sql("SELECT COUNT(*), MIN(id), MAX(id) FROM t"), "3000|1|3000");
-        assert_eq!(site.sql("SELECT COUNT(*) FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY n) AS r FROM t) s WHERE r <> id"), "0");
+        assert_eq!(
+            site.sql("SELECT COUNT(*) FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY n) AS r FROM t) s WHERE r <> id"),
+            "0"
+        );
     }
 }
 
@@ -55,8 +58,7 @@ fn an_upsert_keeps_the_columns_that_the_record_lacks() {
 fn an_upsert_never_changes_the_row_of_another_key() {
     for site in sites() {
         site.sql("CREATE TABLE t (id INT PRIMARY KEY, mail VARCHAR(9) UNIQUE, v INT)");
-        let messages =
-            [r#"{"id":1,"mail":"a","v":1}"#, r#"{"id":2,"mail":"a","v":2}"#, r#"{"id":3,"mail":"b","v":3}"#];
+        let messages = [r#"{"id":1,"mail":"a","v":1}"#, r#"{"id":2,"mail":"a","v":2}"#, r#"{"id":3,"mail":"b","v":3}"#];
         let mut writer = site.writer(UPSERT);
         writer.write_rejecting(&messages, &[(1, "")]);
         writer.write(&[r#"{"id":3,"mail":"b","v":4}"#, r#"{"id":3,"mail":"b","v":4}"#, r#"{"id":1}"#]);
@@ -100,7 +102,11 @@ fn a_long_decimal_key_finds_only_its_own_row() {
     for site in servers() {
         site.sql("CREATE TABLE t (id DECIMAL(30,0) PRIMARY KEY, v INT)");
         let [one, other] = ["10000000000000000000001", "10000000000000000000002"];
-        site.writer(BY_KEY).write(&[format!(r#"{one} => {{"v":1}}"#), format!(r#"{other} => {{"v":2}}"#), format!("{one} => ")]);
+        site.writer(BY_KEY).write(&[
+            format!(r#"{one} => {{"v":1}}"#),
+            format!(r#"{other} => {{"v":2}}"#),
+            format!("{one} => "),
+        ]);
         assert_eq!(site.rows(), format!("{other}|2"));
     }
 }
@@ -111,7 +117,10 @@ fn a_null_value_or_key_is_a_bad_record_unless_it_deletes() {
         site.sql("CREATE TABLE t (id INT PRIMARY KEY, v INT)");
         let mut writer = site.writer(&[BY_KEY, &[("delete.enabled", "false")]].concat());
         let messages = [r#"1 => {"v":1}"#, "1 => ", r#"{"v":2}"#, r#"{"id":null} => {"v":3}"#, r#"{"x":1} => {"v":4}"#];
-        writer.write_rejecting(&messages, &[(1, "delete.enabled"), (2, "key is null"), (3, "key is null"), (4, "pk.fields")]);
+        writer.write_rejecting(
+            &messages,
+            &[(1, "delete.enabled"), (2, "key is null"), (3, "key is null"), (4, "pk.fields")],
+        );
         assert_eq!(site.rows(), "1|1");
     }
 }

@@ -143,7 +143,10 @@ impl Site {
     pub(crate) fn claim(&self, keys: Keys<'_>, partition: TopicPartition, epoch: u64) -> Result<Writer, TaskError> {
         let file = format!("jdbc:sqlite:{}", self.directory.path().join("test.db").display());
         let url = self.database.as_ref().map_or(file, Database::jdbc_url);
-        let login = self.database.iter().flat_map(|it| [("connection.user", it.user()), ("connection.password", it.password())]);
+        let login = self
+            .database
+            .iter()
+            .flat_map(|it| [("connection.user", it.user()), ("connection.password", it.password())]);
         let keys: Vec<_> = login.chain([("connection.url", &*url)]).chain(keys.iter().copied()).collect();
         let connector = keys.iter().find(|(key, _)| *key == "name").map_or("sink", |(_, name)| name).to_owned();
         let files = AllowedPaths { allowed: vec![self.directory.path().to_owned()], denied: Vec::new() };
@@ -228,9 +231,14 @@ impl Writer {
 
     /// Writes and commits a batch, and checks the position of each bad record and a part of its reason.
     #[track_caller]
-    pub(crate) fn write_rejecting(&mut self, messages: &[impl AsRef<str>], expected: &[(usize, &str)]) -> Vec<Rejected> {
+    pub(crate) fn write_rejecting(
+        &mut self,
+        messages: &[impl AsRef<str>],
+        expected: &[(usize, &str)],
+    ) -> Vec<Rejected> {
         let rejected = self.put(messages).unwrap();
-        let is_expected = |(it, (index, text)): (&Rejected, &(usize, &str))| it.index == *index && it.reason.contains(text);
+        let is_expected =
+            |(it, (index, text)): (&Rejected, &(usize, &str))| it.index == *index && it.reason.contains(text);
         assert!(rejected.len() == expected.len() && rejected.iter().zip(expected).all(is_expected), "{rejected:#?}");
         self.commit().unwrap();
         rejected
@@ -240,7 +248,8 @@ impl Writer {
 /// Returns an envelope of JsonConverter. Each field is its name, its type with further members of its schema, and its value.
 pub(crate) fn envelope(fields: &[(&str, &str, &str)]) -> String {
     let quote = |name: &str| serde_json::to_string(name).unwrap();
-    let schemas: Vec<_> = fields.iter().map(|(name, kind, _)| format!(r#"{{"field":{},"type":{kind}}}"#, quote(name))).collect();
+    let schemas: Vec<_> =
+        fields.iter().map(|(name, kind, _)| format!(r#"{{"field":{},"type":{kind}}}"#, quote(name))).collect();
     let values: Vec<_> = fields.iter().map(|(name, _, value)| format!("{}:{value}", quote(name))).collect();
     let (schemas, values) = (schemas.join(","), values.join(","));
     format!(r#"{{"schema":{{"type":"struct","fields":[{schemas}]}},"payload":{{{values}}}}}"#)
