@@ -80,7 +80,10 @@ fn a_table_without_transactions_is_refused() {
         assert_error(site.writer(&[]).put(&ids(0..1)), "Blocked", "ENGINE=InnoDB");
         assert_eq!(site.rows(), "");
     }
-    site.sql("ALTER TABLE twinfeed_offsets MODIFY cluster VARBINARY(9), MODIFY connector VARBINARY(9), MODIFY kafka_topic VARBINARY(9), ENGINE=MyISAM");
+    site.sql(
+        "ALTER TABLE twinfeed_offsets MODIFY cluster VARBINARY(9), MODIFY connector VARBINARY(9), \
+         MODIFY kafka_topic VARBINARY(9), ENGINE=MyISAM",
+    );
     assert_error(site.try_writer(&[], "t", 1), "Blocked", "no transactions");
 }
 

@@ -120,7 +120,10 @@ fn postgres_reads_strings_and_arrays_as_the_types_of_their_columns() {
     site.writer(&[]).write(&(0..100).map(message).collect::<Vec<_>>());
     site.writer(UPSERT).write(&(50..150).map(message).collect::<Vec<_>>());
     site.sql("ALTER TABLE t DROP COLUMN id");
-    let expected = r#"buy|00000000-0000-0000-0000-00000000000a|{"a": "\t"}|1 day|NaN|-Infinity|{"a,\"b\\",NULL,"NULL",""}|{{1,2},{3,4}}|{"1970-01-01 00:00:00+00"}"#;
+    let expected = concat!(
+        r#"buy|00000000-0000-0000-0000-00000000000a|{"a": "\t"}|1 day|NaN|-Infinity|"#,
+        r#"{"a,\"b\\",NULL,"NULL",""}|{{1,2},{3,4}}|{"1970-01-01 00:00:00+00"}"#
+    );
     assert_eq!(site.sql("SELECT DISTINCT * FROM t"), expected);
 }
 
