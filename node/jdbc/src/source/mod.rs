@@ -1,11 +1,76 @@
-//! The JDBC source.
+//! `JdbcSourceConnector`: tables, or the result of a query, to topics.
+//!
+//! A task gives its tables turns on one connection. In an incremental mode it notes a table's highest key, waits until no row
+//! can still appear below it, and reads up to that horizon in pages. A page is streamed, so its size does not affect memory.
 
-use twinfeed_connectors::{Class, Direction};
+mod batch;
+mod column;
+mod config;
+mod convert;
+mod database;
+mod keys;
+mod mysql;
+mod offset;
+mod outbox;
+mod plan;
+mod postgres;
+mod reader;
+mod selection;
+mod sql;
+mod sqlite;
+mod task;
+mod time;
 
-pub static SOURCE: Class = Class {
-    names: &["io.confluent.connect.jdbc.JdbcSourceConnector"],
-    direction: Direction::Source,
-    keys: &[],
-    prefixes: &[],
-    parse: |_| None,
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use twinfeed_connectors::{
+    Class, Connector, Direction, JsonObject, Source, SourceOffset, SourceTask, TaskContext, TaskError,
 };
+
+use self::{config::Config, database::Database};
+use crate::connection::{self, Access, Connection};
+
+/// The class of the JDBC source.
+pub static SOURCE: Class = Class {
+    names: &[
+        "io.confluent.connect.jdbc.JdbcSourceConnector",
+        "io.aiven.connect.jdbc.JdbcSourceConnector",
+        "JdbcSourceConnector",
+        "JdbcSource",
+    ],
+    direction: Direction::Source,
+    keys: &[connection::KEYS, keys::ALL],
+    prefixes: connection::PREFIXES,
+    parse: |keys| Some(Connector::Source(Arc::new(JdbcSource(Arc::new(Config::read(keys)?))))),
+};
+
+struct JdbcSource(Arc<Config>);
+
+#[async_trait]
+impl Source for JdbcSource {
+    fn is_local(&self) -> bool {
+        self.0.settings.is_local()
+    }
+
+    fn task_count(&self, tasks_max: u32) -> u32 {
+        if self.0.query.is_some() { 1 } else { self.0.selection.task_count(tasks_max) }
+    }
+
+    fn check_offset(&self, partition: &JsonObject, offset: Option<&JsonObject>) -> Result<(), String> {
+        // What an earlier configuration has stored may always be removed.
+        offset.map_or(Ok(()), |offset| offset::check(&self.0, partition, offset))
+    }
+
+    async fn open(&self, context: &TaskContext, offsets: &[SourceOffset]) -> Result<Box<dyn SourceTask>, TaskError> {
+        let config = Arc::clone(&self.0);
+        let opened = match config.settings.connect(context, Access::Read).await? {
+            Connection::Postgres(connection) => postgres::open(connection, &config).await,
+            Connection::MySql(connection) => mysql::open(connection, &config).await,
+            Connection::Sqlite(connection) => Ok(sqlite::open(connection)),
+        };
+        let database: Box<dyn Database> = opened.map_err(|error| error.during("set up the database session"))?;
+        let task = task::Task::new(config, database, context, offsets);
+        Ok(outbox::drive(|outbox| task.run(outbox)))
+    }
+}
