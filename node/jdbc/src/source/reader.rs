@@ -73,6 +73,8 @@ pub(super) struct Reader {
     pub(super) due: Instant,
     /// What it is waiting for.
     waiting: Option<String>,
+    /// Whether it has been read without an error since the last one.
+    pub(super) is_working: bool,
     /// What an operator must correct.
     pub(super) failure: Option<TaskError>,
 }
@@ -96,6 +98,7 @@ impl Reader {
             page_rows: usual_page_rows(config),
             due: Instant::now(),
             waiting: None,
+            is_working: false,
             failure: None,
         }
     }
@@ -134,6 +137,7 @@ impl Reader {
             self.describe(database, Some(fresh_since)).await?;
         }
         self.failure = None;
+        self.is_working |= self.mark.is_none() && !has_rows;
         Ok(has_rows)
     }
 
@@ -227,6 +231,7 @@ impl Reader {
         let Some((mut shape, described)) = self.shape.take() else { return Ok(Vec::new()) };
         let records = self.read_page(database, &mut shape, around).await;
         self.shape = Some((shape, described));
+        self.is_working |= records.is_ok();
         Ok(records?)
     }
 
@@ -294,8 +299,8 @@ impl Reader {
 
     /// Records a failure, and when to try again. The error is one that concerns the whole task.
     pub(super) fn fail(&mut self, trouble: Trouble) -> Result<(), TaskError> {
-        let was_working = self.shape.take().is_some() && self.obstacle().is_none();
-        (self.mark, self.reading_to) = (None, None);
+        let was_working = std::mem::take(&mut self.is_working);
+        (self.shape, self.mark, self.reading_to) = (None, None, None);
         self.due = Instant::now() + self.config.poll_interval.clamp(RETRY.0, RETRY.1);
         let mut error = match trouble {
             Trouble::Database(error) => error,

@@ -95,7 +95,7 @@ impl Task {
         let records = match records {
             Ok(records) => records,
             Err(trouble) => {
-                if reader.obstacle().is_none() {
+                if reader.is_working {
                     // The table may have been dropped.
                     self.listing_due = Instant::now();
                 }
