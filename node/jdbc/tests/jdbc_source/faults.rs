@@ -3,12 +3,12 @@
 use twinfeed_connectors::TaskError;
 use twinfeed_test_databases::{MariaDb, Postgres, Server};
 
-use crate::site::{ALL, Db, SERVERS, Site, assert_contains, each};
+use crate::site::{ALL, Engine, SERVERS, Site, assert_contains, each};
 
 fn survive_outages(server: &Server, site: &Site) {
     site.create("a");
     let mut run = site.run("mode=incrementing\nconnection.socketTimeout=3000\nconnection.connectTimeout=3000");
-    if site.db == Db::Postgres {
+    if site.db == Engine::Postgres {
         run = site.run("mode=incrementing\nconnection.socketTimeout=3\nconnection.connectTimeout=3");
     }
     let outages: [[fn(&Server); 2]; 2] = [[Server::stop, Server::start_again], [Server::freeze, Server::thaw]];
@@ -27,13 +27,13 @@ fn survive_outages(server: &Server, site: &Site) {
 #[test]
 fn a_restarted_or_frozen_postgres_is_reported_and_reading_continues() {
     let server = Postgres::start();
-    survive_outages(&server, &Site::on(Db::Postgres, Some(server.create_database())));
+    survive_outages(&server, &Site::on(Engine::Postgres, Some(server.create_database())));
 }
 
 #[test]
 fn a_restarted_or_frozen_mariadb_is_reported_and_reading_continues() {
     let server = MariaDb::start();
-    survive_outages(&server, &Site::on(Db::MariaDb, Some(server.create_database())));
+    survive_outages(&server, &Site::on(Engine::MariaDb, Some(server.create_database())));
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn an_error_does_not_reveal_a_masked_query() {
 
 #[test]
 fn a_statement_that_always_fails_on_a_row_blocks_the_task() {
-    let site = Site::new(Db::Postgres);
+    let site = Site::new(Engine::Postgres);
     site.create("a");
     site.sql("INSERT INTO a (v) VALUES ('private')");
     let error = site.run("mode=incrementing\ntopic.prefix=q\nquery=SELECT id, v::int FROM a").error();

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::site::{ALL, Db, INCREMENTAL, Run, SERVERS, Site, each, pairs, sorted};
+use crate::site::{ALL, Engine, INCREMENTAL, Run, SERVERS, Site, each, pairs, sorted};
 
 /// Reads with a crash after every batch, and returns column `v` in numeric order.
 fn read_with_crashes(mut run: Run, rows: usize) -> Vec<usize> {
@@ -87,7 +87,7 @@ fn partitions_and_offsets_are_those_of_the_original() {
         assert_eq!(run.read(2).column("id"), ["-5", "3"]);
         let table = site.pick("public.orders", &format!("{}.orders", site.name()), "orders").to_owned();
         assert_eq!(json!(run.seen.offsets[0].partition), json!({"protocol": "1", "table": table}));
-        let (millis, nanos) = if db == Db::Sqlite { (95, 95_000_000) } else { (94, 94_553_000) };
+        let (millis, nanos) = if db == Engine::Sqlite { (95, 95_000_000) } else { (94, 94_553_000) };
         let time = 1_577_836_800_000_i64 + millis;
         assert_eq!(run.offset(), json!({"incrementing": 3, "timestamp": time, "timestamp_nanos": nanos}));
 

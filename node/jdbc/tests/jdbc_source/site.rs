@@ -27,35 +27,35 @@ static MARIADB: LazyLock<MariaDb> = LazyLock::new(MariaDb::start);
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Db {
+pub(crate) enum Engine {
     Postgres,
     MariaDb,
     Sqlite,
 }
 
-pub(crate) const ALL: [Db; 3] = [Db::Postgres, Db::MariaDb, Db::Sqlite];
-pub(crate) const SERVERS: [Db; 2] = [Db::Postgres, Db::MariaDb];
+pub(crate) const ALL: [Engine; 3] = [Engine::Postgres, Engine::MariaDb, Engine::Sqlite];
+pub(crate) const SERVERS: [Engine; 2] = [Engine::Postgres, Engine::MariaDb];
 pub(crate) const INCREMENTAL: [&str; 3] = ["incrementing", "timestamp", "timestamp+incrementing"];
 
 pub(crate) struct Site {
-    pub(crate) db: Db,
+    pub(crate) db: Engine,
     server: Option<Database>,
     directory: TempDir,
 }
 
 impl Site {
-    pub(crate) fn new(db: Db) -> Self {
+    pub(crate) fn new(db: Engine) -> Self {
         let server = match db {
-            Db::Postgres => Some(POSTGRES.create_database()),
-            Db::MariaDb => Some(MARIADB.create_database()),
-            Db::Sqlite => None,
+            Engine::Postgres => Some(POSTGRES.create_database()),
+            Engine::MariaDb => Some(MARIADB.create_database()),
+            Engine::Sqlite => None,
         };
         Self::on(db, server)
     }
 
-    pub(crate) fn on(db: Db, server: Option<Database>) -> Self {
+    pub(crate) fn on(db: Engine, server: Option<Database>) -> Self {
         let site = Self { db, server, directory: tempfile::tempdir().unwrap() };
-        if db == Db::Sqlite {
+        if db == Engine::Sqlite {
             site.sql("PRAGMA journal_mode = WAL");
         }
         site
@@ -95,9 +95,9 @@ impl Site {
     /// Returns a `FROM` item with the numbers `n` from 1.
     pub(crate) fn numbers(&self, count: u32) -> String {
         match self.db {
-            Db::Postgres => format!("generate_series(1, {count}) n"),
-            Db::MariaDb => format!("(SELECT seq AS n FROM seq_1_to_{count}) x"),
-            Db::Sqlite => format!(
+            Engine::Postgres => format!("generate_series(1, {count}) n"),
+            Engine::MariaDb => format!("(SELECT seq AS n FROM seq_1_to_{count}) x"),
+            Engine::Sqlite => format!(
                 "(WITH RECURSIVE x(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM x LIMIT {count}) SELECT n FROM x)"
             ),
         }
@@ -109,7 +109,7 @@ impl Site {
             connection.busy_timeout(WAIT_MAX).unwrap();
             return Session::File(connection);
         };
-        let mut client = if self.db == Db::Postgres { server.psql() } else { server.mariadb() };
+        let mut client = if self.db == Engine::Postgres { server.psql() } else { server.mariadb() };
         let mut child = client.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap());
         Session::Client(child, output)

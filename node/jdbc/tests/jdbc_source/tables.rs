@@ -1,6 +1,6 @@
 //! Which tables are read, by which task, and in what portions.
 
-use crate::site::{ALL, Db, Site, assert_contains, each, pairs, sorted};
+use crate::site::{ALL, Engine, Site, assert_contains, each, pairs, sorted};
 
 fn fill(site: &Site, tables: &[&str]) {
     for table in tables {
@@ -54,7 +54,7 @@ fn no_table_is_read_by_two_tasks_while_tables_come_and_go() {
 
 #[test]
 fn a_partitioned_table_is_found_and_its_rows_arrive_once() {
-    let site = Site::new(Db::Postgres);
+    let site = Site::new(Engine::Postgres);
     site.sql(
         "CREATE TABLE a (id int GENERATED ALWAYS AS IDENTITY) PARTITION BY RANGE (id);
          CREATE TABLE a1 PARTITION OF a DEFAULT; INSERT INTO a DEFAULT VALUES",
@@ -65,7 +65,7 @@ fn a_partitioned_table_is_found_and_its_rows_arrive_once() {
 
 #[test]
 fn the_same_name_in_two_schemas_is_reported_until_one_is_chosen() {
-    let site = Site::new(Db::Postgres);
+    let site = Site::new(Engine::Postgres);
     site.sql("CREATE SCHEMA other");
     fill(&site, &["a", "other.a"]);
     assert_contains(site.run("mode=incrementing\ntable.whitelist=a").error(), "has the same name");
@@ -132,7 +132,7 @@ fn polls_are_bounded_in_bytes_and_a_huge_row_is_not_fetched() {
     each(ALL, |db| {
         let site = Site::new(db);
         let text = |bytes: &str| match db {
-            Db::Sqlite => format!("printf('%.*c', {bytes}, 'x')"),
+            Engine::Sqlite => format!("printf('%.*c', {bytes}, 'x')"),
             _ => format!("repeat('x', {bytes})"),
         };
         let size = "CASE WHEN n = 7 THEN 5000000 ELSE 300000 END";
@@ -154,7 +154,7 @@ fn polls_are_bounded_in_bytes_and_a_huge_row_is_not_fetched() {
 
 #[test]
 fn a_server_sends_a_result_only_as_fast_as_it_is_polled() {
-    each([Db::Postgres, Db::MariaDb], |db| {
+    each([Engine::Postgres, Engine::MariaDb], |db| {
         let site = Site::new(db);
         // Ten terabytes.
         let numbers = site.pick("(SELECT generate_series(1, 10000000) n) x", "seq_1_to_10000000", "");

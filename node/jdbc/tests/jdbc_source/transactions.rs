@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::site::{ALL, Db, INCREMENTAL, SERVERS, Site, assert_contains, each, pairs, sorted};
+use crate::site::{ALL, Engine, INCREMENTAL, SERVERS, Site, assert_contains, each, pairs, sorted};
 
 #[test]
 fn a_row_of_a_long_transaction_arrives_before_later_rows() {
@@ -24,7 +24,7 @@ fn a_row_of_a_long_transaction_arrives_before_later_rows() {
 #[test]
 fn postgres_waits_for_an_early_key_and_a_prepared_transaction_without_any_privilege() {
     each(pairs(&INCREMENTAL, &["table.whitelist=a", "query=TABLE a\ntopic.prefix=q"]), |(mode, input)| {
-        let site = Site::new(Db::Postgres);
+        let site = Site::new(Engine::Postgres);
         let name = site.name();
         site.create("a");
         site.sql(&format!("CREATE ROLE {name} LOGIN PASSWORD 'secret'; GRANT SELECT ON a TO {name}"));
@@ -46,7 +46,7 @@ fn postgres_waits_for_an_early_key_and_a_prepared_transaction_without_any_privil
 
 #[test]
 fn postgres_says_where_rows_may_be_skipped() {
-    let site = Site::new(Db::Postgres);
+    let site = Site::new(Engine::Postgres);
     site.sql(
         "CREATE TABLE cached (id int GENERATED ALWAYS AS IDENTITY (CACHE 10)); CREATE TABLE manual (id int NOT NULL);
          CREATE TABLE good (id int GENERATED ALWAYS AS IDENTITY); CREATE VIEW seen AS TABLE good",
@@ -78,7 +78,7 @@ fn write(site: &Site, writer: u64) -> Vec<String> {
         session.sql(site.pick("BEGIN", "BEGIN", "BEGIN IMMEDIATE"));
         session.sql(&format!("INSERT INTO a (v) VALUES ('{}')", values[0]));
         // SQLite's writers take turns, so their times add up.
-        let (short, long) = if site.db == Db::Sqlite { (5, 100) } else { (60, 2500) };
+        let (short, long) = if site.db == Engine::Sqlite { (5, 100) } else { (60, 2500) };
         let is_long = writer.is_multiple_of(4) && u64::from(turn) == 5 + 2 * writer;
         std::thread::sleep(Duration::from_millis(if is_long { long } else { random % short }));
         session.sql(&format!("INSERT INTO a (v) VALUES ('{}')", values[1]));

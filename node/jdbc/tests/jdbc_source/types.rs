@@ -2,7 +2,7 @@
 
 use twinfeed_transform::data::Schema;
 
-use crate::site::{ALL, Db, SERVERS, Site, assert_contains, each};
+use crate::site::{ALL, Engine, SERVERS, Site, assert_contains, each};
 
 fn name(schema: &Schema) -> String {
     match (schema.as_logical(), &schema.values) {
@@ -43,7 +43,7 @@ fn check(site: &Site, keys: &str, lines: &str) {
 
 #[test]
 fn postgres_types_arrive_as_listed_and_arrays_are_delivered() {
-    let site = Site::new(Db::Postgres);
+    let site = Site::new(Engine::Postgres);
     site.sql(
         "CREATE TYPE mood AS ENUM ('ok'); CREATE DOMAIN price AS numeric(6, 2); CREATE TYPE pair AS (a int, b int)",
     );
@@ -93,7 +93,7 @@ fn postgres_types_arrive_as_listed_and_arrays_are_delivered() {
 
 #[test]
 fn mariadb_types_arrive_as_listed() {
-    let site = Site::new(Db::MariaDb);
+    let site = Site::new(Engine::MariaDb);
     let lines = r#"
         tinyint | -3 | INT8 -3
         tinyint unsigned | 255 | INT16 255
@@ -152,12 +152,12 @@ fn sqlite_types_arrive_as_listed() {
         datetime | '1970-01-01T01:00:01+01:00' | Timestamp 1000
         datetime | 2440587.75 | Timestamp 21600000
         datetime | 'soon' | does not have the column's type"#;
-    check(&Site::new(Db::Sqlite), "", lines);
+    check(&Site::new(Engine::Sqlite), "", lines);
 }
 
 #[test]
 fn numeric_mapping_never_cuts_a_fraction() {
-    let site = Site::new(Db::Postgres);
+    let site = Site::new(Engine::Postgres);
     let integers = "numeric(2) | 99 | INT8 99\n numeric(4) | 1 | INT16 1\n numeric(9) | 1 | INT32 1
         numeric(18) | 1 | INT64 1\n numeric(19) | 1 | Decimal(0) 1\n numeric(2, -2) | 9900 | INT16 9900";
     let unbounded = format!("numeric | 12.75 | Decimal(127) 12.75{}", "0".repeat(125));
