@@ -8,3 +8,6 @@ mod source;
 pub use connection::sqlite_file;
 pub use sink::SINK;
 pub use source::SOURCE;
+
+/// The default name of the table in which a sink stores its positions. A source reads it only if a whitelist names it.
+const OFFSETS_TABLE: &str = "twinfeed_offsets";

@@ -76,7 +76,7 @@ const HOLDLOCK: Key =
     Key::new("mssql.use.merge.holdlock", KeyKind::Flag, "No effect: SQL Server is not supported.").or("true");
 const OFFSETS_TABLE: Key =
     Key::new("twinfeed.offsets.table", KeyKind::Text, "The table in which the sink stores its Kafka offsets.")
-        .or("twinfeed_offsets");
+        .or(crate::OFFSETS_TABLE);
 
 pub(super) const KEYS: &[Key] = &[
     INSERT_MODE,

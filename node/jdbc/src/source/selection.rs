@@ -198,6 +198,7 @@ impl Selection {
             return !self.entries(table, dialect).is_empty();
         }
         (self.include.is_empty() || self.include.iter().any(|regex| table.matches(regex)))
+            && table.name != crate::OFFSETS_TABLE
             && !self.exclude.iter().any(|regex| table.matches(regex))
             && !table.spellings(dialect).iter().any(|name| self.blacklist.contains(name))
     }
