@@ -248,8 +248,7 @@ async fn start(
     let keys = spawn_credential_reload(config, credentials, &emit, spawner);
     let topics = kafka_clients(prepared, &emit, spawner).await;
     let settings = settings(config, topics, emit, spills);
-    let fetch_cluster_id = cluster_id_fetcher(&settings);
-    let taps = settings.taps.clone();
+    let (fetch_cluster_id, taps) = (cluster_id_fetcher(&settings), settings.taps.clone());
     let (kafka, task_settings) = (kafka_options(&settings), task_settings(&settings, prepared));
     let tasks = TaskWorker::new(raft.clone(), task_settings, spawner.clone());
     let worker = Worker::new(raft.clone(), settings, spawner.clone(), registry.clone(), suspect);

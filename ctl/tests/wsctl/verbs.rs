@@ -25,6 +25,7 @@ const CALLS: &[&str] = &[
     "connector stop btc",
     "connector restart btc",
     "connector failover btc",
+    "connector offsets btc",
     "connector set btc a=b",
     "connector unset btc a",
     "apply -f FILE",

@@ -21,7 +21,7 @@ use rdkafka::{
 };
 
 /// Languages of blocks that hold no shell commands.
-const DATA: [&str; 5] = ["text", "toml", "json", "yaml", "python"];
+const DATA: [&str; 6] = ["text", "properties", "toml", "json", "yaml", "python"];
 /// Line prefixes that mark a command, which a `text` block must not hold.
 const COMMANDS: [&str; 8] = ["wsctl ", "twinfeed ", "cargo ", "just ", "docker ", "deploy/", "$ ", "sudo "];
 
