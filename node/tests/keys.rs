@@ -18,8 +18,10 @@ const CHOSEN: &str =
 const WRITER: &str = "src/worker/start.rs::every_key_of_a_stream_reaches_its_writer";
 const TOPIC: &str = "src/worker/start.rs::what_is_not_said_about_a_topic_is_the_brokers_default";
 const RECORDS: &str = "src/model/spec_test.rs::transforms_and_converters_are_checked_with_everything_else";
-const RAFT: &str = "src/node.rs::every_key_of_the_cluster_reaches_raft";
-const WRITERS: &str = "src/node.rs::every_key_of_kafka_and_the_feeds_reaches_the_writers";
+const RAFT: &str = "src/node/options.rs::every_key_of_the_cluster_reaches_raft";
+const WRITERS: &str = "src/node/options.rs::every_key_of_kafka_and_the_feeds_reaches_the_writers";
+const FOR_CONNECTORS: &str =
+    "../chaos-tests/tests/cluster/task_behaviour/operations.rs::a_node_supplies_defaults_and_limits_the_files";
 const LISTENER: &str = "src/node/listeners.rs::a_listener_that_cannot_be_bound_names_its_key";
 const TLS: &str = "src/node/listeners.rs::each_listener_uses_tls_as_configured";
 const GATE: &str = "src/node/authenticator.rs::the_configured_credentials_authenticate";
@@ -286,6 +288,8 @@ const OF_A_NODE: &[KeyTest] = &[
         "src/telemetry/compat.rs::only_the_configured_compatibility_names_are_exposed",
         "names(&[\"strimzi\"])",
     ),
+    ("connector_defaults", FOR_CONNECTORS, "TWINFEED_CONNECTOR_DEFAULTS"),
+    ("files.allow", FOR_CONNECTORS, "files.allow"),
     ("limits.internal_message_bytes_max", RAFT, "raft.message_bytes_max"),
     (
         "limits.admin_message_bytes_max",

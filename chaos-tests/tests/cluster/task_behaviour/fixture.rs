@@ -63,9 +63,14 @@ pub(super) fn jdbc(direction: &str, database: &Database, keys: &Value) -> Value 
 
 impl Fixture {
     pub(super) fn start(nodes: usize) -> Self {
+        Self::start_with(nodes, &[])
+    }
+
+    pub(super) fn start_with(nodes: usize, variables: &[(&str, &str)]) -> Self {
         static FIXTURES: AtomicU64 = AtomicU64::new(0);
         let (files, number) = (TempDir::new().unwrap(), FIXTURES.fetch_add(1, Ordering::Relaxed));
-        let environment = vec![("TWINFEED_FILES__ALLOW".to_owned(), files.path().display().to_string())];
+        let mut environment = vec![("TWINFEED_FILES__ALLOW".to_owned(), files.path().display().to_string())];
+        environment.extend(variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
         let options = ClusterOptions { nodes, environment, ..ClusterOptions::new(Broker::shared().bootstrap()) };
         Self { cluster: Cluster::start(options).unwrap(), files, prefix: format!("b{}x{number}_", std::process::id()) }
     }

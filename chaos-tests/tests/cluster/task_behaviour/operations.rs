@@ -57,3 +57,18 @@ fn a_task_waits_for_a_permission_or_an_allowed_path_and_shows_no_password() {
     fixture.wait_equal(&"1", || database.sql("select count(*) from numbers").trim().to_owned());
     fixture.event("task.recovered");
 }
+
+#[test]
+fn a_node_supplies_defaults_and_limits_the_files() {
+    let fixture = Fixture::start_with(1, &[("TWINFEED_CONNECTOR_DEFAULTS", "value.converter=JsonConverter")]);
+    let elsewhere = tempfile::NamedTempFile::new().unwrap();
+    let mut config =
+        json!({ "connector.class": "FileStreamSource", "file": elsewhere.path(), "topic": fixture.name("lines") });
+    fixture.put("source", &config);
+    fixture.wait_message("source", "files.allow");
+
+    std::fs::write(fixture.path("in"), "a\n").unwrap();
+    config["file"] = fixture.path("in").into();
+    fixture.put("source", &config);
+    fixture.wait_values("lines", &[r#"{"schema":{"type":"string","optional":false},"payload":"a"}"#]);
+}

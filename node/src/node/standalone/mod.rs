@@ -25,7 +25,7 @@ use crate::{
 /// `twinfeed standalone`.
 #[derive(Debug, ClapArgs)]
 #[command(
-    after_help = "Examples:\n  twinfeed standalone connect-standalone.properties file-source.properties file-sink.properties"
+    after_help = "Examples:\n  twinfeed standalone worker.properties source.properties    # exit 78 without these files"
 )]
 pub struct Args {
     /// A Kafka Connect worker's properties. TWINFEED_… variables take precedence
