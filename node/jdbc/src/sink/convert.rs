@@ -110,7 +110,7 @@ impl Converter<'_> {
 
     fn json(&mut self, value: &Value, schema: Option<&Schema>) -> Result<Stored, Unfit> {
         // A source reads a json column as a string that holds a document. Without a schema, only an object or an array can
-        // be told from a plain string.
+        // be distinguished from a plain string.
         if let Value::String(text) = value
             && (schema.is_some() || text.trim_start().starts_with(['{', '[']))
             && serde_json::from_str::<&RawValue>(text).is_ok()
