@@ -201,6 +201,11 @@ impl State {
         outcome
     }
 
+    /// Returns what applying a proposal would return if its request has been applied before.
+    pub(crate) fn outcome_of(&self, proposal: &Proposal) -> Option<Outcome> {
+        self.requests.recall(proposal)
+    }
+
     fn execute(&mut self, log_index: u64, at_ms: u64, command: &Command) -> Outcome {
         let stamp = Stamp { log_index, at_ms };
         match command {

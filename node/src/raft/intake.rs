@@ -1,11 +1,11 @@
 //! The way of a proposal into the leader's log: its size is checked, it waits for its turn, and a repeat of one that is
-//! still being replicated does not enter a second time.
+//! being replicated or has been applied does not enter a second time.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use futures_util::{
     FutureExt as _,
-    future::{BoxFuture, Shared},
+    future::{BoxFuture, Shared, ready},
 };
 use openraft::{ServerState, error::RaftError};
 use tokio::sync::Mutex;
@@ -58,18 +58,28 @@ pub(super) fn check_size(proposal: &Proposal) -> Result<(), Outcome> {
 
 impl Intake {
     /// Appends a proposal and waits for its outcome, possibly for ever. Cancel-safe.
-    pub(super) async fn write(&self, raft: &Raft, proposal: Proposal) -> LeaderResponse {
+    pub(super) async fn write(
+        &self,
+        raft: &Raft,
+        applied: impl Fn() -> Arc<State>,
+        proposal: Proposal,
+    ) -> LeaderResponse {
         // A node of an earlier release forwards without this check.
         if let Err(refusal) = check_size(&proposal) {
             return LeaderResponse::Outcome(refusal);
         }
-        match self.hand_over(raft, proposal).await {
+        match self.hand_over(raft, applied, proposal).await {
             Ok(response) => response.await,
             Err(fatal) => LeaderResponse::Unknown { why: fatal.to_string() },
         }
     }
 
-    async fn hand_over(&self, raft: &Raft, proposal: Proposal) -> Result<Response, openraft::error::Fatal<u64>> {
+    async fn hand_over(
+        &self,
+        raft: &Raft,
+        applied: impl Fn() -> Arc<State>,
+        proposal: Proposal,
+    ) -> Result<Response, openraft::error::Fatal<u64>> {
         let mut open = self.0.lock().await;
         // openraft syncs queued proposals one by one, and neither commits nor sends heartbeats until none is left. This
         // returns once the previous one is synced, so that they never queue there.
@@ -82,6 +92,10 @@ impl Intake {
         let key = (proposal.request_id.clone(), proposal.asked);
         if let Some(response) = open.responses.get(&key) {
             return Ok(response.clone());
+        }
+        // The write may have been answered between two attempts of its proposer.
+        if let Some(outcome) = applied().outcome_of(&proposal).filter(|_| role == ServerState::Leader) {
+            return Ok(ready(LeaderResponse::Outcome(outcome)).boxed().shared());
         }
         let response = raft.client_write_ff(proposal).await?.map(|written| match written {
             Ok(Ok(written)) => LeaderResponse::Outcome(written.data),

@@ -108,7 +108,9 @@ impl Member {
     }
 
     async fn write(&self, proposal: Proposal) -> LeaderResponse {
-        attempt(ATTEMPT_TIMEOUT_MS, self.intake.write(&self.raft, proposal)).await.unwrap_or_else(|| unwritten(None))
+        attempt(ATTEMPT_TIMEOUT_MS, self.intake.write(&self.raft, || self.state(), proposal))
+            .await
+            .unwrap_or_else(|| unwritten(None))
     }
 
     async fn read_index(&self) -> LeaderResponse {

@@ -92,3 +92,14 @@ fn an_oversize_command_is_refused_before_it_enters_the_log() {
     let largest = node.propose("", create("escaped", filled("\u{1}", CONFIG_BYTES_MAX)));
     assert_eq!(largest.unwrap(), Outcome::Done { revision: before + 1 }, "a refused command has taken an index");
 }
+
+#[test]
+fn a_repeat_of_an_applied_proposal_does_not_enter_the_log() {
+    let root = tempfile::tempdir().unwrap();
+    let node = start_all(&[NodeSetup::new(&root, "n1")]).remove(0);
+    let first = node.create("before") + 1;
+    for _ in 0..2 {
+        assert_eq!(node.propose("id", create("a", filled("x", 9))).unwrap(), Outcome::Done { revision: first });
+    }
+    assert_eq!(node.create("after"), first + 1);
+}
