@@ -115,7 +115,7 @@ fn run_loaded(loaded: LoadedConfig, exit_with_stdin: bool, setup: Option<Setup>)
     }
     let [raft, control, opening, work] = runtimes.each_ref().map(|runtime| runtime.handle().clone());
     let handles = Runtimes { raft, control, opening, work };
-    let outcome = runtime.block_on(run_until_stopped((&prepared, setup), levels, stop, handles));
+    let outcome = runtime.block_on(run_until_stopped((prepared, setup), levels, stop, handles));
     drop(traces);
     runtimes.into_iter().rev().for_each(Runtime::shutdown_background);
     match outcome {
@@ -165,13 +165,14 @@ struct Running {
 }
 
 async fn run_until_stopped(
-    (prepared, setup): (&PreparedConfig, Option<Setup>),
+    (mut prepared, setup): (PreparedConfig, Option<Setup>),
     levels: Levels,
     stop: CancellationToken,
     runtimes: Runtimes,
 ) -> Result<(), TaskError> {
+    let listeners = Listeners::bind(&prepared.config, prepared.credentials.as_ref()).await?;
+    listeners.fill_in_ports(&mut prepared.config.listen)?;
     let config = &prepared.config;
-    let listeners = Listeners::bind(config, prepared.credentials.as_ref()).await?;
     let metrics = Metrics::with_compat(&config.name, env!("CARGO_PKG_VERSION"), &config.dialects);
     let counting = metrics.clone();
     let count: supervise::Observer = Box::new(move |ended| {
@@ -181,7 +182,7 @@ async fn run_until_stopped(
     let page = listeners.page.clone();
     let telemetry = NodeTelemetry { metrics: &metrics, levels };
     let (set_up, is_set_up) = watch::channel(setup.is_none());
-    let running = start(prepared, listeners, telemetry, is_set_up, &supervisor.spawner()).await?;
+    let running = start(&prepared, listeners, telemetry, is_set_up, &supervisor.spawner()).await?;
     tracing::info!(
         node = %config.name, internal = %config.listen.internal, admin = %config.listen.admin,
         http = %config.listen.http, %page, "node.started"

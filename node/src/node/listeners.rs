@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use twinfeed_wire::{ClientAuth, Credentials, Listener, ListenerConfig, Protection};
 
 use crate::{
-    config::{NodeConfig, TlsMode},
+    config::{Listen, NodeConfig, TlsMode},
     relay::{LINK_WINDOW_BYTES, SESSION_WINDOW_BYTES},
     supervise::TaskError,
 };
@@ -67,6 +67,22 @@ impl Listeners {
             page: connect.as_ref().and_then(|listener| page(config, listener)).unwrap_or_default(),
             connect,
         })
+    }
+
+    /// Replaces each port 0 by the one that was bound, so that the node advertises and logs addresses that can be reached.
+    pub(super) fn fill_in_ports(&self, listen: &mut Listen) -> std::io::Result<()> {
+        for (listener, address) in [
+            (&self.internal, &mut listen.internal),
+            (&self.internal, &mut listen.advertise_internal),
+            (&self.admin, &mut listen.admin),
+            (&self.admin, &mut listen.advertise_admin),
+            (&self.http, &mut listen.http),
+        ] {
+            if let Some(host) = address.strip_suffix(":0") {
+                *address = format!("{host}:{}", listener.local_addr()?.port());
+            }
+        }
+        Ok(())
     }
 }
 

@@ -191,7 +191,7 @@ fn log_all(lines: &[StreamSummary]) {
     let (streams, owned) = (lines.len(), lines.iter().filter(|line| line.report.role == Role::Owner).count());
     let in_trouble = lines.iter().filter(|line| line.trouble != StreamProblem::None).count();
     let text = match lines.first() {
-        None => "no streams on this node".to_owned(),
+        None => "no WebSocket streams on this node".to_owned(),
         Some(worst) if in_trouble > 0 => {
             format!("{in_trouble} of {streams} streams have problems; the worst: {}", worst.trouble)
         }
