@@ -7,7 +7,7 @@
 //! compared by status and error count; `definitions.json` has the keys of one such response.
 
 mod differences;
-mod worker;
+pub(crate) mod worker;
 
 use std::{
     collections::BTreeMap,

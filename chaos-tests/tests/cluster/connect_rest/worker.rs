@@ -1,6 +1,11 @@
 //! A real Kafka Connect worker in distributed mode, from Maven's jars. Its only plugin is the stub in `connect/stand-in`.
 
-use std::{fs, path::Path, process::Command, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::{Context as _, Result, ensure};
 use twinfeed_chaos::{
@@ -13,7 +18,7 @@ use twinfeed_chaos::{
     port::Port,
 };
 
-const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/connect");
+pub(crate) const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/connect");
 const CONNECTOR: &str = "io.conduktor.connect.websocket.WebSocketSourceConnector";
 /// The worker runs for seconds, so the optimising compiler would only cost time. The log level is that of the recording.
 const JAVA: [&str; 4] = ["-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=WARN"];
@@ -29,19 +34,14 @@ pub(crate) struct Worker {
 
 impl Worker {
     pub(crate) fn start(bootstrap: &str) -> Result<Self> {
-        let copy = ["-f", &format!("{SOURCES}/pom.xml"), "dependency:copy-dependencies", "-DincludeScope=runtime"];
-        let jars = maven::fetched("connect-4.3.0", &copy)?.join("*");
+        let jars = jars()?;
         let dir = tempfile::tempdir()?;
         compile_stub(&jars, &dir.path().join("classes"))?;
         let port = Port::reserve()?;
         let address = port.on_loopback().to_string();
         fs::write(dir.path().join("worker.properties"), properties(bootstrap, &address))?;
-        // Redirect its log from standard output, which is an unread pipe.
-        let mut java = Command::new("sh");
-        java.args(["-c", r#"exec java "$@" >&2"#, "worker"]).args(JAVA).current_dir(dir.path());
-        java.args(["-cp", &format!("{}:classes", jars.display())]);
-        java.args(["org.apache.kafka.connect.cli.ConnectDistributed", "worker.properties"]);
-        let mut process = Process::start("connect", dir.path(), &mut java)?;
+        let mut java = java(&format!("{}:classes", jars.display()), "ConnectDistributed");
+        let mut process = Process::start("connect", dir.path(), java.arg("worker.properties").current_dir(dir.path()))?;
         let is_healthy = || http::send(&address, &Request::get("/health")).is_ok_and(|answer| answer.status == 200);
         let started = wait_for("the worker", START_MAX, || match process.ended() {
             Some(_) => Some(false),
@@ -54,6 +54,21 @@ impl Worker {
     pub(crate) fn log_tail(&self) -> String {
         self.process.log_tail()
     }
+}
+
+/// Returns the class path of Kafka Connect.
+pub(crate) fn jars() -> Result<PathBuf> {
+    let copy = ["-f", &format!("{SOURCES}/pom.xml"), "dependency:copy-dependencies", "-DincludeScope=runtime"];
+    Ok(maven::fetched("connect-4.3.0", &copy)?.join("*"))
+}
+
+/// Returns the command that runs one of Connect's main classes.
+pub(crate) fn java(class_path: &str, class: &str) -> Command {
+    // Redirect its log from standard output, which is an unread pipe.
+    let mut java = Command::new("sh");
+    java.args(["-c", r#"exec java "$@" >&2"#, "worker"]).args(JAVA);
+    java.args(["-cp", class_path, &format!("org.apache.kafka.connect.cli.{class}")]);
+    java
 }
 
 fn compile_stub(jars: &Path, classes: &Path) -> Result<()> {

@@ -1,8 +1,12 @@
-//! What file and database connectors do, driven through Kafka Connect's REST API.
+//! What file and database connectors do, driven through Kafka Connect's REST API and its configuration files.
 
+mod bad_records;
+mod environment;
 mod examples;
 mod faults;
 mod fixture;
 mod offsets;
 mod operations;
+mod originals;
 mod standalone;
+mod workers;

@@ -1,9 +1,12 @@
 //! Where sources and sinks continue: after altered offsets, a new connector of the same name, or a changed topic.
 
-use std::fs;
+use std::{fs, process::Command};
 
 use serde_json::{Value, json};
-use twinfeed_chaos::{broker::Broker, harness::delete_topic};
+use twinfeed_chaos::{
+    broker::Broker,
+    harness::{binary, delete_topic},
+};
 
 use super::fixture::Fixture;
 
@@ -95,4 +98,46 @@ fn a_sink_waits_for_its_topic_and_reads_a_recreated_one_from_its_start() {
     fixture.produce("in", &["x", "y", "z"]);
     fixture.set("sink", "resume");
     fixture.wait_file("out", "a\nb\nx\ny\nz\n");
+}
+
+#[test]
+fn wsctl_alters_offsets_in_the_format_that_it_prints_and_resets_them() {
+    let fixture = Fixture::start(1);
+    let offsets = |arguments: &[&str]| {
+        let mut wsctl = Command::new(binary("wsctl").unwrap());
+        wsctl.args([
+            "--endpoints",
+            &fixture.cluster.nodes[0].admin,
+            "--no-input",
+            "connector",
+            "offsets",
+            &fixture.name("sink"),
+        ]);
+        let output = wsctl.args(arguments).output().unwrap();
+        if output.status.success() {
+            Ok(String::from_utf8(output.stdout).unwrap())
+        } else {
+            Err(String::from_utf8(output.stderr).unwrap())
+        }
+    };
+    fixture.create_topic("in", &[]);
+    fixture.produce("in", &["a"]);
+    fixture.put("sink", &file_sink(&fixture));
+    fixture.wait_equal(&true, || offsets(&["-o", "json"]).unwrap().contains("kafka_offset"));
+    let saved = fixture.path("offsets.json");
+    fs::write(&saved, offsets(&["-o", "json"]).unwrap()).unwrap();
+    fixture.produce("in", &["b"]);
+    fixture.wait_file("out", "a\nb\n");
+    let refusal = offsets(&["--alter", &saved, "--yes"]).unwrap_err();
+    assert!(refusal.to_lowercase().contains("stop"), "{refusal}");
+
+    for (change, expected) in
+        [(&["--alter", &saved, "--yes"][..], "a\nb\nb\n"), (&["--reset", "--yes"], "a\nb\nb\na\nb\n")]
+    {
+        fixture.set("sink", "stop");
+        assert!(offsets(&["--reset"]).unwrap_err().contains("--yes"));
+        offsets(change).unwrap();
+        fixture.set("sink", "resume");
+        fixture.wait_file("out", expected);
+    }
 }

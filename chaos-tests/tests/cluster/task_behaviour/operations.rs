@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::fixture::{Fixture, database, jdbc};
+use super::{
+    environment::{database, jdbc},
+    fixture::Fixture,
+};
 
 #[test]
 fn tasks_spread_over_the_nodes_and_follow_a_drain_and_a_failover() {

@@ -1,0 +1,57 @@
+//! What sources and sinks do with bad records.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::{
+    environment::{database, jdbc},
+    fixture::Fixture,
+};
+
+#[test]
+fn a_sink_fails_after_the_records_before_a_bad_one_and_a_tolerant_one_writes_dead_letters() {
+    let (fixture, database) = (Fixture::start(1), database());
+    database.sql("create table trades (id int, symbol varchar(3))");
+    fixture.create_topic("in", &[]);
+    let long = r#"{"id":2,"symbol":"a secret"}"#;
+    fixture.produce("in", &[r#"{"id":1,"symbol":"BTC"}"#, long, r#"{"id":3}"#, "no JSON", r#"{"id":5}"#]);
+    let mut config = jdbc("Sink", &database, &json!({ "topics": fixture.name("in"), "table.name.format": "trades" }));
+    fixture.put("sink", &config);
+    fixture.wait_message("sink", "failed: bad record: offset 1 of");
+    assert!(!fixture.event("task.failed").contains("secret"));
+    let ids = || database.sql("select string_agg(id::text, ',' order by id) from trades").trim().to_owned();
+    assert_eq!(ids(), "1");
+
+    config["errors.tolerance"] = "all".into();
+    config["errors.deadletterqueue.topic.name"] = fixture.name("dead").into();
+    config["errors.deadletterqueue.topic.replication.factor"] = "1".into();
+    config["errors.deadletterqueue.context.headers.enable"] = "true".into();
+    fixture.put("sink", &config);
+    fixture.wait_equal(&"1,3,5", ids);
+    fixture.wait_values("dead", &[long, "no JSON"]);
+    let letters = fixture.records("dead");
+    let header = |letter: usize, name| letters[letter].headers[&format!("__connect.errors.{name}")].as_str();
+    assert_eq!([header(0, "stage"), header(0, "offset")], ["TASK_PUT", "1"]);
+    assert_eq!([header(1, "stage"), header(1, "offset")], ["VALUE_CONVERTER", "3"]);
+    assert!(fixture.event("record.rejected").contains("sent to the dead letter topic"));
+}
+
+#[test]
+fn a_line_that_is_too_large_for_its_topic_stops_a_source_or_becomes_a_dead_letter() {
+    let fixture = Fixture::start(1);
+    fixture.create_topic("lines", &[("max.message.bytes", "2000")]);
+    let (small, large) = (vec!["s".repeat(100); 100], "L".repeat(3_000));
+    fs::write(fixture.path("in"), format!("{large}\n{}\n", small.join("\n"))).unwrap();
+    let mut config =
+        json!({ "connector.class": "FileStreamSource", "file": fixture.path("in"), "topic": fixture.name("lines") });
+    fixture.put("source", &config);
+    fixture.wait_message("source", "max.message.bytes");
+    assert_eq!(fixture.records("lines"), []);
+
+    config["errors.tolerance"] = "all".into();
+    config["errors.deadletterqueue.topic.name"] = fixture.name("dead").into();
+    fixture.put("source", &config);
+    fixture.wait_values("lines", &small.iter().map(String::as_str).collect::<Vec<_>>());
+    fixture.wait_values("dead", &[&large]);
+}
