@@ -63,6 +63,12 @@ impl Sample {
         format!("{}:{:016x}:{:016x}", self.position, xxh3_64(&self.head), xxh3_64(&self.tail))
     }
 
+    /// Like [`Sample::matches`], for the first bytes alone.
+    pub(super) fn head_matches(file: &Opened, position: u64, fingerprint: &str) -> Result<bool, TaskError> {
+        let head = file.read(0, position.min(SAMPLE_BYTES as u64) as usize)?;
+        Ok(fingerprint.starts_with(&format!("{position}:{:016x}:", xxh3_64(&head))))
+    }
+
     /// Returns whether `file` has the content that had this fingerprint at `position`.
     pub(super) fn matches(file: &Opened, position: u64, fingerprint: &str) -> Result<bool, TaskError> {
         Ok(Self::read(file, position)?.is_some_and(|sample| sample.fingerprint() == fingerprint))

@@ -41,3 +41,29 @@ async fn every_line_that_is_still_in_a_file_is_read_once() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_copy_is_not_read_again_if_the_source_had_read_past_its_end() {
+    let site = Site::new();
+    site.write(FILE, "a line of the old file\n".repeat(500));
+    let mut reader = site.reader(&[]);
+    assert_eq!(reader.drain().await.len(), 500);
+    std::fs::copy(site.path(FILE), site.path("a.log.1")).unwrap();
+    site.append(FILE, "between copy and truncation\n");
+    assert_eq!(reader.drain().await, ["between copy and truncation"]);
+    site.write(FILE, "new\n");
+    assert_eq!(reader.drain().await, ["new"]);
+}
+
+#[tokio::test]
+async fn a_line_stays_whole_while_its_writer_has_not_moved_to_the_new_file() {
+    let site = Site::new();
+    site.write(FILE, "first\nhel");
+    let mut reader = site.reader(&[]);
+    assert_eq!(reader.drain().await, ["first"]);
+    site.rotate(false);
+    assert_eq!(reader.drain().await, [""; 0]);
+    site.append("a.log.1", "lo\n");
+    site.append(FILE, "next\n");
+    assert_eq!(reader.drain().await, ["hello", "next"]);
+}

@@ -189,18 +189,19 @@ impl Follower {
         // Later rotations rename the file again, which must not restart the wait.
         let last_us = if has_unread { entry.modified_us } else { entry.changed_us };
         let quiet = Duration::from_micros(microseconds(SystemTime::now()).abs_diff(last_us));
+        // While the new file is empty, the writer may still have the old one open.
+        let has_successor = has_unread || view.live_length()? > 0;
         let is_idle = if quiet < self.config.rotation_wait {
             polled.remark = Some(format!("{} was rotated; waiting for late writes to the old file", self.config.file));
             true
-        } else if self.read(&current, true, polled)? != Progress::AtEnd {
+        } else if self.read(&current, has_successor || is_gone, polled)? != Progress::AtEnd {
             false
-        } else if has_unread || view.live_length()? > 0 {
+        } else if has_successor {
             self.cursor.mark_seen(entry);
             self.cursor.detach();
             polled.notices.push(format!("{} was rotated; the old file was read to its end", self.config.file));
             return Ok(false);
         } else {
-            // While the new file is empty, the writer may still have the old one open.
             true
         };
         self.current = Some(current);
@@ -231,6 +232,9 @@ impl Follower {
             polled.notices.push(self.copied_notice());
             return self.attach(Some(copy));
         }
+        if let Some(copy) = self.find_finished_copy(view)? {
+            self.cursor.mark_seen(&copy);
+        }
         polled.notices.push(if self.cursor.fingerprint.is_some() {
             format!(
                 "{file} was truncated or overwritten and is read from its start; \
@@ -260,6 +264,17 @@ impl Follower {
             }
         }
         Ok(None)
+    }
+
+    /// Returns a copy that was made before the last lines were written and read, and so has nothing new.
+    fn find_finished_copy(&self, view: &View) -> Result<Option<Entry>, TaskError> {
+        let (Some(directory), Some(fingerprint)) = (&view.directory, &self.cursor.fingerprint) else { return Ok(None) };
+        let position = self.cursor.position;
+        let Some(entry) = self.unread(view)?.into_iter().next().filter(|it| it.length < position) else {
+            return Ok(None);
+        };
+        let is_copy = Sample::head_matches(&directory.open_entry(&entry, OFlags::RDONLY)?, position, fingerprint)?;
+        Ok(is_copy.then_some(entry))
     }
 
     fn has_content_read(&self, file: &Opened) -> Result<bool, TaskError> {
