@@ -90,6 +90,11 @@ pub trait SinkTask: Send {
     /// Makes the records and positions of the last batch durable, both or neither.
     async fn commit(&mut self) -> Result<(), TaskError>;
 
+    /// Returns what an operator should know about the latest batches.
+    fn remark(&self) -> Option<String> {
+        None
+    }
+
     /// Checks that the target is still usable. Called every few seconds while there is nothing to write.
     async fn check(&mut self) -> Result<(), TaskError>;
 }

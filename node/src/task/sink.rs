@@ -17,7 +17,11 @@ use super::{
     status::Counts,
 };
 use crate::{
-    kafka::task::{ConsumerSettings, Fetcher, GroupOffset, SinkGroup, TaskProducer, blocking, consumer_settings},
+    kafka,
+    kafka::task::{
+        ConsumerSettings, Fetcher, GroupOffset, SinkGroup, TaskProducer, blocking, consumer_settings,
+        keeps_every_record,
+    },
     model::{spec::TopicSelection, task::TaskPhase},
 };
 
@@ -34,7 +38,7 @@ const TARGET: &str = "the target";
 type Offsets = BTreeMap<TopicPartition, i64>;
 
 /// How far the task is.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq)]
 struct Progress {
     /// As in the target.
     stored: Positions,
@@ -95,14 +99,15 @@ async fn run_from_positions(
     status.set_lag(Some(lag(&starts.iter().map(known).collect(), &ends)));
     let mut task = status.step(TARGET, sink.open(&attempt.context)).await?;
     let claimed = status.step(TARGET, task.claim(&input.partitions)).await?;
-    // The previous owner may have written more until it was fenced.
-    let ends = status.step("Kafka", input.query(SinkGroup::ends)).await?;
+    // The previous owner may have written more, or applied an operator's offset, until it was fenced.
+    let (committed, ends) = status.step("Kafka", input.query(|it, of| Ok((it.committed(of)?, it.ends(of)?)))).await?;
     let facts = input.partitions.iter().zip(claimed).map(|(at, stored)| {
         let (group, is_replaced) = (committed.get(at).copied(), replaced.as_ref() == Some(at));
         let starts_at_end = input.settings.starts_at_end;
         (at.clone(), PartitionFacts { stored, group, start: starts[at], end: ends[at], starts_at_end, is_replaced })
     });
-    let facts: BTreeMap<_, _> = facts.collect();
+    let mut facts: BTreeMap<_, _> = facts.collect();
+    status.step("Kafka", input.allow_for_open_transactions(&attempt.kafka, &mut facts)).await?;
     let mut output = Output { attempt, task, progress: watch::Sender::default(), dead_letters: None };
     let positions = output.start(&input, &facts).await?;
     let (batches, fetched) = mpsc::channel(1);
@@ -112,11 +117,11 @@ async fn run_from_positions(
         end = output.write(fetched, &ends, &input.remark) => end,
         end = monitor(attempt, &input, &progress) => end,
     };
-    let stored = progress.borrow().stored.clone();
+    let reached = progress.borrow().clone();
     drop(output);
     // For the operator who looks at the offsets of a stopped or failed task. A task that is retried commits later.
     if matches!(end, Ok(End::Stopped) | Err(TaskError::Failed(_))) {
-        let _ = input.copy_to_group(&stored).await;
+        let _ = input.update_group(&reached).await;
     }
     end
 }
@@ -149,9 +154,40 @@ impl Input {
         blocking(move || query(&group, &partitions)).await
     }
 
-    async fn copy_to_group(&self, stored: &Positions) -> Result<(), TaskError> {
-        let offsets = stored.iter().map(|(at, position)| (at.clone(), GroupOffset::Copy(position.next))).collect();
+    /// Raises the ends that lie before a position to the high watermark. A `read_committed` end stops at an open transaction,
+    /// and a position within one does not mean that the topic was recreated.
+    async fn allow_for_open_transactions(
+        &self,
+        options: &kafka::Options,
+        facts: &mut BTreeMap<TopicPartition, PartitionFacts>,
+    ) -> Result<(), TaskError> {
+        let is_past_end = |facts: &PartitionFacts| matches!(facts.position().1, Some(Discontinuity::Replaced(_)));
+        let doubtful: Vec<_> = facts.iter().filter(|(_, it)| is_past_end(it)).map(|(at, _)| at.clone()).collect();
+        if !doubtful.is_empty() {
+            let (options, settings) =
+                (options.clone(), ConsumerSettings { reads_uncommitted: true, ..self.settings.clone() });
+            for (at, end) in blocking(move || SinkGroup::open(&options, &settings)?.ends(&doubtful)).await? {
+                facts.entry(at).and_modify(|facts| facts.end = end);
+            }
+        }
+        Ok(())
+    }
+
+    async fn copy_to_group(&self, Progress { stored, handled }: &Progress) -> Result<(), TaskError> {
+        let copy = |at, stored: i64| GroupOffset::Copy {
+            offset: handled.get(at).map_or(stored, |it| stored.max(*it)),
+            stored,
+        };
+        let offsets = stored.iter().map(|(at, position)| (at.clone(), copy(at, position.next))).collect();
         self.query(move |group, _| group.commit(&offsets)).await
+    }
+
+    /// Copies the positions unless an operator has changed the group, as while this node was cut off.
+    async fn update_group(&self, progress: &Progress) -> Result<(), TaskError> {
+        if self.query(SinkGroup::committed).await?.values().any(|it| !matches!(it, GroupOffset::Copy { .. })) {
+            return Err(TaskError::Fenced(format!("the offsets of group {} were changed", self.settings.group)));
+        }
+        self.copy_to_group(progress).await
     }
 }
 
@@ -168,20 +204,27 @@ async fn read(
         |at: &TopicPartition, it: &twinfeed_connectors::Position| it.fingerprint != 0 && it.next > starts[at];
     let from: Offsets =
         unchecked.iter().map(|(at, it)| (at.clone(), it.next - i64::from(is_checkable(at, it)))).collect();
+    unchecked.retain(|at, it| is_checkable(at, it));
     let (options, settings) = (attempt.kafka.clone(), input.settings.clone());
     let fetcher = Arc::new(blocking(move || Fetcher::open(&options, &settings, &from)).await?);
     loop {
         let (fetcher, spec, mut waiting) = (fetcher.clone(), attempt.spec.clone(), std::mem::take(&mut unchecked));
+        let options = attempt.kafka.clone();
         let fetch = move || {
             let (mut consumed, mut replaced) = (fetcher.fetch(records_max, BATCH_BYTES_MAX)?, None);
             consumed.retain(|record| {
-                let Some(written) = waiting.remove(&record.origin).filter(|it| record.offset < it.next) else {
-                    return true;
+                let Some(written) = waiting.remove(&record.origin) else { return true };
+                let is_new = record.offset >= written.next;
+                // Only compaction can remove that record. Otherwise a marker or an aborted record is in its place.
+                let differs = if is_new {
+                    keeps_every_record(&options, &record.origin.topic)
+                } else {
+                    fingerprint(record) != written.fingerprint
                 };
-                if fingerprint(record) != written.fingerprint {
+                if differs {
                     replaced = Some(record.origin.clone());
                 }
-                false
+                is_new
             });
             Ok((replaced.map_or_else(|| Ok((Batch::decode(consumed, &spec.chain), fetcher.positions())), Err), waiting))
         };
@@ -197,7 +240,7 @@ async fn read(
 /// Measures the lag, and copies the positions to the group. Ends when the task's partitions have changed.
 async fn monitor(attempt: &Attempt<'_>, input: &Input, progress: &watch::Receiver<Progress>) -> Result<End, TaskError> {
     let status = &attempt.runner.status;
-    let (mut copied, mut copied_at, mut discovered_at) = (Positions::new(), Instant::now(), Instant::now());
+    let (mut copied, mut copied_at, mut discovered_at) = (Progress::default(), Instant::now(), Instant::now());
     loop {
         tokio::time::sleep(MONITOR_INTERVAL).await;
         if !input.remark.is_empty() || discovered_at.elapsed() >= CHECK_INTERVAL {
@@ -208,11 +251,11 @@ async fn monitor(attempt: &Attempt<'_>, input: &Input, progress: &watch::Receive
             discovered_at = Instant::now();
         }
         let ends = status.step("Kafka", input.query(SinkGroup::ends)).await?;
-        let Progress { stored, handled } = progress.borrow().clone();
-        status.set_lag(Some(lag(&handled, &ends)));
-        if stored != copied || copied_at.elapsed() >= RECOMMIT_INTERVAL {
-            status.step("Kafka", input.copy_to_group(&stored)).await?;
-            (copied, copied_at) = (stored, Instant::now());
+        let reached = progress.borrow().clone();
+        status.set_lag(Some(lag(&reached.handled, &ends)));
+        if reached != copied || copied_at.elapsed() >= RECOMMIT_INTERVAL {
+            status.step("Kafka", input.update_group(&reached)).await?;
+            (copied, copied_at) = (reached, Instant::now());
         }
     }
 }
@@ -257,8 +300,8 @@ impl Output<'_> {
             }
         }
         // Until this succeeds, the next start would go back to the operator's offsets, so no record is written before it.
-        let stored = self.progress.borrow().stored.clone();
-        status.step("Kafka", input.copy_to_group(&stored)).await?;
+        let reached = self.progress.borrow().clone();
+        status.step("Kafka", input.copy_to_group(&reached)).await?;
         Ok(positions)
     }
 
@@ -285,7 +328,7 @@ impl Output<'_> {
             });
             // Not before that: an attempt that fails at its first batch has never been running.
             if has_records || lag(&self.progress.borrow().handled, ends) == 0 {
-                status.set_phase(TaskPhase::Running, remark);
+                status.set_phase(TaskPhase::Running, self.task.remark().as_deref().unwrap_or(remark));
             }
         }
         Ok(End::Stopped)

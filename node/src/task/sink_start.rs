@@ -50,14 +50,20 @@ impl PartitionFacts {
     pub(super) fn position(&self) -> (Position, Option<Discontinuity>) {
         let at = |next| Position { next, fingerprint: 0 };
         let wanted = match (self.group, self.stored) {
-            (Some(GroupOffset::Set(offset)), _) | (Some(GroupOffset::Copy(offset)), None) => at(offset),
+            (Some(GroupOffset::Set(offset)), _) | (Some(GroupOffset::Copy { offset, .. }), None) => at(offset),
             (Some(GroupOffset::Reset), _) | (None, None) => at(if self.starts_at_end { self.end } else { self.start }),
             (_, Some(stored)) if self.is_replaced => {
                 return (at(self.start), Some(Discontinuity::Replaced(stored.next)));
             }
             (_, Some(stored)) => stored,
         };
+        // Transaction markers after the last record are no loss.
+        let handled = match self.group {
+            Some(GroupOffset::Copy { offset, stored }) if stored == wanted.next => offset,
+            _ => wanted.next,
+        };
         match wanted.next {
+            next if next < self.start && handled >= self.start => (at(self.start), None),
             next if next < self.start => (at(self.start), Some(Discontinuity::Deleted(next))),
             next if next > self.end => (at(self.start), Some(Discontinuity::Replaced(next))),
             _ => (wanted, None),
@@ -84,14 +90,17 @@ mod tests {
         let facts =
             PartitionFacts { stored, group: None, start: 10, end: 90, starts_at_end: false, is_replaced: false };
         let next = |facts: PartitionFacts| (facts.position().0.next, facts.position().1);
+        let copy = |offset, stored| GroupOffset::Copy { offset, stored };
         let with = |group| PartitionFacts { group: Some(group), ..facts };
-        assert_eq!(next(with(GroupOffset::Copy(40))), (50, None));
-        assert_eq!(next(with(GroupOffset::Copy(60))), (50, None), "the target was restored from a backup");
+        assert_eq!(next(with(copy(40, 40))), (50, None));
+        assert_eq!(next(with(copy(60, 60))), (50, None), "the target was restored from a backup");
         assert_eq!(next(with(GroupOffset::Set(20))), (20, None));
         assert_eq!(next(with(GroupOffset::Reset)), (10, None));
-        assert_eq!(next(PartitionFacts { stored: None, ..with(GroupOffset::Copy(40)) }), (40, None));
+        assert_eq!(next(PartitionFacts { stored: None, ..with(copy(40, 40)) }), (40, None));
         assert_eq!(next(PartitionFacts { stored: None, starts_at_end: true, ..facts }), (90, None));
         assert_eq!(next(PartitionFacts { start: 60, ..facts }), (60, Some(Discontinuity::Deleted(50))));
+        assert_eq!(next(PartitionFacts { start: 51, ..with(copy(51, 50)) }), (51, None), "only a marker was deleted");
+        assert_eq!(next(PartitionFacts { start: 51, ..with(copy(61, 60)) }), (51, Some(Discontinuity::Deleted(50))));
         assert_eq!(next(PartitionFacts { end: 49, ..facts }), (10, Some(Discontinuity::Replaced(50))));
         assert_eq!(next(PartitionFacts { is_replaced: true, ..facts }), (10, Some(Discontinuity::Replaced(50))));
     }

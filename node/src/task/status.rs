@@ -69,6 +69,15 @@ struct StatusState {
     samples: VecDeque<(Instant, u64)>,
 }
 
+/// Ends a step, also one that is cancelled.
+struct Step<'a>(&'a Status, &'static str);
+
+impl Drop for Step<'_> {
+    fn drop(&mut self) {
+        self.0.lock().steps.remove(self.1);
+    }
+}
+
 impl StatusState {
     fn sample_rate(&mut self) {
         if self.samples.back().is_some_and(|(at, _)| at.elapsed() < Duration::from_secs(1)) {
@@ -110,9 +119,8 @@ impl Status {
     /// Runs a step that waits for `what`, such as `Kafka`.
     pub(super) async fn step<T>(&self, what: &'static str, work: impl Future<Output = T>) -> T {
         self.lock().steps.insert(what, Instant::now());
-        let result = work.await;
-        self.lock().steps.remove(what);
-        result
+        let _step = Step(self, what);
+        work.await
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -125,7 +133,6 @@ impl Status {
         let before = std::mem::replace(&mut state.report.phase, phase);
         state.report.message = message.chars().take(MESSAGE_CHARS_MAX).collect();
         if phase != TaskPhase::Running {
-            state.steps.clear();
             state.report.retries += u64::from(phase == TaskPhase::Waiting);
         }
         drop(state);

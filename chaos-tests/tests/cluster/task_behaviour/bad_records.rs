@@ -55,3 +55,20 @@ fn a_line_that_is_too_large_for_its_topic_stops_a_source_or_becomes_a_dead_lette
     fixture.wait_values("lines", &small.iter().map(String::as_str).collect::<Vec<_>>());
     fixture.wait_values("dead", &[&large]);
 }
+
+#[test]
+fn the_default_converter_refuses_what_it_would_cut_and_a_sink_names_the_fields_that_it_leaves_out() {
+    let (fixture, database) = (Fixture::start(1), database());
+    database.sql("create table trades (id int, at timestamp, day date)");
+    fixture.create_topic("in", &[]);
+    let bad = ["{\"id\":1}\n{\"id\":2}", r#"{"at":"20240310"}"#, r#"{"day":20240310}"#];
+    fixture.produce("in", &[&bad[..], &["{\"id\":3,\"venue\":\"x\"}\n"]].concat());
+    let keys = json!({
+        "topics": fixture.name("in"), "table.name.format": "trades",
+        "errors.tolerance": "all", "errors.deadletterqueue.topic.name": fixture.name("dead"),
+    });
+    fixture.put("sink", &jdbc("Sink", &database, &keys));
+    fixture.wait_equal(&"3||", || database.sql("select * from trades"));
+    fixture.wait_values("dead", &bad);
+    fixture.wait_message("sink", "no column for the field venue");
+}

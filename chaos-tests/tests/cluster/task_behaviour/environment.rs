@@ -13,7 +13,7 @@ use std::{
 
 use rdkafka::{
     ClientConfig, Message as _, Offset, TopicPartitionList,
-    consumer::{BaseConsumer, Consumer as _},
+    consumer::{BaseConsumer, CommitMode, Consumer as _},
     message::Headers as _,
     producer::{BaseProducer, BaseRecord, Producer as _},
 };
@@ -97,6 +97,29 @@ impl Environment {
             producer.send(BaseRecord::<(), _>::to(&topic).partition(0).payload(*value)).unwrap();
         }
         producer.flush(TIMEOUT).unwrap();
+    }
+
+    /// Writes the values in a transaction, which stays open until the caller commits it.
+    pub(super) fn begin_transaction(&self, topic: &str, values: &[&str]) -> BaseProducer {
+        let (topic, mut config) = (self.name(topic), ClientConfig::new());
+        config.set("bootstrap.servers", Broker::shared().bootstrap()).set("transactional.id", &topic);
+        let producer: BaseProducer = config.create().unwrap();
+        producer.init_transactions(TIMEOUT).and_then(|()| producer.begin_transaction()).unwrap();
+        for value in values {
+            producer.send(BaseRecord::<(), _>::to(&topic).partition(0).payload(*value)).unwrap();
+        }
+        producer.flush(TIMEOUT).unwrap();
+        producer
+    }
+
+    /// Commits an offset to a sink's group, as Kafka's own tools do.
+    pub(super) fn set_group_offset(&self, connector: &str, topic: &str, offset: i64) {
+        let (mut config, mut offsets) = (ClientConfig::new(), TopicPartitionList::new());
+        config.set("bootstrap.servers", Broker::shared().bootstrap());
+        let consumer: BaseConsumer =
+            config.set("group.id", format!("connect-{}", self.name(connector))).create().unwrap();
+        offsets.add_partition_offset(&self.name(topic), 0, Offset::Offset(offset)).unwrap();
+        self.wait_equal(&Ok(()), || consumer.commit(&offsets, CommitMode::Sync));
     }
 
     pub(super) fn create_topic(&self, topic: &str, settings: &[(&str, &str)]) {

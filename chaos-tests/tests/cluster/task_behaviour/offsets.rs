@@ -2,13 +2,14 @@
 
 use std::{fs, process::Command};
 
+use rdkafka::producer::Producer as _;
 use serde_json::{Value, json};
 use twinfeed_chaos::{
     broker::Broker,
     harness::{binary, delete_topic},
 };
 
-use super::fixture::Fixture;
+use super::{environment::TIMEOUT, fixture::Fixture};
 
 fn file_sink(fixture: &Fixture) -> Value {
     json!({
@@ -140,4 +141,53 @@ fn wsctl_alters_offsets_in_the_format_that_it_prints_and_resets_them() {
         fixture.set("sink", "resume");
         fixture.wait_file("out", expected);
     }
+}
+
+#[test]
+fn a_recreated_topic_is_recognised_by_a_marker_in_place_of_the_last_record() {
+    let fixture = Fixture::start(1);
+    fixture.create_topic("in", &[]);
+    fixture.produce("in", &["a", "b"]);
+    fixture.put("sink", &file_sink(&fixture));
+    fixture.wait_file("out", "a\nb\n");
+    fixture.set("sink", "stop");
+    delete_topic(Broker::shared().bootstrap(), &fixture.name("in")).unwrap();
+    fixture.create_topic("in", &[]);
+    for value in ["x", "y"] {
+        fixture.begin_transaction("in", &[value]).commit_transaction(TIMEOUT).unwrap();
+    }
+    fixture.set("sink", "resume");
+    fixture.wait_file("out", "a\nb\nx\ny\n");
+}
+
+#[test]
+fn an_offset_within_an_open_transaction_repeats_nothing_and_the_group_ends_without_lag() {
+    let fixture = Fixture::start(1);
+    fixture.create_topic("in", &[]);
+    fixture.produce("in", &["a"]);
+    let open = fixture.begin_transaction("in", &["b", "c"]);
+    fixture.set_group_offset("sink", "in", 2);
+    fixture.put("sink", &file_sink(&fixture));
+    fixture.event("task.started");
+    open.commit_transaction(TIMEOUT).unwrap();
+    fixture.wait_file("out", "c\n");
+    // After the transaction's marker.
+    fixture.wait_equal(&4, || {
+        fixture.rest("GET", ("sink", "/offsets"), None).body["offsets"][0]["offset"]["kafka_offset"].clone()
+    });
+}
+
+#[test]
+fn a_running_sink_never_overwrites_an_offset_that_was_set_in_its_group() {
+    let fixture = Fixture::start(1);
+    fixture.create_topic("in", &[]);
+    fixture.produce("in", &["a", "b"]);
+    fixture.put("sink", &file_sink(&fixture));
+    fixture.wait_file("out", "a\nb\n");
+    fixture.wait_equal(&2, || {
+        fixture.rest("GET", ("sink", "/offsets"), None).body["offsets"][0]["offset"]["kafka_offset"].clone()
+    });
+    fixture.set_group_offset("sink", "in", 1);
+    assert!(fixture.rest("POST", ("sink", "/tasks/0/restart"), None).status < 300);
+    fixture.wait_file("out", "a\nb\nb\n");
 }

@@ -17,6 +17,7 @@ use crate::connection::Dialect;
 
 /// A smaller number in a date column counts days, as JsonConverter writes a date. It covers the year 9999.
 const DAYS_MAX: u64 = 3_000_000;
+const YYYYMMDD: std::ops::Range<i64> = 10_000_000..100_000_000;
 /// The digits that survive SQLite's conversion of a decimal to a float.
 pub(super) const SQLITE_DIGITS_MAX: usize = 15;
 /// Up to here, a float represents every whole number.
@@ -245,8 +246,6 @@ impl Converter<'_> {
             Value::Date(millis) => return Some(Moment::since_1970(*millis, 1000, calendar)),
             Value::String(text) => match Moment::parse(text) {
                 Some(moment) => return Some(moment),
-                // In a date column, such a string is more likely a date without separators.
-                None if *to == ColumnType::Date && text.len() == "YYYYMMDD".len() => return None,
                 None => text.parse().ok()?,
             },
             Value::Float64(number) if number.is_finite() => {
@@ -256,6 +255,11 @@ impl Converter<'_> {
             Value::Decimal(number) => number.as_exact_long()?,
             _ => value.as_integer()?,
         };
+        // It is more likely a date without separators than an instant on the first day of 1970.
+        let is_text_or_date = matches!(value, Value::String(_)) || *to == ColumnType::Date;
+        if YYYYMMDD.contains(&count) && is_text_or_date && !matches!(to, ColumnType::Time { .. }) {
+            return None;
+        }
         let counts_days = *to == ColumnType::Date && !self.is_timestamp && count.unsigned_abs() < DAYS_MAX;
         Some(if counts_days {
             Moment::day(count, calendar)

@@ -139,10 +139,12 @@ fn column_type(schema: &Schema, field: &Field, dialect: Dialect) -> (ColumnType,
         (None, Type::Float32) => (ColumnType::Float, ["REAL", "FLOAT", "REAL"]),
         (None, Type::Float64) => (ColumnType::Float, ["DOUBLE PRECISION", "DOUBLE", "REAL"]),
         (None, Type::Boolean) => (ColumnType::Boolean, ["BOOLEAN", "TINYINT", "INTEGER"]),
-        // MySQL cannot index TEXT, and its default collation would merge keys that differ in case.
-        (None, Type::String) if field.is_key => {
-            (ColumnType::Text, ["TEXT", "VARCHAR(256) COLLATE utf8mb4_bin", "TEXT"])
-        }
+        // MySQL cannot index TEXT, and its default collation would merge keys that differ in case or trailing spaces. MariaDB
+        // and MySQL each skip the other's comment.
+        (None, Type::String) if field.is_key => (
+            ColumnType::Text,
+            ["TEXT", "VARCHAR(256) COLLATE /*M! utf8mb4_nopad_bin */ /*!80017 utf8mb4_0900_bin */", "TEXT"],
+        ),
         (None, Type::String) => (ColumnType::Text, ["TEXT"; 3]),
         (None, Type::Bytes) => (ColumnType::Bytes, ["BYTEA", "VARBINARY(1024)", "BLOB"]),
         (None, Type::Array | Type::Map | Type::Struct) => {

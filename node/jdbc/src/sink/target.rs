@@ -48,13 +48,15 @@ pub(super) struct Target {
     pub(super) table: Option<Arc<Table>>,
     /// Whether it was described during this batch.
     pub(super) is_fresh: bool,
+    /// The first field whose value was left out for lack of a column, and the table.
+    pub(super) omitted: Option<(Arc<str>, Arc<Table>)>,
     /// The most recently used is first.
     bindings: Vec<Binding>,
 }
 
 impl Target {
     pub(super) fn new(name: TableName, table: Option<Table>) -> Self {
-        Self { name, table: table.map(Arc::new), is_fresh: true, bindings: Vec::new() }
+        Self { name, table: table.map(Arc::new), is_fresh: true, omitted: None, bindings: Vec::new() }
     }
 
     /// Appends the row for the record at `index` of its batch, unless it has no effect. `inputs` is scratch space.
@@ -108,6 +110,10 @@ impl Target {
                 return Err(Obstacle::Outdated);
             }
             binding.check_unmatched(inputs, config)?;
+            if self.omitted.is_none() {
+                let field = binding.unmatched.iter().find(|field| !matches!(*inputs[field.input].value, Value::Null));
+                self.omitted = field.map(|field| (Arc::from(&*field.name), Arc::clone(&binding.layout.table)));
+            }
         }
         for (field, column) in binding.fields.iter().zip(binding.layout.columns()) {
             let Input { value, schema } = &inputs[field.input];

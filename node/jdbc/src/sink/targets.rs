@@ -39,6 +39,15 @@ impl Targets {
         self.by_topic.clear();
     }
 
+    /// Names a field that recent records had and their table lacks.
+    pub(super) fn remark(&self) -> Option<String> {
+        let (field, table) = self.by_topic.values().find_map(|(_, target)| target.omitted.as_ref())?;
+        Some(format!(
+            "{} has no column for the field {field:.100}, which is left out; add it, or set auto.evolve or fields.whitelist",
+            table.sql_name
+        ))
+    }
+
     /// Replaces `rows` with those of a batch, and returns the records that are bad. No transaction may be open.
     pub(super) async fn convert(
         &mut self,

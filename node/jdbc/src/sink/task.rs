@@ -148,6 +148,10 @@ impl SinkTask for Task {
         Ok(())
     }
 
+    fn remark(&self) -> Option<String> {
+        self.targets.remark()
+    }
+
     async fn check(&mut self) -> Result<(), TaskError> {
         offsets::positions(&mut *self.database, &self.owner, &self.partitions).await.map(drop)
     }

@@ -5,7 +5,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -25,8 +25,8 @@ use super::{
 };
 use crate::{kafka::options::Options, model::spec::TopicSelection};
 
-/// The metadata of a committed offset that is a copy of the target's position.
-const COPY: &str = "twinfeed";
+/// The start of the metadata of a committed offset that a task has copied. The target's position follows.
+const COPY: &str = "twinfeed:stored=";
 /// The metadata of a committed offset that stands for no offset. librdkafka's wrapper cannot delete one.
 const RESET: &str = "twinfeed:reset";
 /// How long a fetch waits for a first record.
@@ -38,8 +38,8 @@ const FETCH_BYTES: usize = 4 << 20;
 /// A partition's offset in the consumer group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum GroupOffset {
-    /// A task has copied it from the target, which may be ahead.
-    Copy(i64),
+    /// A task has copied it from the target, which may be ahead. Between `stored` and `offset` is no committed record.
+    Copy { offset: i64, stored: i64 },
     /// An operator, or Kafka Connect, has set it.
     Set(i64),
     /// An operator has removed it.
@@ -49,7 +49,7 @@ pub(crate) enum GroupOffset {
 impl GroupOffset {
     pub(crate) fn offset(self) -> Option<i64> {
         match self {
-            Self::Copy(offset) | Self::Set(offset) => Some(offset),
+            Self::Copy { offset, .. } | Self::Set(offset) => Some(offset),
             Self::Reset => None,
         }
     }
@@ -136,9 +136,11 @@ impl SinkGroup {
             element.error().map_err(failed)?;
             let Offset::Offset(offset) = element.offset() else { continue };
             let offset = match element.metadata() {
-                COPY => GroupOffset::Copy(offset),
                 RESET => GroupOffset::Reset,
-                _ => GroupOffset::Set(offset),
+                other => match other.strip_prefix(COPY).and_then(|stored| stored.parse().ok()) {
+                    Some(stored) => GroupOffset::Copy { offset, stored },
+                    None => GroupOffset::Set(offset),
+                },
             };
             offsets.insert(TopicPartition { topic: element.topic().into(), partition: element.partition() }, offset);
         }
@@ -152,7 +154,7 @@ impl SinkGroup {
         let list = partition_list(offsets.iter().map(|(at, it)| (at, Offset::Offset(it.offset().unwrap_or(0)))));
         for (mut element, offset) in list.elements().into_iter().zip(offsets.values()) {
             match offset {
-                GroupOffset::Copy(_) => element.set_metadata(COPY),
+                GroupOffset::Copy { stored, .. } => element.set_metadata(format!("{COPY}{stored}")),
                 GroupOffset::Reset => element.set_metadata(RESET),
                 GroupOffset::Set(_) => {}
             }
@@ -164,6 +166,12 @@ impl SinkGroup {
             _ => self.client.query_error(&format!("commit the offsets of group {}", self.name), &error),
         })
     }
+}
+
+/// Returns whether Kafka confirms that a topic is not compacted.
+pub(crate) fn keeps_every_record(options: &Options, topic: &str) -> bool {
+    let rules = options.lookup().map(|client| client.rules(&[topic], Instant::now() + REQUEST_TIMEOUT));
+    rules.is_ok_and(|rules| rules.iter().any(|(_, rules)| !rules.compacted))
 }
 
 /// A record as it is in Kafka.
@@ -195,8 +203,14 @@ impl Fetcher {
             match self.client.poll(if records.is_empty() { FETCH_WAIT } else { Duration::ZERO }) {
                 None => break,
                 Some(Ok(message)) => {
-                    bytes += message.key_len() + message.payload_len();
-                    records.push(self.copy(&message));
+                    let consumed = self.copy(&message);
+                    let headers = consumed
+                        .record
+                        .headers
+                        .iter()
+                        .map(|(name, value)| name.len() + value.as_ref().map_or(0, Bytes::len));
+                    bytes += message.key_len() + message.payload_len() + headers.sum::<usize>();
+                    records.push(consumed);
                 }
                 Some(Err(error)) if is_transient(&error) => break,
                 Some(Err(error)) => return Err(self.client.error("read from Kafka", &error)),

@@ -9,7 +9,7 @@ mod source_offsets;
 
 pub(crate) use self::{
     client::{blocking, task_error},
-    consumer::{Consumed, Fetcher, GroupOffset, SinkGroup},
+    consumer::{Consumed, Fetcher, GroupOffset, SinkGroup, keeps_every_record},
     overrides::{ConsumerSettings, consumer_settings},
     producer::{TaskProducer, TaskRecord},
     source_offsets::{ProducerIdentity, SourceOffsets, StoredOffsets},

@@ -73,10 +73,13 @@ pub(super) fn decode(settings: &Settings, cache: &ReadSchemas, bytes: &[u8]) -> 
     }
     match settings.detects.filter(|_| !bytes.starts_with(ENVELOPE_START)) {
         None => {}
-        Some(RecordPart::Value) => return schemaless(bytes),
+        Some(RecordPart::Value) => return only_value(bytes).map(Data::schemaless).ok_or_else(invalid),
         Some(RecordPart::Key) => {
-            let json = schemaless(bytes).ok().filter(|_| matches!(bytes, [b'{' | b'"', ..]));
-            return Ok(json.unwrap_or_else(|| Data::schemaless(Value::string(String::from_utf8_lossy(bytes)))));
+            let json = only_value(bytes).filter(|_| matches!(bytes, [b'{' | b'"', ..]));
+            let other = || {
+                std::str::from_utf8(bytes).map_or_else(|_| Value::Bytes(Arc::new(bytes.to_vec().into())), Value::string)
+            };
+            return Ok(Data::schemaless(json.unwrap_or_else(other)));
         }
     }
     let mut reader = Reader::new(bytes, Numbers::Decimal).ok_or_else(invalid)?;
@@ -104,6 +107,13 @@ pub(super) fn decode(settings: &Settings, cache: &ReadSchemas, bytes: &[u8]) -> 
         }
     };
     typed(settings, schema, &payload, bytes.len())
+}
+
+/// Reads exactly one JSON value. Connect would ignore a second one, and take an empty record for a tombstone.
+fn only_value(bytes: &[u8]) -> Option<Value> {
+    let mut reader = Reader::new(bytes, Numbers::Exact)?;
+    reader.peek()?;
+    reader.document().filter(|_| reader.peek().is_none())
 }
 
 fn schemaless(bytes: &[u8]) -> Result<Data, Exception> {
