@@ -11,6 +11,7 @@ use twinfeed_chaos::harness::{
     Cluster, ClusterOptions, Feed, FeedOptions, Kafka, KafkaOptions, exposition, sleep_for, wait_for,
 };
 use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
+use twinfeed_test_databases::Postgres;
 
 use super::{foreign_producer, scraper::Scraper};
 
@@ -35,7 +36,6 @@ pub(super) const NARROW: &str = "narrow";
 pub(super) const QUIET: &str = "quiet";
 pub(super) const SINGLE: &str = "lone";
 
-#[derive(Debug)]
 pub(super) struct AlertFixture {
     pub(super) cluster: Cluster,
     pub(super) kafka: Kafka,
@@ -44,6 +44,7 @@ pub(super) struct AlertFixture {
     quiet: Feed,
     /// Feeds started by a scenario, which stop when it ends.
     pub(super) more: Vec<Feed>,
+    pub(super) database: Option<Postgres>,
     pub(super) watch: Scraper,
     topics: u32,
 }
@@ -66,7 +67,7 @@ impl AlertFixture {
         let quiet = Feed::start(cluster.dir(), HOST, &options(10, &["--silent"]))?;
         let nodes: Vec<_> = cluster.nodes.iter().map(|node| (node.name.clone(), node.http.clone())).collect();
         let watch = Scraper::start(&nodes);
-        Ok(Self { cluster, kafka, feed, quiet, more: Vec::new(), watch, topics: 0 })
+        Ok(Self { cluster, kafka, feed, quiet, more: Vec::new(), database: None, watch, topics: 0 })
     }
 
     /// Recreates all connectors, without any history, and waits until they are healthy.
@@ -88,12 +89,16 @@ impl AlertFixture {
         self.wait_healthy()
     }
 
+    pub(super) fn topic(&self, connector: &str) -> String {
+        format!("{connector}-{}", self.topics)
+    }
+
     pub(super) fn create(&self, name: &str, lines: [String; 2], more: &[(&str, &str)]) -> Result<()> {
         let [first, second] = lines;
         let mut config = vec![
             ("websocket.url", first),
             ("twinfeed.websocket.secondary.url", second),
-            ("kafka.topic", format!("{name}-{}", self.topics)),
+            ("kafka.topic", self.topic(name)),
             ("websocket.reconnect.interval.ms", "200".to_owned()),
             ("websocket.reconnect.backoff.max.ms", "1000".to_owned()),
         ];

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use twinfeed_chaos::harness::{Feed, FeedOptions, Tls, sleep_for, wait_for};
 use twinfeed_proto::admin::ConnectorState;
+use twinfeed_test_databases::Postgres;
 
 use super::{
     fixture::{AlertFixture, HOST, NARROW, PRICES, QUIET as QUIET_FEED, SINGLE},
@@ -34,6 +35,7 @@ const LASTING_S: u64 = 3;
 const WATCHED_S: u64 = 5;
 /// Enough leader changes to exceed the alert's threshold.
 const HANGS: usize = 4;
+const SINK: &str = "sink";
 const STEP_MAX: Duration = Duration::from_secs(30);
 
 const fn scenario(name: &'static str, fault: Act, expected: Expected) -> AlertScenario {
@@ -92,6 +94,7 @@ pub(super) const ALL: &[AlertScenario] = &[
     AlertScenario { prepare: bulk, repair: resume_kafka, ..scenario("kafka-hangs", kafka_hangs, HANGING) },
     AlertScenario { prepare: no_narrow, watched: 0, lasting: 8, ..scenario("commits-are-slow", slow_commits, SLOW) },
     AlertScenario { repair: certificates_renewed, ..scenario("certificates-end-soon", certificates_end, ENDING) },
+    AlertScenario { repair: delete_sink, ..scenario("a-tolerant-sinks-database-hangs", database_hangs, STALLED) },
     scenario("a-stranger-writes-in-its-place", fence_twice, FENCED),
     scenario("leaders-hang-again-and-again", hang_often, FLAPPING),
     AlertScenario {
@@ -215,6 +218,11 @@ const HANGING: Expected = Expected {
 const SLOW: Expected =
     Expected { soon: &[], late: &["HighProcessingLatency lone", "HighProcessingLatency prices"], passing: &[] };
 const ENDING: Expected = Expected { soon: &["CertificateExpires"], late: &["CertificateExpires"], passing: &[] };
+const STALLED: Expected = Expected {
+    soon: &["ConnectorNotRunning sink", "TaskSkipsRecords sink"],
+    late: &["ConnectorNotRunning sink", "TaskFallingBehind sink", "TaskStalled sink"],
+    passing: &[],
+};
 const FENCED: Expected = Expected { soon: &["ProducerFenced prices"], ..QUIET };
 const FLAPPING: Expected = Expected {
     soon: &["RaftLeaderFlapping"],
@@ -404,6 +412,32 @@ fn slow_commits(fixture: &mut AlertFixture) -> Result<()> {
         sleep_for(Duration::from_millis(1_100));
     }
     Ok(())
+}
+
+/// Writes `prices` to a table that refuses some of its messages, then freezes the database.
+fn database_hangs(fixture: &mut AlertFixture) -> Result<()> {
+    let server = Postgres::start();
+    let database = server.create_database();
+    database.sql("create table prices (n bigint check (n % 10 <> 0))");
+    let config = [
+        ("connector.class", "JdbcSink"),
+        ("connection.url", &database.jdbc_url()),
+        ("connection.user", database.user()),
+        ("connection.password", database.password()),
+        ("topics", &fixture.topic(PRICES)),
+        ("table.name.format", "prices"),
+        ("errors.tolerance", "all"),
+    ];
+    fixture.cluster.admin.create(SINK, &config.map(|(key, value)| (key, value.to_owned())))?;
+    fixture.reaches(SINK, |status| status.records_committed > 0)?;
+    fixture.seconds(3);
+    fixture.database.insert(server).freeze();
+    fixture.reaches(SINK, |status| status.state() != ConnectorState::Running)
+}
+
+fn delete_sink(fixture: &mut AlertFixture) -> Result<()> {
+    fixture.database = None;
+    fixture.cluster.admin.delete(SINK)
 }
 
 /// Fences twice, because a single fencing also occurs in a normal takeover.

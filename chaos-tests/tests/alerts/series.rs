@@ -32,6 +32,8 @@ enum Kind {
     Count,
     /// Unix time, shifted to match the time at which the evaluation places the scenario.
     Timestamp,
+    /// A gauge that continues to grow if it has only grown at the end.
+    Lag,
 }
 
 impl Kind {
@@ -40,6 +42,8 @@ impl Kind {
             Self::Timestamp
         } else if ["_total", "_bucket", "_count", "_sum"].iter().any(|end| name.ends_with(end)) {
             Self::Count
+        } else if name.ends_with("_lag") {
+            Self::Lag
         } else {
             Self::Gauge
         }
@@ -162,7 +166,8 @@ fn slope(kind: Kind, known: &[(usize, f64)]) -> f64 {
         Kind::Gauge => 0.0,
         Kind::Timestamp => f64::from(u8::from(last > first)),
         Kind::Count if to > from && last > first => (last - first) / (to - from) as f64,
-        Kind::Count => 0.0,
+        Kind::Lag if to > from && known.is_sorted_by(|a, b| a.1 <= b.1) => (last - first) / (to - from) as f64,
+        Kind::Count | Kind::Lag => 0.0,
     }
 }
 

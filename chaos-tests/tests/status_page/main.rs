@@ -26,6 +26,7 @@ use twinfeed_chaos::{
     maven,
 };
 use twinfeed_proto::admin::TargetState;
+use twinfeed_test_databases::Postgres;
 
 const NAME: &str = "trades-btc";
 const QUITTER: &str = "quitter";
@@ -241,6 +242,29 @@ impl PageFixture {
         self.expect_only_errors("")
     }
 
+    /// Sees why a sink waits, and then that it writes.
+    fn follows_a_task(&mut self) -> Result<()> {
+        let server = Postgres::start();
+        let database = server.create_database();
+        let config = [
+            ("connector.class", "JdbcSink"),
+            ("connection.url", &database.jdbc_url()),
+            ("connection.user", database.user()),
+            ("connection.password", database.password()),
+            ("topics", "funding"),
+        ];
+        self.cluster.admin.create("funding-db", &config.map(|(key, value)| (key, value.to_owned())))?;
+        self.browser.press("All streams")?;
+        self.browser.press("funding-db")?;
+        self.browser.read("auto.create")?;
+        self.check_accessibility("a waiting task", &[DESK, PHONE])?;
+        database.sql("create table funding (n bigint, pad text)");
+        self.browser.wait("parseInt(document.querySelectorAll('[data-key=task-0] td')[3].textContent) > 0")?;
+        self.browser.wait(&format!("!document.body.innerHTML.includes('{}')", database.password()))?;
+        self.cluster.admin.stop("funding-db")?;
+        self.expect_only_errors("")
+    }
+
     /// Logs in: once its first token exists, the cluster requires authentication.
     fn logs_in(&mut self) -> Result<()> {
         let (file, node) = (self.cluster.dir().join("ann.token"), self.cluster.node("n1")?);
@@ -272,13 +296,14 @@ impl PageFixture {
 type Step = fn(&mut PageFixture) -> Result<()>;
 
 fn a_user_operates_a_cluster_with_only_the_page() -> Result<()> {
-    let steps: [(&str, Step); 9] = [
+    let steps: [(&str, Step); 10] = [
         ("create a connector", PageFixture::creates_a_connector),
         ("search", PageFixture::searches),
         ("watch a takeover", PageFixture::watches_a_takeover),
         ("drain a node", PageFixture::drains_a_node),
         ("move and pause the stream", PageFixture::moves_and_pauses_the_stream),
         ("restart a failed stream", PageFixture::restarts_a_failed_stream),
+        ("follow a task", PageFixture::follows_a_task),
         ("see control characters escaped", PageFixture::sees_control_characters_escaped),
         ("log in", PageFixture::logs_in),
         ("detect a policy violation", PageFixture::detects_a_policy_violation),
