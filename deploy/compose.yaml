@@ -3,6 +3,7 @@
 #   docker compose -f deploy/compose.yaml up          (or docker-compose, from 1.29 on)
 #   wsctl status                                      any node: --endpoints 127.0.0.1:9090, :9190 or :9290
 #   docker compose -f deploy/compose.yaml --profile observability up       adds Prometheus and Grafana
+#   docker compose -f deploy/compose.yaml --profile database up            adds PostgreSQL, and a sink that writes the feed to it
 #   http://127.0.0.1:8083/ui/                         the status page, also at :8183 and :8283
 #   deploy/drill.sh --list                            fault drills; see docs/drills.md
 #   docker compose -f deploy/compose.yaml down -v     removes everything, including the data
@@ -36,6 +37,7 @@ x-environment: &environment
   # These are container networks on one machine, for drills. To secure a reachable cluster, see docs/security.md.
   TWINFEED_LISTEN__ALLOW_UNPROTECTED: "true"
   TWINFEED_KAFKA__BOOTSTRAP: ${TWINFEED_NET:-10.214}.2.10:9092
+  TWINFEED_SECRET_DB: &database-password trial-password
   # Passed through from the caller's environment, if set. Only the test build of the node reads TWINFEED_SEEDED_BUG.
   TWINFEED_LOG:
   TWINFEED_SEEDED_BUG:
@@ -186,6 +188,36 @@ services:
     command: [verify, --bootstrap, "${TWINFEED_NET:-10.214}.2.10:9092", --topic, prices, --feed, "http://feed:8000", --follow, --topic-wait-ms, "120000"]
     networks: [kafka, feeds]
 
+  # To see the rows: docker compose -f deploy/compose.yaml exec postgres psql -U twinfeed -c 'select count(*) from prices'
+  postgres:
+    profiles: [database]
+    image: ${TWINFEED_POSTGRES_IMAGE:-postgres:15-bookworm}
+    environment:
+      POSTGRES_USER: twinfeed
+      POSTGRES_PASSWORD: *database-password
+    networks:
+      front: {ipv4_address: "${TWINFEED_NET:-10.214}.0.30"}
+    volumes: ["postgres:/var/lib/postgresql/data"]
+
+  # Creates the sink if it does not exist. It waits for the database and the topic by itself.
+  sink:
+    <<: *tool
+    profiles: [database]
+    depends_on:
+      n1: {condition: service_healthy}
+      n2: {condition: service_healthy}
+      n3: {condition: service_healthy}
+    environment:
+      WSCTL_ENDPOINTS: n1:9090,n2:9090,n3:9090
+    entrypoint: [sh, -c]
+    command:
+      - >-
+        wsctl connector describe prices-db >/dev/null 2>&1 ||
+        printf '%s\n' connector.class=JdbcSink topics=prices connection.url=jdbc:postgresql://postgres/twinfeed
+        connection.user=twinfeed 'connection.password=$${env:TWINFEED_SECRET_DB}' auto.create=true auto.evolve=true |
+        wsctl connector create prices-db --from-file -
+    networks: [front]
+
   prometheus:
     profiles: [observability]
     image: ${TWINFEED_PROMETHEUS_IMAGE:-prom/prometheus:v3.5.0}
@@ -232,3 +264,4 @@ volumes:
   n1:
   n2:
   n3:
+  postgres:

@@ -39,6 +39,8 @@ give_up() {
 . "$HERE/drill/stage.sh"
 # shellcheck source=deploy/drill/faults.sh
 . "$HERE/drill/faults.sh"
+# shellcheck source=deploy/drill/database.sh
+. "$HERE/drill/database.sh"
 # shellcheck source=deploy/drill/scenarios.sh
 . "$HERE/drill/scenarios.sh"
 
@@ -46,6 +48,7 @@ give_up() {
 clean_up() {
   trap '' INT TERM
   heal || true
+  delete_sink
   strike_stage || true
   stack_down || true
   rm -rf "$WORK"
@@ -63,7 +66,9 @@ play() {
     heal || invalid "the fault could not be undone" || true
     recover || true
     close_books "$scenario" || true
+    count_rows || true
   fi
+  delete_sink
   strike_stage
   [[ -z $BOOKS ]] || say "$BOOKS"
   say "$VERDICT $scenario: ${REASON:-$PROMISE}"

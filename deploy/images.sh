@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Provides the images for deploy/compose.yaml. Existing images are kept, and missing ones are pulled. If that fails, the
-# base image is built with debootstrap and the Kafka image from its Maven jars, under the official names.
+# base image is built with debootstrap, Kafka's from its Maven jars and PostgreSQL's from Debian's package, under the
+# official names.
 #
 #   deploy/images.sh                    compile Twinfeed in a container
 #   deploy/images.sh --binaries DIR     use stripped copies of `twinfeed` and `wsctl` from DIR
@@ -13,6 +14,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
 debian=debian:bookworm-slim
 kafka=apache/kafka:4.3.0
+postgres=postgres:15-bookworm
 image=${TWINFEED_IMAGE:-twinfeed:local}
 pom=$here/../chaos-tests/pom.xml
 
@@ -98,6 +100,10 @@ build_kafka() {
   build --file "$here/kafka/Dockerfile" --tag "$kafka" "$work" || unavailable "$kafka cannot be built: $(tail -n 1 "$log")"
 }
 
+build_postgres() {
+  build --tag "$postgres" "$here/postgres" || unavailable "$postgres cannot be built: $(tail -n 1 "$log")"
+}
+
 build_twinfeed() {
   local root revision
   root=$(cd "$here/.." && pwd)
@@ -135,6 +141,7 @@ done
 docker version >/dev/null 2>&1 || unavailable "cannot connect to a Docker engine"
 present "$debian" || build_debian
 present "$kafka" || build_kafka
+present "$postgres" || build_postgres
 build_twinfeed "$binaries"
 size() { docker image inspect --format '{{.Size}}' "$1"; }
 above=$(($(size "$image") - $(size "$debian")))

@@ -66,10 +66,10 @@ stack_down() {
   console_down
   [[ -n $STARTED_STACK ]] || return 0
   if [[ -n $KEEP ]]; then
-    say "the cluster is left running; remove it with: ${COMPOSE[*]} --project-name $PROJECT --file $HERE/compose.yaml down --volumes"
+    say "the cluster is left running; remove it with: ${COMPOSE[*]} --project-name $PROJECT --file $HERE/compose.yaml --profile database down --volumes"
     return 0
   fi
-  compose down --volumes --timeout 1 >"$WORK/down.log" 2>&1 || tail -n 3 "$WORK/down.log" >&2
+  compose --profile database down --volumes --timeout 1 >"$WORK/down.log" 2>&1 || tail -n 3 "$WORK/down.log" >&2
 }
 
 # wait_until SECONDS COMMAND...: retries the command until it succeeds or the time is up.

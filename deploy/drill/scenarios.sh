@@ -24,6 +24,7 @@ scenario rolling-restart 500 "SIGTERM and start of every node, one after the oth
 scenario lose-quorum 1500 "SIGKILL of both nodes that do not own the stream, so that quorum is lost until they restart"
 scenario cut-feed-a 4000 "feed A is down for 10 s"
 scenario cut-both-feeds - "both feeds are down for 5 s: what is lost must be reported as a gap, with bounds"
+scenario database-sink 1500 "a sink writes the feed to PostgreSQL; SIGKILL of its node, then of the database"
 
 # Pings detect the dead feed connection, and a short timeout avoids waiting 30 s for the new one. The reconnect backoff
 # is capped so that it does not outlast the outage.
@@ -181,4 +182,16 @@ story_cut_feed_a() {
 story_cut_both_feeds() {
   fault "both feeds are down"
   feeds_down a b && lasting 5 && feeds_up a b
+}
+
+story_database_sink() {
+  create_sink || return
+  local victim
+  victim=$(ctl connector describe "$SINK" --output jsonl | field node)
+  fault "kill -9 of $victim, which runs the sink"
+  kill_node "$victim" && noticed "$victim" && expect_more_rows "after the kill of $victim" || return
+  step "kill -9 of PostgreSQL"
+  docker kill --signal KILL "${CONTAINER[postgres]}" >/dev/null && wait_until 10 has_died postgres 137 ||
+    invalid "PostgreSQL was not killed" || return
+  start_database && expect_more_rows "after the restart of PostgreSQL"
 }

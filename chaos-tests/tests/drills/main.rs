@@ -1,4 +1,5 @@
-//! The drills of deploy/drill.sh in a real container engine: kill, pause and partition the owner. Silences are not checked.
+//! The drills of deploy/drill.sh in a real container engine: kill, pause and partition the owner, and kill a sink and its
+//! database. Silences are not checked.
 
 mod engine;
 
@@ -13,7 +14,7 @@ use engine::Engine;
 use libtest_mimic::Arguments;
 use twinfeed_chaos::tier::Tier;
 
-const QUICK: [&str; 3] = ["kill-owner", "pause-owner", "cut-owner-from-peers"];
+const QUICK: [&str; 4] = ["kill-owner", "pause-owner", "cut-owner-from-peers", "database-sink"];
 
 const ABOVE_BASE_BYTES_MAX: u64 = 120_000_000;
 
