@@ -5,6 +5,7 @@
 
 mod baseline;
 mod cpu;
+pub mod databases;
 mod features;
 mod figure;
 mod frames;

@@ -102,6 +102,15 @@ enum Command {
         #[arg(long)]
         write: bool,
     },
+    /// Benchmark the JDBC source and sink against psql's \copy on PostgreSQL.
+    BenchDatabases {
+        /// Number of rows, each 200 bytes as JSON.
+        #[arg(long, default_value_t = 1_000_000, value_parser = value_parser!(u64).range(1..))]
+        rows: u64,
+        /// Number of measurements of each kind.
+        #[arg(long, default_value_t = 3, value_parser = value_parser!(u16).range(1..))]
+        rounds: u16,
+    },
     /// Compare throughput and latency with the older release in TWINFEED_BIN_TWINFEED_OLD.
     Compare {
         /// Number of measurements per build. A pair takes about a minute.
@@ -131,6 +140,9 @@ fn main() -> Result<ExitCode> {
         Some(Command::Bench { sizes, write }) => {
             let sizes: Vec<usize> = sizes.into_iter().map(usize::from).collect();
             bench::run(&sizes, write).map(|()| ExitCode::SUCCESS)
+        }
+        Some(Command::BenchDatabases { rows, rounds }) => {
+            bench::databases::run(rows, rounds.into()).map(|()| ExitCode::SUCCESS)
         }
         Some(Command::Compare { pairs }) => bench::paired::run(pairs.into()).map(|()| ExitCode::SUCCESS),
         Some(Command::SelfTest { bugs, rate }) => self_test(&bugs, rate),
