@@ -60,8 +60,12 @@ async fn a_node_reports_a_failing_source_and_its_recovery_whatever_feeds_may_rea
     let mut node = command.stdin(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn().expect("it starts");
     let (mut lines, mut log) = (BufReader::new(node.stderr.take().expect("piped")).lines(), String::new());
     let reading = async {
-        while !(log.contains("aws.credentials_recovered") && log.contains("node.started")) {
-            log += &lines.next_line().await.expect("text").unwrap_or_else(|| panic!("the node ended: {log}"));
+        // Searching the whole trace for each line would starve the mock, which shares this thread.
+        let mut awaited = vec!["aws.credentials_recovered", "node.started"];
+        while !awaited.is_empty() {
+            let line = lines.next_line().await.expect("text").unwrap_or_else(|| panic!("the node ended: {log}"));
+            awaited.retain(|text| !line.contains(text));
+            log += &line;
         }
     };
     assert!(timeout(DEADLINE, reading).await.is_ok(), "{log}");
