@@ -81,23 +81,13 @@ fn take_over(fixture: &mut Fixture, database: &Database, fault: impl FnOnce(&mut
 
 /// Freezes a node while the server waits for the data of its `COPY`.
 fn freeze_inside_copy(fixture: &Fixture, database: &Database, node: &str) {
-    let waiting = "select string_agg(query, '') from pg_stat_activity where wait_event_type = 'Lock'";
-    for _ in 0..10 {
-        // A small batch is written without COPY, so the stream first gets ahead of the sink.
-        let mut pause =
-            session(database, "begin; lock table messages; select pg_sleep(0.5); commit; begin; lock table messages;");
-        sleep_for(Duration::from_secs(1));
-        fixture.wait_equal(&false, || database.sql(waiting).is_empty());
-        let is_copying = database.sql(waiting).starts_with("COPY");
-        if is_copying {
-            fixture.cluster.pause(node).unwrap();
-        }
-        assert!(pause.wait().unwrap().success());
-        if is_copying {
-            return;
-        }
-    }
-    panic!("the sink never used COPY");
+    let mut lock = session(database, "begin; lock table messages;");
+    // A small batch is written without COPY. If its session ends, the sink starts again with a backlog.
+    let is_copying = "select bool_or(case when query like 'COPY%' then true else pg_terminate_backend(pid) is null end)
+        from pg_stat_activity where wait_event_type = 'Lock' and query not like '%lock table%'";
+    fixture.wait_equal(&"t", || database.sql(is_copying));
+    fixture.cluster.pause(node).unwrap();
+    assert!(lock.wait().unwrap().success());
 }
 
 #[test]
