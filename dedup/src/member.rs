@@ -111,7 +111,7 @@ impl<P> MergeInput<P> {
         self.echoes > 0 || self.last[0] == self.last[2]
     }
 
-    /// Returns whether a held frame may still be written, so that later frames must not overtake it.
+    /// Returns whether a held frame has not been passed yet, so the other subscription may still deliver it in order.
     pub(crate) fn is_waiting(&self) -> bool {
         self.held.back().is_some_and(|held| !held.is_passed)
     }

@@ -53,6 +53,8 @@ impl<P> Merge<P> {
     /// Writes a subscription's waiting frames. It has since delivered a new message, so they were real data.
     #[inline]
     pub(super) fn write_waiting(&mut self, side: Side) {
+        // The passed frames come first, and could not be written in order after this.
+        while self.first_held(side).is_some_and(|held| held.is_passed) && self.settle_first(side, true, &mut None) {}
         while let Some(member) = self.members[side.index()].as_mut().filter(|member| member.is_waiting()) {
             let first = member.held.iter().position(|held| !held.is_passed).and_then(|first| member.held.remove(first));
             first.into_iter().for_each(|held| self.release(side, held.frame, held.at_ms));
@@ -104,7 +106,7 @@ impl<P> Merge<P> {
             on.kinds.note(shape, at_ms);
             is_live || on.kinds.contains(shape)
         });
-        if is_live && !is_repeat && !is_passive && !member.is_waiting() {
+        if is_live && !is_repeat && !is_passive && member.held.is_empty() {
             return Some(frame);
         }
         member.held.push_back(HeldFrame { frame, at_ms, shape, is_known, is_repeat, is_passed: false, other_index });
@@ -180,30 +182,41 @@ impl<P> Merge<P> {
     /// Decides on the held frames that are due, oldest first; with `is_final`, on all of them.
     pub(super) fn settle_held(&mut self, side: Side, is_final: bool) {
         let mut replay_until = None;
-        while let Some(member) = self.members[side.index()].as_ref().filter(|member| !member.held.is_empty()) {
-            let bytes = member.held.back().map_or(0, |held| held.frame.bytes).saturating_mul(member.held.len() - 1);
-            let is_full = member.held.len() > self.options.joining_frames_max || bytes > self.options.joining_bytes_max;
-            let is_final = is_final || !member.live || is_full;
-            let fate = match &member.probation {
-                Some(_) => self.decide_on_probation(side, member, is_final, &mut replay_until),
-                None => self.decide_repeat(side, member, is_final),
-            };
-            let member = self.members[side.index()].as_mut().filter(|_| fate != HoldDecision::Wait);
-            let Some(HeldFrame { frame, at_ms, shape, .. }) = member.and_then(|member| member.held.pop_front()) else {
-                return;
-            };
-            let HoldDecision::Discard(reason) = fate else {
-                self.release(side, frame, at_ms);
-                continue;
-            };
-            self.discard(side, &frame, reason);
-            if let Some(on) = self.members[side.index()].as_mut().and_then(|member| member.probation.as_mut()) {
-                on.differed_ms = at_ms;
-                if let Trust::Assumed(balance) = &mut on.trust {
-                    balance.discarded(shape);
-                }
+        while self.settle_first(side, is_final, &mut replay_until) {}
+    }
+
+    fn first_held(&self, side: Side) -> Option<&HeldFrame<P>> {
+        self.members[side.index()].as_ref()?.held.front()
+    }
+
+    /// Writes or discards the oldest held frame. Returns false if there is none, or if it has to wait.
+    fn settle_first(&mut self, side: Side, is_final: bool, replay_until: &mut Option<u64>) -> bool {
+        let Some(member) = self.members[side.index()].as_ref().filter(|member| !member.held.is_empty()) else {
+            return false;
+        };
+        let bytes = member.held.back().map_or(0, |held| held.frame.bytes).saturating_mul(member.held.len() - 1);
+        let is_full = member.held.len() > self.options.joining_frames_max || bytes > self.options.joining_bytes_max;
+        let is_final = is_final || !member.live || is_full;
+        let decision = match &member.probation {
+            Some(_) => self.decide_on_probation(side, member, is_final, replay_until),
+            None => self.decide_repeat(side, member, is_final),
+        };
+        let member = self.members[side.index()].as_mut().filter(|_| decision != HoldDecision::Wait);
+        let Some(HeldFrame { frame, at_ms, shape, .. }) = member.and_then(|member| member.held.pop_front()) else {
+            return false;
+        };
+        let HoldDecision::Discard(reason) = decision else {
+            self.release(side, frame, at_ms);
+            return true;
+        };
+        self.discard(side, &frame, reason);
+        if let Some(on) = self.members[side.index()].as_mut().and_then(|member| member.probation.as_mut()) {
+            on.differed_ms = at_ms;
+            if let Trust::Assumed(balance) = &mut on.trust {
+                balance.discarded(shape);
             }
         }
+        true
     }
 
     /// Returns whether a repeating subscription is behind. On a fast feed its buffer fills before the watch detects that.
