@@ -1,0 +1,173 @@
+"""The feeds of Hyperliquid, Alpaca and an Ethereum node provider."""
+
+import asyncio
+import hashlib
+import time
+import uuid
+
+from aiohttp import web
+from exchange_venues import PathVenue, iso_time, member, milliseconds, parsed, subscribe_in_batches
+from venue import FIRST_ID, compact
+
+
+def hash_of(*parts, digits=64):
+    """Returns a hexadecimal hash that contains nothing like an event's id."""
+    return "0x" + hashlib.sha256(repr(parts).encode()).hexdigest().replace("777", "77a")[:digits]
+
+
+class Hyperliquid(PathVenue):
+    """Lists of trades, of which the first repeats the most recent ones.
+
+    Replayed trades keep their ids: once the lists are split they equal the live trades, and must not be written again.
+    """
+
+    name = "hyperliquid"
+    paths = ("/ws",)
+    subscription = {"type": "trades", "coin": "BTC"}
+    probe = {"path": "/ws", "messages": [compact({"method": "subscribe", "subscription": subscription})]}
+    replayed = 30
+    silence_seconds_max = 60
+
+    def trades(self, numbers):
+        def trade(n):
+            deal = {"coin": "BTC", "side": "AB"[n % 2], "px": f"{60000 + n % 50}.0", "sz": f"0.00{1 + n % 9}"}
+            users = [hash_of(role, n, digits=40) for role in ("buyer", "seller")]
+            return deal | {"time": milliseconds(self.time_of(n)), "hash": hash_of(n), "tid": FIRST_ID + n, "users": users}
+
+        return {"channel": "trades", "data": [trade(n) for n in numbers]}
+
+    async def serve(self, connection):
+        last_sent = time.monotonic()
+
+        async def send(message):
+            nonlocal last_sent
+            last_sent = time.monotonic()
+            await connection.send(message)
+
+        async def close_when_silent():
+            while (left := last_sent + self.silence_seconds_max - time.monotonic()) > 0:
+                await asyncio.sleep(left)
+            await connection.refuse("no ping on a silent connection")
+
+        connection.start(close_when_silent())
+        await send("Websocket connection established.")
+        async for message in connection.messages():
+            method = member(message, "method")
+            if method == "ping":
+                await send({"channel": "pong"})
+            elif method != "subscribe" or message.get("subscription") != self.subscription:
+                error = {"channel": "error", "data": f"Error parsing JSON into valid websocket request: {message}"}
+                return await connection.refuse(f"invalid request {message}", error)
+            elif connection.is_subscribed:
+                return await connection.refuse("subscribed twice", {"channel": "error", "data": "Already subscribed"})
+            else:
+                await send({"channel": "subscriptionResponse", "data": message})
+                first = self.events
+                await send(self.trades(range(first - self.replayed, first)))
+                connection.subscribe(lambda n: send(self.trades([n])), first)
+
+
+class Alpaca(PathVenue):
+    """A login message, and lists that differ between connections. The account's plan allows several connections."""
+
+    name = "alpaca"
+    paths = ("/v2/iex",)
+    key, secret = "PKIMITATEDALPACAKEY", "imitated-alpaca-secret"
+    secrets = {"TWINFEED_SECRET_ALPACA_KEY": key, "TWINFEED_SECRET_ALPACA_SECRET": secret}
+    compresses = True
+    probe = {"path": "/v2/iex", "messages": ['{"action":"subscribe","trades":["AAPL"]}']}
+    needs_login = True
+    login_seconds_max = 5
+
+    def trades(self, numbers):
+        def trade(n):
+            deal = {"T": "t", "S": "AAPL", "i": FIRST_ID + n, "x": "V", "p": 230.25 + n % 8, "s": 1 + n % 99}
+            return deal | {"c": ["@", "I"], "z": "C", "t": iso_time(self.times[n])}
+
+        return [trade(n) for n in numbers]
+
+    async def serve(self, connection):
+        is_authenticated = False
+
+        async def refuse(code, text):
+            await connection.refuse(text, [{"T": "error", "code": code, "msg": text}])
+
+        async def await_login():
+            await asyncio.sleep(self.login_seconds_max)
+            if not is_authenticated:
+                await refuse(404, "auth timeout")
+
+        connection.start(await_login())
+        await connection.send([{"T": "success", "msg": "connected"}])
+        async for message in connection.messages():
+            action, symbols = member(message, "action"), member(message, "trades")
+            if action == "auth":
+                if is_authenticated:
+                    return await refuse(403, "already authenticated")
+                if (message.get("key"), message.get("secret")) != (self.key, self.secret):
+                    return await refuse(402, "auth failed")
+                is_authenticated = True
+                await connection.send([{"T": "success", "msg": "authenticated"}])
+            elif action != "subscribe" or not isinstance(symbols, list):
+                return await refuse(400, "invalid syntax")
+            elif not is_authenticated:
+                return await refuse(401, "not authenticated")
+            else:
+                channels = {"trades": symbols, "quotes": [], "bars": [], "corrections": symbols, "cancelErrors": symbols}
+                await connection.send([{"T": "subscription", **channels}])
+                if "AAPL" in symbols and not connection.is_subscribed:
+                    subscribe_in_batches(connection, self.trades)
+
+
+class Ethereum(PathVenue):
+    """Block headers, each with the id of the connection's subscription. An event's id is its block number, in hexadecimal."""
+
+    name = "ethereum"
+    key = "00112233445566aabbccddeeff001122"
+    secrets = {"TWINFEED_SECRET_ETHEREUM_KEY": key}
+    probe = {"path": f"/ws/v3/{key}", "messages": ['{"jsonrpc":"2.0","id":1,"method":"eth_subscribe","params":["newHeads"]}']}
+
+    async def admit(self, request):
+        if request.path != f"/ws/v3/{self.key}":
+            raise self.refuse_request("wrong API key or path", web.HTTPUnauthorized(text="invalid project id"))
+
+    def header(self, n):
+        return {
+            "parentHash": hash_of("block", n - 1),
+            "miner": hash_of("miner", n % 5, digits=40),
+            "stateRoot": hash_of("state", n),
+            "difficulty": "0x0",
+            "number": hex(FIRST_ID + n),
+            "gasLimit": hex(30_000_000),
+            "gasUsed": hex(21_000 * (1 + n % 700)),
+            "timestamp": hex(int(self.times[n])),
+            "hash": hash_of("block", n),
+        }
+
+    def events_in(self, record):
+        number = member(parsed(record), "params", "result", "number")
+        return [int(number, 16) - FIRST_ID] if number else []
+
+    async def subscribe(self, connection, request):
+        subscription = "0x" + uuid.uuid4().hex
+
+        async def deliver(n):
+            params = {"subscription": subscription, "result": self.header(n)}
+            await connection.send({"jsonrpc": "2.0", "method": "eth_subscription", "params": params})
+
+        await connection.send({"jsonrpc": "2.0", "id": request["id"], "result": subscription})
+        connection.subscribe(deliver)
+
+    async def serve(self, connection):
+        async def refuse(request, code, text):
+            error = {"jsonrpc": "2.0", "id": member(request, "id"), "error": {"code": code, "message": text}}
+            await connection.refuse(f"{text}: {request}", error)
+
+        async for message in connection.messages():
+            if member(message, "jsonrpc") != "2.0" or "id" not in message:
+                return await refuse(message, -32600, "invalid request")
+            if message.get("method") != "eth_subscribe":
+                return await refuse(message, -32601, "method not found")
+            if message.get("params") != ["newHeads"]:
+                return await refuse(message, -32602, "invalid params")
+            await self.subscribe(connection, message)
