@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use crate::evidence::{FrameSample, PREAMBLE_FRAMES_MAX};
-use crate::{Frame, MergeOptions};
+use crate::{Fingerprint, Frame, MergeOptions};
 
 /// While either subscription delivers, an attempt is made after a quarter more frames, or after this time and one more frame.
 const ATTEMPT_FRAMES_MIN: u64 = 4;
@@ -17,6 +17,15 @@ const ATTEMPT_MS_IDLE: u64 = 250;
 const FRAMES_PER_MS: u64 = 4;
 /// Minimum number of ring frames to compare; four times the buffer length is used if that is more.
 const COMPARED_FRAMES_MIN: usize = 400;
+
+/// How far a subscription has replayed messages that are written already. Only messages with a cursor count.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ReplayProgress {
+    /// The latest such message.
+    pub(crate) last: Option<Fingerprint>,
+    /// When the first message arrived that follows it and was not written.
+    pub(crate) new_since_ms: Option<u64>,
+}
 
 #[derive(Debug)]
 pub(crate) struct Joining<P> {
@@ -39,6 +48,7 @@ pub(crate) struct Joining<P> {
     pub(crate) since_ms: u64,
     /// It lost its alignment by falling too far behind. Its frames are a backlog until its side is known to have caught up.
     pub(crate) lags: bool,
+    pub(crate) replay: ReplayProgress,
 }
 
 impl<P> Joining<P> {
@@ -57,6 +67,7 @@ impl<P> Joining<P> {
             no_reference_since_ms: None,
             since_ms,
             lags: false,
+            replay: ReplayProgress::default(),
         }
     }
 

@@ -3,10 +3,12 @@
 //! The writer supplies frames and connection changes, takes batches and reports their commits; the relay carries the acks.
 //! `joins` aligns a joining subscription, `switch` continues with one that cannot be aligned, `holding` holds back a possible
 //! preamble, `expiry` removes entries, `comparison` detects a side that is behind, `takeover` builds a merge from a retention,
-//! `external` writes records from other sources, and `spill` evicts a backlog from memory. Nothing here blocks or does I/O.
+//! `delivery` joins feeds that replay or distribute their messages, `external` writes records from other sources, and `spill`
+//! evicts a backlog from memory. Nothing here blocks or does I/O.
 
 mod channels;
 mod comparison;
+mod delivery;
 mod expiry;
 mod external;
 mod holding;
@@ -21,6 +23,7 @@ use std::collections::VecDeque;
 pub use self::takeover::{TakeoverContinuity, TakeoverTimes};
 use crate::bug::MergeBug;
 use crate::evidence::FrameSample;
+use crate::history::History;
 use crate::joining::Joining;
 use crate::lag::{LagMonitor, MatchedCopy, Sampler};
 use crate::ledger::{AckLedger, StandbyState};
@@ -50,6 +53,8 @@ pub struct Merge<P> {
     options: MergeOptions,
     now_ms: u64,
     window: Window,
+    /// Empty unless the feed replays.
+    history: History,
     queue: Queue<P>,
     ledger: AckLedger,
     watch: LagMonitor,
@@ -85,6 +90,7 @@ impl<P> Merge<P> {
         let options = options.clamped();
         Self {
             window: Window::new(&options),
+            history: History::default(),
             watch: LagMonitor::new(options.span_ms),
             options,
             now_ms: 0,
@@ -141,7 +147,11 @@ impl<P> Merge<P> {
     /// Applies new options. The rings and buffers of existing subscriptions keep their limits; the next subscription gets
     /// the new ones.
     pub fn configure(&mut self, options: MergeOptions) {
-        self.options = MergeOptions { distinct: self.options.distinct, ..options.clamped() };
+        self.options = MergeOptions {
+            distinct: self.options.distinct,
+            delivery: self.options.delivery.clone(),
+            ..options.clamped()
+        };
         self.window.set_span(self.options.span_ms);
         self.watch.set_span(self.options.span_ms);
     }
@@ -211,7 +221,7 @@ impl<P> Merge<P> {
     /// Returns whether the owner's subscription is expected to deliver the messages that the standby's delivered first.
     pub fn expects_own(&self) -> bool {
         let own = self.members[Side::Own.index()].as_ref();
-        own.is_some_and(MergeInput::is_live_and_aligned) && !self.watch.is_behind(Side::Own)
+        own.is_some_and(MergeInput::is_live_and_aligned) && !self.watch.is_behind(Side::Own) && !self.is_distributed()
     }
 
     /// Returns the index at which the standby resumes a subscription after a broken relay; `None` if it is unknown.
@@ -362,7 +372,10 @@ impl<P> Merge<P> {
 
     /// Ends a side's subscription permanently. Its ring is kept as the fallback reference for a joining subscription.
     fn supersede(&mut self, side: Side) {
-        if !self.has_reference(side) && self.joining(side).is_some_and(|joining| joining.len() > 0) {
+        if !self.has_reference(side)
+            && self.joining(side).is_some_and(|joining| joining.len() > 0)
+            && !self.has_ended_in_preamble(side)
+        {
             // No other subscription delivers these frames.
             self.switch_to(side);
         }
@@ -459,7 +472,7 @@ impl<P> Merge<P> {
     #[inline(never)]
     fn buffer(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
         while self.joining(side).is_some_and(|joining| !joining.has_capacity(frame.bytes)) {
-            if !self.has_reference(side) {
+            if !self.has_reference(side) && !self.may_evict_replay(side) {
                 self.switch_to(side);
                 return self.process(side, frame, at_ms);
             }
@@ -470,6 +483,7 @@ impl<P> Merge<P> {
         let (content, shape) = (self.content_of(&frame), (self.inspector.shape)(&frame.payload));
         let sample = FrameSample { fingerprint: frame.fingerprint, content, index: frame.index, at_ms, shape };
         self.joining_mut(side).into_iter().zip([frame]).for_each(|(joining, frame)| joining.push(sample, frame));
+        self.follow_replay(side, at_ms);
         Observed::Joining
     }
 
@@ -485,6 +499,7 @@ impl<P> Merge<P> {
         }
         let ordinal = self.window.append(slot, entry);
         self.delivered(side, &frame, Some(ordinal), entry.record, at_ms);
+        self.note_written(frame.fingerprint);
         self.queue.push(frame, ordinal);
         self.counts.accepted += 1;
         if let Some(held) = self.take_held_copy(side.other(), &entry) {

@@ -2,8 +2,10 @@
 //!
 //! The caller fills them from its configuration. Values outside the bounds are clamped.
 
-use crate::Fingerprint;
+use std::sync::Arc;
+
 use crate::bug::MergeBug;
+use crate::{Fields, Fingerprint};
 
 /// Memory limits and timeouts of a [`Merge`](crate::Merge) and a [`Retention`](crate::Retention).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,9 +38,24 @@ pub struct MergeOptions {
     /// The messages that are written only once, however often either subscription delivers them, while they are in the window
     /// (for at least the span). Fixed for the lifetime of a stream. Default none.
     pub distinct: Distinct,
+    /// How the feed delivers its messages. Fixed for the lifetime of a stream. Default live.
+    pub delivery: Delivery,
     /// A bug to inject. Default none.
     #[cfg(feature = "faults")]
     pub bug: Option<MergeBug>,
+}
+
+/// Which messages a feed sends to a connection.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub enum Delivery {
+    /// All, from the time at which it subscribes.
+    #[default]
+    Live,
+    /// All, from a position at or before the last committed record. The field is the messages' cursor.
+    Replayed(Arc<Fields>),
+    /// A share: each message goes to one connection, so no frame is a copy of another, unless [`Distinct`] says so.
+    Distributed,
 }
 
 /// The messages of a feed that are known never to repeat.
@@ -83,6 +100,7 @@ impl Default for MergeOptions {
             fiat_wait_ms: 300,
             reference_silence_ms_max: 2_000,
             distinct: Distinct::None,
+            delivery: Delivery::Live,
             #[cfg(feature = "faults")]
             bug: None,
         }

@@ -21,6 +21,7 @@ pub(crate) struct SlotSet(u8);
 
 impl SlotSet {
     pub(crate) const EMPTY: Self = Self(0);
+    pub(crate) const ALL: Self = Self(u8::MAX);
 
     pub(crate) fn of(slot: Slot) -> Self {
         Self(1 << slot.0)

@@ -12,7 +12,7 @@ use crate::bug::MergeBug;
 use crate::chain::EntryChain;
 use crate::fingerprint::BuildFoldingHasher;
 use crate::slots::{Slot, SlotSet};
-use crate::{Distinct, Fingerprint, MergeOptions, RecordId, Shape, shrink};
+use crate::{Delivery, Distinct, Fingerprint, MergeOptions, RecordId, Shape, shrink};
 
 /// A new message advances its subscription by the time since its last frame, but at most by the span divided by this:
 /// a subscription that catches up after a stall made no progress during the stall.
@@ -62,6 +62,8 @@ pub(crate) struct ClaimedEntry {
 pub(crate) struct Window {
     span_ms: u64,
     distinct: Distinct,
+    /// Every entry counts as seen by every slot, so only a message that is sent again can match it.
+    is_distributed: bool,
     entries: VecDeque<WindowEntry>,
     /// Ordinal of the front entry.
     base: u64,
@@ -78,6 +80,7 @@ impl Window {
         Self {
             span_ms: if options.has(MergeBug::NoTimeBound) { u64::MAX / 4 } else { options.span_ms },
             distinct: options.distinct,
+            is_distributed: options.delivery == Delivery::Distributed,
             entries: VecDeque::new(),
             base: 0,
             chains: HashMap::default(),
@@ -95,7 +98,7 @@ impl Window {
     /// Allocates a slot for a subscription whose matches start with entries created at `from_ms` or later.
     pub(crate) fn open_slot(&mut self, from_ms: u64) -> Slot {
         let slot = self.taken.first_missing().expect("at most four of the eight slots are in use");
-        if self.stale.contains(slot) {
+        if self.stale.contains(slot) && !self.is_distributed {
             self.wipe(slot);
         }
         self.taken = self.taken.with(slot);
@@ -222,7 +225,7 @@ impl Window {
             .entry(entry.fingerprint)
             .and_modify(|chain| chain.push(ordinal))
             .or_insert(EntryChain::One(ordinal));
-        self.entries.push_back(entry);
+        self.entries.push_back(if self.is_distributed { WindowEntry { seen: SlotSet::ALL, ..entry } } else { entry });
         ordinal
     }
 

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use regex::bytes::{Regex, RegexBuilder};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::digest::{digest, read};
@@ -14,6 +15,8 @@ use crate::{Fingerprint, FrameKind};
 const WHOLE_SEED: u64 = 0x6279_7465_666f_7262;
 const ALL_BUT_SEED: u64 = 1;
 const ONLY_SEED: u64 = 2;
+/// Limit on the size of a compiled pattern.
+const PATTERN_BYTES_MAX: usize = 256 * 1024;
 
 /// The JSON fields that identify a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,7 +26,20 @@ pub struct Fields {
     root: FieldTree,
     /// Derived from the selection, so that different selections yield different fingerprints.
     seed: u64,
+    pattern: Option<Pattern>,
 }
+
+/// A regular expression whose groups are the compared part of a message.
+#[derive(Debug, Clone)]
+struct Pattern(Regex);
+
+impl PartialEq for Pattern {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.as_str() == other.0.as_str()
+    }
+}
+
+impl Eq for Pattern {}
 
 /// The names of one level that lead to a named field.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -84,6 +100,25 @@ impl Fields {
         Self::new(false, pointers)
     }
 
+    /// Applies the selection to what the groups of a regular expression capture, if the message matches. The expression
+    /// matches bytes.
+    ///
+    /// # Errors
+    /// The expression is invalid, or has no group.
+    pub fn within(self, pattern: &str) -> Result<Self, String> {
+        let regex = RegexBuilder::new(pattern).unicode(false).size_limit(PATTERN_BYTES_MAX).build();
+        let regex = regex.map_err(|error| error.to_string().lines().last().unwrap_or_default().to_owned())?;
+        if regex.captures_len() < 2 {
+            return Err("it has no group in parentheses".into());
+        }
+        Ok(Self { seed: xxh3_64_with_seed(pattern.as_bytes(), self.seed), pattern: Some(Pattern(regex)), ..self })
+    }
+
+    /// Returns whether the payload is JSON with one of the selected fields.
+    pub(crate) fn are_in(&self, payload: &[u8]) -> bool {
+        digest(self, payload).is_some()
+    }
+
     fn new(rest_counts: bool, pointers: &[&str]) -> Result<Self, PointerError> {
         if pointers.len() > POINTERS_MAX {
             return Err(PointerError::TooMany);
@@ -100,7 +135,7 @@ impl Fields {
                 seed = seed_with(seed, &way);
             }
         }
-        Ok(Self { rest_counts, root, seed })
+        Ok(Self { rest_counts, root, seed, pattern: None })
     }
 
     /// Selects one or two sequence numbers, and the fields that identify their channel.
@@ -118,7 +153,7 @@ impl Fields {
             }
             seed = seed_with(seed, &way);
         }
-        Ok(Self { rest_counts: false, root, seed })
+        Ok(Self { rest_counts: false, root, seed, pattern: None })
     }
 
     /// Extracts the sequence numbers of a message; `None` if it is not JSON.
@@ -135,6 +170,10 @@ impl Fields {
     }
 
     pub(super) fn fingerprint(&self, kind: FrameKind, payload: &[u8]) -> Fingerprint {
+        let captures = self.pattern.as_ref().and_then(|pattern| pattern.0.captures(payload));
+        let groups =
+            captures.map(|it| it.iter().skip(1).flatten().map(|group| group.as_bytes()).collect::<Vec<_>>().join(&0));
+        let payload = groups.as_deref().unwrap_or(payload);
         match digest(self, payload) {
             Some(digest) => Fingerprint::seeded(kind, &digest.to_le_bytes(), self.seed),
             None => self.fingerprint_of_whole(kind, payload),

@@ -84,10 +84,10 @@ impl<P> Merge<P> {
         self.members[side.index()].as_ref().map_or(0, |member| member.next_index - 1)
     }
 
-    /// Returns the slots of the two subscriptions, if both are live and aligned.
+    /// Returns the slots of the two subscriptions, if both are live and aligned and should deliver the same messages.
     pub(super) fn aligned_slots(&self) -> Option<[Slot; 2]> {
         let slot_of = |side: Side| {
-            let member = self.members[side.index()].as_ref().filter(|member| member.live)?;
+            let member = self.members[side.index()].as_ref().filter(|member| member.live && !self.is_distributed())?;
             member.aligned().map(|aligned| aligned.slot)
         };
         Some([slot_of(Side::Own)?, slot_of(Side::Standby)?])
@@ -130,7 +130,7 @@ impl<P> Merge<P> {
         }
         self.review_differences();
         let delivered = Side::BOTH.map(|side| {
-            let member = self.members[side.index()].as_ref().filter(|member| member.live)?;
+            let member = self.members[side.index()].as_ref().filter(|member| member.live && !self.is_distributed())?;
             Some(SideProgress { is_aligned: member.aligned().is_some(), frames: member.next_index - 1 })
         });
         for change in self.watch.check(delivered, self.now_ms) {

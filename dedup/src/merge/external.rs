@@ -1,6 +1,7 @@
 //! Records that no subscription delivered: messages from another source, and records that the owner generates.
 
 use super::Merge;
+use crate::member::{MergeInput, Side};
 use crate::queue::NO_ENTRY;
 use crate::slots::SlotSet;
 use crate::window::WindowEntry;
@@ -23,6 +24,12 @@ impl<P> Merge<P> {
     /// Writes a record that is not a feed message, so no frame can ever match it.
     pub fn add_generated(&mut self, fingerprint: Fingerprint, bytes: usize, payload: P) {
         self.push(fingerprint, bytes, payload, NO_ENTRY);
+    }
+
+    /// Returns whether a record generated now would directly follow the last frame of the owner's subscription.
+    pub fn is_level_with_own(&self) -> bool {
+        let own = self.members[Side::Own.index()].as_ref().filter(|own| own.held.is_empty());
+        own.and_then(MergeInput::aligned).is_some_and(|own| !self.window.is_lagging(own.slot))
     }
 
     fn push(&mut self, fingerprint: Fingerprint, bytes: usize, payload: P, ordinal: u64) {

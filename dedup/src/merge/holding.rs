@@ -35,7 +35,9 @@ impl<P> Merge<P> {
     /// Returns whether the other subscription can be relied on to deliver the same messages.
     fn other_carries(&self, side: Side) -> bool {
         let other = self.members[side.other().index()].as_ref();
-        other.is_some_and(MergeInput::is_live_and_aligned) && !self.watch.is_behind(side.other())
+        other.is_some_and(MergeInput::is_live_and_aligned)
+            && !self.watch.is_behind(side.other())
+            && !self.is_distributed()
     }
 
     /// Returns whether the subscription lacks the other one's newest messages.

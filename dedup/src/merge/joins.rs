@@ -96,6 +96,12 @@ impl<P> Merge<P> {
     }
 
     fn settle_joiner(&mut self, side: Side) {
+        if self.is_admissible(side) {
+            return self.admit(side);
+        }
+        if !self.has_reference(side) && (self.is_replaying(side) || self.awaits_replay(side)) {
+            return;
+        }
         let (now_ms, reference_frames) = (self.now_ms, self.frames_of(side.other()));
         if self.joining_mut(side).is_some_and(|joining| joining.attempts(reference_frames, now_ms)) {
             self.check_reference(side);
@@ -143,7 +149,7 @@ impl<P> Merge<P> {
     }
 
     pub(super) fn compare_with(&self, side: Side, source: ReferenceSource) -> Option<ReferenceComparison<'_>> {
-        let member = self.members[side.index()].as_ref()?;
+        let member = self.members[side.index()].as_ref().filter(|_| !self.is_distributed())?;
         let (aligned, last_frame_ms) = match source {
             ReferenceSource::Other => {
                 let other = self.members[side.other().index()].as_ref()?;

@@ -117,6 +117,9 @@ impl<P> Merge<P> {
 
     /// Makes the joining subscription the one that is written.
     pub(super) fn switch_to(&mut self, side: Side) {
+        if self.is_replaying(side) {
+            return self.admit(side);
+        }
         if let Some(alignment) = self.find_continuation(side).filter(|_| !self.options.has(MergeBug::NoAlignment)) {
             return self.align(side, alignment);
         }
@@ -202,7 +205,7 @@ impl<P> Merge<P> {
     /// Returns whether the subscription that was switched to may still be in its preamble, so the gap's end is unknown.
     pub(super) fn is_resuming(&self, member: &MergeInput<P>) -> bool {
         let is_early = self.now_ms < member.opened_ms + SUBSCRIBE_MS && member.next_index <= BUSY_FRAMES as u64;
-        is_early && self.aligned_slots().is_none()
+        is_early && !self.members.iter().all(|member| member.as_ref().is_some_and(MergeInput::is_live_and_aligned))
     }
 
     /// Returns an aligned subscription to the joining state. With `lags`, its next frames are treated as a backlog.

@@ -130,6 +130,7 @@ impl<P> Merge<P> {
             let at_ms = if times.written_ms == 0 { times.now_ms } else { times.local_ms(times.written_ms) };
             merge.refer_to_topic(written, in_topic, at_ms);
         }
+        merge.note_taken_over();
         (merge, handover)
     }
 
@@ -145,7 +146,7 @@ impl<P> Merge<P> {
             (MatchableRecords::default(), TakeoverContinuity::default(), self.inspector.received_ms);
         let written_ms = if self.options.has(MergeBug::WholeBuffer) { 0 } else { written_ms };
         let is_only = held.len() == 1;
-        for held in held.iter_mut().filter(|held| !held.was_aligned) {
+        for held in held.iter_mut().filter(|held| !held.was_aligned && !self.is_distributed()) {
             let times: Vec<u64> = held.frames.values().map(|frame| received_ms(&frame.payload)).collect();
             let found = overlap(tail, written_ms, &mut held.frames, self.options.distinct, received_ms);
             let (Some(first_ms), Some(last_ms)) = (times.first().copied(), times.last().copied()) else { continue };

@@ -1,0 +1,139 @@
+//! Joining a subscription by what is known about the feed's [`Delivery`], without comparing it with the other one.
+//!
+//! A feed that replays begins each connection at or before the last committed record. One message with a cursor that has been
+//! written therefore proves that nothing is missing (rule 3), and the subscription is written from the end of its replay. A
+//! feed that distributes its messages has no common position: its subscriptions are written from their first frames.
+
+use super::Merge;
+use crate::joining::ReplayProgress;
+use crate::member::{MergeInput, Side};
+use crate::probation::{Probation, Trust};
+use crate::{Delivery, DiscardReason, Fingerprint, Frame, MergeOptions, Notice, TailRecord};
+
+/// A replay whose last message is not recognised has ended once only new messages have arrived for this long. Messages
+/// that a transform has filtered are missing from the topic, and so look new.
+const REPLAY_END_MS: u64 = 1_000;
+/// More messages without a cursor than this are data.
+const PREAMBLE_FRAMES_MAX: usize = 8;
+/// How long a server may take to begin a replay.
+const REPLAY_START_MS_MAX: u64 = 60_000;
+
+impl<P> Merge<P> {
+    /// Continues a feed that replays from the last records of its topic. Every subscription must resume from them; one that
+    /// does not is accepted with [`Notice::AlignedByFiat`]. `epoch` must be above the epoch of every record.
+    pub fn resume(options: MergeOptions, epoch: u64, mut tail: Vec<TailRecord>) -> Self {
+        let mut merge = Self::new(options, epoch);
+        merge.is_first = false;
+        tail.sort_by_key(|record| record.id);
+        let messages = tail.iter().filter(|record| record.subscription != crate::SubscriptionId::NONE);
+        messages.for_each(|record| merge.history.push(record.fingerprint));
+        merge
+    }
+
+    #[inline]
+    pub(super) fn is_distributed(&self) -> bool {
+        matches!(self.options.delivery, Delivery::Distributed)
+    }
+
+    #[inline]
+    pub(super) fn note_written(&mut self, fingerprint: Fingerprint) {
+        if matches!(self.options.delivery, Delivery::Replayed(_)) {
+            self.history.keep_uncommitted(self.queue.assigned() - self.queue.committed());
+            self.history.push(fingerprint);
+        }
+    }
+
+    /// Notes the written messages that a takeover has found, which are the entries of the window.
+    pub(super) fn note_taken_over(&mut self) {
+        if matches!(self.options.delivery, Delivery::Replayed(_)) {
+            let mut written: Vec<Fingerprint> = self.window.newest().map(|entry| entry.fingerprint).collect();
+            written.reverse();
+            self.history.extend(written);
+        }
+    }
+
+    /// Notes a frame that has just been buffered for a joining subscription.
+    pub(super) fn follow_replay(&mut self, side: Side, at_ms: u64) {
+        let newest = self.joining(side).and_then(|joining| joining.newest(1).next());
+        let Some(fingerprint) = newest.filter(|frame| self.has_cursor(frame)).map(|frame| frame.fingerprint) else {
+            return;
+        };
+        let is_known = self.history.has(fingerprint);
+        let Some(joining) = self.joining_mut(side) else { return };
+        joining.replay = match joining.replay {
+            _ if is_known => ReplayProgress { last: Some(fingerprint), new_since_ms: None },
+            replay => ReplayProgress { new_since_ms: replay.new_since_ms.or(Some(at_ms)), ..replay },
+        };
+    }
+
+    fn has_cursor(&self, frame: &Frame<P>) -> bool {
+        matches!(&self.options.delivery, Delivery::Replayed(cursor) if cursor.are_in((self.inspector.bytes)(&frame.payload)))
+    }
+
+    fn is_replayed_frame(&self, frame: &Frame<P>) -> bool {
+        self.history.has(frame.fingerprint) && self.has_cursor(frame)
+    }
+
+    /// Returns whether the joining subscription has delivered a message that is written already.
+    pub(super) fn is_replaying(&self, side: Side) -> bool {
+        self.joining(side).is_some_and(|joining| joining.replay.last.is_some())
+    }
+
+    /// Returns whether the oldest buffered frame of a replay precedes a written message, so that it may be dropped.
+    pub(super) fn may_evict_replay(&self, side: Side) -> bool {
+        self.joining(side).is_some_and(|joining| joining.replay.last.is_some() && joining.replay.new_since_ms.is_none())
+    }
+
+    /// Returns whether the joining subscription can be admitted now.
+    pub(super) fn is_admissible(&self, side: Side) -> bool {
+        let Some((member, joining)) = self.members[side.index()].as_ref().zip(self.joining(side)) else { return false };
+        let ReplayProgress { last, new_since_ms } = joining.replay;
+        let is_over = !member.live || new_since_ms.is_some_and(|ms| self.now_ms >= ms + REPLAY_END_MS);
+        match (&self.options.delivery, last) {
+            (Delivery::Distributed, _) => self.has_reference(side),
+            (_, Some(last)) => self.history.is_last(last) || is_over && !self.has_reference(side),
+            (_, None) => false,
+        }
+    }
+
+    /// Returns whether a subscription without a reference may still turn out to replay, so that no switch is due.
+    pub(super) fn awaits_replay(&self, side: Side) -> bool {
+        let Some((member, joining)) = self.members[side.index()].as_ref().zip(self.joining(side)) else { return false };
+        // A standby's connection may be older than this owner, whose own connection is about to resume.
+        let wait_ms = if side == Side::Standby { self.options.span_ms.max(REPLAY_END_MS) } else { REPLAY_END_MS };
+        let until_ms = joining.replay.new_since_ms.map_or(member.opened_ms + REPLAY_START_MS_MAX, |ms| ms + wait_ms);
+        !self.history.is_empty() && member.live && self.now_ms < until_ms || self.has_ended_in_preamble(side)
+    }
+
+    /// Returns whether a subscription has ended before its replay began. The next one resumes from the same position.
+    pub(super) fn has_ended_in_preamble(&self, side: Side) -> bool {
+        let ended = self.members[side.index()].as_ref().filter(|member| !member.live && !self.history.is_empty());
+        ended.and_then(MergeInput::joining).is_some_and(|joining| {
+            joining.len() <= PREAMBLE_FRAMES_MAX
+                && joining.replay.last.is_none()
+                && joining.replay.new_since_ms.is_none()
+        })
+    }
+
+    /// Writes the joining subscription from the end of its replay, or from its first frame if it has none.
+    pub(super) fn admit(&mut self, side: Side) {
+        let is_beside = self.members[side.other().index()].as_ref().is_some_and(MergeInput::is_live_and_aligned);
+        let slot = self.window.open_slot(self.now_ms);
+        self.window.close_for(slot, |_, _| true);
+        let Some((subscription, _, joining)) = self.assign_slot(side, slot, self.window.next_ordinal()) else { return };
+        self.notify(Notice::Aligned { subscription, after_frames: joining.received() });
+        self.update_active_sides(self.now_ms);
+        self.covered_until_ms = self.covered_until_ms.or(Some(self.now_ms));
+        self.watch.reset_skew(is_beside.then_some(0), self.now_ms);
+        let mut frames = joining.into_frames();
+        let cut = frames.iter().rposition(|(_, frame)| self.is_replayed_frame(frame)).map_or(0, |last| last + 1);
+        for (_, frame) in frames.drain(..cut) {
+            self.discard(side, &frame, DiscardReason::Preamble);
+        }
+        let follows = is_beside && !self.is_distributed();
+        if let Some(member) = self.members[side.index()].as_mut().filter(|_| follows) {
+            member.probation = Some(Probation::new(Trust::Matched, self.now_ms));
+        }
+        self.replay(side, frames);
+    }
+}
